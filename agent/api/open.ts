@@ -23,6 +23,7 @@ import {
   RUNTIME,
   type RuntimeStart,
   STANDALONE,
+  TASK_LOGS,
   UNWRITTEN_VOLUMES,
   USAGE,
   VOLUME_ARCHIVES,
@@ -47,8 +48,7 @@ import { plainHostWarnings } from '../settings/tcp-host.ts';
 import { requestAuthenticator } from './access/identify.ts';
 import { ManagerAccess } from './access/io/manager-access.ts';
 import { AccessLog } from './access-log/io/access-log.ts';
-import { nodeAccessLogRoutes } from './access-log/node-route.ts';
-import { accessLogRoutes } from './access-log/routes.ts';
+import { accessLogRoutes, nodeAccessLogRoutes } from './access-log/routes.ts';
 import { BlobReplicas } from './binds/blob-replicas.ts';
 import { blobRoutes } from './binds/blob-routes.ts';
 import { SourceProbe } from './binds/io/source-probe.ts';
@@ -88,6 +88,8 @@ import { TaskServer } from './relay/io/task-server.ts';
 import { relayedRoutes } from './relay/relayed-routes.ts';
 import { taskRoutes } from './relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from './relay/volume-routes.ts';
+import { NodeSearch } from './task-logs/io/node-search.ts';
+import { nodeTaskLogRoutes, taskLogRoutes } from './task-logs/routes.ts';
 import { type VolumeCopyDeps, volumeCopyRoutes } from './volumes/copy-routes.ts';
 import { VolumeSender } from './volumes/io/volume-sender.ts';
 import { nodeVolumeRoutes } from './volumes/node-routes.ts';
@@ -253,6 +255,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     log,
   });
 
+  const taskLogs = new NodeSearch(resolve(TASK_LOGS), clock);
   const taskServer = resolve(TASK_SERVER);
   taskServer.open(
     engineDispatch([
@@ -260,6 +263,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
       ...volumeRoutes(routes),
       ...usageRoutes(usage),
       ...nodeAccessLogRoutes(resolve(ACCESS_LOG)),
+      ...nodeTaskLogRoutes(taskLogs),
       ...nodeBindSourceRoutes(probe),
       ...nodeHandoverRoutes(membership),
       ...nodeDiskUsageRoutes(diskUsage),
@@ -294,6 +298,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     ...blobRoutes({ access, blobs, replicas }),
     ...recommendationRoutes({ ...relay, access, usage, clock }),
     ...accessLogRoutes({ ...relay, access, accessLog: resolve(ACCESS_LOG), clock }),
+    ...taskLogRoutes({ ...relay, access, taskLogs, clock }),
   ]);
   const api = withClusterCheck(dispatch, membership);
   const http2 = new BuildkitServer({

@@ -16,6 +16,7 @@ import { local } from './host.ts';
 import { image } from './image.ts';
 import { info } from './info.ts';
 import { login, logout } from './login.ts';
+import { logs } from './logs.ts';
 import { migrate } from './migrate.ts';
 import { network } from './network.ts';
 import { node } from './node.ts';
@@ -41,6 +42,7 @@ export const COMMANDS: readonly (Command | Group)[] = [
   service,
   rollout,
   stack,
+  logs,
   exec,
   attach,
   cp,

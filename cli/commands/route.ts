@@ -1,5 +1,5 @@
 import { addressText } from '../../shared/dashboard/route-text.ts';
-import { MAX_ACCESS_LOG_TAIL } from '../../shared/docker/api/access-log.ts';
+import { MAX_LOG_TAIL } from '../../shared/docker/api/merged-log.ts';
 import type { RoutesJson } from '../../shared/docker/api/routes.ts';
 import { filtersOf, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
@@ -51,7 +51,7 @@ const logs = command({
     tail: {
       short: 'n',
       value: 'COUNT',
-      about: `Show only the last matching requests, at most ${MAX_ACCESS_LOG_TAIL} (default: all)`,
+      about: `Show only the last matching requests, at most ${MAX_LOG_TAIL} (default: all)`,
     },
     since: {
       value: 'TIME',

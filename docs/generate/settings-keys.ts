@@ -172,7 +172,7 @@ export const FILE_KEYS: Readonly<Record<string, KeyInfo>> = {
   'log-driver': {
     default: '`json-file`',
     description:
-      'The default log driver for containers and services: `json-file`, `local`, `none` or a [forwarding driver](../guides/logs.md).',
+      'The default log driver for containers and services: `json-file`, `local`, `none` or a [forwarding driver](log-drivers.md).',
   },
   'log-opts': {
     description:

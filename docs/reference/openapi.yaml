@@ -37,6 +37,8 @@ tags:
     description: Settings and decisions of the service autoscaler. See docs/guides/scaling.md.
   - name: Diagnostics
     description: Problems of the cluster, and failures and resource recommendations of services. See docs/reference/problems.md and docs/guides/resources.md.
+  - name: Logs
+    description: The logs of running and ended tasks on all nodes. See docs/reference/logs.md.
   - name: HTTP routes
     description: The state and traffic of HTTP routes. See docs/guides/http.md.
   - name: Cluster
@@ -1067,6 +1069,98 @@ paths:
                 type: array
                 items:
                   $ref: '#/components/schemas/Recommendation'
+        default:
+          $ref: '#/components/responses/Error'
+  /logs:
+    get:
+      operationId: LogSearch
+      tags:
+        - Logs
+      summary: Search or follow the logs of tasks
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: false
+      parameters:
+        - name: stack
+          in: query
+          description: The name of a stack. At least one of `stack`, `service` and `task` is required.
+          required: false
+          schema:
+            type: string
+        - name: service
+          in: query
+          required: false
+          schema:
+            type: array
+            items:
+              description: The name or the full ID of a service.
+              type: string
+        - name: task
+          in: query
+          required: false
+          schema:
+            type: array
+            items:
+              description: The ID of a task, or a prefix of it.
+              type: string
+        - name: node
+          in: query
+          required: false
+          schema:
+            type: array
+            items:
+              description: The name or the ID of a node to read. By default, all nodes are read.
+              type: string
+        - name: grep
+          in: query
+          description: A regular expression in Go's syntax.
+          required: false
+          schema:
+            type: string
+        - name: fixed
+          in: query
+          description: Whether `grep` is plain text.
+          required: false
+          schema:
+            type: boolean
+        - name: ignoreCase
+          in: query
+          description: Whether `grep` ignores case.
+          required: false
+          schema:
+            type: boolean
+        - name: since
+          in: query
+          description: A Unix time, an RFC 3339 time, or a duration before now.
+          required: false
+          schema:
+            type: string
+        - name: until
+          in: query
+          description: Like `since`. It cannot be combined with `follow`.
+          required: false
+          schema:
+            type: string
+        - name: tail
+          in: query
+          description: Number of matching lines to return from the end, or `all`.
+          required: false
+          schema:
+            type: string
+        - name: follow
+          in: query
+          description: Whether to keep sending new lines.
+          required: false
+          schema:
+            type: boolean
+      responses:
+        '200':
+          description: One JSON object per line, oldest first, for the services in the caller's scope. Empty lines are heartbeats.
+          content:
+            application/x-ndjson:
+              schema:
+                $ref: '#/components/schemas/TaskLogLine'
         default:
           $ref: '#/components/responses/Error'
   /routes/logs:
@@ -7401,6 +7495,54 @@ components:
         - P90
         - P99
         - Peak
+    TaskLogLine:
+      description: A line or a warning.
+      type: object
+      properties:
+        Time:
+          description: When the task wrote the line, by its node's clock.
+          type: string
+          format: date-time
+        Node:
+          description: The host name of the node.
+          type: string
+        Service:
+          type: string
+        ServiceID:
+          type: string
+        TaskID:
+          type: string
+        Slot:
+          description: Absent for the tasks of global services and for `pre_start` steps.
+          type: integer
+          format: int64
+        Stream:
+          type: string
+          enum:
+            - stdout
+            - stderr
+        Text:
+          description: The line without its line break. It can contain control characters.
+          type: string
+        Partial:
+          description: Set if the line continues in the next entry of this task and stream.
+          type: boolean
+        Offset:
+          description: Distinguishes the lines of a task that have the same time.
+          type: integer
+          format: int64
+        Warning:
+          description: Set instead of the fields above.
+          type: string
+        Incomplete:
+          description: Set in a warning if the result lacks lines.
+          type: boolean
+        Outdated:
+          description: Set in a warning if a node is too old to search its logs.
+          type: boolean
+        NotFound:
+          description: Set in a warning if a service or the stack does not exist now.
+          type: boolean
     Route:
       type: object
       properties:
@@ -7566,6 +7708,9 @@ components:
           type: string
         Incomplete:
           description: Set in a warning if the log of a node could not be read.
+          type: boolean
+        Outdated:
+          description: Set in a warning if a node is too old to have an access log.
           type: boolean
     RouteTraffic:
       type: object

@@ -7,8 +7,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { UserAdministration } from '../../agent/api/access/user-administration.ts';
-import { type NodeLog, nodeAccessLogRoutes } from '../../agent/api/access-log/node-route.ts';
-import { accessLogRoutes } from '../../agent/api/access-log/routes.ts';
+import {
+  accessLogRoutes,
+  type NodeAccessLog,
+  nodeAccessLogRoutes,
+} from '../../agent/api/access-log/routes.ts';
 import { blobRoutes } from '../../agent/api/binds/blob-routes.ts';
 import { bindSourceRoutes, nodeBindSourceRoutes } from '../../agent/api/binds/source-routes.ts';
 import { ContextCache } from '../../agent/api/buildkit/io/context-cache.ts';
@@ -43,6 +46,7 @@ import { recoveryRoutes } from '../../agent/api/recovery/recovery-routes.ts';
 import { type RelayedCall, relayedRoutes } from '../../agent/api/relay/relayed-routes.ts';
 import { taskRoutes } from '../../agent/api/relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from '../../agent/api/relay/volume-routes.ts';
+import { nodeTaskLogRoutes, taskLogRoutes } from '../../agent/api/task-logs/routes.ts';
 import { nodeVolumeRoutes } from '../../agent/api/volumes/node-routes.ts';
 import { readVolumeOverview } from '../../agent/api/volumes/overview.ts';
 import { volumeRestoreRoutes } from '../../agent/api/volumes/restore-route.ts';
@@ -136,6 +140,7 @@ import { clusterFixture, networkFixture, nodeFixture } from './objects.ts';
 import { LIMIT_FACTS, OPTIONS_HOST } from './options-host.ts';
 import { signedByServerRoot } from './server-root.ts';
 import { InMemoryConsensus } from './store.ts';
+import { TaskLogFiles } from './task-log-files.ts';
 import { TrustParts } from './trust-parts.ts';
 import { until } from './until.ts';
 import { volumeBackupDeps } from './volume-backup-deps.ts';
@@ -182,7 +187,7 @@ export type Docker = Readonly<{ code: number; stdout: string; stderr: string }>;
 
 const NO_AUDIT: AuditTrail = { follow: (_caller, _subject, change) => change() };
 
-const EMPTY_ACCESS_LOG: NodeLog = {
+const EMPTY_ACCESS_LOG: NodeAccessLog = {
   async *read() {
     yield [];
     return '';
@@ -257,6 +262,8 @@ export class EngineHost {
   accessLogReader = SOCKET_CALLER;
   /** The access logs of this host and of the other hosts. */
   readonly accessLogs = { own: EMPTY_ACCESS_LOG, far: EMPTY_ACCESS_LOG };
+  /** The logs that `GET /logs` searches. The far node is reachable only if its description has an `imagePort`. */
+  readonly taskLogs: Readonly<Record<'own' | 'far', TaskLogFiles>>;
   /** The paths and volumes of this host and of the other hosts. All others are missing. */
   readonly bindSources: Record<'own' | 'far', Record<string, SourceState>> = { own: {}, far: {} };
   /** The usage profiles of this host and of the other hosts. */
@@ -454,9 +461,11 @@ export class EngineHost {
       states: async (sources: readonly string[]) =>
         Object.fromEntries(sources.map((it) => [it, this.bindSources[host][it] ?? 'missing'])),
     });
-    const accessLog = (host: 'own' | 'far'): NodeLog => ({
+    const accessLog = (host: 'own' | 'far'): NodeAccessLog => ({
       read: (query, signal) => this.accessLogs[host].read(query, signal),
     });
+    const logFiles = (host: string) => new TaskLogFiles(join(folder, `${host}-task-logs`));
+    this.taskLogs = { own: logFiles('own'), far: logFiles('far') };
     const farRoutes = engineRoutes(farDeps);
     const far = engineDispatch([
       ...nodeVolumeRoutes({ ...farDeps, ...farArchives }),
@@ -464,6 +473,7 @@ export class EngineHost {
       ...volumeRoutes(farRoutes),
       ...usageRoutes({ profiles: () => this.usage.far }),
       ...nodeAccessLogRoutes(accessLog('far')),
+      ...nodeTaskLogRoutes(this.taskLogs.far.search),
       ...nodeBindSourceRoutes(probe('far')),
       ...nodeDiskUsageRoutes({ report: async () => this.storeUsage }),
       ...nodeHandoverRoutes(farDeps.membership),
@@ -504,6 +514,7 @@ export class EngineHost {
       }),
       ...recommendationRoutes({ ...relay, ...deps, usage: { profiles: () => this.usage.own } }),
       ...accessLogRoutes({ ...relay, ...deps, accessLog: accessLog('own') }),
+      ...taskLogRoutes({ ...relay, ...deps, taskLogs: this.taskLogs.own.search }),
     ];
     this.routePatterns = served.map(([pattern]) => pattern);
     this.dispatch = withClusterCheck(engineDispatch(served), deps.membership);

@@ -1,34 +1,21 @@
-import {
-  ACCESS_LOG_FILTERS,
-  type AccessEntryJson,
-  MAX_ACCESS_LOG_TAIL,
-} from '../../../shared/docker/api/access-log.ts';
-import { flag, mapOf, maybe, struct, text, texts, whole } from '../../../shared/json/codec.ts';
+import { ACCESS_LOG_FILTERS, type AccessEntryJson } from '../../../shared/docker/api/access-log.ts';
+import { mapOf, maybe, struct, texts } from '../../../shared/json/codec.ts';
 import { cidrContains, parseCidr, parseIp } from '../../../shared/model/network/cidr.ts';
 import { parseFilters } from '../engine/query/filters.ts';
-import { timeRange } from '../engine/query/times.ts';
-import { HttpError, isTrue } from '../http/http.ts';
-import { timeText } from './records.ts';
+import { HttpError } from '../http/http.ts';
+import { invalidParameter, type LogRange, parseRange, RANGE_FIELDS } from '../log-search/range.ts';
 
 /** Selects entries of a node's access log. */
-export type AccessQuery = {
+export type AccessQuery = LogRange & {
   filters: Record<string, string[]>;
   /** The services that the user is allowed to read. If undefined, the user can read all requests. */
   serviceIds: string[] | undefined;
-  /** Selects the entries later than `after` and no later than `until`. An empty time is no bound. */
-  after: string;
-  until: string;
-  tail: number | undefined;
-  follow: boolean;
 };
 
 export const accessQueryJson = struct<AccessQuery>({
   filters: ['Filters', mapOf(texts)],
   serviceIds: ['ServiceIDs', maybe(texts)],
-  after: ['After', text],
-  until: ['Until', text],
-  tail: ['Tail', maybe(whole(0, MAX_ACCESS_LOG_TAIL))],
-  follow: ['Follow', flag],
+  ...RANGE_FIELDS,
 });
 
 const MAX_FILTER_VALUES = 64;
@@ -41,27 +28,9 @@ export function parseAccessQuery(parameters: URLSearchParams, nowMs: number): Ac
   if (Object.values(filters).flat().length > MAX_FILTER_VALUES) {
     throw new HttpError(400, `invalid filter: at most ${MAX_FILTER_VALUES} values are allowed`);
   }
-  const { sinceNs, untilNs } = timeRange(parameters, nowMs);
-  const follow = isTrue(parameters.get('follow'));
-  if (follow && untilNs !== undefined) {
-    throw new HttpError(400, '"until" cannot be combined with "follow"');
-  }
-  const query = {
-    filters,
-    serviceIds: undefined,
-    after: sinceNs === undefined ? '' : timeText(sinceNs - 1n),
-    until: untilNs === undefined ? '' : timeText(untilNs),
-    tail: tailOf(parameters.get('tail') || 'all'),
-    follow,
-  };
+  const query = { filters, serviceIds: undefined, ...parseRange(parameters, nowMs) };
   entryFilter(query);
   return query;
-}
-
-function tailOf(value: string): number | undefined {
-  if (value === 'all') return undefined;
-  if (/^\d+$/.test(value) && Number(value) <= MAX_ACCESS_LOG_TAIL) return Number(value);
-  throw invalid('tail', value, `"all" or a number up to ${MAX_ACCESS_LOG_TAIL}`);
 }
 
 type Test = (entry: AccessEntryJson) => boolean;
@@ -78,19 +47,20 @@ const TESTS: Readonly<
   status(value) {
     const [, prefix] = /^([1-5]\d\d|[1-5](?=xx$))(xx)?$/i.exec(value) ?? [];
     if (prefix === undefined || value.length !== 3) {
-      throw invalid('status', value, 'a status such as 404, or a class such as 5xx');
+      throw invalidParameter('status', value, 'a status such as 404, or a class such as 5xx');
     }
     return ({ Status = '' }) => `${Status}`.startsWith(prefix);
   },
   method: (value) => (entry) => entry.Method === value.toUpperCase(),
   path(value) {
-    if (!value.startsWith('/')) throw invalid('path', value, 'a prefix that starts with a slash');
+    if (!value.startsWith('/'))
+      throw invalidParameter('path', value, 'a prefix that starts with a slash');
     return ({ Path = '' }) => Path.startsWith(value);
   },
   client(value) {
     const range = parseCidr(value) ?? parseCidr(`${value}/${value.includes(':') ? 128 : 32}`);
     if (range === undefined) {
-      throw invalid('client', value, 'an address, or a range such as 192.0.2.0/24');
+      throw invalidParameter('client', value, 'an address, or a range such as 192.0.2.0/24');
     }
     return ({ Client = '' }) => {
       const address = parseIp(Client);
@@ -109,11 +79,4 @@ export function entryFilter(query: Pick<AccessQuery, 'filters' | 'serviceIds'>):
   return (entry) =>
     (allowed?.has(entry.ServiceID ?? '') ?? true) &&
     groups.every((tests) => tests.some((matches) => matches(entry)));
-}
-
-function invalid(name: string, value: string, expected: string): HttpError {
-  return new HttpError(
-    400,
-    `invalid value for "${name}": ${JSON.stringify(value)}: use ${expected}`,
-  );
 }

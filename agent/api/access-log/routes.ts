@@ -1,103 +1,90 @@
-import type { Clock } from '../../../shared/clock.ts';
-import type { AccessWarningJson } from '../../../shared/docker/api/access-log.ts';
-import { messageOf } from '../../../shared/errors.ts';
-import type { ControlAccess } from '../engine/control-access.ts';
-import { type Call, errorResponse, HttpError, type Reply } from '../http/http.ts';
+import type { AccessEntryJson } from '../../../shared/docker/api/access-log.ts';
+import type { LogWarningJson } from '../../../shared/docker/api/merged-log.ts';
+import type { Call, Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
-import type { TaskHosts } from '../relay/relayed-routes.ts';
-import { ClusterReader, type LogNode, type Targets } from './cluster-reader.ts';
-import { JSON_LINES, jsonLines, type NodeLog, remoteLog } from './node-route.ts';
-import { type AccessQuery, parseAccessQuery } from './query.ts';
+import type { LogKind } from '../log-search/cluster-reader.ts';
+import {
+  currentService,
+  type MergedRouteDeps,
+  mergedLogReply,
+} from '../log-search/merged-route.ts';
+import { type NodeEndpoint, type NodeLog, nodeLogRoutes } from '../log-search/node-route.ts';
+import { type AccessQuery, accessQueryJson, entryFilter, parseAccessQuery } from './query.ts';
+import { type AccessRecord, type DropRecord, isDrop } from './records.ts';
 
-type Deps = Readonly<{
-  access: Pick<ControlAccess, 'control'>;
-  hosts: TaskHosts;
-  /** Returns the id of this node. */
-  nodeId: () => string;
-  accessLog: NodeLog;
-  clock: Clock;
-}>;
+export type NodeAccessLog = NodeLog<AccessQuery, AccessRecord>;
+
+type Deps = MergedRouteDeps & Readonly<{ accessLog: NodeAccessLog }>;
 
 const IS_OFF =
   'the access log is off: an administrator can turn it on with "shoal ingress update --access-log yes"';
+
+export const ACCESS_LOG_ENDPOINT: NodeEndpoint<AccessQuery> = {
+  path: '/access-log',
+  query: accessQueryJson,
+};
+
+export const ACCESS_LOG_KIND: LogKind<AccessQuery, AccessRecord, AccessEntryJson> = {
+  subject: 'the access log',
+  verb: 'is',
+  // Times are unique on a node, so a reader can continue after any record.
+  decoder:
+    ({ name }) =>
+    (record) =>
+      isDrop(record)
+        ? { readUntil: record.Time, warning: { Warning: dropText(name, record) } }
+        : { readUntil: record.Time, entry: { ...record, Node: name } },
+  scopeFilter: ({ serviceIds }) => entryFilter({ filters: {}, serviceIds }),
+  bytesOf: () => 800,
+};
 
 /** Returns the route that clients call on a manager. */
 export function accessLogRoutes(deps: Deps): Route[] {
   return [['GET /routes/logs', (call) => logs(deps, call)]];
 }
 
+/** Returns the route that managers call on this node. */
+export function nodeAccessLogRoutes(log: NodeAccessLog): Route[] {
+  return nodeLogRoutes(ACCESS_LOG_ENDPOINT, log);
+}
+
 async function logs(deps: Deps, call: Call): Promise<Reply> {
   const query = parseAccessQuery(call.query, deps.clock.now());
-  const { isOn, ...targets } = await findTargets(deps, call, query, call.signal);
-  const unknown = query.filters.node?.find((name) => !targets.nodes.some(isNamed(name)));
-  if (unknown !== undefined) throw new HttpError(404, `node ${unknown} not found`);
-  const warnings = [
-    ...(isOn ? [] : [{ Warning: IS_OFF }]),
-    ...(await checkServices(deps, call, query)),
-  ];
-  const refresh = (signal: AbortSignal) =>
-    findTargets(deps, call, query, signal).catch((error: unknown) => {
-      if ([401, 403].includes(errorResponse(error).status)) throw error;
-      return undefined;
-    });
-  const reader = new ClusterReader({ refresh, clock: deps.clock }, query, targets);
-  async function* chunks() {
-    yield jsonLines(warnings);
-    try {
-      for await (const lines of reader.read(call.signal)) yield jsonLines(lines);
-    } catch (error) {
-      if (!call.signal.aborted) yield jsonLines([{ Warning: messageOf(error), Incomplete: true }]);
-    }
-  }
-  return { kind: 'stream', status: 200, contentType: JSON_LINES, chunks: chunks() };
-}
-
-/** Only the manager has the caller's scope, because this host does not store the scopes of users with certificates. */
-async function findTargets(
-  { access, hosts, nodeId, accessLog }: Deps,
-  call: Call,
-  { filters }: AccessQuery,
-  signal: AbortSignal,
-): Promise<Targets & Readonly<{ isOn: boolean }>> {
-  const found = await access.control(call.caller).findAccessLogs(signal);
-  const all = found.nodes.map((node): LogNode => {
-    const remote =
-      node.address === '' ? undefined : remoteLog(hosts, { ...node, containerId: '' }, call);
-    return {
-      id: node.nodeId,
-      name: node.nodeName,
-      isProxy: node.isProxy || filters.node !== undefined,
-      log: node.nodeId === nodeId() ? accessLog : remote,
-    };
+  return mergedLogReply(deps, call, {
+    kind: ACCESS_LOG_KIND,
+    endpoint: ACCESS_LOG_ENDPOINT,
+    local: deps.accessLog,
+    query,
+    nodes: query.filters.node ?? [],
+    // Other nodes can have entries from the past.
+    isRequired: ({ isProxy }) => isProxy,
+    scopeOf: ({ isUnscoped, serviceIds }) => ({ serviceIds: isUnscoped ? undefined : serviceIds }),
+    check: async ({ enabled }) => [
+      ...(enabled ? [] : [{ Warning: IS_OFF }]),
+      ...(await checkServices(deps, call, query)),
+    ],
+    // Released clients reject empty lines.
+    hasHeartbeats: false,
   });
-  return {
-    isOn: found.enabled,
-    nodes: all.filter((node) => filters.node?.some((name) => isNamed(name)(node)) ?? true),
-    serviceIds: found.isUnscoped ? undefined : found.serviceIds,
-  };
-}
-
-function isNamed(reference: string): (node: LogNode) => boolean {
-  return ({ id, name }) => id === reference || name === reference;
 }
 
 /** Throws if a filter names a service outside the caller's scope. The log of a removed service can still exist. */
 async function checkServices(
-  { access }: Deps,
+  deps: Deps,
   call: Call,
   { filters }: AccessQuery,
-): Promise<AccessWarningJson[]> {
-  const warnings: AccessWarningJson[] = [];
+): Promise<LogWarningJson[]> {
+  const warnings: LogWarningJson[] = [];
   for (const name of filters.service ?? []) {
-    const service = await access
-      .control(call.caller)
-      .get('service', name, call.signal)
-      .catch((error: unknown) => {
-        if (errorResponse(error).status !== 404) throw error;
-      });
-    if (service?.id !== name && service?.spec?.name !== name) {
+    if ((await currentService(deps, call, name)) === undefined) {
       warnings.push({ Warning: `no current service has the name or full ID ${name}` });
     }
   }
   return warnings;
+}
+
+function dropText(node: string, { Dropped, Time }: DropRecord): string {
+  return Dropped === 0
+    ? `node ${node} removed lines of its access log before they were read`
+    : `node ${node} dropped ${Dropped} lines of its access log before ${Time}`;
 }

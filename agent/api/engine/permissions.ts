@@ -84,6 +84,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /autoscale',
   'GET /routes',
   'GET /routes/logs',
+  'GET /logs',
   'GET /tasks',
   'GET /tasks/{id}',
   'GET /tasks/{id}/logs',

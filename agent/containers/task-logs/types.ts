@@ -26,8 +26,11 @@ export type TaskLog = Readonly<{
 /** The logs of this node's tasks, whether their containers are running, have exited or have been removed. */
 export interface TaskLogs {
   list(): Promise<TaskLog[]>;
-  /** Opens a log's files and returns them oldest first. The caller closes them. A deleted log has no files. */
-  open(containerId: string): Promise<LogFile[]>;
+  /**
+   * Opens a log's files, or only those that are newer than `after`, and returns them oldest first. The caller closes
+   * them. A deleted log has no files.
+   */
+  open(containerId: string, after?: LogFile): Promise<LogFile[]>;
   /** Reads a log like `Runtime.logs`. A deleted log has no lines. */
   read(
     containerId: string,

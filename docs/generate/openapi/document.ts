@@ -18,6 +18,7 @@ import type { Body, Operation, Response, Section } from './operation.ts';
 import { RELEASES } from './releases.ts';
 import { object, ref, type Schema, string } from './schema.ts';
 import { SERVICES } from './services.ts';
+import { TASK_LOGS } from './task-logs.ts';
 import { USERS } from './users.ts';
 import { VOLUMES } from './volumes.ts';
 
@@ -26,6 +27,7 @@ const SECTIONS: readonly Section[] = [
   RELEASES,
   AUTOSCALING,
   ADVICE,
+  TASK_LOGS,
   HTTP_ROUTES,
   CLUSTER,
   CERTIFICATES,

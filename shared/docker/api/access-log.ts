@@ -27,11 +27,6 @@ export type AccessEntryJson = Readonly<{
   Referer?: string;
 }>;
 
-/** A notice between the requests. `Incomplete` means that the log of a node could not be read. */
-export type AccessWarningJson = Readonly<{ Warning: string; Incomplete?: true }>;
-
-export type AccessLogLineJson = AccessEntryJson | AccessWarningJson;
-
 export const ACCESS_LOG_FILTERS = [
   'host',
   'service',
@@ -41,5 +36,3 @@ export const ACCESS_LOG_FILTERS = [
   'client',
   'node',
 ] as const;
-
-export const MAX_ACCESS_LOG_TAIL = 10_000;

@@ -97,6 +97,24 @@ test('route logs --follow prints each request once, and applies --tail only at t
   t.deepEqual(output.stdout.match(/(?<=a\.test)\/\w+/g), ['/a', '/b', '/c', '/d']);
 });
 
+test('logs --follow prints each line once, also those of a task that started during the outage', async (t) => {
+  const host = await startHost(t);
+  const first = host.taskLogs.own.add('t1', 'shop_web');
+  const atMs = Date.now() - 1;
+  for (const text of ['old', 'a']) first.write(text, { atMs });
+  const line = 'logs -f --tail 1 --stack shop --node h1 --no-log-prefix';
+  const { output, printed, outage } = await start(t, host, line);
+  await printed('stdout', 'a\n');
+  await outage(() => {
+    first.write('b', { atMs });
+    host.taskLogs.own.add('t2', 'shop_web').write('c');
+  });
+  await printed('stdout', 'c\n');
+  first.write('d');
+  await printed('stdout', 'd\n');
+  t.is(output.stdout, 'a\nb\nc\nd\n');
+});
+
 test('Delivered skips only what was printed, by the clock of each source', (t) => {
   const delivered = new Delivered();
   const skipped = (...records: (readonly [string, string, number])[]) =>

@@ -21,7 +21,7 @@ const FAULTS: readonly Fault[] = ['election', 'lost-leader', 'lost-manager', 'is
 const HOST_FAULTS: readonly Fault[] = ['election', 'lost-leader', 'restarted-manager'];
 const SCENARIOS = [...COPYING_SCENARIOS, ...OTHER_SCENARIOS];
 /** The commands that follow a log. `resumed-logs.test.ts` tests them. */
-const STREAMS = ['service logs', 'route logs'];
+const STREAMS = ['service logs', 'route logs', 'logs'];
 const ALL_COMMANDS = COMMANDS.flatMap((entry) =>
   'commands' in entry
     ? entry.commands.map((command) => ({ ...command, name: `${entry.name} ${command.name}` }))

@@ -91,6 +91,7 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['service ls', /idle/],
     ['service ps web', /web\.1/],
     ['service logs talk', /from the package/],
+    ['logs talk --grep th.+package', /^talk\.1\.\w+@h1 \| .*from the package/],
     ['service scale idle=0', /idle/],
     ['service update idle --image built:1', /idle/],
     ['service inspect idle', /built:1/],

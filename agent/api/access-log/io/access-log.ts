@@ -12,12 +12,13 @@ import type { Log } from '../../../../shared/log.ts';
 import { parseRequestLine } from '../../../network/proxy/haproxy/access-log.ts';
 import type { ProxyUpdate } from '../../../network/proxy/types.ts';
 import { nanoseconds } from '../../engine/query/times.ts';
+import { later, timeText } from '../../log-search/order.ts';
 import { DropCounter, type Sequences } from '../drop-counter.ts';
 import { entryOf, type Names } from '../entry.ts';
 import { KnownNames } from '../names.ts';
-import type { NodeLog } from '../node-route.ts';
 import { type AccessQuery, entryFilter } from '../query.ts';
-import { type AccessRecord, isDrop, later, timeText } from '../records.ts';
+import { type AccessRecord, isDrop } from '../records.ts';
+import type { NodeAccessLog } from '../routes.ts';
 import { DriverLog, type DriverLogOptions } from './driver-log.ts';
 import { Spool, type SpoolPosition } from './spool.ts';
 import { AccessStore } from './store.ts';
@@ -52,7 +53,7 @@ const FOLLOWER_BATCHES = 16;
 const MAX_DISORDER_NS = 10_000_000_000n;
 
 /** Collects the lines of this node's proxy, stores them, and serves readers. */
-export class AccessLog implements NodeLog {
+export class AccessLog implements NodeAccessLog {
   readonly #options: AccessLogOptions;
   readonly #queue = new Limiter(1);
   readonly #names = new KnownNames();

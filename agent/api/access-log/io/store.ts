@@ -3,15 +3,9 @@ import { join } from 'node:path';
 import type { AccessEntryJson } from '../../../../shared/docker/api/access-log.ts';
 import { diskSpace } from '../../../host/disk/io/disk-space.ts';
 import { limitBytes } from '../../../host/disk/limits.ts';
+import { byTime, later, mergeByTime } from '../../log-search/order.ts';
 import { type AccessQuery, entryFilter } from '../query.ts';
-import {
-  type AccessRecord,
-  byTime,
-  type DropRecord,
-  isDrop,
-  later,
-  mergeByTime,
-} from '../records.ts';
+import { type AccessRecord, type DropRecord, isDrop } from '../records.ts';
 import { linesOf, RotatedLog } from './rotated-log.ts';
 
 export type StoreLimits = Readonly<{ totalBytes: number; minFileBytes: number; logs: number }>;

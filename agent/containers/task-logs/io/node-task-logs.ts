@@ -28,11 +28,11 @@ export class NodeTaskLogs implements TaskLogs {
     return [...new Map(all.map((log) => [log.containerId, log])).values()];
   }
 
-  async open(containerId: string): Promise<LogFile[]> {
-    const files = await openFiles(this.#runtime.logDirectoryOf(containerId), undefined);
+  async open(containerId: string, after?: LogFile): Promise<LogFile[]> {
+    const files = await openFiles(this.#runtime.logDirectoryOf(containerId), after);
     if (!(await this.#isKept(containerId))) return files;
     await Promise.all(files.map((file) => file.close()));
-    return openFiles(this.#kept.directoryOf(containerId), undefined);
+    return openFiles(this.#kept.directoryOf(containerId), after);
   }
 
   async *read(

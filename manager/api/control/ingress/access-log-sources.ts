@@ -8,18 +8,27 @@ import { toStoreObject } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { subjectOf } from '../permissions/method-permissions.ts';
 
-/** Returns the nodes that can have an access log, and the services whose requests the caller is allowed to read. */
+/** Returns the nodes that can have logs, and the services whose requests and task logs the caller is allowed to read. */
 export function accessLogSources(view: ReadView, caller: Caller): FindAccessLogsResponse {
   const spec = view.cluster()?.spec;
   const isProxy = proxyNodeFilter(view);
   const isUnscoped = caller.scope.length === 0;
-  const readable = [...(isUnscoped ? [] : view.all('service'))].filter((service) =>
-    can(caller, 'read', subjectOf(view, toStoreObject('service', service))),
+  const { readable = [], hidden = [] } = Object.groupBy(
+    isUnscoped ? [] : view.all('service'),
+    (service) =>
+      can(caller, 'read', subjectOf(view, toStoreObject('service', service)))
+        ? 'readable'
+        : 'hidden',
   );
   return {
     enabled: ingressSettingsOf(spec).accessLog,
     nodes: Array.from(view.all('node'), (node) => ({ ...serverOf(node), isProxy: isProxy(node) })),
     isUnscoped,
     serviceIds: readable.map(({ id }) => id).sort(),
+    hiddenServiceIds: hidden.map(({ id }) => id).sort(),
+    scope: caller.scope.map(({ prefixes, labels }) => ({
+      prefixes: [...prefixes],
+      labels: [...labels],
+    })),
   };
 }

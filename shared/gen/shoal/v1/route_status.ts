@@ -3,6 +3,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
+import { AccessLimit } from "./objects.ts";
 
 export interface ListRoutesRequest {
 }
@@ -73,6 +74,7 @@ export interface ProxyProblem {
   message: string;
 }
 
+/** Finds the nodes and the services whose access logs and task logs the caller can read. */
 export interface FindAccessLogsRequest {
 }
 
@@ -83,6 +85,9 @@ export interface FindAccessLogsResponse {
   /** If true, the caller can read all requests. Otherwise it can read only those of `service_ids`. */
   isUnscoped: boolean;
   serviceIds: string[];
+  /** The other existing services, and the caller's scope. They decide about the task logs of services that were removed. */
+  hiddenServiceIds: string[];
+  scope: AccessLimit[];
 }
 
 export interface AccessLogNode {
@@ -862,7 +867,7 @@ export const FindAccessLogsRequest: MessageFns<FindAccessLogsRequest> = {
 };
 
 function createBaseFindAccessLogsResponse(): FindAccessLogsResponse {
-  return { enabled: false, nodes: [], isUnscoped: false, serviceIds: [] };
+  return { enabled: false, nodes: [], isUnscoped: false, serviceIds: [], hiddenServiceIds: [], scope: [] };
 }
 
 export const FindAccessLogsResponse: MessageFns<FindAccessLogsResponse> = {
@@ -878,6 +883,12 @@ export const FindAccessLogsResponse: MessageFns<FindAccessLogsResponse> = {
     }
     for (const v of message.serviceIds) {
       writer.uint32(34).string(v!);
+    }
+    for (const v of message.hiddenServiceIds) {
+      writer.uint32(42).string(v!);
+    }
+    for (const v of message.scope) {
+      AccessLimit.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -927,6 +938,22 @@ export const FindAccessLogsResponse: MessageFns<FindAccessLogsResponse> = {
             message.serviceIds.push(reader.string());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.hiddenServiceIds.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.scope.push(AccessLimit.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -948,6 +975,8 @@ export const FindAccessLogsResponse: MessageFns<FindAccessLogsResponse> = {
     message.nodes = object.nodes?.map((e) => AccessLogNode.fromPartial(e)) || [];
     message.isUnscoped = object.isUnscoped ?? false;
     message.serviceIds = object.serviceIds?.map((e) => e) || [];
+    message.hiddenServiceIds = object.hiddenServiceIds?.map((e) => e) || [];
+    message.scope = object.scope?.map((e) => AccessLimit.fromPartial(e)) || [];
     return message;
   },
 };

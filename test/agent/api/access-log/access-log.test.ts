@@ -11,9 +11,10 @@ import {
 import test from 'ava';
 import { DropCounter } from '../../../../agent/api/access-log/drop-counter.ts';
 import { AccessStore } from '../../../../agent/api/access-log/io/store.ts';
-import type { NodeLog } from '../../../../agent/api/access-log/node-route.ts';
 import type { AccessQuery } from '../../../../agent/api/access-log/query.ts';
-import { type AccessRecord, isDrop, timeText } from '../../../../agent/api/access-log/records.ts';
+import { type AccessRecord, isDrop } from '../../../../agent/api/access-log/records.ts';
+import type { NodeAccessLog } from '../../../../agent/api/access-log/routes.ts';
+import { timeText } from '../../../../agent/api/log-search/order.ts';
 import { LogForwarders } from '../../../../agent/containers/log-drivers/forwarders.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
@@ -28,7 +29,7 @@ import {
 } from './fixture.ts';
 
 const summary = (record: AccessRecord) => (isDrop(record) ? record.Dropped : record.Path);
-const paths = async (log: NodeLog, query?: Partial<AccessQuery>) =>
+const paths = async (log: NodeAccessLog, query?: Partial<AccessQuery>) =>
   (await readAll(log, query)).map(summary);
 
 test('lines are read once, across rotations of the spool and restarts', async (t) => {

@@ -5,9 +5,9 @@ import {
   AccessLog,
   type AccessLogOptions,
 } from '../../../../agent/api/access-log/io/access-log.ts';
-import type { NodeLog } from '../../../../agent/api/access-log/node-route.ts';
 import type { AccessQuery } from '../../../../agent/api/access-log/query.ts';
 import type { AccessRecord } from '../../../../agent/api/access-log/records.ts';
+import type { NodeAccessLog } from '../../../../agent/api/access-log/routes.ts';
 import { HttpIngressSettings } from '../../../../shared/gen/shoal/v1/ingress.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
@@ -20,7 +20,7 @@ export function queryOf(fields: Partial<AccessQuery> = {}): AccessQuery {
 }
 
 export async function readAll(
-  log: NodeLog,
+  log: NodeAccessLog,
   fields?: Partial<AccessQuery>,
 ): Promise<AccessRecord[]> {
   return (await Array.fromAsync(log.read(queryOf(fields), new AbortController().signal))).flat();

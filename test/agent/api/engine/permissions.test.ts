@@ -11,6 +11,7 @@ import { empty } from '../../../../agent/api/http/http.ts';
 import { maintenanceRoutes } from '../../../../agent/api/maintenance/routes.ts';
 import { recommendationRoutes } from '../../../../agent/api/recommend/routes.ts';
 import { volumeRoutesOfNodes } from '../../../../agent/api/relay/volume-routes.ts';
+import { taskLogRoutes } from '../../../../agent/api/task-logs/routes.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 
@@ -19,6 +20,7 @@ const ROUTES = [
   ...recommendationRoutes({} as never),
   ...bindSourceRoutes({} as never),
   ...accessLogRoutes({} as never),
+  ...taskLogRoutes({} as never),
   ...diskUsageRoutes({} as never),
   ...volumeRoutesOfNodes(engineRoutes({} as EngineDeps), {} as never),
   ...blobRoutes({} as never),

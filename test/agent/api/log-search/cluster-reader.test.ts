@@ -1,18 +1,24 @@
 import test, { type ExecutionContext } from 'ava';
+import type { AccessQuery } from '../../../../agent/api/access-log/query.ts';
+import type { AccessRecord } from '../../../../agent/api/access-log/records.ts';
+import {
+  ACCESS_LOG_ENDPOINT,
+  ACCESS_LOG_KIND,
+  type NodeAccessLog,
+} from '../../../../agent/api/access-log/routes.ts';
+import type { Call } from '../../../../agent/api/http/http.ts';
 import {
   ClusterReader,
   type LogNode,
   type Targets,
-} from '../../../../agent/api/access-log/cluster-reader.ts';
-import { type NodeLog, remoteLog } from '../../../../agent/api/access-log/node-route.ts';
-import type { AccessQuery } from '../../../../agent/api/access-log/query.ts';
-import type { Call } from '../../../../agent/api/http/http.ts';
+} from '../../../../agent/api/log-search/cluster-reader.ts';
+import { remoteLog } from '../../../../agent/api/log-search/node-route.ts';
 import { aborted } from '../../../../shared/async/abort.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import { TaskContainer } from '../../../../shared/gen/shoal/v1/control.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
 import { until } from '../../../support/until.ts';
-import { loggingNode, queryOf } from './fixture.ts';
+import { loggingNode, queryOf } from '../access-log/fixture.ts';
 
 /** Shortens the pauses of a follower, but not the timeout of a node. */
 const QUICK: Clock = {
@@ -21,23 +27,27 @@ const QUICK: Clock = {
   after: (delayMs, fn) => systemClock.after(delayMs < 5_000 ? delayMs / 20 : delayMs, fn),
 };
 
-const nodeOf = (name: string, log: NodeLog | undefined, isProxy = true): LogNode => ({
+const nodeOf = (
+  name: string,
+  log: NodeAccessLog | undefined,
+  isRequired = true,
+): LogNode<AccessQuery, AccessRecord> => ({
   id: name,
   name,
-  isProxy,
+  isRequired,
   log,
 });
 
 /** Starts a reader, and collects the paths and warnings that it returns. */
 function start(
   t: ExecutionContext,
-  targets: () => Targets,
+  targets: () => Targets<AccessQuery, AccessRecord>,
   query: Partial<AccessQuery>,
   clock = QUICK,
 ) {
   const stop = new AbortController();
   const reader = new ClusterReader(
-    { refresh: async () => targets(), clock },
+    { kind: ACCESS_LOG_KIND, refresh: async () => targets(), clock },
     queryOf(query),
     targets(),
   );
@@ -64,12 +74,13 @@ function start(
 }
 
 test('nodes that are down, too old or silent are named', async (t) => {
-  const old = remoteLog(
+  const old = remoteLog<AccessQuery, AccessRecord>(
+    ACCESS_LOG_ENDPOINT,
     { send: async () => ({ kind: 'empty', status: 404 }) },
     TaskContainer.create(),
     { api: 48 } as Call,
   );
-  const silent: NodeLog = {
+  const silent: NodeAccessLog = {
     async *read(_query, signal) {
       yield [];
       await aborted(signal);
@@ -83,7 +94,7 @@ test('nodes that are down, too old or silent are named', async (t) => {
     nodeOf('no-proxy', undefined, false),
   ];
   const impatient = { ...QUICK, after: (_delayMs: number, fn: () => void) => QUICK.after(1, fn) };
-  const { seen, done } = start(t, () => ({ nodes, serviceIds: undefined }), {}, impatient);
+  const { seen, done } = start(t, () => ({ nodes, scope: {} }), {}, impatient);
   await done;
   t.deepEqual(seen.sort(), [
     'cannot read the access log of node down: the node is down',
@@ -95,7 +106,7 @@ test('nodes that are down, too old or silent are named', async (t) => {
 test('a follower misses and repeats nothing while a node is unreachable', async (t) => {
   const node = loggingNode(t);
   let connection = new AbortController();
-  const flaky: NodeLog = {
+  const flaky: NodeAccessLog = {
     async *read(query, signal) {
       const { signal: broken } = connection;
       broken.throwIfAborted();
@@ -103,16 +114,15 @@ test('a follower misses and repeats nothing while a node is unreachable', async 
       throw broken.reason;
     },
   };
-  const breaking: NodeLog = {
+  const breaking: NodeAccessLog = {
     read: (query, signal) => (query.follow ? flaky : node.log).read(query, signal),
   };
   node.request('/old');
   node.request('/0');
-  const { seen, sees } = start(
-    t,
-    () => ({ nodes: [nodeOf('h2', breaking)], serviceIds: undefined }),
-    { follow: true, tail: 1 },
-  );
+  const { seen, sees } = start(t, () => ({ nodes: [nodeOf('h2', breaking)], scope: {} }), {
+    follow: true,
+    tail: 1,
+  });
   await sees('/0');
   node.request('/1');
   await sees('/1');
@@ -129,14 +139,14 @@ test('a follower misses and repeats nothing while a node is unreachable', async 
 
 test("a follower's scope is that of the current services, whatever a node sends", async (t) => {
   const { log, request } = loggingNode(t);
-  const careless: NodeLog = {
+  const careless: NodeAccessLog = {
     read: (query, signal) => log.read({ ...query, serviceIds: undefined }, signal),
   };
   let [serviceIds, refreshes] = [['a'], 0];
   const targets = () => {
     refreshes += 1;
     if (serviceIds.length === 0) throw new Error('the token was revoked');
-    return { nodes: [nodeOf('h1', careless)], serviceIds };
+    return { nodes: [nodeOf('h1', careless)], scope: { serviceIds } };
   };
   const requests = (round: number) => {
     request(`/unrouted${round}`);

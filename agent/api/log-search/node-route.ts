@@ -1,34 +1,37 @@
-// How a manager reads the access log of a node. The response has one JSON record per line. An empty line shows that
+// How a manager reads a log of a node. The response has one JSON record per line. An empty line shows that
 // the node is still searching or following, and the last line has the time at which another request can continue.
 
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { TaskContainer } from '../../../shared/gen/shoal/v1/control.ts';
+import type { Codec } from '../../../shared/json/codec.ts';
 import { isObject, parseJson } from '../../../shared/json/fields.ts';
 import type { Call } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 import { type TaskHosts, toRelayedCall } from '../relay/relayed-routes.ts';
-import { type AccessQuery, accessQueryJson } from './query.ts';
-import type { AccessRecord } from './records.ts';
+import type { Timed } from './order.ts';
 
-export type Records = AsyncGenerator<readonly AccessRecord[], string>;
+export type Records<R> = AsyncGenerator<readonly R[], string>;
 
-export interface NodeLog {
+export interface NodeLog<Q, R> {
   /**
    * Yields the matching records, and empty batches as signs of life. Returns the time up to which the log was read.
    * With `follow`, it returns only if the reader falls behind.
    */
-  read(query: AccessQuery, signal: AbortSignal): Records;
+  read(query: Q, signal: AbortSignal): Records<R>;
 }
+
+/** The path at which nodes serve a log, and the encoding of its queries. */
+export type NodeEndpoint<Q> = Readonly<{ path: string; query: Codec<Q> }>;
 
 export const JSON_LINES = 'application/x-ndjson';
 const CLOSED = 'the connection to the node was closed';
-const PATH = '/access-log';
-const MAX_LINE_LENGTH = 64 << 10;
+/** The longest line of a task fits even if JSON escapes all of its characters. */
+const MAX_LINE_LENGTH = 2 << 20;
 
 /** Returns the route that managers call on this node. The manager has already authorized the user. */
-export function nodeAccessLogRoutes(log: NodeLog): Route[] {
+export function nodeLogRoutes<Q>(endpoint: NodeEndpoint<Q>, log: NodeLog<Q, Timed>): Route[] {
   const serve = async (call: Call) => {
-    const records = log.read(accessQueryJson.decode(await call.json(), ''), call.signal);
+    const records = log.read(endpoint.query.decode(await call.json(), ''), call.signal);
     return {
       kind: 'stream',
       status: 200,
@@ -36,14 +39,14 @@ export function nodeAccessLogRoutes(log: NodeLog): Route[] {
       chunks: encode(records),
     } as const;
   };
-  return [[`POST ${PATH}`, serve]];
+  return [[`POST ${endpoint.path}`, serve]];
 }
 
 export function jsonLines(objects: readonly object[]): string {
   return objects.map((object) => `${JSON.stringify(object)}\n`).join('');
 }
 
-async function* encode(records: Records): AsyncGenerator<string> {
+async function* encode(records: Records<Timed>): AsyncGenerator<string> {
   try {
     for (;;) {
       const next = await records.next();
@@ -57,19 +60,24 @@ async function* encode(records: Records): AsyncGenerator<string> {
   }
 }
 
-/** Returns the log of another node. Reading it throws ShoalError `unimplemented` if the node has no access log. */
-export function remoteLog(hosts: TaskHosts, node: TaskContainer, call: Call): NodeLog {
+/** Returns the log of another node. Reading it throws ShoalError `unimplemented` if the node does not serve it. */
+export function remoteLog<Q, R>(
+  endpoint: NodeEndpoint<Q>,
+  hosts: TaskHosts,
+  node: TaskContainer,
+  call: Call,
+): NodeLog<Q, R> {
   return {
     async *read(query, signal) {
       const request = { ...call, method: 'POST', query: new URLSearchParams(), signal };
-      const body = JSON.stringify(accessQueryJson.encode(query));
-      const reply = await hosts.send(node, toRelayedCall(request, '', PATH, body));
+      const body = JSON.stringify(endpoint.query.encode(query));
+      const reply = await hosts.send(node, toRelayedCall(request, '', endpoint.path, body));
       const status = 'status' in reply ? reply.status : 0;
-      if (status === 404) throw new ShoalError('unimplemented', 'the node has no access log');
+      if (status === 404) throw new ShoalError('unimplemented', 'the node does not serve this log');
       if (reply.kind !== 'stream' || status !== 200) {
         throw new Error(`the node responded with status ${status}`);
       }
-      return yield* decode(untilClosed(reply.chunks));
+      return yield* decode<R>(untilClosed(reply.chunks));
     },
   };
 }
@@ -82,7 +90,7 @@ async function* untilClosed<T>(chunks: AsyncIterable<T>): AsyncGenerator<T> {
   }
 }
 
-async function* decode(chunks: AsyncIterable<Uint8Array | string>): Records {
+async function* decode<R>(chunks: AsyncIterable<Uint8Array | string>): Records<R> {
   const decoder = new TextDecoder();
   let rest = '';
   for await (const chunk of chunks) {
@@ -94,7 +102,7 @@ async function* decode(chunks: AsyncIterable<Uint8Array | string>): Records {
       .filter((line) => line !== '')
       .map(parseJson)
       .filter(isObject);
-    yield objects.filter(({ Time }) => typeof Time === 'string') as AccessRecord[];
+    yield objects.filter(({ Time }) => typeof Time === 'string') as R[];
     const { End, Failure } = objects.at(-1) ?? {};
     if (typeof Failure === 'string') throw new Error(Failure);
     if (typeof End === 'string') return End;

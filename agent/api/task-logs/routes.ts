@@ -1,0 +1,92 @@
+import type { LogWarningJson } from '../../../shared/docker/api/merged-log.ts';
+import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { type Call, HttpError, type Reply } from '../http/http.ts';
+import type { Route } from '../http/router.ts';
+import {
+  currentService,
+  type MergedRouteDeps,
+  mergedLogReply,
+} from '../log-search/merged-route.ts';
+import { type NodeEndpoint, type NodeLog, nodeLogRoutes } from '../log-search/node-route.ts';
+import { type Grep, parseTaskLogQuery, type TaskLogQuery, taskLogQueryJson } from './query.ts';
+import { type TaskLogRecord, taskLogKind } from './records.ts';
+
+export interface NodeTaskLogs extends NodeLog<TaskLogQuery, TaskLogRecord> {
+  /** Returns the reason why a pattern is invalid, if it is. */
+  patternProblem(grep: Grep, signal: AbortSignal): Promise<string | undefined>;
+}
+
+type Deps = MergedRouteDeps & Readonly<{ taskLogs: NodeTaskLogs }>;
+
+const ENDPOINT: NodeEndpoint<TaskLogQuery> = { path: '/task-logs', query: taskLogQueryJson };
+const ONLY_KEPT = 'searching only the logs of ended tasks';
+
+/** Returns the route that clients call on a manager. */
+export function taskLogRoutes(deps: Deps): Route[] {
+  return [['GET /logs', (call) => logs(deps, call)]];
+}
+
+/** Returns the route that managers call on this node. */
+export function nodeTaskLogRoutes(logs: NodeTaskLogs): Route[] {
+  return nodeLogRoutes(ENDPOINT, logs);
+}
+
+async function logs(deps: Deps, call: Call): Promise<Reply> {
+  const query = parseTaskLogQuery(call.query, deps.clock.now());
+  return mergedLogReply(deps, call, {
+    kind: taskLogKind(),
+    endpoint: ENDPOINT,
+    local: deps.taskLogs,
+    query,
+    nodes: call.query.getAll('node'),
+    // Any node can have the log of a task that the managers no longer list.
+    isRequired: () => true,
+    scopeOf: ({ isUnscoped, serviceIds, hiddenServiceIds, scope }) => ({
+      access: isUnscoped
+        ? undefined
+        : { readable: serviceIds, hidden: hiddenServiceIds, limits: scope },
+    }),
+    async check() {
+      const problem = query.grep && (await deps.taskLogs.patternProblem(query.grep, call.signal));
+      if (problem !== undefined) throw new HttpError(400, `invalid value for "grep": ${problem}`);
+      return query.services.length > 0
+        ? checkServices(deps, call, query)
+        : checkStack(deps, call, query);
+    },
+    hasHeartbeats: true,
+  });
+}
+
+async function checkServices(
+  deps: Deps,
+  call: Call,
+  { services }: TaskLogQuery,
+): Promise<LogWarningJson[]> {
+  const warnings: LogWarningJson[] = [];
+  for (const name of services) {
+    const service = await currentService(deps, call, name);
+    if (service !== undefined) warnings.push(...checkDriver(service));
+    else warnings.push({ Warning: `service ${name} not found: ${ONLY_KEPT}`, NotFound: true });
+  }
+  return warnings;
+}
+
+async function checkStack(
+  { access }: Deps,
+  call: Call,
+  { stack }: TaskLogQuery,
+): Promise<LogWarningJson[]> {
+  if (stack === '') return [];
+  const request = { labels: [`${STACK_LABEL}=${stack}`] };
+  const { objects } = await access.control(call.caller).list('service', request, call.signal);
+  if (objects.length > 0) return objects.flatMap(checkDriver);
+  return [{ Warning: `stack ${stack} not found: ${ONLY_KEPT}`, NotFound: true }];
+}
+
+function checkDriver({ spec }: Service): LogWarningJson[] {
+  if (spec?.task?.logDriver?.name !== 'none') return [];
+  return [
+    { Warning: `service ${spec.name} discards its output, because its log driver is "none"` },
+  ];
+}

@@ -1,0 +1,40 @@
+import { validServiceKey } from '../../../shared/compose/service-keys.ts';
+import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { findStack, requireStack } from '../../project/io/project.ts';
+import { type ProjectFlags, selectsStack } from '../../project/project-flags.ts';
+import { memberNamed, shortName } from '../../project/service-names.ts';
+
+export type LogSelection = Readonly<{
+  /** The parameters of `GET /logs`. */
+  parameters: readonly [name: string, value: string][];
+  /** The stack whose prefix is omitted from the names of services. */
+  stack: string | undefined;
+}>;
+
+/** Resolves names like `resolveServices`, but also accepts services and stacks that were removed. */
+export async function selectLogs(
+  engine: Pick<Engine, 'get'>,
+  flags: ProjectFlags,
+  names: readonly string[],
+  tasks: readonly string[],
+): Promise<LogSelection> {
+  const ofTasks = tasks.map((task): [string, string] => ['task', task]);
+  const isExplicit = selectsStack(flags);
+  if (names.length === 0) {
+    if (tasks.length > 0 && !isExplicit) return { parameters: ofTasks, stack: undefined };
+    const stack = await requireStack(engine, flags);
+    return { parameters: [['stack', stack], ...ofTasks], stack };
+  }
+  const all = await engine.get<ServiceJson[]>('/services');
+  const exact = (name: string) =>
+    isExplicit ? undefined : all.find(({ ID, Spec }) => Spec.Name === name || ID === name);
+  const stack = names.every(exact) ? undefined : await findStack(engine, flags);
+  const fullName = (name: string) => {
+    const found = exact(name) ?? (stack === undefined ? undefined : memberNamed(all, stack, name));
+    if (found !== undefined) return found.Spec.Name;
+    return stack === undefined ? name : `${stack}_${validServiceKey(shortName(name, stack))}`;
+  };
+  const ofServices = names.map((name): [string, string] => ['service', fullName(name)]);
+  return { parameters: [...ofServices, ...ofTasks], stack };
+}
