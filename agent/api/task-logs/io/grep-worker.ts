@@ -6,10 +6,7 @@ import { isShoalError, messageOf } from '../../../../shared/errors.ts';
 import type { Grep } from '../query.ts';
 import { type Scan, type ScanResult, scanBlock } from './block-scanner.ts';
 import { compileMatcher, type Matcher } from './matcher.ts';
-
-/** A job without a file only compiles the pattern. */
-export type GrepJob = Readonly<{ grep: Grep; file?: Readonly<{ fd: number; scan: Scan }> }>;
-export type GrepReply = Readonly<{ result?: ScanResult; error?: string; isInvalid?: boolean }>;
+import type { GrepJob, GrepReply } from './scanner.ts';
 
 const JOB_MS = 30;
 /** The thread lowers its priority after this much work, so that small searches are quick on a busy node too. */

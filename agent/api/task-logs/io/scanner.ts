@@ -6,9 +6,12 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import { BLOCK_BYTES } from '../../../containers/runtime/streams/io/log-file.ts';
 import type { Grep } from '../query.ts';
 import { type Scan, type ScanResult, scanBlock } from './block-scanner.ts';
-import type { GrepJob, GrepReply } from './grep-worker.ts';
 import { isPlainText, MATCH_ALL } from './matcher.ts';
 import { readBytes } from './seek.ts';
+
+/** A job without a file only compiles the pattern. */
+export type GrepJob = Readonly<{ grep: Grep; file?: Readonly<{ fd: number; scan: Scan }> }>;
+export type GrepReply = Readonly<{ result?: ScanResult; error?: string; isInvalid?: boolean }>;
 
 const IDLE_MS = 10_000;
 
