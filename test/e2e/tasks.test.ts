@@ -65,6 +65,28 @@ test.serial('logs, exec, ps, inspect, stats and events show the tasks', async (t
     return /service create .*name=talker[\s\S]*service update .*name=talker/.test(past);
   });
   await cluster.ok(manager, 'service rm talker');
+  await until('the removal of the containers', async () => {
+    const lists = await Promise.all(cluster.hosts.map((each) => cluster.ok(each, 'ps -a')));
+    return !lists.join().includes('talker');
+  });
+  // The nodes search the logs that they have kept. The pattern spans the parts of the long line.
+  const found = await cluster.shoal(
+    manager,
+    'logs',
+    'talker',
+    '--grep',
+    '^x+end$',
+    '--format',
+    'json',
+  );
+  const entries = found
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  t.deepEqual(
+    entries.map(({ TaskID, Text }) => `${TaskID} ${Text.length}`).sort(),
+    tasks.map(({ ID }) => `${ID} 40003`).sort(),
+  );
 });
 
 test.serial('secrets and configs are delivered only to the tasks that use them', async (t) => {
