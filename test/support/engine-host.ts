@@ -67,7 +67,7 @@ import { BlobStore } from '../../agent/containers/shipped/io/blob-store.ts';
 import { StandaloneContainers } from '../../agent/containers/standalone/containers.ts';
 import { PendingOperationFiles } from '../../agent/containers/standalone/io/pending-operations.ts';
 import { Lifecycle } from '../../agent/containers/standalone/lifecycle.ts';
-import type { UsageProfiles } from '../../agent/containers/usage/recorder.ts';
+import type { TaskUsage, UsageProfiles } from '../../agent/containers/usage/recorder.ts';
 import { LocalVolumes } from '../../agent/containers/volume/io/local-volumes.ts';
 import { kernelMounter } from '../../agent/containers/volume/io/mounter.ts';
 import { VolumeUsage } from '../../agent/containers/volume/io/volume-usage.ts';
@@ -81,8 +81,11 @@ import type { AuditTrail } from '../../manager/api/audit/audit-log.ts';
 import { checkChanges } from '../../manager/api/control/check-changes.ts';
 import { Control } from '../../manager/api/control/control.ts';
 import { accessLogSources } from '../../manager/api/control/ingress/access-log-sources.ts';
-import { usageNodes } from '../../manager/api/control/nodes/usage-nodes.ts';
-import { readableService } from '../../manager/api/control/permissions/readable-service.ts';
+import { runningUsageNodes, usageNodes } from '../../manager/api/control/nodes/usage-nodes.ts';
+import {
+  readableService,
+  readableServices,
+} from '../../manager/api/control/permissions/readable-service.ts';
 import { readProblems } from '../../manager/api/control/reads/problems.ts';
 import { findTaskContainer } from '../../manager/api/control/reads/task-container.ts';
 import { serviceFailures } from '../../manager/api/control/services/service-failures.ts';
@@ -268,6 +271,11 @@ export class EngineHost {
   readonly bindSources: Record<'own' | 'far', Record<string, SourceState>> = { own: {}, far: {} };
   /** The usage profiles of this host and of the other hosts. */
   readonly usage: Record<'own' | 'far', UsageProfiles> = { own: {}, far: {} };
+  /** Stubs for the current usage of the tasks on this host and on the other hosts. */
+  readonly currentUsage: Record<'own' | 'far', () => TaskUsage[]> = {
+    own: () => [],
+    far: () => [],
+  };
   /** Stub for the manager's user administration. */
   userAdministration: UserAdministration | undefined;
   readonly buildkit: BuildkitServer;
@@ -471,7 +479,7 @@ export class EngineHost {
       ...nodeVolumeRoutes({ ...farDeps, ...farArchives }),
       ...taskRoutes(farRoutes, this.farRuntime),
       ...volumeRoutes(farRoutes),
-      ...usageRoutes({ profiles: () => this.usage.far }),
+      ...usageRoutes({ profiles: () => this.usage.far, current: () => this.currentUsage.far() }),
       ...nodeAccessLogRoutes(accessLog('far')),
       ...nodeTaskLogRoutes(this.taskLogs.far.search),
       ...nodeBindSourceRoutes(probe('far')),
@@ -512,7 +520,11 @@ export class EngineHost {
           replicate: async () => [],
         },
       }),
-      ...recommendationRoutes({ ...relay, ...deps, usage: { profiles: () => this.usage.own } }),
+      ...recommendationRoutes({
+        ...relay,
+        ...deps,
+        usage: { profiles: () => this.usage.own, current: () => this.currentUsage.own() },
+      }),
       ...accessLogRoutes({ ...relay, ...deps, accessLog: accessLog('own') }),
       ...taskLogRoutes({ ...relay, ...deps, taskLogs: this.taskLogs.own.search }),
     ];
@@ -734,7 +746,9 @@ export class EngineHost {
           Date.now(),
         ),
       findAccessLogs: async () => accessLogSources(this.store, this.accessLogReader),
-      findUsageNodes: async (services) => {
+      findUsageNodes: async ({ services, running }) => {
+        if (running)
+          return runningUsageNodes(store, readableServices(store, SOCKET_CALLER, services));
         const found = services.map((id) => readableService(this.store, SOCKET_CALLER, id));
         return usageNodes(this.store, found, Date.now());
       },

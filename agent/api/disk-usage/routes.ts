@@ -21,7 +21,10 @@ import { type Call, HttpError, isTrue, json } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 import { type TaskHosts, toRelayedCall } from '../relay/relayed-routes.ts';
 
-type Usage = Readonly<{ report(withStores: boolean): Promise<HostDiskUsageJson> }>;
+/** The extent of a report. Each value includes the previous ones, and only `disks` needs no measurement. */
+export type UsageDetail = 'disks' | 'volumes' | 'stores';
+
+type Usage = Readonly<{ report(detail: UsageDetail): Promise<HostDiskUsageJson> }>;
 
 export type DiskUsageDeps = ClusterVolumeDeps &
   Readonly<{ usage: Usage; hosts: TaskHosts; hostname: string }>;
@@ -30,6 +33,7 @@ const NODE_PATH = '/disk-usage';
 /** Longer than a node waits for its own measurements. */
 const TIMEOUT_MS = 20_000;
 const CONCURRENT_NODES = 128;
+const NODE_QUERIES = { disks: 'disksOnly=1', volumes: '', stores: 'stores=1' } as const;
 const USAGE = objectWith({
   Disks: arrayOf(
     objectWith({ Path: isString, SizeBytes: isNumber, FreeBytes: isNumber, KeptBytes: isNumber }),
@@ -48,9 +52,14 @@ export function nodeDiskUsageRoutes(usage: Usage): Route[] {
   return [
     [
       `GET ${NODE_PATH}`,
-      async ({ query }) => json(await usage.report(isTrue(query.get('stores')))),
+      async ({ query }) => json(await usage.report(detailOf(query, isTrue(query.get('stores'))))),
     ],
   ];
+}
+
+function detailOf(query: URLSearchParams, withStores: boolean): UsageDetail {
+  if (isTrue(query.get('disksOnly'))) return 'disks';
+  return withStores ? 'stores' : 'volumes';
 }
 
 async function clusterUsage(deps: DiskUsageDeps, call: Call): Promise<DiskUsageJson> {
@@ -99,10 +108,10 @@ function selected(nodes: readonly Node[], names: readonly string[], isWorker: bo
 }
 
 async function usageOf(deps: DiskUsageDeps, call: Call, node: Node): Promise<HostDiskUsageJson> {
-  const withStores = usesHosts(call.caller);
-  if (node.id === deps.membership.localStatus().nodeId) return deps.usage.report(withStores);
+  const detail = detailOf(call.query, usesHosts(call.caller));
+  if (node.id === deps.membership.localStatus().nodeId) return deps.usage.report(detail);
   if (isDown(node)) throw new Error('the node is down');
-  const query = new URLSearchParams(withStores ? { stores: '1' } : {});
+  const query = new URLSearchParams(NODE_QUERIES[detail]);
   const usage = await withDeadline(deps.clock, TIMEOUT_MS, call.signal, async (signal) => {
     const relayed = toRelayedCall(
       { ...call, caller: SOCKET_CALLER, query, signal },

@@ -126,7 +126,7 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     explainService: (service, signal) => client.explainService(service, signal).catch(raise),
     serviceFailures: (service, signal) => client.serviceFailures(service, signal).catch(raise),
     findAccessLogs: (signal) => client.findAccessLogs(signal).catch(raise),
-    findUsageNodes: (services, signal) => client.findUsageNodes(services, signal).catch(raise),
+    findUsageNodes: (request, signal) => client.findUsageNodes(request, signal).catch(raise),
     checkChanges: (changes, signal) => client.checkChanges(changes, signal).catch(raise),
     createRelease: (request, signal) => client.createRelease(request, signal).catch(raise),
     listOperations: (request, signal) => client.listOperations(request, signal).catch(raise),

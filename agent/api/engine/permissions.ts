@@ -25,6 +25,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /cluster/bind-sources',
   // The handler returns only the caller's volumes, unless the caller `usesHosts`.
   'GET /cluster/disk-usage',
+  'GET /cluster/service-usage',
   'GET /cluster/task-summary',
   'GET /cluster/task-page',
   'GET /cluster/image-policy',

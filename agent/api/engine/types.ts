@@ -1,4 +1,5 @@
 import type {
+  FindUsageNodesRequest,
   FindUsageNodesResponse,
   GetServiceFailuresResponse,
 } from '../../../shared/gen/shoal/v1/advice.ts';
@@ -277,7 +278,10 @@ export interface ControlClient {
   /** Returns the nodes with an access log, and the services that the caller is allowed to read. */
   findAccessLogs(signal?: AbortSignal): Promise<FindAccessLogsResponse>;
   /** Returns the nodes to query for the resource usage of services. */
-  findUsageNodes(services: string[], signal?: AbortSignal): Promise<FindUsageNodesResponse>;
+  findUsageNodes(
+    request: FindUsageNodesRequest,
+    signal?: AbortSignal,
+  ): Promise<FindUsageNodesResponse>;
   /** Dry run that returns the errors that a list of changes would cause. */
   checkChanges(changes: CheckedChange[], signal?: AbortSignal): Promise<CheckChangesResponse>;
   createRelease(

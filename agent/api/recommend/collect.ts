@@ -3,22 +3,34 @@ import type { Clock } from '../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { UsageNode } from '../../../shared/gen/shoal/v1/advice.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
+import {
+  arrayOf,
+  isNumber,
+  isString,
+  objectWith,
+  optional,
+  type Shape,
+} from '../../../shared/json/shape.ts';
 import { isProfiles } from '../../containers/usage/profile.ts';
-import type { UsageProfiles, UsageRecorder } from '../../containers/usage/recorder.ts';
+import type { TaskUsage, UsageProfiles, UsageRecorder } from '../../containers/usage/recorder.ts';
 import { withDeadline } from '../engine/routes/common.ts';
 import type { Call, Reply } from '../http/http.ts';
 import { type TaskHosts, toRelayedCall } from '../relay/relayed-routes.ts';
 
 /** The route on which a node returns its profiles to managers. */
 export const USAGE_PATH = '/service-usage';
+/** The route on which a node returns the current usage of its tasks to managers. */
+export const CURRENT_USAGE_PATH = '/service-usage/current';
 
 const NODE_TIMEOUT_MS = 5_000;
 const CONCURRENT_NODES = 64;
 const MAX_RESPONSE_BYTES = 1 << 20;
-const TOO_OLD = 'the node runs a version of Shoal that does not record usage';
+const TASK_USAGES = arrayOf(
+  objectWith({ serviceId: isString, cores: optional(isNumber), memoryBytes: optional(isNumber) }),
+);
 
 export type CollectDeps = Readonly<{
-  usage: Pick<UsageRecorder, 'profiles'>;
+  usage: Pick<UsageRecorder, 'profiles' | 'current'>;
   hosts: TaskHosts;
   /** Returns the id of this node. */
   nodeId: () => string;
@@ -28,36 +40,76 @@ export type CollectDeps = Readonly<{
 /** The profiles of a node, or the reason why it did not return any. */
 export type NodeUsage = Readonly<{ node: UsageNode; profiles: UsageProfiles; problem?: string }>;
 
-/** Requests the profiles of services from nodes. A node that fails does not affect the others. */
-export function collectUsage(
+/** The response of a node, or the reason why there is none. */
+export type NodeResult<T> = Readonly<{ node: UsageNode; value?: T; problem?: string }>;
+
+/** A route that every node serves. `local` returns the response of this node. */
+type NodeRoute<T> = Readonly<{ path: string; shape: Shape; local: () => T; tooOld: string }>;
+
+/** Requests the profiles of services from nodes. */
+export async function collectUsage(
   deps: CollectDeps,
   call: Call,
   nodes: readonly UsageNode[],
   serviceIds: readonly string[],
 ): Promise<NodeUsage[]> {
+  const results = await collect(deps, call, nodes, serviceIds, {
+    path: USAGE_PATH,
+    shape: isProfiles,
+    local: () => deps.usage.profiles(serviceIds),
+    tooOld: 'the node runs a version of Shoal that does not record usage',
+  });
+  return results.map(({ value = {}, ...result }) => ({ ...result, profiles: value }));
+}
+
+/** Requests the current usage of the tasks of services from nodes. */
+export function collectCurrentUsage(
+  deps: CollectDeps,
+  call: Call,
+  nodes: readonly UsageNode[],
+  serviceIds: readonly string[],
+): Promise<NodeResult<TaskUsage[]>[]> {
+  return collect(deps, call, nodes, serviceIds, {
+    path: CURRENT_USAGE_PATH,
+    shape: TASK_USAGES,
+    local: () => deps.usage.current(serviceIds),
+    tooOld: 'the node runs a version of Shoal before 0.4.0',
+  });
+}
+
+/** Calls a route on each node. A node that fails does not affect the others. */
+function collect<T>(
+  deps: CollectDeps,
+  call: Call,
+  nodes: readonly UsageNode[],
+  serviceIds: readonly string[],
+  route: NodeRoute<T>,
+): Promise<NodeResult<T>[]> {
   const limiter = new Limiter(CONCURRENT_NODES);
   const query = new URLSearchParams(serviceIds.map((id): [string, string] => ['service', id]));
   const request = async (node: UsageNode, signal: AbortSignal) => {
-    const relayed = toRelayedCall({ ...call, query, signal }, '', USAGE_PATH, undefined);
-    return profilesIn(await deps.hosts.send({ ...node, containerId: '' }, relayed));
+    const relayed = toRelayedCall({ ...call, query, signal }, '', route.path, undefined);
+    return valueIn(await deps.hosts.send({ ...node, containerId: '' }, relayed), route);
   };
   return Promise.all(
-    nodes.map(async (node): Promise<NodeUsage> => {
-      if (node.nodeId === deps.nodeId()) return { node, profiles: deps.usage.profiles(serviceIds) };
+    nodes.map(async (node): Promise<NodeResult<T>> => {
+      if (node.nodeId === deps.nodeId()) return { node, value: route.local() };
       try {
-        const profiles = await limiter.run(() =>
+        const value = await limiter.run(() =>
           withDeadline(deps.clock, NODE_TIMEOUT_MS, call.signal, (signal) => request(node, signal)),
         );
-        return { node, profiles };
+        return { node, value };
       } catch (error) {
-        const problem = isShoalError(error, 'unimplemented') ? TOO_OLD : messageOf(error);
-        return { node, profiles: {}, problem };
+        return {
+          node,
+          problem: isShoalError(error, 'unimplemented') ? route.tooOld : messageOf(error),
+        };
       }
     }),
   );
 }
 
-async function profilesIn(reply: Reply): Promise<UsageProfiles> {
+async function valueIn<T>(reply: Reply, { shape, tooOld }: NodeRoute<T>): Promise<T> {
   if (reply.kind !== 'stream') throw new Error('the node returned no usage');
   const parts: Uint8Array[] = [];
   let sizeBytes = 0;
@@ -67,9 +119,9 @@ async function profilesIn(reply: Reply): Promise<UsageProfiles> {
     if (sizeBytes > MAX_RESPONSE_BYTES) throw new Error("the node's response is too large");
     parts.push(part);
   }
-  if (reply.status === 404) throw new Error(TOO_OLD);
+  if (reply.status === 404) throw new Error(tooOld);
   if (reply.status !== 200) throw new Error(`the node responded with status ${reply.status}`);
-  const profiles = parseJson(Buffer.concat(parts).toString());
-  if (!isProfiles(profiles)) throw new Error("the node's response is malformed");
-  return profiles as UsageProfiles;
+  const value = parseJson(Buffer.concat(parts).toString());
+  if (!shape(value)) throw new Error("the node's response is malformed");
+  return value as T;
 }

@@ -17,6 +17,9 @@ const MAX_SERVICES = 2_000;
 
 export type UsageProfiles = Readonly<Record<string, UsageProfile>>;
 
+/** The current usage of one task. A value that the host cannot measure yet is absent. */
+export type TaskUsage = Readonly<{ serviceId: string; cores?: number; memoryBytes?: number }>;
+
 export type RecorderDeps = Readonly<{
   runtime: Pick<Runtime, 'events' | 'list'>;
   /** Returns a container's counters, or undefined if its cgroup is gone. */
@@ -32,6 +35,8 @@ type Tracked = {
   counters: Counters;
   /** The monotonic time of `counters`. */
   readAtMs: number;
+  /** The latest reading that `current` has computed a CPU usage from. */
+  latest?: Readonly<{ counters: Counters; readAtMs: number; cores: number }>;
 };
 
 /**
@@ -83,10 +88,46 @@ export class UsageRecorder {
       const isNew = tracked.counters === INITIAL_COUNTERS;
       if (isNew && serviceIds.includes(tracked.serviceId)) this.#readIfDue(tracked);
     }
-    return this.#current(serviceIds);
+    return this.#aged(serviceIds);
   }
 
-  #current(serviceIds: readonly string[]): UsageProfiles {
+  /**
+   * Reads the usage of the running tasks of services, without recording it. The CPU usage is the average since the
+   * previous call, or since the last round if that call was more than a minute ago.
+   */
+  current(serviceIds: readonly string[]): TaskUsage[] {
+    return [...this.#containers.values()].flatMap((tracked) => {
+      const { serviceId, config } = tracked;
+      const counters = serviceIds.includes(serviceId) ? this.#deps.read(config.id) : undefined;
+      if (counters === undefined) return [];
+      const cores = this.#currentCores(tracked, counters);
+      const memoryBytes = counters.workingSetBytes;
+      return {
+        serviceId,
+        ...(cores !== undefined && { cores }),
+        ...(memoryBytes !== undefined && { memoryBytes }),
+      };
+    });
+  }
+
+  #currentCores(tracked: Tracked, counters: Counters): number | undefined {
+    const readAtMs = this.#deps.clock.monotonicMs();
+    const { latest, config } = tracked;
+    const isRecent = latest !== undefined && readAtMs - latest.readAtMs <= INTERVAL_MS;
+    const before = isRecent ? latest : tracked;
+    const { cores } = sampleBetween(
+      before.counters,
+      counters,
+      readAtMs - before.readAtMs,
+      config.resources,
+    );
+    // Requests of several clients can follow each other too closely for a new average.
+    if (cores === undefined) return isRecent ? latest.cores : undefined;
+    tracked.latest = { counters, readAtMs, cores };
+    return cores;
+  }
+
+  #aged(serviceIds: readonly string[]): UsageProfiles {
     const found: Record<string, UsageProfile> = {};
     for (const id of serviceIds) {
       const profile = this.#profiles.get(id);
@@ -187,7 +228,7 @@ export class UsageRecorder {
     if (this.#unsavedSinceMs === undefined) return;
     this.#unsavedSinceMs = undefined;
     const { file, log } = this.#deps;
-    await file.save(this.#current([...this.#profiles.keys()])).catch((error: unknown) => {
+    await file.save(this.#aged([...this.#profiles.keys()])).catch((error: unknown) => {
       log.warn('cannot save the usage history of services', { error: messageOf(error) });
     });
   }

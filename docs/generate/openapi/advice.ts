@@ -1,4 +1,7 @@
-import { MAX_RECOMMENDED_SERVICES } from '../../../shared/docker/api/advice.ts';
+import {
+  MAX_MEASURED_SERVICES,
+  MAX_RECOMMENDED_SERVICES,
+} from '../../../shared/docker/api/advice.ts';
 import { SEVERITIES, SUBJECT_TYPES } from '../../../shared/problems/kinds.ts';
 import { returns, type Section } from './operation.ts';
 import { array, boolean, integer, number, object, oneOf, ref, string, time } from './schema.ts';
@@ -125,6 +128,29 @@ export const ADVICE: Section = {
       ...READS,
       query: { 'tail?': integer('Number of log lines, from 0 to 100. The default is 10.') },
       responses: returns('The failures.', ref('Failures')),
+    },
+    'GET /cluster/service-usage': {
+      id: 'ClusterServiceUsage',
+      summary: 'Measure the current CPU and memory usage of services',
+      description:
+        "A service that does not exist, or is outside of the caller's scope, is omitted.",
+      role: 'viewer',
+      query: { service: string(`An ID. Repeat it for up to ${MAX_MEASURED_SERVICES} services.`) },
+      responses: returns(
+        'One result for each service. A figure that is unknown is absent.',
+        array(
+          object({
+            ServiceID: string(),
+            Tasks: integer('The number of tasks that the figures include.'),
+            'CPU?': number(
+              'The sum in cores, averaged since the previous request or over about a minute at most.',
+            ),
+            'MemoryBytes?': integer("The sum of the tasks' working sets."),
+            'MaxMemoryBytes?': integer('The largest working set of a task.'),
+            Warnings: array(string(), 'Why tasks are missing from the figures.'),
+          }),
+        ),
+      ),
     },
     'GET /recommendations': {
       id: 'ServiceRecommend',

@@ -15,7 +15,12 @@ export const DISK_USAGE: Section = {
       description:
         'A host that is not a manager reports only itself, and requires the hosts permission.',
       role: 'viewer',
-      query: { 'node?': array(string(), 'Host names or IDs. The default is all nodes.') },
+      query: {
+        'node?': array(string(), 'Host names or IDs. The default is all nodes.'),
+        'disksOnly?': boolean(
+          'Report only `Disks`, which needs no measurement. Nodes before 0.4.0 also report `Volumes`.',
+        ),
+      },
       responses: returns(
         'The result of each node.',
         object({

@@ -88,3 +88,21 @@ export type RecommendationJson = Readonly<{
   }>;
   Notes: readonly string[];
 }>;
+
+/** Maximum number of services in one request to `GET /cluster/service-usage`. */
+export const MAX_MEASURED_SERVICES = 50;
+
+/** One element of the response of `GET /cluster/service-usage`. A figure that is unknown is absent. */
+export type ServiceUsageJson = Readonly<{
+  ServiceID: string;
+  /** The number of tasks that the figures include. */
+  Tasks: number;
+  /** The sum of the tasks' usage, in cores. */
+  CPU?: number;
+  /** The sum of the tasks' working sets. */
+  MemoryBytes?: number;
+  /** The largest working set of a task. */
+  MaxMemoryBytes?: number;
+  /** Why tasks are missing from the figures. */
+  Warnings: readonly string[];
+}>;

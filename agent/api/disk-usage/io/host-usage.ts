@@ -22,6 +22,7 @@ import type { ContainerdImages } from '../../../image/images.ts';
 import type { HostPaths } from '../../../settings/paths.ts';
 import { containerSizes } from '../../engine/containers/container-sizes.ts';
 import { type ImageLayers, imageBytes } from '../image-bytes.ts';
+import type { UsageDetail } from '../routes.ts';
 
 export type HostUsageDeps = Readonly<{
   paths: HostPaths;
@@ -57,7 +58,9 @@ export class HostUsage {
   }
 
   /** Returns the usage. A volume is `Unused` if no container uses it, although a service still can. */
-  async report(withStores: boolean): Promise<HostDiskUsageJson> {
+  async report(detail: UsageDetail): Promise<HostDiskUsageJson> {
+    if (detail === 'disks') return { Disks: this.#disks(), Stores: [], Volumes: [] };
+    const withStores = detail === 'stores';
     const [sizes, Volumes] = await Promise.all([withStores && this.#sizes(), this.#volumes()]);
     const isMeasured = Volumes.every(({ UsedBytes }) => UsedBytes !== undefined);
     const volumes = isMeasured && { volumes: sum(Volumes.map(({ UsedBytes = 0 }) => UsedBytes)) };

@@ -136,8 +136,8 @@ function controlClient(
     serviceFailures: (service, signal) =>
       link.unary(ControlService.getServiceFailures, { service }, read(signal)),
     findAccessLogs: (signal) => link.unary(ControlService.findAccessLogs, {}, read(signal)),
-    findUsageNodes: (services, signal) =>
-      link.unary(ControlService.findUsageNodes, { services }, read(signal)),
+    findUsageNodes: (request, signal) =>
+      link.unary(ControlService.findUsageNodes, request, read(signal)),
     checkChanges: (changes, signal) =>
       link.unary(ControlService.checkChanges, { changes }, read(signal)),
     createRelease: (request, signal) =>

@@ -3,9 +3,10 @@ import type {
   NodeOomKills,
   UsageNode,
 } from '../../../../shared/gen/shoal/v1/advice.ts';
-import type { Node, Service } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { type Node, type Service, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { failureCause } from '../../../../shared/model/service/task-failure.ts';
 import { serverOf } from '../../../model/node-server.ts';
+import { isDown } from '../../../model/node-state.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 /** Maximum number of nodes that one request queries. */
@@ -48,6 +49,26 @@ export function usageNodes(
     }),
     nodes: [...selected].flatMap((id) => view.get('node', id) ?? []).map(usageNode),
   };
+}
+
+/** Selects the nodes that are up and have running tasks of services. */
+export function runningUsageNodes(
+  view: ReadView,
+  services: readonly Service[],
+): FindUsageNodesResponse {
+  const selected = new Map<string, Node>();
+  const ofServices = services.map(({ id }) => {
+    const running = [...view.tasksOfService(id)].filter(
+      ({ status }) => status?.state === TaskState.RUNNING,
+    );
+    const nodes = [...new Set(running.map(({ nodeId }) => nodeId))]
+      .flatMap((nodeId) => view.get('node', nodeId) ?? [])
+      .filter((node) => !isDown(node));
+    for (const node of nodes) if (selected.size < MAX_NODES) selected.set(node.id, node);
+    const nodeIds = nodes.map((node) => node.id).filter((nodeId) => selected.has(nodeId));
+    return { serviceId: id, nodeIds, skippedNodes: nodes.length - nodeIds.length, oomKills: [] };
+  });
+  return { services: ofServices, nodes: [...selected.values()].map(usageNode) };
 }
 
 /** Returns the nodes that have current or past tasks of a service, those with the most OOM kills first. */

@@ -1,4 +1,5 @@
 import type { Caller } from '../../../../shared/access/caller.ts';
+import { can } from '../../../../shared/access/can.ts';
 import type { Service } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { find } from '../../../model/find.ts';
 import { toStoreObject } from '../../../store/tables.ts';
@@ -10,4 +11,15 @@ export function readableService(view: ReadView, caller: Caller, reference: strin
   const service = find(view, 'service', reference);
   checkPermission(caller, 'read', subjectOf(view, toStoreObject('service', service)));
   return service;
+}
+
+/** Returns those services with the given ids that exist and that the caller is allowed to read. */
+export function readableServices(
+  view: ReadView,
+  caller: Caller,
+  ids: readonly string[],
+): Service[] {
+  return ids
+    .flatMap((id) => view.get('service', id) ?? [])
+    .filter((service) => can(caller, 'read', subjectOf(view, toStoreObject('service', service))));
 }

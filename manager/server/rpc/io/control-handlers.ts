@@ -11,8 +11,11 @@ import type { AuthorizedControl } from '../../../api/control/authorized-control.
 import { type BackupDeps, backup } from '../../../api/control/backups/backup.ts';
 import type { Control } from '../../../api/control/control.ts';
 import { accessLogSources } from '../../../api/control/ingress/access-log-sources.ts';
-import { usageNodes } from '../../../api/control/nodes/usage-nodes.ts';
-import { readableService } from '../../../api/control/permissions/readable-service.ts';
+import { runningUsageNodes, usageNodes } from '../../../api/control/nodes/usage-nodes.ts';
+import {
+  readableService,
+  readableServices,
+} from '../../../api/control/permissions/readable-service.ts';
 import { autoscaleMetrics, managerMetrics } from '../../../api/control/reads/metrics.ts';
 import { readProblems } from '../../../api/control/reads/problems.ts';
 import { findTaskContainer } from '../../../api/control/reads/task-container.ts';
@@ -232,7 +235,9 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
       }),
     ),
     findUsageNodes: handleUnary(
-      methods.here(ControlService.findUsageNodes.path, ({ services }, _signal, caller) => {
+      methods.here(ControlService.findUsageNodes.path, ({ services, running }, _signal, caller) => {
+        if (running)
+          return runningUsageNodes(deps.store, readableServices(deps.store, caller.user, services));
         const found = services.map((service) => readableService(deps.store, caller.user, service));
         return usageNodes(deps.store, found, deps.clock.now());
       }),

@@ -46,6 +46,11 @@ export interface FailedSlot {
 export interface FindUsageNodesRequest {
   /** Ids or names. */
   services: string[];
+  /**
+   * Selects only the nodes that run tasks of the services now. `services` must be ids. A service that does not exist, or
+   * that the caller is not allowed to read, is omitted from the response.
+   */
+  running: boolean;
 }
 
 export interface FindUsageNodesResponse {
@@ -431,13 +436,16 @@ export const FailedSlot: MessageFns<FailedSlot> = {
 };
 
 function createBaseFindUsageNodesRequest(): FindUsageNodesRequest {
-  return { services: [] };
+  return { services: [], running: false };
 }
 
 export const FindUsageNodesRequest: MessageFns<FindUsageNodesRequest> = {
   encode(message: FindUsageNodesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.services) {
       writer.uint32(10).string(v!);
+    }
+    if (message.running !== false) {
+      writer.uint32(16).bool(message.running);
     }
     return writer;
   },
@@ -463,6 +471,14 @@ export const FindUsageNodesRequest: MessageFns<FindUsageNodesRequest> = {
             message.services.push(reader.string());
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.running = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -481,6 +497,7 @@ export const FindUsageNodesRequest: MessageFns<FindUsageNodesRequest> = {
   fromPartial(object: DeepPartial<FindUsageNodesRequest>): FindUsageNodesRequest {
     const message = createBaseFindUsageNodesRequest();
     message.services = object.services?.map((e) => e) || [];
+    message.running = object.running ?? false;
     return message;
   },
 };

@@ -2,7 +2,11 @@
 import { Readable } from 'node:stream';
 import anyTest, { type TestFn } from 'ava';
 import { imageBytes } from '../../../../agent/api/disk-usage/image-bytes.ts';
-import { type DiskUsageDeps, diskUsageRoutes } from '../../../../agent/api/disk-usage/routes.ts';
+import {
+  type DiskUsageDeps,
+  diskUsageRoutes,
+  nodeDiskUsageRoutes,
+} from '../../../../agent/api/disk-usage/routes.ts';
 import { type Dispatch, engineDispatch } from '../../../../agent/api/engine/dispatch.ts';
 import { diskUsageText } from '../../../../cli/output/disk-usage.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
@@ -136,6 +140,43 @@ test("a manager relays another node's usage, and rejects an unknown node", async
   const { body } = await send(dispatch, SOCKET_CALLER, 'GET /cluster/disk-usage?node=h2');
   t.like(body, { Nodes: [{ Hostname: 'h2', Usage: storeUsage }] });
   t.like(await send(dispatch, SOCKET_CALLER, 'GET /cluster/disk-usage?node=h9'), { status: 404 });
+});
+
+test('with disksOnly, neither the manager nor the other node measures anything', async (t) => {
+  const { host } = t.context;
+  const details: string[] = [];
+  const report = async (detail: string) => {
+    details.push(detail);
+    return host.storeUsage;
+  };
+  const node = engineDispatch(nodeDiskUsageRoutes({ report }));
+  const deps = partialFake<DiskUsageDeps>({
+    access: partialFake({
+      controlIfManager: () =>
+        ({
+          list: async () => ({ objects: [...host.store.all('node')] }),
+          listVolumeLocations: async () => ({ locations: [] }),
+        }) as never,
+    }),
+    membership: partialFake({
+      localStatus: () => host.localStatus,
+      clusterVolumePresence: () => 'none-before' as const,
+    }),
+    usage: { report },
+    hosts: {
+      send: async (_node, { target }) => {
+        await send(node, SOCKET_CALLER, `GET ${target}`);
+        return { kind: 'empty', status: 204 };
+      },
+    },
+    hostname: 'h1',
+    clock: systemClock,
+  });
+  const dispatch = engineDispatch(diskUsageRoutes(deps));
+  await send(dispatch, SOCKET_CALLER, 'GET /cluster/disk-usage?disksOnly=1');
+  await send(dispatch, SOCKET_CALLER, 'GET /cluster/disk-usage');
+  await send(dispatch, SHOP, 'GET /cluster/disk-usage');
+  t.deepEqual(details, ['disks', 'disks', 'stores', 'stores', 'volumes', 'volumes']);
 });
 
 test('a scoped operator can remove only the unused local volumes of the scope', async (t) => {

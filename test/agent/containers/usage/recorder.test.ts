@@ -58,6 +58,7 @@ class Host {
     };
     return {
       days: () => recorder.profiles(['web']).web?.days ?? [],
+      current: () => recorder.current(['web']),
       emit,
       begin: (config: ContainerConfig) => {
         this.running.push(config);
@@ -164,4 +165,26 @@ test('a damaged file does not stop the recording', async (t) => {
   await shoald.exit(config, true);
   await shoald.stop();
   t.true(isProfiles(JSON.parse(host.saved)));
+});
+
+test('current() averages the CPU usage since its previous call, and records nothing', async (t) => {
+  const host = new Host();
+  const config = taskContainer();
+  const shoald = await host.start();
+  await shoald.begin(config);
+  await shoald.begin(taskContainer({ labels: { [SERVICE_ID_LABEL]: 'other' } }));
+  const after = async (ms: number, cpuNs: number, workingSetBytes: number) => {
+    await host.clock.advance(ms);
+    host.set(config, { cpuNs, workingSetBytes });
+    return shoald.current();
+  };
+  t.deepEqual(await after(100, 1e8, 1), [{ serviceId: 'web', memoryBytes: 1 }]);
+  t.deepEqual(await after(1_900, 2e9, 2), [{ serviceId: 'web', cores: 1, memoryBytes: 2 }]);
+  t.like(await after(4_000, 3e9, 3), [{ cores: 0.25, memoryBytes: 3 }]);
+  t.like(await after(10, 3e9, 4), [{ cores: 0.25, memoryBytes: 4 }]);
+  t.deepEqual(shoald.days(), []);
+  // The last round was 10 s before this call, and the previous call is too old to count.
+  t.like(await after(2 * MINUTE_MS + 3_990, 8e9, 5), [{ cores: 0.5 }]);
+  await shoald.exit(config, false);
+  t.deepEqual(shoald.current(), []);
 });
