@@ -1,6 +1,5 @@
 import { causeText, objectText } from '../shared/dashboard/problem-text.ts';
 import {
-  addressText,
   certificateText,
   isExpired,
   percentText,
@@ -10,6 +9,7 @@ import {
 import type { Level } from '../shared/dashboard/tasks.ts';
 import type { ProblemJson } from '../shared/docker/api/problems.ts';
 import type { RouteJson } from '../shared/docker/api/routes.ts';
+import { addressesOf } from './addresses.ts';
 
 const LEVEL_ORDER: readonly Level[] = ['bad', 'busy', 'ok', 'off'];
 
@@ -20,12 +20,20 @@ export function httpRouteRows(
   routes: readonly RouteJson[],
   problems: readonly ProblemJson[],
   nowMs: number,
+  httpsPort?: number,
 ): HttpRouteRow[] {
   const rank = ({ level }: HttpRouteRow) => LEVEL_ORDER.indexOf(level);
-  return routes.map((route) => rowOf(route, problems, nowMs)).sort((a, b) => rank(a) - rank(b));
+  return routes
+    .map((route) => rowOf(route, problems, nowMs, httpsPort))
+    .sort((a, b) => rank(a) - rank(b));
 }
 
-function rowOf(route: RouteJson, problems: readonly ProblemJson[], nowMs: number) {
+function rowOf(
+  route: RouteJson,
+  problems: readonly ProblemJson[],
+  nowMs: number,
+  httpsPort: number | undefined,
+) {
   const { ServiceID, ServiceName, Name, Hosts, Port, ReadyBackends, DesiredBackends } = route;
   const problem = problemOf(route, problems);
   const error = errorOf(route);
@@ -42,7 +50,11 @@ function rowOf(route: RouteJson, problems: readonly ProblemJson[], nowMs: number
     key: `${ServiceID}/${Name}`,
     serviceId: ServiceID,
     serviceName: ServiceName,
-    addresses: Hosts.map((host) => addressText(host, route)).join(', '),
+    addresses: addressesOf(
+      Hosts.map(({ Host }) => Host),
+      route.Path,
+      httpsPort,
+    ),
     level: problem ? 'bad' : error === '' ? levelOf(route) : 'busy',
     note: notes.filter(Boolean).join(' · '),
     ready: ReadyBackends,

@@ -16,10 +16,12 @@ import type { PortJson } from '../shared/docker/api/service-spec.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../shared/docker/api/swarm.ts';
 import { withoutDigest } from '../shared/docker/reference.ts';
 import { STACK_LABEL } from '../shared/labels/names.ts';
+import { routesOf } from '../shared/model/http/routes.ts';
 import { completions } from '../shared/model/jobs/completions.ts';
 import { hostAddressesOf } from '../shared/model/network/port-address.ts';
 import { expectedTasks } from '../shared/model/service/expected-tasks.ts';
 import { updateObstacle } from '../shared/model/service/waiting.ts';
+import { type Address, addressesOf } from './addresses.ts';
 
 export type ServiceRow = Readonly<{
   id: string;
@@ -29,6 +31,9 @@ export type ServiceRow = Readonly<{
   image: string;
   /** Published ports, such as `8080:80`. */
   ports: readonly string[];
+  addresses: readonly Address[];
+  /** The memory limit of each task, or 0 without a limit. */
+  memoryLimitBytes: number;
   updatedAt: string;
   kind: 'replicated' | 'global' | 'job';
   running: number;
@@ -56,6 +61,8 @@ export type NodeRow = Readonly<{
   state: string;
   isReady: boolean;
   availability: string;
+  /** What the node's drain still waits for, or empty. */
+  drainProgress: string;
   level: Level;
   reason: string;
   tasks: number;
@@ -78,6 +85,8 @@ export type Cluster = Readonly<{
   /** The managers' list of problems, most severe first. Undefined if their version is too old. */
   problems: readonly ProblemJson[] | undefined;
   operations: readonly OperationJson[];
+  /** The HTTPS port of the proxies. Undefined if no service has a route. */
+  httpsPort: number | undefined;
 }>;
 
 /** The responses that an older daemon does not have. */
@@ -85,6 +94,7 @@ type Reports = Readonly<{
   loads?: readonly NodeLoadJson[] | undefined;
   problems?: readonly ProblemJson[] | undefined;
   operations?: readonly OperationJson[] | undefined;
+  httpsPort?: number | undefined;
 }>;
 
 const PAUSED_UPDATE_STATES = new Set(['paused', 'rollback_paused']);
@@ -113,7 +123,7 @@ export function clusterOf(
   services: readonly ServiceJson[],
   nodes: readonly NodeJson[],
   summary: TaskSummaryJson,
-  { loads = [], problems, operations }: Reports = {},
+  { loads = [], problems, operations, httpsPort }: Reports = {},
 ): Cluster {
   const loadOf = new Map(loads.map((load) => [load.NodeID, load]));
   const usageOf = new Map(summary.Nodes.map((usage) => [usage.NodeID, usage]));
@@ -126,13 +136,16 @@ export function clusterOf(
   );
   const drains = operations?.filter(({ Kind }) => Kind === 'drain');
   const serviceRows = services
-    .map((one) => serviceRow(one, causes.get(one.ID) ?? '', shortageOf.get(one.ID) ?? ''))
+    .map((one) =>
+      serviceRow(one, causes.get(one.ID) ?? '', shortageOf.get(one.ID) ?? '', httpsPort),
+    )
     .sort(byLevelAndName);
   const nodeRows = nodes
     .map((node) =>
       nodeRow(node, {
         cause: causes.get(node.ID) ?? '',
-        isDraining: drains?.some((drain) => drain.Object?.ID === node.ID),
+        drainProgress:
+          drains && (drains.find((drain) => drain.Object?.ID === node.ID)?.Progress ?? ''),
         usage: usageOf.get(node.ID),
         load: loadOf.get(node.ID),
       }),
@@ -145,6 +158,7 @@ export function clusterOf(
     nameOf: (id) => names.get(id),
     problems,
     operations: operations ?? [],
+    httpsPort,
   };
 }
 
@@ -161,6 +175,13 @@ export function shownTask(task: TaskRow, { nodes }: Cluster): TaskRow {
   );
 }
 
+/** Reports whether the scheduler has found no node for a task. */
+export function isUnplaced({ state, isWanted, reason, serviceId }: TaskRow): boolean {
+  return (
+    state === 'pending' && isWanted && reason.startsWith('no suitable node') && serviceId !== ''
+  );
+}
+
 /** Sort order that puts unhealthy objects first. */
 const ORDER: Readonly<Record<Level, number>> = { bad: 0, busy: 1, ok: 2, off: 2 };
 
@@ -168,7 +189,12 @@ function byLevelAndName(a: ServiceRow | NodeRow, b: ServiceRow | NodeRow): numbe
   return ORDER[a.level] - ORDER[b.level] || compareNames(a.name, b.name);
 }
 
-function serviceRow(service: ServiceJson, reason: string, shortage: string): ServiceRow {
+function serviceRow(
+  service: ServiceJson,
+  reason: string,
+  shortage: string,
+  httpsPort: number | undefined,
+): ServiceRow {
   const { Spec, ServiceStatus, UpdateStatus } = service;
   const { RunningTasks: running = 0, DesiredTasks: wanted = 0 } = ServiceStatus ?? {};
   const expected = expectedTasks(service);
@@ -190,6 +216,10 @@ function serviceRow(service: ServiceJson, reason: string, shortage: string): Ser
     stack: Spec.Labels?.[STACK_LABEL] ?? '',
     image: imageName(Spec.TaskTemplate.ContainerSpec?.Image ?? ''),
     ports: (service.Endpoint?.Ports ?? []).map(portText),
+    addresses: routesOf(Spec.Labels ?? {}).flatMap(({ hosts, path }) =>
+      addressesOf(hosts, path, httpsPort),
+    ),
+    memoryLimitBytes: Spec.TaskTemplate.Resources?.Limits?.MemoryBytes ?? 0,
     updatedAt: service.UpdatedAt ?? '',
     kind,
     running,
@@ -219,17 +249,17 @@ function portText({ Name, PublishedPort, TargetPort, Protocol }: PortJson): stri
 type NodeFacts = Readonly<{
   /** The cause of the node's most severe problem, or empty. */
   cause: string;
-  /** Undefined if the daemon does not report its operations. */
-  isDraining: boolean | undefined;
+  /** Empty without a drain in progress. Undefined if the daemon does not report its operations. */
+  drainProgress: string | undefined;
   usage: TaskSummaryJson['Nodes'][number] | undefined;
   load: NodeLoadJson | undefined;
 }>;
 
-function nodeRow(node: NodeJson, { cause, isDraining, usage, load }: NodeFacts): NodeRow {
+function nodeRow(node: NodeJson, { cause, drainProgress, usage, load }: NodeFacts): NodeRow {
   const { Spec, Status, Description, ManagerStatus } = node;
   const { NanoCPUs = 0, MemoryBytes = 0 } = Description.Resources ?? {};
   const isReady = Status.State === 'ready';
-  const state = nodeState(node, isDraining);
+  const state = nodeState(node, drainProgress === undefined ? undefined : drainProgress !== '');
   return {
     id: node.ID,
     name: Description.Hostname || node.ID.slice(0, 12),
@@ -238,6 +268,7 @@ function nodeRow(node: NodeJson, { cause, isDraining, usage, load }: NodeFacts):
     state,
     isReady,
     availability: Spec.Availability,
+    drainProgress: drainProgress ?? '',
     level: cause !== '' ? 'bad' : (NODE_LEVELS[state] ?? 'busy'),
     reason: cause || (Status.Message ?? ''),
     tasks: usage?.Tasks ?? 0,

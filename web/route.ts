@@ -1,16 +1,14 @@
+/** The pages of daily work, which the navigation emphasizes. */
+export const MAIN_PAGES = ['overview', 'stacks', 'services', 'routes', 'nodes', 'backups'] as const;
 export const PAGES = [
-  'overview',
-  'services',
-  'stacks',
-  'routes',
-  'tasks',
-  'nodes',
-  'networks',
+  ...MAIN_PAGES,
   'volumes',
   'secrets',
-  'containers',
-  'events',
   'users',
+  'events',
+  'tasks',
+  'networks',
+  'containers',
 ] as const;
 export type PageName = (typeof PAGES)[number];
 

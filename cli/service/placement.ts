@@ -1,24 +1,7 @@
+import type { ExplanationJson } from '../../shared/docker/api/advice.ts';
 import type { Output } from '../autoscale/autoscale.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { table } from '../terminal/table.ts';
-
-/** The response of `GET /services/{id}/explain`. */
-export type ExplanationJson = Readonly<{
-  ServiceName: string;
-  Nodes: readonly Readonly<{
-    Hostname: string;
-    Refusal?: string;
-    TasksOfService: number;
-    Tasks: number;
-    Next: boolean;
-  }>[];
-  Tasks: readonly Readonly<{ Name: string; State: string; Hostname?: string; Reason: string }>[];
-  MoreTasks: number;
-  /** The rebalancing status, for services whose labels enable rebalancing. */
-  Rebalancing?: string;
-  /** The state or result of the latest update's canary. */
-  Canary?: string;
-}>;
 
 type PlannedJson = Readonly<{ Name: string; From?: string; To?: string; Reason?: string }>;
 

@@ -1,3 +1,4 @@
+import { routeUrl } from '../../shared/dashboard/route-text.ts';
 import type { PortJson } from '../../shared/docker/api/service-spec.ts';
 import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import type { HttpRoute } from '../../shared/model/http/http-route.ts';
@@ -46,8 +47,7 @@ export function readyAddress(nodes: readonly NodeJson[]): string | undefined {
 
 function routeUrls({ hosts, path }: HttpRoute, { httpsPort }: UrlBase): string[] {
   if (httpsPort === undefined) return [];
-  const port = httpsPort === 443 ? '' : `:${httpsPort}`;
-  return hosts.map((host) => `https://${host}${port}${path === '/' ? '' : path}`);
+  return hosts.map((host) => routeUrl(host, path, httpsPort));
 }
 
 function portAddresses(port: PortJson, { nodeAddress = SOME_NODE }: UrlBase): string[] {

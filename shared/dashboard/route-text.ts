@@ -10,6 +10,10 @@ export function addressText({ Host }: RouteHostJson, { Path }: RouteJson): strin
   return Path === '/' ? Host : `${Host}${Path}`;
 }
 
+export function routeUrl(host: string, path: string, httpsPort: number): string {
+  return `https://${host}${httpsPort === 443 ? '' : `:${httpsPort}`}${path === '/' ? '' : path}`;
+}
+
 /** Returns the problems with the routes of this route's service, and with the certificates of its host names. */
 export function problemsOfRoute(
   { ServiceID, Hosts }: RouteJson,

@@ -9,11 +9,7 @@ import { Engine } from '../../cli/engine/io/engine.ts';
 import { createAction, taskStatusAction } from '../../manager/store/tables.ts';
 import { changeObject } from '../../shared/compose/apply.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
-import {
-  NodeAvailability,
-  RouteCertificate,
-  TaskState,
-} from '../../shared/gen/shoal/v1/objects.ts';
+import { RouteCertificate, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { until } from '../e2e/support/cluster.ts';
 import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
 import { EngineHost } from '../support/engine-host.ts';
@@ -350,24 +346,6 @@ test.serial('the routes page shows traffic and problems, and opens the service',
   await engine.remove('/services/routed');
 });
 
-test.serial('a node can be drained and reactivated', async (t) => {
-  const { host, page } = t.context;
-  await row(page, 'nodes', 'h2').click();
-  const dialog = page.getByRole('dialog', { name: 'Node h2' });
-  for (const [button, wanted] of [
-    ['Drain', NodeAvailability.DRAIN],
-    ['Activate', NodeAvailability.ACTIVE],
-  ] as const) {
-    await dialog.getByRole('button', { name: `${button}…` }).click();
-    const question = page.getByRole('dialog', { name: `${button} h2` });
-    await question.getByRole('button', { name: button }).click();
-    await question.waitFor({ state: 'detached' });
-    const node = [...host.store.all('node')].find((each) => each.description?.hostname === 'h2');
-    t.is(node?.spec?.availability, wanted);
-  }
-  await dialog.getByRole('button', { name: 'Close' }).click();
-});
-
 test.serial('the dashboard shows why an update, a move and a reboot wait', async (t) => {
   const { engine, host, server, visitor } = t.context;
   const page = await visitor.newPage();
@@ -412,6 +390,12 @@ test.serial('the dashboard reports an unreachable manager and reconnects', async
   await page.getByRole('alert').getByText('Data may be outdated').waitFor();
   t.true(await row(page, 'services', 'web').isVisible());
   await page.getByText('Unknown until the manager responds').waitFor();
+  await row(page, 'services', 'web').click();
+  const dialog = opened(page, 'Service web');
+  await dialog.getByRole('alert').getByText('Data may be outdated').waitFor();
+  await dialog.getByText('The usage is unknown').waitFor();
+  await page.keyboard.press('Escape');
+  await dialog.waitFor({ state: 'detached' });
   host.localStatus = localStatus;
   await page.getByRole('alert').waitFor({ state: 'detached' });
   complaints.length = 0; // The browser logs every failed response.

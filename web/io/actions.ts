@@ -1,11 +1,12 @@
 import { removeStack } from '../../shared/compose/apply.ts';
+import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import { type Action, scaledTo, tasksText, withForceUpdate } from '../actions.ts';
 import type { NodeRow, ServiceRow } from '../model.ts';
 import type { ObjectRow } from '../objects.ts';
 import type { StackRow } from '../stacks.ts';
-import { change, cluster, remove } from './api.ts';
+import { change, cluster, post, remove } from './api.ts';
 
 export function scale({ id, name, wanted }: ServiceRow, isScaled: boolean): Action {
   const byLoad = isScaled ? ' Autoscaling may change the replica count again.' : '';
@@ -29,15 +30,6 @@ export function restart({ id, name, wanted }: ServiceRow): Action {
     effect: () => `Replaces ${tasksText(wanted)} with a rolling update.`,
     button: 'Restart',
     run: () => change<ServiceJson>(`services/${id}`, withForceUpdate),
-  };
-}
-
-export function rollBack({ id, name }: ServiceRow): Action {
-  return {
-    title: `Roll back ${name}`,
-    effect: () => 'Reverts the service to its previous settings and image, and replaces its tasks.',
-    button: 'Roll back',
-    run: () => change<ServiceJson>(`services/${id}`, (spec) => spec, '&rollback=previous'),
   };
 }
 
@@ -126,6 +118,25 @@ export function removeStackAction({ name, services, running }: StackRow): Action
     isDanger: true,
     run: async () => {
       await removeStack(cluster, name);
+    },
+  };
+}
+
+/** `onRequested` receives the number by which the status of the backups identifies the request. */
+export function backUpNow(
+  { Target, Volumes }: BackupJson,
+  onRequested: (request: number) => void,
+): Action {
+  const volumes = Volumes
+    ? 'Containers are paused while their volumes are copied, unless a volume is backed up live.'
+    : 'The schedule includes no volumes.';
+  return {
+    title: 'Back up now',
+    effect: () => `Writes a backup to ${Target}. ${volumes}`,
+    button: 'Back up',
+    run: async () => {
+      const { Requests } = await post<{ Requests: number }>('cluster/backup-schedule/run', {});
+      onRequested(Requests);
     },
   };
 }

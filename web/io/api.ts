@@ -24,6 +24,11 @@ export function get<T>(path: string, signal?: AbortSignal): Promise<T> {
   return getPage(API + path, signal);
 }
 
+/** Like `get`, for a route that waits for other nodes before its response starts. */
+export async function getSlow<T>(path: string, signal: AbortSignal): Promise<T> {
+  return (await call(API + path, { signal: withTimeout(signal) })).json() as Promise<T>;
+}
+
 /** Returns the query parameter for the filters of a list. */
 export function filtersQuery(filters: Readonly<Record<string, readonly string[]>>): string {
   return `filters=${encodeURIComponent(JSON.stringify(filters))}`;

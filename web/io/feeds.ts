@@ -4,6 +4,7 @@ import type { AutoscalingJson, NodeLoadJson } from '../../shared/docker/api/exte
 import type { OperationJson } from '../../shared/docker/api/operations.ts';
 import type { ProblemsJson } from '../../shared/docker/api/problems.ts';
 import type { FileJson, NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
+import { routesOf } from '../../shared/model/http/routes.ts';
 import { type EventRow, eventRow } from '../events.ts';
 import { type LogLine, LogReader } from '../log-frames.ts';
 import { type Cluster, clusterOf } from '../model.ts';
@@ -26,7 +27,7 @@ const PAST_EVENTS_S = 3_600;
 const MAX_LOG_LINES = 1_000;
 
 /** Wakes the polling loops, so that a change made in the dashboard shows immediately. */
-const changes = new EventTarget();
+export const changes = new EventTarget();
 export function refresh(): void {
   changes.dispatchEvent(new Event('wake'));
 }
@@ -41,23 +42,38 @@ export function watchCluster(onUpdate: (overview: Overview) => void, signal: Abo
     const isSame = version !== undefined && version === known?.version;
     return { summary, version, nodes: await fetchNodes(isSame ? known?.nodes : undefined, signal) };
   };
+  const servicesAndPort = async () => {
+    const services = await get<ServiceJson[]>('services?status=true', signal);
+    const hasRoutes = services.some(({ Spec }) => routesOf(Spec.Labels ?? {}).length > 0);
+    const ingress = hasRoutes
+      ? await get<{ HTTPSPort: number }>('cluster/ingress', signal).catch(ifOlderDaemon)
+      : undefined;
+    return { services, httpsPort: ingress?.HTTPSPort };
+  };
   const round = async () => {
     try {
-      const [services, { summary, version, nodes }, scaling, loads, listed, operations] =
-        await Promise.all([
-          get<ServiceJson[]>('services?status=true', signal),
-          summaryAndNodes(),
-          get<AutoscalingJson[]>('autoscale', signal),
-          get<NodeLoadJson[]>('cluster/load', signal).catch(ifOlderDaemon),
-          get<ProblemsJson>('problems', signal).catch(ifOlderDaemon),
-          get<OperationJson[]>('cluster/operations', signal).catch(ifOlderDaemon),
-        ]);
+      const [
+        { services, httpsPort },
+        { summary, version, nodes },
+        scaling,
+        loads,
+        listed,
+        operations,
+      ] = await Promise.all([
+        servicesAndPort(),
+        summaryAndNodes(),
+        get<AutoscalingJson[]>('autoscale', signal),
+        get<NodeLoadJson[]>('cluster/load', signal).catch(ifOlderDaemon),
+        get<ProblemsJson>('problems', signal).catch(ifOlderDaemon),
+        get<OperationJson[]>('cluster/operations', signal).catch(ifOlderDaemon),
+      ]);
       known = { version, nodes };
       now = {
         cluster: clusterOf(services, nodes, summary, {
           loads,
           problems: listed?.Problems,
           operations,
+          httpsPort,
         }),
         scaled: scaling.filter(({ Settings }) => Settings !== undefined),
         problem: '',

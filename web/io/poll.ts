@@ -10,12 +10,13 @@ export function poll(
   round: () => Promise<void>,
   signal: AbortSignal,
   wake: EventTarget = new EventTarget(),
+  minPauseMs = PAUSE_MS,
 ): void {
   const loop = async () => {
     while (!signal.aborted) {
       const startMs = performance.now();
       await round();
-      const pauseMs = Math.max(PAUSE_MS, PAUSE_RATIO * (performance.now() - startMs));
+      const pauseMs = Math.max(minPauseMs, PAUSE_RATIO * (performance.now() - startMs));
       await pause(pauseMs, wake, signal);
       await untilVisible(signal);
     }

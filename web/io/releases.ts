@@ -1,10 +1,12 @@
-// Reads the differences between the releases of a stack, and rolls back.
+// Reads the differences between the releases of a stack, and rolls back stacks and services.
+
 import type { DifferenceLine } from '../../shared/compose/io/difference.ts';
 import { compareSpecs, liveSpecs } from '../../shared/compose/io/rollback-preview.ts';
 import { stackPath } from '../../shared/compose/release.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import { cluster } from './api.ts';
+import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import { change, cluster } from './api.ts';
 
 type Difference = readonly DifferenceLine[];
 type Specs = readonly ServiceSpecJson[];
@@ -36,6 +38,30 @@ export async function modifications(
 
 export async function rollBackStack(stack: string, to: number): Promise<void> {
   await cluster.post(`${stackPath(stack)}/rollback`, { To: to });
+}
+
+/** Returns what a rollback of a service would change, and a function that starts exactly that rollback. */
+export async function previewServiceRollback(
+  id: string,
+  stack: string,
+  isScaled: boolean,
+): Promise<Readonly<{ difference: Difference; start: () => Promise<void> }>> {
+  const { Spec, PreviousSpec } = await cluster.getForUpdate<ServiceJson>(`/services/${id}`);
+  if (PreviousSpec === undefined) throw new Error('The service has no previous version.');
+  // The autoscaler owns the replica count, which a rollback keeps and which can change at any time.
+  const textOf = (spec: ServiceSpecJson) =>
+    JSON.stringify(isScaled ? { ...spec, Mode: Spec.Mode } : spec);
+  const plain = (spec: ServiceSpecJson) => [JSON.parse(textOf(spec)) as ServiceSpecJson];
+  const ifUnchanged = (current: ServiceSpecJson) => {
+    if (textOf(current) === textOf(Spec)) return current;
+    throw new Error(
+      'The service has changed since this preview. Close the preview and open it again.',
+    );
+  };
+  return {
+    difference: await compareSpecs(cluster, stack, plain(Spec), plain(PreviousSpec)),
+    start: () => change<ServiceJson>(`services/${id}`, ifUnchanged, '&rollback=previous'),
+  };
 }
 
 async function specsOf(stack: string, number: number): Promise<Specs> {

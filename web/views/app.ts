@@ -1,12 +1,12 @@
 import { h } from 'preact';
-import { useCallback, useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Action } from '../actions.ts';
 import type { EventRow } from '../events.ts';
 import { type Overview as Seen, watchCluster, watchEvents } from '../io/feeds.ts';
 import { fetchSession as loadSession } from '../io/session.ts';
 import { faultsOf } from '../model.ts';
 import { changeDeniedReason, type SessionInfo } from '../permissions.ts';
-import { hashOf, parseRoute, type Route } from '../route.ts';
+import { hashOf, type PageName, parseRoute, type Route } from '../route.ts';
 import { stacksOf } from '../stacks.ts';
 import { Container } from './container.ts';
 import { Confirm } from './dialog.ts';
@@ -17,6 +17,7 @@ import { MaintenanceBanner, useMaintenance } from './maintenance.ts';
 import { Navigation, TITLES } from './navigation.ts';
 import { Node } from './node.ts';
 import { Objects } from './objects.ts';
+import { OutdatedReason } from './outdated.ts';
 import { Overview } from './overview.ts';
 import { ActionButton, type ViewContext } from './parts.ts';
 import { Service } from './service.ts';
@@ -26,10 +27,14 @@ import { TaskView } from './task.ts';
 import { TaskTable } from './task-table.ts';
 
 const Editor = lazy(async () => (await import('./editor.ts')).Editor);
+const Backups = lazy(async () => (await import('./backups.ts')).Backups);
 const HttpRoutes = lazy(async () => (await import('./http-routes.ts')).HttpRoutes);
 const Volumes = lazy(async () => (await import('./volumes.ts')).Volumes);
 const Users = lazy(async () => (await import('./users.ts')).Users);
 const NewService = lazy(async () => (await import('./new-service.ts')).NewService);
+
+/** The pages that offer to create a service and to deploy a stack. */
+const CREATING_PAGES: readonly PageName[] = ['overview', 'stacks', 'services'];
 
 export function App() {
   const [{ cluster, scaled, problem }, setSeen] = useState<Seen>({
@@ -44,6 +49,7 @@ export function App() {
   const [route, navigate] = useRoute();
   const searchBox = useSearchKey();
   const maintenance = useMaintenance();
+  useLayoutEffect(() => setSearch(''), [route.page]);
   useEffect(() => {
     const stop = new AbortController();
     watchCluster(setSeen, stop.signal);
@@ -93,7 +99,7 @@ export function App() {
             onInput: (event: Event) => setSearch((event.currentTarget as HTMLInputElement).value),
           }),
         ),
-        shared && h(CreateButtons, { shared }),
+        shared && CREATING_PAGES.includes(route.page) && h(CreateButtons, { shared }),
       ),
       h(LostManager, { problem, others: session?.others ?? [], hasShown: cluster !== undefined }),
       h(MaintenanceBanner, { status: maintenance }),
@@ -103,7 +109,7 @@ export function App() {
         shared && h(Page, { route, shared, scaled, events, problem }),
       ),
     ),
-    shared && h(OpenDialog, { route, shared }),
+    shared && h(OutdatedReason.Provider, { value: problem }, h(OpenDialog, { route, shared })),
     action && h(Confirm, { key: action.title, action, close: () => setAction(undefined) }),
   );
 }
@@ -150,6 +156,8 @@ function Page({ route, shared, scaled, events, problem }: PageProps) {
       return h(TaskTable, { shared });
     case 'nodes':
       return h(Nodes, { shared });
+    case 'backups':
+      return h(Backups, { shared });
     case 'volumes':
       return h(Volumes, { shared });
     case 'users':
@@ -175,7 +183,7 @@ function OpenDialog({ route, shared }: Readonly<{ route: Route; shared: ViewCont
     }
     case 'node': {
       const node = cluster.nodes.find((each) => each.id === id);
-      return node && h(Node, { key, node, shared, close });
+      return node && h(Node, { key, node, shared, tab, show, close });
     }
     case 'task':
       return h(TaskView, { key, id, shared, tab, show, close });

@@ -2,6 +2,7 @@ import { type ComponentChildren, h } from 'preact';
 import type { Level } from '../../shared/dashboard/tasks.ts';
 import { Dialog } from './dialog.ts';
 import { Icon } from './icons.ts';
+import { OutdatedNotice } from './outdated.ts';
 import { StatusDot } from './parts.ts';
 
 type Tab = Readonly<{ name: string; label: string; draw: () => ComponentChildren }>;
@@ -12,6 +13,8 @@ type Props = Readonly<{
   name: string;
   level: Level;
   facts: readonly string[];
+  /** Figures and links that are shown below the facts. */
+  summary?: ComponentChildren;
   /** The reason why the object is unhealthy. */
   problem?: string;
   /** What the object waits for. */
@@ -44,6 +47,8 @@ export function Details(props: Props) {
         h(Icon, { name: 'close' }),
       ),
     ),
+    h(OutdatedNotice, null),
+    props.summary,
     problem !== '' && h('p', { class: 'problem' }, problem),
     props.notices?.map((text) => h('p', { key: text, class: 'problem notice' }, text)),
     props.diagnosis,

@@ -1,26 +1,32 @@
 import { h } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
 import type { RoutesJson } from '../../shared/docker/api/routes.ts';
+import { searchTextsOf } from '../addresses.ts';
 import { type HttpRouteRow, httpRouteRows } from '../http-routes.ts';
-import { get } from '../io/api.ts';
-import { messageOf } from '../io/feeds.ts';
-import { poll } from '../io/poll.ts';
 import { faultsOf } from '../model.ts';
 import { List } from './list.ts';
 import { matches } from './overview.ts';
-import { Panel, Replicas, StatusDot, type ViewContext } from './parts.ts';
+import { Headings, Links, Panel, Replicas, StatusDot, type ViewContext } from './parts.ts';
 import { emptyText } from './tables.ts';
+import { outdatedText, usePolled } from './use-polled.ts';
 
 const MAX_PROXY_PROBLEMS = 3;
-const HEADINGS = ['', 'Route', 'Ready', 'Certificate', 'Requests/s', 'Errors', 'Median', 'p95'];
+const HEADINGS = ['Route', 'Ready', 'Certificate', 'Requests/s', 'Errors', 'Median', 'p95'];
 
 /** The list page for HTTP routes. A row opens the route's service. */
 export function HttpRoutes({ shared }: Readonly<{ shared: ViewContext }>) {
   const { cluster, query, navigate } = shared;
-  const { listed, problem } = useRoutes();
-  const nowMs = Date.parse(listed?.Now ?? '');
-  const rows = httpRouteRows(listed?.Routes ?? [], faultsOf(cluster.problems), nowMs).filter(
-    ({ addresses, serviceName }) => matches(query, addresses, serviceName),
+  const polled = usePolled<RoutesJson>('routes');
+  const { last: listed } = polled;
+  const problem = outdatedText(polled);
+  // Only for an older daemon does the browser's clock replace the daemon's.
+  const nowMs = listed?.Now === undefined ? Date.now() : Date.parse(listed.Now);
+  const rows = httpRouteRows(
+    listed?.Routes ?? [],
+    faultsOf(cluster.problems),
+    nowMs,
+    cluster.httpsPort,
+  ).filter(({ addresses, serviceName }) =>
+    matches(query, serviceName, ...searchTextsOf(addresses)),
   );
   const problems = [...(problem === '' ? [] : [problem]), ...(listed ? proxyProblems(listed) : [])];
   const proxies = listed?.Proxies ?? 0;
@@ -39,12 +45,7 @@ export function HttpRoutes({ shared }: Readonly<{ shared: ViewContext }>) {
         ),
     },
     problems.map((text) => h('p', { key: text, class: 'problem', role: 'alert' }, text)),
-    rows.length > 0 &&
-      h(
-        'div',
-        { class: 'cells http-route headings', 'aria-hidden': 'true' },
-        HEADINGS.map((text) => h('span', { key: text }, text)),
-      ),
+    rows.length > 0 && h(Headings, { kind: 'http-route', texts: HEADINGS }),
     h(List<HttpRouteRow>, {
       label: 'routes',
       items: rows,
@@ -57,27 +58,6 @@ export function HttpRoutes({ shared }: Readonly<{ shared: ViewContext }>) {
       draw: drawRoute,
     }),
   );
-}
-
-function useRoutes() {
-  const [listed, setListed] = useState<RoutesJson>();
-  const [problem, setProblem] = useState('');
-  useEffect(() => {
-    const stop = new AbortController();
-    const round = async () => {
-      try {
-        const routes = await get<RoutesJson>('routes', stop.signal);
-        // Only for an older daemon does the browser's clock replace the daemon's.
-        setListed({ Now: new Date().toISOString(), ...routes });
-        setProblem('');
-      } catch (error) {
-        if (!stop.signal.aborted) setProblem(messageOf(error));
-      }
-    };
-    poll(round, stop.signal);
-    return () => stop.abort();
-  }, []);
-  return { listed, problem };
 }
 
 function proxyProblems({ Routes, Proxies, ProxyProblems }: RoutesJson): string[] {
@@ -103,11 +83,15 @@ function drawRoute(row: HttpRouteRow) {
     h(
       'span',
       { class: 'two' },
-      h('span', { class: 'name', title: addresses }, addresses),
+      h(
+        'span',
+        { class: 'name', title: addresses.map(({ text }) => text).join(', ') },
+        h(Links, { addresses }),
+      ),
       h('span', { class: level === 'bad' ? 'reason bad' : 'quiet', title: note }, note),
     ),
     h(Replicas, { running: ready, wanted: desired, level: ready < desired ? 'busy' : 'ok' }),
-    h('span', { class: 'quiet', title: issuer }, certificate),
+    h('span', { class: 'certificate quiet', title: issuer }, certificate),
     figure('Requests per second', row.requests),
     figure('Responses with a 5xx status', row.errors),
     figure('Median latency', row.p50),

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { signOut } from '../io/session.ts';
 import { savedTheme, showTheme } from '../io/theme.ts';
 import { canManageUsers, type SessionInfo } from '../permissions.ts';
-import { hashOf, PAGES, type PageName } from '../route.ts';
+import { hashOf, MAIN_PAGES, PAGES, type PageName } from '../route.ts';
 import { nextTheme } from '../theme.ts';
 import { Icon } from './icons.ts';
 import { PasswordForm } from './password.ts';
@@ -15,6 +15,7 @@ export const TITLES: Readonly<Record<PageName, string>> = {
   routes: 'Routes',
   tasks: 'Tasks',
   nodes: 'Nodes',
+  backups: 'Backups',
   networks: 'Networks',
   volumes: 'Volumes',
   secrets: 'Secrets',
@@ -30,15 +31,35 @@ type Props = Readonly<{
   session: SessionInfo | undefined;
 }>;
 
-/** The navigation bar. It is a sidebar, or a bottom bar on phones. */
+const isMain = (page: PageName) => MAIN_PAGES.some((name) => name === page);
+
+/** The navigation bar. It is a sidebar, or on phones a bottom bar whose button "More" shows the other pages. */
 export function Navigation({ page, badges, session }: Props) {
   const [theme, setTheme] = useState(savedTheme);
   const [isChanging, setChanging] = useState(false);
+  const [isExpanded, setExpanded] = useState(false);
   const changeTheme = () => {
     const next = nextTheme(theme);
     showTheme(next);
     setTheme(next);
   };
+  const isAllowed = (name: PageName) =>
+    name !== 'users' || (session && canManageUsers(session.caller));
+  const link = (name: PageName) =>
+    h(
+      'a',
+      {
+        key: name,
+        href: hashOf({ page: name }),
+        class: isMain(name) ? '' : 'minor',
+        title: TITLES[name],
+        'aria-current': name === page ? 'page' : undefined,
+        onClick: () => setExpanded(false),
+      },
+      h(Icon, { name }),
+      h('span', null, TITLES[name]),
+      Boolean(badges[name]) && h('span', { class: 'badge' }, badges[name]),
+    );
   return h(
     'nav',
     { class: 'pages', 'aria-label': 'Pages' },
@@ -48,54 +69,56 @@ export function Navigation({ page, badges, session }: Props) {
       h('img', { src: './web/icon.svg', alt: '' }),
       'Shoal',
     ),
-    PAGES.filter((name) => name !== 'users' || (session && canManageUsers(session.caller))).map(
-      (name) =>
-        h(
-          'a',
-          {
-            key: name,
-            href: hashOf({ page: name }),
-            'aria-current': name === page ? 'page' : undefined,
-          },
-          h(Icon, { name }),
-          h('span', null, TITLES[name]),
-          Boolean(badges[name]) && h('span', { class: 'badge' }, badges[name]),
-        ),
+    MAIN_PAGES.map(link),
+    h(
+      'button',
+      {
+        class: isMain(page) ? 'opener' : 'opener current',
+        'aria-expanded': isExpanded,
+        onClick: () => setExpanded(!isExpanded),
+      },
+      h(Icon, { name: 'more' }),
+      'More',
     ),
     h(
       'div',
-      { class: 'self' },
-      session &&
-        h(
-          'p',
-          null,
-          h('strong', null, session.caller.name),
-          h('small', null, `${session.caller.role} · host ${session.host}`),
-        ),
+      { class: isExpanded ? 'more expanded' : 'more' },
+      PAGES.filter((name) => !isMain(name) && isAllowed(name)).map(link),
       h(
-        'button',
-        { 'aria-label': `Theme: ${theme}`, title: `Theme: ${theme}`, onClick: changeTheme },
-        h(Icon, { name: 'theme' }),
-      ),
-      session?.caller.way === 'session' &&
-        h(
-          'button',
-          {
-            'aria-label': 'Change your password',
-            title: 'Change your password',
-            onClick: () => setChanging(true),
-          },
-          h(Icon, { name: 'secrets' }),
-        ),
-      session?.caller.way === 'session' &&
-        h(
-          'button',
-          { 'aria-label': 'Sign out', title: 'Sign out', onClick: () => void signOut() },
-          h(Icon, { name: 'leave' }),
-        ),
-      isChanging &&
+        'div',
+        { class: 'self' },
         session &&
-        h(PasswordForm, { name: session.caller.name, close: () => setChanging(false) }),
+          h(
+            'p',
+            null,
+            h('strong', null, session.caller.name),
+            h('small', null, `${session.caller.role} · host ${session.host}`),
+          ),
+        h(
+          'button',
+          { 'aria-label': `Theme: ${theme}`, title: `Theme: ${theme}`, onClick: changeTheme },
+          h(Icon, { name: 'theme' }),
+        ),
+        session?.caller.way === 'session' &&
+          h(
+            'button',
+            {
+              'aria-label': 'Change your password',
+              title: 'Change your password',
+              onClick: () => setChanging(true),
+            },
+            h(Icon, { name: 'secrets' }),
+          ),
+        session?.caller.way === 'session' &&
+          h(
+            'button',
+            { 'aria-label': 'Sign out', title: 'Sign out', onClick: () => void signOut() },
+            h(Icon, { name: 'leave' }),
+          ),
+        isChanging &&
+          session &&
+          h(PasswordForm, { name: session.caller.name, close: () => setChanging(false) }),
+      ),
     ),
   );
 }

@@ -4,9 +4,10 @@ import type { AutoscalingJson } from '../../shared/docker/api/extensions.ts';
 import type { EventRow } from '../events.ts';
 import type { Cluster, NodeRow, ServiceRow } from '../model.ts';
 import { List } from './list.ts';
+import { NodeList } from './node-list.ts';
 import { bytes, Panel, type ViewContext } from './parts.ts';
-import { Problems } from './problems.ts';
-import { drawEvent, drawNode, drawService } from './rows.ts';
+import { Operations, Problems } from './problems.ts';
+import { drawEvent, drawService, serviceTexts } from './rows.ts';
 import { Scaling } from './scaling.ts';
 
 type Props = Readonly<{
@@ -17,55 +18,56 @@ type Props = Readonly<{
   isOutdated: boolean;
 }>;
 
-/** The overview page, with cluster totals, problems, services, nodes, autoscaling and events. */
+/** The overview page, with cluster totals, problems, operations, services, nodes, autoscaling and events. */
 export function Overview({ shared, scaled, events, isOutdated }: Props) {
   const { cluster, navigate, query } = shared;
-  const services = cluster.services.filter((row) => matches(query, row.name, row.image));
+  const services = cluster.services.filter((row) => matches(query, ...serviceTexts(row)));
   const nodes = cluster.nodes.filter((row) => matches(query, row.name, row.address));
   const nothing = `Nothing matches “${query}”.`;
   return h(
     'div',
     { class: 'overview' },
     h(Tiles, { cluster }),
-    h(Problems, { problems: cluster.problems, operations: cluster.operations, isOutdated }),
+    h(Problems, { problems: cluster.problems, isOutdated }),
+    h(Operations, { operations: cluster.operations, isOutdated }),
     h(
-      Panel,
-      { name: 'services', title: 'Services', count: services.length },
-      h(List<ServiceRow>, {
-        label: 'services',
-        items: services,
-        rowHeight: 52,
-        keyOf: (row) => row.id,
-        open: (row) => navigate({ kind: 'service', id: row.id }),
-        empty: query === '' ? 'No services yet: deploy a stack, or create a service.' : nothing,
-        draw: drawService,
-      }),
-    ),
-    h(
-      Panel,
-      { name: 'nodes', title: 'Nodes', count: nodes.length },
-      h(List<NodeRow>, {
-        label: 'nodes',
-        items: nodes,
-        rowHeight: 52,
-        keyOf: (row) => row.id,
-        open: (row) => navigate({ kind: 'node', id: row.id }),
-        empty: query === '' ? 'No nodes.' : nothing,
-        draw: drawNode,
-      }),
-    ),
-    h(ScalingPanel, { scaled }),
-    h(
-      Panel,
-      { name: 'events', title: 'Events' },
-      h(List<EventRow>, {
-        label: 'events',
-        items: events,
-        rowHeight: 30,
-        keyOf: (row) => row.key,
-        empty: 'No events in the last hour.',
-        draw: drawEvent,
-      }),
+      'div',
+      { class: 'columns' },
+      h(
+        Panel,
+        { name: 'services', title: 'Services', count: services.length },
+        h(List<ServiceRow>, {
+          label: 'services',
+          items: services,
+          rowHeight: 52,
+          keyOf: (row) => row.id,
+          open: (row) => navigate({ kind: 'service', id: row.id }),
+          empty: query === '' ? 'No services yet: deploy a stack, or create a service.' : nothing,
+          draw: drawService,
+        }),
+      ),
+      h(
+        'div',
+        { class: 'column' },
+        h(
+          Panel,
+          { name: 'nodes', title: 'Nodes', count: nodes.length },
+          h(NodeList, { nodes, empty: query === '' ? 'No nodes.' : nothing, navigate }),
+        ),
+        scaled.length > 0 && h(ScalingPanel, { scaled }),
+        h(
+          Panel,
+          { name: 'events', title: 'Events' },
+          h(List<EventRow>, {
+            label: 'events',
+            items: events,
+            rowHeight: 30,
+            keyOf: (row) => row.key,
+            empty: 'No events in the last hour.',
+            draw: drawEvent,
+          }),
+        ),
+      ),
     ),
   );
 }
@@ -114,15 +116,17 @@ function Tiles({ cluster }: Readonly<{ cluster: Cluster }>) {
 
 type Total = Readonly<{ basis: string; value: string; share: number; all: number; isBad: boolean }>;
 
-/** Totals the usage of a resource over the reachable nodes. Falls back to reservations if no node reports its usage. */
+/** Totals the usage of a resource over the reachable nodes that report it. Falls back to reservations if no node reports its usage. */
 function loadOf(
   nodes: readonly NodeRow[],
   size: 'cpus' | 'memoryBytes',
   used: 'cpuLoad' | 'memoryLoad',
   reserved: 'cpuShare' | 'memoryShare',
 ): Total {
-  const known = nodes.filter((node) => node.isReady);
-  const isUsed = known.some((node) => node[used] !== undefined);
+  const ready = nodes.filter((node) => node.isReady);
+  const reporting = ready.filter((node) => node[used] !== undefined);
+  const isUsed = reporting.length > 0;
+  const known = isUsed ? reporting : ready;
   const of = isUsed ? used : reserved;
   const all = known.reduce((sum, node) => sum + node[size], 0);
   const part = known.reduce((sum, node) => sum + node[size] * (node[of] ?? 0), 0);
@@ -179,12 +183,7 @@ function ScalingPanel({ scaled }: Readonly<{ scaled: readonly AutoscalingJson[] 
   return h(
     Panel,
     { name: 'scaling', title: 'Scaling', count: scaled.length, aside: choice },
-    service
-      ? h(Scaling, { key: service.ServiceID, id: service.ServiceID, name: service.ServiceName })
-      : h(
-          'p',
-          { class: 'empty' },
-          'No services are autoscaled. To enable autoscaling, set labels such as autoscale.max and autoscale.cpu.',
-        ),
+    service &&
+      h(Scaling, { key: service.ServiceID, id: service.ServiceID, name: service.ServiceName }),
   );
 }

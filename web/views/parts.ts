@@ -2,6 +2,7 @@ import { type ComponentChildren, h } from 'preact';
 import type { Level } from '../../shared/dashboard/tasks.ts';
 import type { MaintenanceJson } from '../../shared/docker/api/maintenance.ts';
 import type { Action } from '../actions.ts';
+import type { Address } from '../addresses.ts';
 import type { Cluster } from '../model.ts';
 import type { SessionInfo } from '../permissions.ts';
 import type { Route } from '../route.ts';
@@ -49,13 +50,20 @@ export function Gauge({
   label,
   used,
   reserved,
-}: Readonly<{ label: string; used: number | undefined; reserved: number | undefined }>) {
+  note,
+}: Readonly<{
+  label: string;
+  used: number | undefined;
+  reserved: number | undefined;
+  note?: string;
+}>) {
   const percent = (share: number) => Math.round(share * 100);
   const shown = used ?? reserved;
   if (shown === undefined) return h('span', { class: 'gauge' });
   const texts = [
-    ...(used === undefined ? [] : [`${percent(used)} % in use`]),
+    ...(used === undefined ? ['usage unknown'] : [`${percent(used)} % in use`]),
     ...(reserved === undefined ? [] : [`${percent(reserved)} % reserved by tasks`]),
+    ...(note === undefined ? [] : [note]),
   ];
   const isFull = used !== undefined && used > 0.9;
   return h(
@@ -74,7 +82,7 @@ export function Gauge({
         reserved > 0 &&
         h('span', { class: 'limit', style: { left: `${Math.min(100, percent(reserved))}%` } }),
     ),
-    h('span', { class: 'figure' }, `${percent(shown)}%`),
+    h('span', { class: 'figure' }, used === undefined ? '–' : `${percent(used)}%`),
   );
 }
 
@@ -95,9 +103,34 @@ const UNITS = [
 /** Shows the time since `atMs` in its largest unit, such as `3 h`. */
 export function Age({ atMs }: Readonly<{ atMs: number | undefined }>) {
   if (atMs === undefined || Number.isNaN(atMs)) return h('time', null, '');
+  return h('time', { title: day.format(atMs) }, ageText(atMs));
+}
+
+export function ageText(atMs: number): string {
   const seconds = Math.max(0, Math.round((Date.now() - atMs) / 1000));
   const [unit, size] = UNITS.find(([, each]) => seconds >= each) ?? ['s', 1];
-  return h('time', { title: day.format(atMs) }, `${Math.floor(seconds / size)} ${unit}`);
+  return `${Math.floor(seconds / size)} ${unit}`;
+}
+
+/** The column headings of a list whose rows have the class `kind` and start with a `StatusDot`. */
+export function Headings({ kind, texts }: Readonly<{ kind: string; texts: readonly string[] }>) {
+  return h(
+    'div',
+    { class: `cells ${kind} headings`, 'aria-hidden': 'true' },
+    ['', ...texts].map((text) => h('span', null, text)),
+  );
+}
+
+/** Shows the addresses of HTTP routes as links that open in a new tab. */
+export function Links({ addresses }: Readonly<{ addresses: readonly Address[] }>) {
+  // A click on a link must not also open the row that contains it.
+  const onClick = (event: Event) => event.stopPropagation();
+  return addresses.map(({ text, url }, at) => [
+    at > 0 && ', ',
+    url === undefined
+      ? text
+      : h('a', { href: url, target: '_blank', rel: 'noreferrer', onClick }, text),
+  ]);
 }
 
 export function bytes(count: number): string {

@@ -1,6 +1,6 @@
 import { h } from 'preact';
 import { causeText, objectText, operationText } from '../../shared/dashboard/problem-text.ts';
-import type { OperationJson } from '../../shared/docker/api/operations.ts';
+import type { OperationJson, OperationKind } from '../../shared/docker/api/operations.ts';
 import type { ProblemJson } from '../../shared/docker/api/problems.ts';
 import { hashOf, type Route } from '../route.ts';
 import { Age, Panel, StatusDot } from './parts.ts';
@@ -8,15 +8,14 @@ import { Age, Panel, StatusDot } from './parts.ts';
 type Props = Readonly<{
   /** Undefined if the manager's version is too old. */
   problems: readonly ProblemJson[] | undefined;
-  operations: readonly OperationJson[];
   /** True while the page cannot read the cluster. */
   isOutdated: boolean;
 }>;
 
 const MAX_ROWS = 100;
 
-/** Shows the managers' list of problems, followed by the operations in progress. */
-export function Problems({ problems, operations, isOutdated }: Props) {
+/** Shows the managers' list of problems. */
+export function Problems({ problems, isOutdated }: Props) {
   const listed = problems ?? [];
   const note = noteOf(problems, isOutdated);
   const more = listed.length - MAX_ROWS;
@@ -28,14 +27,37 @@ export function Problems({ problems, operations, isOutdated }: Props) {
       ...(listed.length > 0 && { count: listed.length }),
       aside: note !== '' && h('span', { class: 'quiet' }, note),
     },
-    listed.length + operations.length > 0 &&
+    listed.length > 0 &&
       h(
         'ul',
-        { tabIndex: 0, 'aria-label': 'problems and operations' },
+        { tabIndex: 0, 'aria-label': 'problems' },
         listed.slice(0, MAX_ROWS).map(drawProblem),
         more > 0 && h('li', { class: 'quiet' }, `And ${more} more. Run "shoal status --all".`),
-        operations.slice(0, MAX_ROWS).map(drawOperation),
       ),
+  );
+}
+
+/** Shows the operations in progress, or nothing if there are none. */
+export function Operations({
+  operations,
+  isOutdated,
+}: Readonly<{ operations: readonly OperationJson[]; isOutdated: boolean }>) {
+  if (operations.length === 0) return null;
+  const more = operations.length - MAX_ROWS;
+  return h(
+    Panel,
+    {
+      name: 'problems operations',
+      title: 'In progress',
+      count: operations.length,
+      aside: isOutdated && h('span', { class: 'quiet' }, 'Last known state'),
+    },
+    h(
+      'ul',
+      { tabIndex: 0, 'aria-label': 'operations' },
+      operations.slice(0, MAX_ROWS).map(drawOperation),
+      more > 0 && h('li', { class: 'quiet' }, `And ${more} more. Run "shoal status --all".`),
+    ),
   );
 }
 
@@ -67,6 +89,8 @@ function drawProblem(problem: ProblemJson) {
 
 function drawOperation(operation: OperationJson) {
   const { Kind, Object: subject, Progress, StartedAt = '' } = operation;
+  const route = operationRouteOf(operation);
+  const name = operationText(operation);
   return h(
     'li',
     { key: `${Kind}/${subject?.ID}` },
@@ -74,19 +98,21 @@ function drawOperation(operation: OperationJson) {
     h(
       'div',
       null,
-      h('b', null, operationText(operation)),
-      h('span', { class: 'quiet' }, ` in progress · ${Progress}`),
+      route ? h('a', { href: hashOf(route) }, name) : h('b', null, name),
+      h('span', { class: 'quiet' }, ` ${Progress}`),
     ),
     h(Age, { atMs: Date.parse(StartedAt) }),
   );
 }
 
 /** Returns the view that shows the object of a problem, if there is one. */
-function routeOf({ Object: { Type, ID, Name } }: ProblemJson): Partial<Route> | undefined {
+function routeOf({ Kind, Object: { Type, ID, Name } }: ProblemJson): Partial<Route> | undefined {
+  if (Kind.startsWith('backup-')) return { page: 'backups' };
   switch (Type) {
     case 'service':
-    case 'node':
       return { kind: Type, id: ID };
+    case 'node':
+      return { kind: Type, id: ID, tab: Kind.startsWith('disk-') ? 'disks' : '' };
     case 'stack':
       return { kind: Type, id: Name, tab: 'releases' };
     case 'volume':
@@ -96,4 +122,19 @@ function routeOf({ Object: { Type, ID, Name } }: ProblemJson): Partial<Route> | 
     default:
       return undefined;
   }
+}
+
+/** Returns the view that shows the details of an operation, if there is one. */
+function operationRouteOf({ Kind, Object: subject }: OperationJson): Partial<Route> | undefined {
+  const id = subject?.ID ?? '';
+  const routes: Readonly<Record<string, Partial<Route>>> = {
+    drain: { kind: 'node', id },
+    update: { kind: 'service', id },
+    release: { kind: 'stack', id, tab: 'releases' },
+    'volume-move': { page: 'volumes' },
+    backup: { page: 'backups' },
+    upgrade: { page: 'nodes' },
+    reboot: { page: 'nodes' },
+  } satisfies Partial<Record<OperationKind, Partial<Route>>>;
+  return routes[Kind];
 }

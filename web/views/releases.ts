@@ -1,16 +1,14 @@
 import { h } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import type { DifferenceLine } from '../../shared/compose/io/difference.ts';
-import { previewRollback } from '../../shared/compose/io/rollback-preview.ts';
 import { changesText } from '../../shared/compose/release.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
-import { cluster } from '../io/api.ts';
-import { messageOf, refresh } from '../io/feeds.ts';
-import { modifications, releaseDifference, rollBackStack } from '../io/releases.ts';
+import { modifications, releaseDifference } from '../io/releases.ts';
 import { RELEASE_LEVELS, stateText } from '../releases.ts';
-import { Dialog } from './dialog.ts';
 import { Difference } from './difference.ts';
 import { ActionButton, Age, StatusDot } from './parts.ts';
+import { StackRollback } from './rollback.ts';
+import { useLoaded } from './use-loaded.ts';
 
 type Props = Readonly<{
   /** The retained releases, newest first. */
@@ -19,8 +17,6 @@ type Props = Readonly<{
   revision: string;
   deniedReason: string | undefined;
 }>;
-
-const VERBS = { create: 'Create', update: 'Update', remove: 'Remove' } as const;
 
 /** The history of a stack, with the changes of the selected release. */
 export function Releases({ releases, revision, deniedReason }: Props) {
@@ -98,20 +94,8 @@ export function Releases({ releases, revision, deniedReason }: Props) {
             load: () => releaseDifference(Stack, previous, number),
           }),
     ),
-    target && h(Rollback, { target, close: closeRollback }),
+    target && h(StackRollback, { stack: Stack, to: target.Number, close: closeRollback }),
   );
-}
-
-/** Calls `load` once, when the component is first rendered. */
-function useLoaded<T>(load: () => Promise<T>): Readonly<{ value?: T; problem?: string }> {
-  const [state, setState] = useState<{ value?: T; problem?: string }>({});
-  useEffect(() => {
-    load().then(
-      (value) => setState({ value }),
-      (error: unknown) => setState({ problem: messageOf(error) }),
-    );
-  }, []);
-  return state;
 }
 
 function Changes({
@@ -125,61 +109,4 @@ function Changes({
     lines?.length === 0 && h('p', { class: 'quiet' }, 'No changes that a Compose file can show.'),
     lines !== undefined && lines.length > 0 && h(Difference, { lines }),
   ];
-}
-
-/** Shows what a rollback would change, and starts it when the user confirms. */
-function Rollback({
-  target: { Stack, Number: number },
-  close,
-}: Readonly<{ target: ReleaseJson; close: (hasStarted: boolean) => void }>) {
-  const { value: plan, problem: refusal } = useLoaded(() =>
-    previewRollback(cluster, Stack, number),
-  );
-  const [problem, setProblem] = useState('');
-  const [isBusy, setBusy] = useState(false);
-  const steps = (plan?.steps ?? []).map(({ kind, name }) =>
-    h('li', { key: name, class: kind }, h('strong', null, VERBS[kind]), ` ${name}`),
-  );
-  const submit = async (event: Event) => {
-    event.preventDefault();
-    setBusy(true);
-    try {
-      await rollBackStack(Stack, number);
-      refresh();
-      close(true);
-    } catch (error) {
-      setProblem(messageOf(error));
-      setBusy(false);
-    }
-  };
-  const title = `Roll back ${Stack} to release ${number}`;
-  return h(
-    Dialog,
-    { label: title, kind: 'confirm rollback', close: () => close(false) },
-    h(
-      'form',
-      { onSubmit: submit },
-      h('h2', null, title),
-      h('p', null, 'The rollback is a new release. It does not change the data in volumes.'),
-      (refusal || problem) && h('p', { class: 'problem', role: 'alert' }, refusal || problem),
-      plan &&
-        h(
-          'ul',
-          { class: 'steps' },
-          steps.length === 0 ? h('li', { class: 'quiet' }, 'No changes.') : steps,
-          plan.release.Warnings.map((text) => h('li', { key: text, class: 'quiet' }, text)),
-        ),
-      plan && plan.difference.length > 0 && h(Difference, { lines: plan.difference }),
-      h(
-        'div',
-        { class: 'buttons' },
-        h('button', { type: 'button', onClick: () => close(false) }, 'Cancel'),
-        h(
-          'button',
-          { type: 'submit', class: 'main', disabled: steps.length === 0 || isBusy },
-          'Roll back',
-        ),
-      ),
-    ),
-  );
 }

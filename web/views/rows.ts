@@ -1,13 +1,13 @@
 import { h } from 'preact';
 import { rowName, type TaskRow, taskLevel } from '../../shared/dashboard/tasks.ts';
-import { tasksText } from '../actions.ts';
+import { searchTextsOf } from '../addresses.ts';
 import type { EventRow } from '../events.ts';
-import { type Cluster, delaysOf, type NodeRow, type ServiceRow, shownTask } from '../model.ts';
-import { Age, Gauge, Replicas, StatusDot, Time } from './parts.ts';
+import { type Cluster, delaysOf, type ServiceRow, shownTask } from '../model.ts';
+import { Age, Replicas, StatusDot, Time } from './parts.ts';
 
 /** Renders a service row on two lines, so that a failure reason can use the full width. */
 export function drawService(service: ServiceRow) {
-  const { level, name, image, ports, running, expected, reason } = service;
+  const { level, name, image, addresses, ports, running, expected, reason } = service;
   const note = reason || delaysOf(service)[0];
   return h(
     'div',
@@ -20,37 +20,10 @@ export function drawService(service: ServiceRow) {
       h(
         'span',
         { class: reason === '' ? 'quiet' : 'reason bad', title: note || image },
-        note || [image, ...ports].join(' · '),
+        note || [...addresses.map(({ text }) => text), image, ...ports].join(' · '),
       ),
     ),
     h(Replicas, { running, wanted: expected, level }),
-  );
-}
-
-export function drawNode(node: NodeRow) {
-  const { level, name, role, state, address, tasks, reason } = node;
-  return h(
-    'div',
-    { class: 'cells node' },
-    h(StatusDot, { level }),
-    h(
-      'span',
-      { class: 'two' },
-      h('span', { class: 'name' }, name, h('small', { class: `role ${role}` }, role)),
-      h(
-        'span',
-        { class: level === 'bad' ? 'bad' : 'quiet', title: reason },
-        [state, tasksText(tasks), level === 'bad' ? reason : address]
-          .filter((part) => part !== '')
-          .join(' · '),
-      ),
-    ),
-    h(
-      'span',
-      { class: 'gauges' },
-      h(Gauge, { label: 'CPU', used: node.cpuLoad, reserved: node.cpuShare }),
-      h(Gauge, { label: 'RAM', used: node.memoryLoad, reserved: node.memoryShare }),
-    ),
   );
 }
 
@@ -79,4 +52,9 @@ export function drawTask(stored: TaskRow, cluster: Cluster, isOnNode = false) {
     h('span', { class: 'reason', title: reason }, reason),
     h(Age, { atMs }),
   );
+}
+
+/** Returns the strings by which a search finds a service. */
+export function serviceTexts({ name, image, addresses }: ServiceRow): string[] {
+  return [name, image, ...searchTextsOf(addresses)];
 }

@@ -1,16 +1,19 @@
 import { h } from 'preact';
-import { useMemo } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import { slotLabel, sortedTasks, type TaskRow } from '../../shared/dashboard/tasks.ts';
-import { removeService, restart, rollBack, scale } from '../io/actions.ts';
-import { delaysOf, type ServiceRow } from '../model.ts';
+import { removeService, restart, scale } from '../io/actions.ts';
+import { delaysOf, isUnplaced, type ServiceRow } from '../model.ts';
 import { changeDeniedReason } from '../permissions.ts';
 import { Details } from './details.ts';
 import { Failures } from './failures.ts';
+import { lazy } from './lazy.ts';
 import { List } from './list.ts';
 import { Logs } from './logs.ts';
 import { ActionButton, type ViewContext } from './parts.ts';
+import { Placement } from './placement.ts';
 import { drawTask } from './rows.ts';
 import { Scaling } from './scaling.ts';
+import { ServiceSummary } from './usage.ts';
 import { useTasks } from './use-tasks.ts';
 
 type Props = Readonly<{
@@ -21,19 +24,22 @@ type Props = Readonly<{
   close: () => void;
 }>;
 
+const ServiceRollback = lazy(async () => (await import('./rollback.ts')).ServiceRollback);
+
 /** The detail view of a service, with its actions, tasks, logs and autoscaling. */
 export function Service({ service, shared, tab, show, close }: Props) {
   const { cluster, session, scaledIds, confirm, navigate } = shared;
   const { id, name, image, kind, running, expected, level, reason, ports } = service;
   const tasks = useTasks('service', id);
+  const [isRollingBack, setRollingBack] = useState(false);
   const isScaled = scaledIds.has(id);
   const slots = useMemo(
     () => new Map(tasks?.map((task) => [task.id, slotLabel(task) || '·'])),
     [tasks],
   );
   const deniedReason = changeDeniedReason(session.caller, 'service', service);
-  const button = (label: string, action: Parameters<typeof confirm>[0], why = deniedReason) =>
-    h(ActionButton, { label, deniedReason: why, onClick: () => confirm(action) });
+  const button = (label: string, action: Parameters<typeof confirm>[0]) =>
+    h(ActionButton, { label, deniedReason, onClick: () => confirm(action) });
   return h(Details, {
     kind: 'Service',
     name,
@@ -46,15 +52,19 @@ export function Service({ service, shared, tab, show, close }: Props) {
     ],
     problem: reason,
     notices: delaysOf(service),
-    diagnosis: h(Failures, { id }),
+    summary: h(ServiceSummary, { service }),
+    diagnosis: [tasks?.some(isUnplaced) && h(Placement, { serviceId: id }), h(Failures, { id })],
     buttons: [
       kind !== 'global' && button('Scale…', scale(service, isScaled)),
       button('Restart…', restart(service)),
-      button(
-        'Roll back…',
-        rollBack(service),
-        deniedReason ?? (service.canRollBack ? undefined : 'The service has no previous version'),
-      ),
+      h(ActionButton, {
+        label: 'Roll back…',
+        deniedReason:
+          deniedReason ?? (service.canRollBack ? undefined : 'The service has no previous version'),
+        onClick: () => setRollingBack(true),
+      }),
+      isRollingBack &&
+        h(ServiceRollback, { service, isScaled, close: () => setRollingBack(false) }),
       h(ActionButton, {
         label: 'Edit…',
         deniedReason,

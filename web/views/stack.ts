@@ -12,7 +12,7 @@ import type { StackRow } from '../stacks.ts';
 import { Details } from './details.ts';
 import { lazy } from './lazy.ts';
 import { List } from './list.ts';
-import { ActionButton, type ViewContext } from './parts.ts';
+import { ActionButton, Links, type ViewContext } from './parts.ts';
 import { drawService } from './rows.ts';
 
 type Props = Readonly<{
@@ -24,6 +24,7 @@ type Props = Readonly<{
 }>;
 
 const Releases = lazy(async () => (await import('./releases.ts')).Releases);
+const StackRollback = lazy(async () => (await import('./rollback.ts')).StackRollback);
 
 export function Stack({ stack, shared, tab, show, close }: Props) {
   const { session, confirm, navigate } = shared;
@@ -34,6 +35,12 @@ export function Stack({ stack, shared, tab, show, close }: Props) {
   });
   const releases = useReleases(name);
   const newest = releases?.[0];
+  const addresses = services.flatMap((service) => service.addresses);
+  const [isRollingBack, setRollingBack] = useState(false);
+  const closeRollback = (hasStarted: boolean) => {
+    setRollingBack(false);
+    if (hasStarted) show('releases');
+  };
   return h(Details, {
     kind: 'Stack',
     name,
@@ -43,8 +50,18 @@ export function Stack({ stack, shared, tab, show, close }: Props) {
       `${running} of ${wanted} tasks running`,
       newest ? `release ${newest.Number} (${stateText(newest)})` : '',
     ],
+    summary:
+      addresses.length > 0 &&
+      h('dl', { class: 'facts' }, h('dt', null, 'URL'), h('dd', null, h(Links, { addresses }))),
     problem: reason,
     buttons: [
+      h(ActionButton, {
+        label: 'Roll back…',
+        deniedReason:
+          deniedReason ?? (releases?.length === 0 ? 'The stack has no releases' : undefined),
+        onClick: () => setRollingBack(true),
+      }),
+      isRollingBack && h(StackRollback, { stack: name, to: 0, close: closeRollback }),
       h(ActionButton, {
         label: 'Edit…',
         deniedReason,

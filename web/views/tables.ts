@@ -1,14 +1,19 @@
 import { type ComponentChildren, h } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { Level } from '../../shared/dashboard/tasks.ts';
+import type { ServiceUsageJson } from '../../shared/docker/api/advice.ts';
 import type { EventRow } from '../events.ts';
-import type { NodeRow, ServiceRow } from '../model.ts';
+import type { ServiceRow } from '../model.ts';
 import { delaysOf } from '../model.ts';
 import { type StackRow, stacksOf } from '../stacks.ts';
+import { usageTexts } from '../usage.ts';
 import { List } from './list.ts';
+import { NodeList } from './node-list.ts';
 import { matches } from './overview.ts';
-import { Age, Panel, Replicas, StatusDot, type ViewContext } from './parts.ts';
-import { drawEvent, drawNode } from './rows.ts';
+import { Age, Headings, Links, Panel, Replicas, StatusDot, type ViewContext } from './parts.ts';
+import { drawEvent, serviceTexts } from './rows.ts';
+import { useUsage } from './usage.ts';
+import { useVisibleIds } from './use-polled.ts';
 
 type Props = Readonly<{ shared: ViewContext; aside?: ComponentChildren }>;
 
@@ -52,33 +57,63 @@ export const emptyText = (query: string, text: string) =>
 
 export function Services({ shared, aside }: Props) {
   const { cluster, navigate, query } = shared;
-  const found = cluster.services.filter(({ name, image }) => matches(query, name, image));
+  const found = cluster.services.filter((service) => matches(query, ...serviceTexts(service)));
   const { shown, buttons } = useFilter(found, ({ level }) => level);
+  const [ids, onScrolled] = useVisibleIds('service', shown);
+  const { value: usages, problem } = useUsage(ids);
   return h(
     Panel,
     { name: 'page', title: 'Services', aside: [buttons, aside] },
+    problem !== '' && h('p', { class: 'hint' }, `CPU and memory are unknown: ${problem}`),
+    shown.length > 0 &&
+      h(Headings, {
+        kind: 'wide-service',
+        texts: ['Service', 'Tasks', 'CPU cores', 'Memory', 'Updated'],
+      }),
     h(List<ServiceRow>, {
       label: 'services',
       items: shown,
-      rowHeight: 48,
+      rowHeight: 52,
       keyOf: ({ id }) => id,
       open: ({ id }) => navigate({ kind: 'service', id }),
       empty: emptyText(query, 'No services.'),
-      draw: (service) => {
-        const { level, name, kind, image, ports, running, expected, reason, updatedAt } = service;
-        const note = reason || delaysOf(service)[0] || image;
-        return h(
-          'div',
-          { class: 'cells wide-service' },
-          h(StatusDot, { level }),
-          h('span', { class: 'name' }, name, kind !== 'replicated' && h('small', null, kind)),
-          h(Replicas, { running, wanted: expected, level }),
-          h('span', { class: reason === '' ? 'quiet' : 'reason bad', title: note }, note),
-          h('span', { class: 'ports quiet' }, ports.join(', ')),
-          h(Age, { atMs: Date.parse(updatedAt) }),
-        );
-      },
+      draw: (service) =>
+        drawWideService(
+          service,
+          usages?.find(({ ServiceID }) => ServiceID === service.id),
+        ),
+      onScrolled,
     }),
+  );
+}
+
+function drawWideService(service: ServiceRow, usage: ServiceUsageJson | undefined) {
+  const { level, name, kind, image, addresses, ports, running, expected, reason, updatedAt } =
+    service;
+  const delay = reason || delaysOf(service)[0];
+  const { cpu, memory, note } = usageTexts(usage, running);
+  return h(
+    'div',
+    { class: 'cells wide-service' },
+    h(StatusDot, { level }),
+    h(
+      'span',
+      { class: 'two' },
+      h('span', { class: 'name' }, name, kind !== 'replicated' && h('small', null, kind)),
+      h(
+        'span',
+        { class: reason === '' ? 'quiet' : 'reason bad', title: delay || image },
+        delay || [
+          h(Links, { addresses }),
+          addresses.length > 0 && ' · ',
+          [image, ...ports].join(' · '),
+        ],
+      ),
+    ),
+    h(Replicas, { running, wanted: expected, level }),
+    h('span', { class: 'figure', title: note }, cpu),
+    h('span', { class: 'figure', title: note }, memory),
+    h(Age, { atMs: Date.parse(updatedAt) }),
   );
 }
 
@@ -90,7 +125,9 @@ export function Stacks({ shared, aside }: Props) {
     { name: 'page', title: 'Stacks', count: stacks.length, aside },
     h(List<StackRow>, {
       label: 'stacks',
-      items: stacks.filter(({ name }) => matches(query, name)),
+      items: stacks.filter(({ name, services }) =>
+        matches(query, name, ...services.flatMap(serviceTexts)),
+      ),
       rowHeight: 48,
       keyOf: ({ name }) => name,
       open: ({ name }) => navigate({ kind: 'stack', id: name }),
@@ -120,15 +157,7 @@ export function Nodes({ shared }: Props) {
   return h(
     Panel,
     { name: 'page', title: 'Nodes', count: found.length },
-    h(List<NodeRow>, {
-      label: 'nodes',
-      items: found,
-      rowHeight: 56,
-      keyOf: ({ id }) => id,
-      open: ({ id }) => navigate({ kind: 'node', id }),
-      empty: emptyText(query, 'No nodes.'),
-      draw: drawNode,
-    }),
+    h(NodeList, { nodes: found, empty: emptyText(query, 'No nodes.'), navigate }),
   );
 }
 

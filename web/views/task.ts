@@ -1,10 +1,11 @@
 import { h } from 'preact';
 import { rowName, taskLevel } from '../../shared/dashboard/tasks.ts';
-import { shownTask } from '../model.ts';
+import { isUnplaced, shownTask } from '../model.ts';
 import { canUseHosts } from '../permissions.ts';
 import { Details } from './details.ts';
 import { Logs } from './logs.ts';
 import type { ViewContext } from './parts.ts';
+import { Placement } from './placement.ts';
 import { Terminal } from './terminal.ts';
 import { useTasks } from './use-tasks.ts';
 
@@ -31,6 +32,7 @@ export function TaskView({ id, shared, tab, show, close }: Props) {
     level: taskLevel(task),
     facts: [state, node ? `on ${node.name}` : 'not assigned to a node', id],
     problem: reason,
+    diagnosis: isUnplaced(task) && h(Placement, { serviceId: task.serviceId }),
     tabs: [
       { name: 'logs', label: 'Logs', draw: () => h(Logs, { path: `tasks/${id}` }) },
       ...(canType

@@ -1,5 +1,4 @@
 import { h } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
 import type { Level } from '../../shared/dashboard/tasks.ts';
 import type {
   VolumeHealth,
@@ -9,17 +8,15 @@ import type {
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { isNearlyFull, volumeTexts } from '../../shared/volumes/row-text.ts';
 import { removeVolume } from '../io/actions.ts';
-import { get } from '../io/api.ts';
-import { messageOf } from '../io/feeds.ts';
-import { poll } from '../io/poll.ts';
 import { changeDeniedReason } from '../permissions.ts';
 import { List } from './list.ts';
 import { matches } from './overview.ts';
-import { ActionButton, Panel, StatusDot, type ViewContext } from './parts.ts';
+import { ActionButton, Headings, Panel, StatusDot, type ViewContext } from './parts.ts';
 import { emptyText } from './tables.ts';
+import { outdatedText, usePolled } from './use-polled.ts';
 
 const MAX_WARNINGS = 3;
-const HEADINGS = ['', 'Volume', 'Driver', 'Nodes', 'Size', 'Used', ''];
+const HEADINGS = ['Volume', 'Driver', 'Nodes', 'Size', 'Used', ''];
 const LEVELS: Readonly<Record<VolumeHealth, Level>> = {
   healthy: 'ok',
   degraded: 'busy',
@@ -33,7 +30,9 @@ const stackOf = ({ Labels }: VolumeRowJson) => Labels[STACK_LABEL] ?? '';
 /** The list page for the volumes of all nodes. */
 export function Volumes({ shared }: Readonly<{ shared: ViewContext }>) {
   const { query, session, confirm } = shared;
-  const { listed, problem } = useVolumes();
+  const polled = usePolled<VolumeOverviewJson>('cluster/volumes', { isSlow: true });
+  const { last: listed } = polled;
+  const problem = outdatedText(polled);
   const rows = (listed?.Volumes ?? []).filter((row) => {
     const { nodes, health } = volumeTexts(row);
     return matches(query, row.Name, row.Driver, stackOf(row), nodes, health);
@@ -64,12 +63,7 @@ export function Volumes({ shared }: Readonly<{ shared: ViewContext }>) {
     { name: 'page', title: 'Volumes', ...(listed && { count: rows.length }) },
     waiting.map((text) => h('p', { key: text, class: 'problem notice' }, text)),
     problems.map((text) => h('p', { key: text, class: 'problem', role: 'alert' }, text)),
-    rows.length > 0 &&
-      h(
-        'div',
-        { class: 'cells volume headings', 'aria-hidden': 'true' },
-        HEADINGS.map((text) => h('span', null, text)),
-      ),
+    rows.length > 0 && h(Headings, { kind: 'volume', texts: HEADINGS }),
     h(List<VolumeRowJson>, {
       label: 'volumes',
       items: rows,
@@ -105,23 +99,4 @@ function cellsOf(row: VolumeRowJson) {
     h('span', { class: 'figure', title: 'Size' }, size),
     h('span', { class: 'figure', title: 'Used' }, used),
   ];
-}
-
-function useVolumes() {
-  const [listed, setListed] = useState<VolumeOverviewJson>();
-  const [problem, setProblem] = useState('');
-  useEffect(() => {
-    const stop = new AbortController();
-    const round = async () => {
-      try {
-        setListed(await get<VolumeOverviewJson>('cluster/volumes', stop.signal));
-        setProblem('');
-      } catch (error) {
-        if (!stop.signal.aborted) setProblem(messageOf(error));
-      }
-    };
-    poll(round, stop.signal);
-    return () => stop.abort();
-  }, []);
-  return { listed, problem };
 }

@@ -106,3 +106,21 @@ export type ServiceUsageJson = Readonly<{
   /** Why tasks are missing from the figures. */
   Warnings: readonly string[];
 }>;
+
+/** The response of `GET /services/{id}/explain`. */
+export type ExplanationJson = Readonly<{
+  ServiceName: string;
+  Nodes: readonly Readonly<{
+    Hostname: string;
+    Refusal?: string;
+    TasksOfService: number;
+    Tasks: number;
+    Next: boolean;
+  }>[];
+  Tasks: readonly Readonly<{ Name: string; State: string; Hostname?: string; Reason: string }>[];
+  MoreTasks: number;
+  /** The rebalancing status, for services whose labels enable rebalancing. */
+  Rebalancing?: string;
+  /** The state or result of the latest update's canary. */
+  Canary?: string;
+}>;

@@ -38,7 +38,7 @@ test('old, silent and faulty nodes are named, and their OOM kills come from the 
   const names = ['own', ...Object.keys(NODES)];
   const collecting = collectUsage(
     {
-      usage: { profiles: () => PROFILES },
+      usage: { current: () => [], profiles: () => PROFILES },
       hosts: { send: ({ nodeId }) => NODES[nodeId]?.() ?? response(500, '') },
       nodeId: () => 'own',
       clock,

@@ -1,0 +1,81 @@
+import { delayText } from '../shared/backups/status-lines.ts';
+import type { Level } from '../shared/dashboard/tasks.ts';
+import type { BackupJson } from '../shared/docker/api/backup.ts';
+import type {
+  Omission,
+  VolumeOverviewJson,
+  VolumeUserJson,
+} from '../shared/docker/api/volume-overview.ts';
+import { volumeTexts } from '../shared/volumes/row-text.ts';
+import { sizeText } from './usage.ts';
+
+/** A volume, or a host path in which a service stores data. */
+export type BackupRow = Readonly<{
+  key: string;
+  name: string;
+  /** The nodes that have the data, and the services that use it. */
+  details: string;
+  level: Level;
+  /** Whether the schedule includes the data, or why it does not. */
+  state: string;
+  lastAtMs: number | undefined;
+}>;
+
+export type BackupResult = Readonly<{ isFailure: boolean; text: string }>;
+
+const OMISSIONS: Readonly<Partial<Record<Omission, string>>> = {
+  unwritten: 'it holds no data',
+  outdated: 'an outdated copy',
+  'left behind': 'left behind by a failover',
+};
+
+/** Returns a row for each volume and host path. `isReliable` is true if the last run is known to be current and complete. */
+export function backupRows(
+  { Volumes, HostPaths = [] }: VolumeOverviewJson,
+  isReliable: boolean,
+): BackupRow[] {
+  const servicesOf = (users: readonly VolumeUserJson[] = []) =>
+    users.map(({ Service }) => Service).join(', ');
+  const volumes = Volumes.map((row): BackupRow => {
+    const { Omitted, LastAtMs } = row.Backup ?? {};
+    const state = Omitted ? `not backed up: ${OMISSIONS[Omitted] ?? Omitted}` : 'in the schedule';
+    return {
+      key: row.ID || `${row.Nodes[0]?.ID}/${row.Name}`,
+      name: row.Name,
+      details: [volumeTexts(row).nodes, servicesOf(row.Users)].filter(Boolean).join(' · '),
+      level: Omitted || !row.Backup ? 'off' : isReliable && LastAtMs !== undefined ? 'ok' : 'busy',
+      state: row.Backup ? state : 'unknown',
+      lastAtMs: LastAtMs,
+    };
+  });
+  const paths = [...Map.groupBy(HostPaths, ({ NameInFile }) => NameInFile)].map(
+    ([path, users]): BackupRow => ({
+      key: path,
+      name: path,
+      details: servicesOf(users),
+      level: 'off',
+      state: 'not backed up: a host path',
+      lastAtMs: undefined,
+    }),
+  );
+  return [...volumes, ...paths];
+}
+
+/** Returns the result of the request for a backup with this number, or undefined while the request is open. */
+export function resultOf(
+  { Target, Status }: BackupJson,
+  request: number,
+): BackupResult | undefined {
+  if (Target === '')
+    return { isFailure: true, text: 'Backups were turned off before the result was known.' };
+  if (Status.Requests < request) return undefined;
+  if (Status.Error !== '') return { isFailure: true, text: `The backup failed: ${Status.Error}` };
+  const volumes = Status.Volumes?.Stored ?? 0;
+  const text = `Backed up the cluster state (${sizeText(Status.Bytes)}) and ${volumes} ${volumes === 1 ? 'volume' : 'volumes'} to ${Target}.`;
+  return { isFailure: false, text };
+}
+
+/** Describes a backup that is requested or running. */
+export function progressText(backup: BackupJson): string {
+  return `The backup is ${delayText(backup) ?? (backup.Status.Run ? 'running…' : 'starting…')}`;
+}

@@ -1,0 +1,134 @@
+import { type ComponentChildren, h } from 'preact';
+import { useState } from 'preact/hooks';
+import type { DifferenceLine } from '../../shared/compose/io/difference.ts';
+import { previewRollback } from '../../shared/compose/io/rollback-preview.ts';
+import { cluster } from '../io/api.ts';
+import { messageOf, refresh } from '../io/feeds.ts';
+import { previewServiceRollback, rollBackStack } from '../io/releases.ts';
+import type { ServiceRow } from '../model.ts';
+import { Dialog } from './dialog.ts';
+import { Difference } from './difference.ts';
+import { useLoaded } from './use-loaded.ts';
+
+type Close = (hasStarted: boolean) => void;
+
+const VERBS = { create: 'Create', update: 'Update', remove: 'Remove' } as const;
+
+/** Previews the rollback of a stack to a release. If `to` is 0, the managers choose the release as for `shoal rollback`. */
+export function StackRollback({
+  stack,
+  to,
+  close,
+}: Readonly<{ stack: string; to: number; close: Close }>) {
+  const { value: plan, problem } = useLoaded(() => previewRollback(cluster, stack, to));
+  const number = plan?.release.RollbackTo ?? to;
+  const steps = (plan?.steps ?? []).map(({ kind, name }) =>
+    h('li', { key: name, class: kind }, h('strong', null, VERBS[kind]), ` ${name}`),
+  );
+  return h(
+    Preview,
+    {
+      title: number === 0 ? `Roll back ${stack}` : `Roll back ${stack} to release ${number}`,
+      effect: 'The rollback is a new release. It does not change the data in volumes.',
+      refusal: problem,
+      difference: plan?.difference,
+      start: steps.length === 0 ? undefined : () => rollBackStack(stack, number),
+      close,
+    },
+    plan &&
+      h(
+        'ul',
+        { class: 'steps' },
+        steps.length === 0 ? h('li', { class: 'quiet' }, 'No changes.') : steps,
+        plan.release.Warnings.map((text) => h('li', { key: text, class: 'quiet' }, text)),
+      ),
+  );
+}
+
+/** Previews the rollback of a service to its previous spec. */
+export function ServiceRollback({
+  service: { id, name, stack },
+  isScaled,
+  close,
+}: Readonly<{ service: ServiceRow; isScaled: boolean; close: Close }>) {
+  const { value: plan, problem } = useLoaded(() => previewServiceRollback(id, stack, isScaled));
+  return h(
+    Preview,
+    {
+      title: `Roll back ${name}`,
+      effect:
+        'Reverts the service to its previous settings and image. It does not change the data in volumes.',
+      refusal: problem,
+      difference: plan?.difference,
+      start: plan?.start,
+      close,
+    },
+    plan?.difference.length === 0 &&
+      h(
+        'p',
+        { class: 'quiet' },
+        'No changes that a Compose file can show. The tasks may still be replaced.',
+      ),
+  );
+}
+
+type PreviewProps = Readonly<{
+  title: string;
+  effect: string;
+  refusal: string | undefined;
+  difference: readonly DifferenceLine[] | undefined;
+  /** Undefined while there is nothing to start. */
+  start: (() => Promise<void>) | undefined;
+  close: Close;
+  children?: ComponentChildren;
+}>;
+
+/** Shows what a rollback would change, and starts it when the user confirms. */
+function Preview({
+  title,
+  effect,
+  refusal,
+  difference = [],
+  start,
+  close,
+  children,
+}: PreviewProps) {
+  const [problem, setProblem] = useState('');
+  const [isBusy, setBusy] = useState(false);
+  const submit = async (event: Event) => {
+    event.preventDefault();
+    if (start === undefined) return;
+    setBusy(true);
+    try {
+      await start();
+      refresh();
+      close(true);
+    } catch (error) {
+      setProblem(messageOf(error));
+      setBusy(false);
+    }
+  };
+  return h(
+    Dialog,
+    { label: title, kind: 'confirm rollback', close: () => close(false) },
+    h(
+      'form',
+      { onSubmit: submit },
+      h('h2', null, title),
+      h('p', null, effect),
+      (refusal || problem) && h('p', { class: 'problem', role: 'alert' }, refusal || problem),
+      children,
+      difference.length > 0 && h(Difference, { lines: difference }),
+      h(
+        'div',
+        { class: 'buttons' },
+        h('button', { type: 'button', onClick: () => close(false) }, 'Cancel'),
+        h(
+          'button',
+          { type: 'submit', class: 'main', disabled: start === undefined || isBusy },
+          'Roll back',
+        ),
+      ),
+    ),
+  );
+}
