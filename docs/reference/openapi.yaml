@@ -1043,6 +1043,62 @@ paths:
                 $ref: '#/components/schemas/Failures'
         default:
           $ref: '#/components/responses/Error'
+  /cluster/service-usage:
+    get:
+      operationId: ClusterServiceUsage
+      tags:
+        - Diagnostics
+      summary: Measure the current CPU and memory usage of services
+      description: A service that does not exist, or is outside of the caller's scope, is omitted.
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      parameters:
+        - name: service
+          in: query
+          description: An ID. Repeat it for up to 50 services.
+          required: true
+          schema:
+            type: string
+      responses:
+        '200':
+          description: One result for each service. A figure that is unknown is absent.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    ServiceID:
+                      type: string
+                    Tasks:
+                      description: The number of tasks that the figures include.
+                      type: integer
+                      format: int64
+                    CPU:
+                      description: The sum in cores, averaged since the previous request or over about a minute at most.
+                      type: number
+                    MemoryBytes:
+                      description: The sum of the tasks' working sets.
+                      type: integer
+                      format: int64
+                    MaxMemoryBytes:
+                      description: The largest working set of a task.
+                      type: integer
+                      format: int64
+                    Warnings:
+                      description: Why tasks are missing from the figures.
+                      type: array
+                      items:
+                        type: string
+                  required:
+                    - ServiceID
+                    - Tasks
+                    - Warnings
+        default:
+          $ref: '#/components/responses/Error'
   /recommendations:
     get:
       operationId: ServiceRecommend
@@ -5086,6 +5142,12 @@ paths:
             type: array
             items:
               type: string
+        - name: disksOnly
+          in: query
+          description: Report only `Disks`, which needs no measurement. Nodes before 0.4.0 also report `Volumes`.
+          required: false
+          schema:
+            type: boolean
       responses:
         '200':
           description: The result of each node.
