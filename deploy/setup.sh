@@ -110,6 +110,7 @@ else
   SHOAL_C_BUILD=sanitized sh native/build.sh "$lib-sanitized" &
   SHOAL_C_BUILD=strict sh native/build.sh "$lib"
   wait $!
+  bash test/support/actionlint.sh
   bash test/support/containerd-versions.sh
   bash test/support/haproxy-versions.sh
   bash test/support/docker-clients.sh

@@ -8,6 +8,7 @@
 #   --quick                omits the tests that start clusters
 #   --changed              selects the tests that the changes since the branch main can affect
 #   --since COMMIT         does the same for another branch or commit
+#   --shard 2/4            runs the second of four parts. The first part includes the checks
 set -uo pipefail
 cd "$(dirname "$0")/.."
 export PATH="$PWD/node_modules/.bin:$PATH"

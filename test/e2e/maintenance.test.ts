@@ -1,5 +1,6 @@
 // Takes five hosts with a routed service and PostgreSQL from release 2ad154a9 to this checkout over SSH, upgrades them
 // again with a plan, and reboots them in turn. Clients send requests and writes all the time.
+
 import { execFile } from 'node:child_process';
 import { existsSync, globSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:https';
@@ -10,6 +11,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { MaintenanceJson } from '../../shared/docker/api/maintenance.ts';
 import { SHOAL_VERSION } from '../../shared/version.ts';
 import { http } from '../support/engine-http.ts';
+import { releasedVersion } from '../support/released-version.ts';
 import { SshFixture } from '../support/sshd.ts';
 import { type Host, IMAGE_TAR, PAGE, TestCluster, until } from './support/cluster.ts';
 import { PackagedHosts } from './support/packaged-hosts.ts';
@@ -17,8 +19,7 @@ import { PackagedHosts } from './support/packaged-hosts.ts';
 const run = promisify(execFile);
 const ROOT = resolve(import.meta.dirname, '../..');
 /** Created by test/support/released-version.sh. */
-const RELEASED = `${ROOT}/.cache/versions/2ad154a9`;
-const HAS_RELEASE = existsSync(`${RELEASED}/.complete`);
+const RELEASED = releasedVersion('2ad154a9');
 const NEXT_VERSION = '99.0.0';
 const ROOTFS = IMAGE_TAR.replace(/[^/]*$/, 'databases.tar');
 const [PSQL = 'psql'] = globSync('/usr/lib/postgresql/*/bin/psql');
@@ -32,7 +33,7 @@ let attempts = 0;
 
 test.before(async () => {
   await run('bash', [`${ROOT}/test/e2e/support/database-image.sh`, ROOTFS]);
-  await hosts.up(5, 3, HAS_RELEASE ? RELEASED : ROOT, HAS_RELEASE ? '0.2.0' : SHOAL_VERSION);
+  await hosts.up(5, 3, RELEASED, '0.2.0');
   const h1 = cluster.host(1);
   await cluster.ok(h1, 'swarm update --dispatcher-heartbeat 2s');
   await cluster.ok(h1, 'import -c', 'ENV PATH=/bin:/usr/bin', ROOTFS, 'shoal-databases:1');
@@ -166,32 +167,29 @@ async function managerOrder(): Promise<string[]> {
 
 const backups = () => readdirSync(hosts.directory).filter((name) => name.endsWith('.backup'));
 
-(HAS_RELEASE ? test.serial : test.serial.skip)(
-  'the client upgrades nodes of release 2ad154a9 over SSH',
-  async (t) => {
-    const ssh = await SshFixture.create();
-    t.teardown(() => ssh.close());
-    for (const host of cluster.hosts)
-      await (await ssh.serveHost(cluster, host, { checkout: RELEASED })).shell(hosts.afterSshd);
-    const file = await hosts.packageOf(ROOT, SHOAL_VERSION);
-    const order = [...(await managerOrder()), ...WORKERS];
-    await checkUpgrade(t, async () => {
-      const DOCKER_HOST = `ssh://root@${cluster.host(1).address}`;
-      const { code, text } = await shoal(['upgrade', file], { ...ssh.env, DOCKER_HOST });
-      t.is(code, 0, text);
-      t.regex(text, /backed up \d+ objects.*upgraded 5 nodes to \S+ over SSH/s);
-    });
-    t.deepEqual(
-      hosts.takeHistory().map(({ host }) => host),
-      order,
-    );
-    t.deepEqual(await versions(), Array(5).fill(SHOAL_VERSION));
-    const spec = await cluster.api(cluster.host(1), 'GET', '/swarm');
-    t.like(spec.body, { Spec: { Dispatcher: { HeartbeatPeriod: 2e9 } } });
-    t.notRegex(spec.text, /upgrade-heartbeat/);
-    t.is(backups().length, 1);
-  },
-);
+test.serial('the client upgrades nodes of release 2ad154a9 over SSH', async (t) => {
+  const ssh = await SshFixture.create();
+  t.teardown(() => ssh.close());
+  for (const host of cluster.hosts)
+    await (await ssh.serveHost(cluster, host, { checkout: RELEASED })).shell(hosts.afterSshd);
+  const file = await hosts.packageOf(ROOT, SHOAL_VERSION);
+  const order = [...(await managerOrder()), ...WORKERS];
+  await checkUpgrade(t, async () => {
+    const DOCKER_HOST = `ssh://root@${cluster.host(1).address}`;
+    const { code, text } = await shoal(['upgrade', file], { ...ssh.env, DOCKER_HOST });
+    t.is(code, 0, text);
+    t.regex(text, /backed up \d+ objects.*upgraded 5 nodes to \S+ over SSH/s);
+  });
+  t.deepEqual(
+    hosts.takeHistory().map(({ host }) => host),
+    order,
+  );
+  t.deepEqual(await versions(), Array(5).fill(SHOAL_VERSION));
+  const spec = await cluster.api(cluster.host(1), 'GET', '/swarm');
+  t.like(spec.body, { Spec: { Dispatcher: { HeartbeatPeriod: 2e9 } } });
+  t.notRegex(spec.text, /upgrade-heartbeat/);
+  t.is(backups().length, 1);
+});
 
 test.serial(
   'an upgrade stops at a worker that fails, rolls it back, and can be resumed',

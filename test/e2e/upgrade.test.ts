@@ -1,10 +1,12 @@
 // Upgrades three managers of an earlier version host by host, under requests, and then downgrades one of them.
+
 import { execFile } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
+import { releasedVersion } from '../support/released-version.ts';
 import { askHosts } from './support/ask-hosts.ts';
 import { type Host, IMAGE, PAGE, TestCluster, until } from './support/cluster.ts';
 
@@ -37,18 +39,12 @@ const DATABASE = '[ -s /data/id ] || cat /proc/sys/kernel/random/uuid >/data/id;
 
 for (const release of RELEASES) {
   const { commit } = release;
-  /** Created by test/support/released-version.sh. */
-  const released = `${ROOT}.cache/versions/${commit}`;
-  const isThere = existsSync(`${released}/.complete`);
   const cluster = new TestCluster(`e2e-up${commit.slice(0, 2)}`);
   test.after.always(`remove the cluster of ${commit}`, () => cluster.down());
-  (isThere ? test.serial : test.serial.skip)(
-    `a cluster of ${commit} is upgraded without a lost request${isThere ? '' : ': its commit is not in this clone'}`,
-    async (t) => {
-      await upgrade(t, cluster, released, release);
-      await cluster.down();
-    },
-  );
+  test.serial(`a cluster of ${commit} is upgraded without a lost request`, async (t) => {
+    await upgrade(t, cluster, releasedVersion(commit), release);
+    await cluster.down();
+  });
 }
 
 async function upgrade(

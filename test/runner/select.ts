@@ -9,7 +9,7 @@ import { join, normalize } from 'node:path';
 import { parseArgs } from 'node:util';
 import { unitTestFiles } from '../unit/files.ts';
 import { affectedTests } from './affected.ts';
-import { isLong, needsCluster, SUITES, suitesOf } from './suites.ts';
+import { filesOfShard, isLong, needsCluster, parseShard, SUITES, suitesOf } from './suites.ts';
 
 const OPTIONS = {
   long: { type: 'boolean' },
@@ -17,6 +17,7 @@ const OPTIONS = {
   quick: { type: 'boolean' },
   changed: { type: 'boolean' },
   since: { type: 'string' },
+  shard: { type: 'string', default: '1/1' },
 } as const;
 
 function main(): void {
@@ -38,6 +39,8 @@ function main(): void {
     if (others > 0) console.log(`${others} more test files belong to ${command}`);
     files = selected;
   }
+  const shard = parseShard(values.shard);
+  files = filesOfShard(files, shard);
   console.log(`running ${files.length} of ${everyFile.length} test files`);
 
   const suites = suitesOf(files, new Set(unitTestFiles()));
@@ -45,7 +48,7 @@ function main(): void {
     const lines = (suites.get(suite) ?? []).map((file) => `${file}\n`);
     writeFileSync(join(directory, suite), lines.join(''));
   }
-  if (named.length === 0 && (values.all || !values.long))
+  if (shard.index === 0 && named.length === 0 && (values.all || !values.long))
     writeFileSync(join(directory, 'checks'), '');
 }
 

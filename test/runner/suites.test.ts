@@ -2,7 +2,7 @@ import { globSync } from 'node:fs';
 import { matchesGlob } from 'node:path';
 import test from 'ava';
 import { ALONE, LONG, SLOWEST } from './split.ts';
-import { isLong, slowestFirst, suitesOf } from './suites.ts';
+import { filesOfShard, isLong, parseShard, slowestFirst, suitesOf } from './suites.ts';
 
 const FILES = globSync('test/**/*.test.ts');
 
@@ -73,4 +73,14 @@ test('a few unit test files run in their own processes', (t) => {
 test('the slowest files start first', (t) => {
   const expected = [...SLOWEST, 'test/a.test.ts', 'test/b.test.ts'].map((file) => `/src/${file}`);
   t.deepEqual(expected.toReversed().sort(slowestFirst), expected);
+});
+
+test('each file is in exactly one shard, and the slowest files are in different ones', (t) => {
+  const shards = ['1/4', '2/4', '3/4', '4/4'].map((text) => filesOfShard(FILES, parseShard(text)));
+  t.deepEqual(shards.flat().sort(), FILES.toSorted());
+  t.deepEqual(
+    SLOWEST.slice(0, 4).map((file) => shards.findIndex((shard) => shard.includes(file))),
+    [0, 1, 2, 3],
+  );
+  for (const text of ['0/4', '5/4', '2', '1/0']) t.throws(() => parseShard(text));
 });

@@ -32,6 +32,22 @@ export function suitesOf(
   });
 }
 
+type Shard = Readonly<{ index: number; count: number }>;
+
+/** Parses `2/4`, which has the index 1. */
+export function parseShard(text: string): Shard {
+  const [number = 0, count = 0] = /^(\d+)\/(\d+)$/.exec(text)?.slice(1).map(Number) ?? [];
+  if (number < 1 || number > count)
+    throw new Error(`invalid --shard "${text}": expected, for example, 2/4`);
+  return { index: number - 1, count };
+}
+
+/** Deals the files to the shards in turn. The slowest ones come first, and the files of one kind are adjacent. */
+export function filesOfShard(files: readonly string[], { index, count }: Shard): string[] {
+  const dealt = files.toSorted((a, b) => slowestFirst(`/${a}`, `/${b}`));
+  return dealt.filter((_, at) => at % count === index).sort();
+}
+
 /** Compares the absolute paths of two test files, for ava's `sortTestFiles`. */
 export function slowestFirst(a: string, b: string): number {
   return rankOf(a) - rankOf(b) || a.localeCompare(b);

@@ -2,15 +2,14 @@
 # Extracts a runnable earlier version of Shoal from the git history, for the upgrade tests.
 #   released-version.sh COMMIT    writes .cache/versions/COMMIT
 # If that version's lock file matches the current npm packages, they are symlinked. Otherwise they are installed. Prints
-# nothing if the version already exists. If the clone lacks the commit, prints a warning, and the upgrade test is reported
-# as skipped.
+# nothing if the version already exists. If the clone lacks the commit, prints a warning, and the upgrade tests fail.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 commit=${1:?usage: released-version.sh COMMIT}
 folder=.cache/versions/$commit
 [ ! -e "$folder/.complete" ] || exit 0
 if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
-  echo "released-version: upgrades are not tested, because this clone's history lacks $commit: git fetch --unshallow" >&2
+  echo "released-version: the upgrade tests will fail, because this clone's history lacks $commit: git fetch --unshallow" >&2
   exit 0
 fi
 rm -rf "$folder"
