@@ -10,7 +10,7 @@ import { safeJson, taskLineFormatter } from '../../../cli/logs/task-lines.ts';
 import { TASK_LOGS } from '../../../docs/generate/openapi/task-logs.ts';
 import { updateAction } from '../../../manager/store/tables.ts';
 import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
-import type { TaskLogEntryJson } from '../../../shared/docker/api/task-logs.ts';
+import type { TaskLogEntryJson, TaskLogLineJson } from '../../../shared/docker/api/task-logs.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { violations } from '../../docs/generate/openapi/violations.ts';
 import { CLI } from '../../support/cli.ts';
@@ -67,7 +67,7 @@ test("logs merges a project's stack by time, including a removed service", async
   ]);
   const { stdout, stderr } = await shoal('logs web --grep C -i --format json');
   t.is(stderr, '');
-  t.like(JSON.parse(stdout), {
+  t.like(JSON.parse(stdout) as TaskLogLineJson, {
     Node: 'h1',
     Service: 'shop_web',
     Stream: 'stderr',
