@@ -38,7 +38,7 @@ export function backupRows(
     users.map(({ Service }) => Service).join(', ');
   const volumes = Volumes.map((row): BackupRow => {
     const { Omitted, LastAtMs } = row.Backup ?? {};
-    const state = Omitted ? `not backed up: ${OMISSIONS[Omitted] ?? Omitted}` : 'in the schedule';
+    const state = Omitted ? `left out: ${OMISSIONS[Omitted] ?? Omitted}` : 'in the schedule';
     return {
       key: row.ID || `${row.Nodes[0]?.ID}/${row.Name}`,
       name: row.Name,
@@ -54,7 +54,7 @@ export function backupRows(
       name: path,
       details: servicesOf(users),
       level: 'off',
-      state: 'not backed up: a host path',
+      state: 'left out: a host path',
       lastAtMs: undefined,
     }),
   );

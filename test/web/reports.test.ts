@@ -67,9 +67,9 @@ test('backupRows() shows a volume as protected only if it has a backup and the l
     [
       'a ok in the schedule',
       'b busy in the schedule',
-      'c off not backed up: excluded',
+      'c off left out: excluded',
       'd off unknown',
-      '/srv off not backed up: a host path',
+      '/srv off left out: a host path',
     ],
   );
   t.is(backupRows(overview, false)[0]?.level, 'busy');

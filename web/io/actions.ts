@@ -37,7 +37,7 @@ export function drain({ id, name, tasks }: NodeRow): Action {
   return {
     title: `Drain ${name}`,
     effect: () =>
-      `Moves ${tasksText(tasks)} to other nodes. This node receives no new tasks until it is activated.`,
+      `Moves ${tasksText(tasks)} to other nodes. Until this node is activated, it receives no new tasks, and tasks that are constrained to it do not run.`,
     button: 'Drain',
     run: () => setAvailability(id, 'drain'),
   };

@@ -16,15 +16,7 @@ import { backUpNow } from '../io/actions.ts';
 import { canUseHosts } from '../permissions.ts';
 import { List } from './list.ts';
 import { matches } from './overview.ts';
-import {
-  ActionButton,
-  Age,
-  ageText,
-  Headings,
-  Panel,
-  StatusDot,
-  type ViewContext,
-} from './parts.ts';
+import { ActionButton, ageText, Headings, Panel, StatusDot, type ViewContext } from './parts.ts';
 import { emptyText } from './tables.ts';
 import { outdatedText, usePolled } from './use-polled.ts';
 
@@ -188,7 +180,7 @@ function VolumeBackups({ query, isReliable, seesAll, finishedRun }: VolumesProps
                 ? state === 'unknown'
                   ? '–'
                   : 'none'
-                : [h(Age, { atMs: lastAtMs }), ' ago'],
+                : `${ageText(lastAtMs)} ago`,
             ),
             h('span', { class: 'quiet', title: state }, state),
           ),

@@ -32,19 +32,24 @@ export function Overview({ shared, scaled, events, isOutdated }: Props) {
     h(Operations, { operations: cluster.operations, isOutdated }),
     h(
       'div',
-      { class: 'columns' },
+      { class: scaled.length > 0 ? 'columns tall' : 'columns' },
       h(
-        Panel,
-        { name: 'services', title: 'Services', count: services.length },
-        h(List<ServiceRow>, {
-          label: 'services',
-          items: services,
-          rowHeight: 52,
-          keyOf: (row) => row.id,
-          open: (row) => navigate({ kind: 'service', id: row.id }),
-          empty: query === '' ? 'No services yet: deploy a stack, or create a service.' : nothing,
-          draw: drawService,
-        }),
+        'div',
+        { class: 'column' },
+        h(
+          Panel,
+          { name: 'services', title: 'Services', count: services.length },
+          h(List<ServiceRow>, {
+            label: 'services',
+            items: services,
+            rowHeight: 52,
+            keyOf: (row) => row.id,
+            open: (row) => navigate({ kind: 'service', id: row.id }),
+            empty: query === '' ? 'No services yet: deploy a stack, or create a service.' : nothing,
+            draw: drawService,
+          }),
+        ),
+        scaled.length > 0 && h(ScalingPanel, { scaled }),
       ),
       h(
         'div',
@@ -54,7 +59,6 @@ export function Overview({ shared, scaled, events, isOutdated }: Props) {
           { name: 'nodes', title: 'Nodes', count: nodes.length },
           h(NodeList, { nodes, empty: query === '' ? 'No nodes.' : nothing, navigate }),
         ),
-        scaled.length > 0 && h(ScalingPanel, { scaled }),
         h(
           Panel,
           { name: 'events', title: 'Events' },

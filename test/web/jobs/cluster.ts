@@ -167,7 +167,7 @@ export const CLUSTER_JOBS: readonly Job[] = [
       const page = await openOverview();
       await page.getByRole('link', { name: 'Backups' }).click();
       await row(page, 'backups of volumes', 'scratch')
-        .getByText('not backed up: not selected')
+        .getByText('left out: not selected')
         .waitFor();
       t.regex(await textOf(row(page, 'backups of volumes', 'photos')), /none in the schedule/);
       await page.getByRole('button', { name: 'Back up now…' }).click();
