@@ -58,8 +58,8 @@ import { ContextCache } from './buildkit/io/context-cache.ts';
 import { openSessionInputs } from './buildkit/io/open-session-inputs.ts';
 import { BuildkitServer } from './buildkit/io/server.ts';
 import { Sessions } from './buildkit/sessions.ts';
-import { openHostDashboard, openTokenApi } from './dashboard/io/host-dashboard.ts';
-import { followTokenApi, type TokenApiSetting } from './dashboard/token-port.ts';
+import { openClusterPort, openHostDashboard } from './dashboard/io/host-dashboard.ts';
+import { followHttpsPort, type HttpsPortSetting } from './dashboard/https-port.ts';
 import { HostUsage } from './disk-usage/io/host-usage.ts';
 import { diskUsageRoutes, nodeDiskUsageRoutes } from './disk-usage/routes.ts';
 import { type ExamineDeps, examineHost } from './doctor/io/examine.ts';
@@ -108,7 +108,7 @@ export type NodePorts = Readonly<{
   membership: Membership & ExamineDeps['membership'];
   /** Returns the cluster's users. Throws if they cannot be read. */
   hostUsers: () => HostUsers | undefined;
-  tokenApi: TokenApiSetting;
+  httpsPort: HttpsPortSetting;
   addressRanges: ExamineDeps['addressRanges'];
   /** Returns the node's certificate and key while it is an active member. */
   identity: () => IdentitySource | undefined;
@@ -333,10 +333,10 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     clock,
     log,
   };
-  // The dashboard's port includes the token API, so a host's own address replaces the cluster's setting.
+  // A host's own address replaces the cluster's settings.
   const listener =
     flags.dashboard === undefined
-      ? followTokenApi(options.node.tokenApi, () => openTokenApi(https), log)
+      ? followHttpsPort(options.node.httpsPort, (content) => openClusterPort({ ...https, isTokenOnly: content === 'token-api' }), log)
       : await openHostDashboard(flags.dashboard, https);
   lifetime.defer(() => listener.close());
 }

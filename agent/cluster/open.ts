@@ -105,7 +105,7 @@ async function resume(context: DaemonContext, saved: SavedMembership): Promise<N
   return {
     membership,
     hostUsers: () => store.hostUsers,
-    tokenApi: store,
+    httpsPort: store,
     addressRanges: () => store.addressRanges && nodeRanges(context.flags, store.addressRanges),
     identity: () => membership.member?.identity,
     volumeUsage: async (volumeId) => membership.member?.volumeUsage(volumeId),

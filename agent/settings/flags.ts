@@ -187,7 +187,7 @@ function validateFlags(
       path('dashboard-key', ''),
     ),
     hostname: text('hostname', defaults.hostname),
-    advertiseAddress: text('advertise-address', ''),
+    advertiseAddress: text('advertise-addr', ''),
     imagePort: portOf('image-port', text('image-port', String(IMAGE_PORT)), 0),
     raftPort: portOf('raft-port', text('raft-port', String(RAFT_PORT)), 1),
     cgroupParent,

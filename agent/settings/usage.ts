@@ -62,7 +62,7 @@ export const FLAGS = [
   [
     'dashboard-addr',
     'ADDRESS:PORT',
-    'Serve the dashboard over HTTPS on this address, for example 0.0.0.0:2378 or 127.0.0.1:2378 (managers only)',
+    'Serve the dashboard on this address, for example 127.0.0.1:2378, regardless of "shoal cluster update --dashboard" (managers only)',
   ],
   [
     'dashboard-cert',
@@ -72,7 +72,7 @@ export const FLAGS = [
   ['dashboard-key', 'PATH', 'TLS private key for --dashboard-cert'],
   ['hostname', 'NAME', "Name of this node in the cluster (default: the system's hostname)"],
   [
-    'advertise-address',
+    'advertise-addr',
     'ADDRESS',
     "Address advertised to other nodes (default: the host's address, if it has only one)",
   ],
@@ -110,6 +110,9 @@ export const FLAGS = [
   ],
   ['log-level', 'LEVEL', 'Log level: debug, info, warn or error (default: info)'],
 ] as const;
+
+/** The earlier names of flags, which keep working on the command line and in shoald.yaml. */
+export const FLAG_ALIASES: ReadonlyMap<string, string> = new Map([['advertise-address', 'advertise-addr']]);
 
 const REPEATED: readonly string[] = ['host', 'insecure-registry', 'label', 'node-generic-resource'];
 

@@ -2,7 +2,7 @@ import { ShoalError } from '../../shared/errors.ts';
 import { nearest } from '../../shared/text/nearest.ts';
 import { type HostConfig, hostConfig, KNOWN_KEYS } from './host-config.ts';
 import type { RawFlags } from './raw-flags.ts';
-import { FLAG_NAMES, FLAG_OPTIONS } from './usage.ts';
+import { FLAG_ALIASES, FLAG_NAMES, FLAG_OPTIONS } from './usage.ts';
 
 const NOT_IN_FILES = ['help', 'version', 'config-file'];
 
@@ -27,9 +27,11 @@ export function yamlHostConfig(
     // Skip a key without a value, which is a placeholder. Do not skip an empty `image-policy`, because ignoring it
     // would allow every image.
     if (value === null && key !== 'image-policy') continue;
-    if (names.includes(key)) {
-      flags[key] = flagValue(key, value, (reason) => fail(key, `"${key}": ${reason}`));
-      flagLines[key] = lineOf(key);
+    const name = FLAG_ALIASES.get(key) ?? key;
+    if (names.includes(name)) {
+      if (name in flags) throw fail(key, `"${key}" is already set on line ${flagLines[name]}, under its other name`);
+      flags[name] = flagValue(name, value, (reason) => fail(key, `"${key}": ${reason}`));
+      flagLines[name] = lineOf(key);
     } else if (KNOWN_KEYS.includes(key)) others[key] = value;
     else {
       const suggestion = nearest(key, [...names, ...KNOWN_KEYS]);

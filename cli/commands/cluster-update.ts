@@ -15,7 +15,7 @@ import { printLine, printNote, warn } from '../output/io/output.ts';
 
 type SwarmSpec = Readonly<{
   Version: Readonly<{ Index: number }>;
-  Spec: Readonly<{ TokenAPI?: object }>;
+  Spec: Readonly<{ TokenAPI?: object; Dashboard?: object }>;
 }>;
 
 const LISTEN_TIMEOUT_MS = 5_000;
@@ -23,17 +23,22 @@ const SWITCH_TIMEOUT_MS = 120_000;
 
 export const clusterUpdate = command({
   name: 'update',
-  about: 'Turn the encrypted mesh or the token API on or off, and wait for the nodes',
+  about: 'Turn the dashboard, the token API or the encrypted mesh on or off, and wait for the nodes',
   flags: {
     mesh: { about: 'Encrypt the traffic between nodes with a WireGuard mesh' },
     'no-mesh': { about: 'Turn the mesh off' },
-    'token-api': {
-      about: `Accept API tokens over HTTPS on port ${TOKEN_API_PORT} of the managers`,
+    dashboard: {
+      about: `Serve the dashboard and accept API tokens over HTTPS on port ${TOKEN_API_PORT} of the managers`,
     },
-    'no-token-api': { about: 'Close that port' },
+    'no-dashboard': { about: 'Turn the dashboard off' },
+    'token-api': {
+      about: 'Accept API tokens on that port, even without the dashboard',
+    },
+    'no-token-api': { about: 'Turn the token API off. The port closes if the dashboard is off too' },
   },
   waits: true,
   examples: [
+    'shoal cluster update --dashboard',
     'shoal cluster update --mesh',
     'shoal cluster update --no-mesh',
     'shoal cluster update --token-api',
@@ -41,19 +46,26 @@ export const clusterUpdate = command({
   async run({ engine, flags }) {
     const mesh = switchOf('mesh', flags.mesh, flags['no-mesh']);
     const tokenApi = switchOf('token-api', flags['token-api'], flags['no-token-api']);
-    if (mesh === undefined && tokenApi === undefined)
+    const dashboard = switchOf('dashboard', flags.dashboard, flags['no-dashboard']);
+    if (mesh === undefined && tokenApi === undefined && dashboard === undefined)
       throw new UsageError(
-        '"swarm update" requires --mesh, --no-mesh, --token-api or --no-token-api',
+        '"cluster update" requires --dashboard, --token-api or --mesh, or their --no- forms',
       );
     await updateOnce<SwarmSpec>(engine, '/swarm', {
-      change: ({ Spec }) => ({
-        ...Spec,
-        ...(mesh && { Mesh: mesh }),
-        ...(tokenApi && { TokenAPI: tokenApi }),
-      }),
+      change({ Spec }) {
+        if (tokenApi?.Enabled === false && (dashboard?.Enabled ?? Spec.Dashboard !== undefined))
+          throw new UsageError(
+            'the dashboard includes the token API: to turn both off, use --no-token-api --no-dashboard',
+          );
+        return {
+          ...Spec,
+          ...(mesh && { Mesh: mesh }),
+          ...(tokenApi && { TokenAPI: tokenApi }),
+          ...(dashboard && { Dashboard: dashboard }),
+        };
+      },
     });
-    if (tokenApi?.Enabled) await reportTokenApi(engine);
-    else if (tokenApi) printLine('The token API is off, except on managers with dashboard-addr.');
+    if (tokenApi || dashboard) await reportPort(engine, tokenApi?.Enabled, dashboard?.Enabled);
     if (mesh === undefined) return;
     await awaitSwitch(engine, mesh.Enabled);
     printLine(mesh.Enabled ? 'All traffic between nodes uses the mesh.' : 'The mesh is off.');
@@ -65,11 +77,31 @@ function switchOf(name: string, isOn = false, isOff = false) {
   return isOn || isOff ? { Enabled: isOn } : undefined;
 }
 
-/** Prints the address of each manager whose token API this machine can reach, and warns about the others. */
-async function reportTokenApi(engine: Engine): Promise<void> {
-  // An older manager ignores the field.
-  if ((await engine.get<SwarmSpec>('/swarm')).Spec.TokenAPI === undefined)
+/** Reports the result of the requested changes. A setting that the user has not changed is undefined. */
+async function reportPort(
+  engine: Engine,
+  tokenApi: boolean | undefined,
+  dashboard: boolean | undefined,
+): Promise<void> {
+  // An older manager ignores a field that it does not know.
+  const { Spec } = await engine.get<SwarmSpec>('/swarm');
+  if (tokenApi && Spec.TokenAPI === undefined)
     throw new Error('--token-api requires Shoal 0.3.0 on the managers: upgrade the cluster');
+  if (dashboard && Spec.Dashboard === undefined)
+    throw new Error('--dashboard requires Shoal 0.4.0 on the managers: upgrade the cluster');
+  if (dashboard === false) {
+    const rest = Spec.TokenAPI === undefined ? '' : ' The port still accepts API tokens.';
+    printLine(`The dashboard is off, except on managers with dashboard-addr.${rest}`);
+  }
+  if (tokenApi === false) printLine('The token API is off, except on managers with dashboard-addr.');
+  if (dashboard) {
+    await reportAddresses(engine, 'the dashboard', 'serves the dashboard and accepts API tokens');
+    printLine('To sign in, create a user with "shoal user add".');
+  } else if (tokenApi) await reportAddresses(engine, 'the token API', 'accepts API tokens');
+}
+
+/** Prints the address of each manager whose port this machine can reach, and warns about the others. */
+async function reportAddresses(engine: Engine, subject: string, success: string): Promise<void> {
   const { requestRoots } = await import('../engine/io/token-connection.ts');
   const check = async (host: string) => {
     const url = `https://${joinHostPort(host, TOKEN_API_PORT)}`;
@@ -81,9 +113,9 @@ async function reportTokenApi(engine: Engine): Promise<void> {
       );
       return found === '' || systemClock.monotonicMs() >= untilMs ? found : undefined;
     });
-    if (problem === '') return printLine(`${url} accepts API tokens.`);
+    if (problem === '') return printLine(`${url} ${success}.`);
     warn(
-      `the token API is on, but this machine cannot reach ${url}: ${problem.trim()}. Check the manager's firewall and the log of its shoald`,
+      `${subject} is on, but this machine cannot reach ${url}: ${problem.trim()}. Check the manager's firewall and the log of its shoald`,
     );
   };
   const addresses = (await engine.get<readonly NodeJson[]>('/nodes')).flatMap(

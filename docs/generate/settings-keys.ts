@@ -36,6 +36,7 @@ export const FLAG_DETAILS: Readonly<Partial<Record<(typeof FLAGS)[number][0], Fl
     note: 'See [Upgrades](../guides/upgrade.md) and [Reboots](../guides/reboots.md).',
   },
   'host-program': { note: 'See [Node autoscaling](../guides/node-autoscaling.md).' },
+  'advertise-addr': { note: 'The earlier name `advertise-address` also works.' },
   'dashboard-addr': { note: 'See [The dashboard](../guides/dashboard.md).' },
   'ip-forward': {
     key: 'ip-forward',

@@ -27,6 +27,7 @@ export type AgentClusterInfo = Readonly<{
   hasClusterVolumes: boolean;
   drill: boolean | undefined;
   tokenApi: boolean | undefined;
+  dashboard: boolean | undefined;
   hasMesh: true | undefined;
   unreachableNodeIds: readonly string[];
   isUpgrading: true | undefined;
@@ -68,6 +69,7 @@ export function agentClusterInfo(view: ReadView): AgentClusterInfo {
     drill: cluster?.spec?.drill,
     isUpgrading: (isOpen(plan) && plan?.spec?.kind === 'upgrade') || undefined,
     tokenApi: cluster?.spec?.tokenApi,
+    dashboard: cluster?.spec?.dashboard,
     hasMesh: cluster?.spec?.mesh || undefined,
     unreachableNodeIds: outwardOnlyNodes(view)
       .filter(isUnreachable)
@@ -144,6 +146,7 @@ export function updateFor(node: Node, facts: AgentClusterInfo): SessionUpdate {
     isJoining: awaitsAdmission(node) || undefined,
     isUpgrading: facts.isUpgrading,
     servesTokenApi: certificateRole === NodeRole.MANAGER ? facts.tokenApi : undefined,
+    servesDashboard: certificateRole === NodeRole.MANAGER ? facts.dashboard : undefined,
     unreachableNodeIds: [...facts.unreachableNodeIds],
   };
 }

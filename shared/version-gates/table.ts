@@ -571,6 +571,13 @@ const TABLE = {
     detect: { cluster: ({ tokenApi }) => tokenApi },
     requiredInLog: true,
   },
+  'cluster-dashboard': {
+    title: 'the dashboard as a cluster setting',
+    usage: '`shoal cluster update --dashboard`',
+    since: '0.4.0',
+    detect: { cluster: ({ dashboard }) => dashboard },
+    requiredInLog: true,
+  },
   mesh: {
     title: 'the encrypted mesh',
     usage:

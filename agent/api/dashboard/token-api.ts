@@ -53,7 +53,7 @@ export function withTokenApi(dashboard: Dispatch, { api, roots }: TokenApiDeps):
 /** Responds in place of the dashboard on a port that serves only the token API. */
 export const noDashboard: Dispatch = async () => {
   const message =
-    'this port serves only the token API: to enable the dashboard, set dashboard-addr';
+    'this port serves only the token API: to enable the dashboard, run "shoal cluster update --dashboard"';
   return { reply: json({ message }, 404) };
 };
 

@@ -5,7 +5,7 @@ import { CONTROL_PORT } from '../../../shared/process/manager-start.ts';
 import { currentAdvertiseAddress, type InterfaceAddress, resolveAdvertised } from './address.ts';
 import type { NodeRecord } from './record.ts';
 
-/** This host's interfaces and the daemon's `--advertise-address` flag, which is empty if it is not set. */
+/** This host's interfaces and the daemon's `--advertise-addr` flag, which is empty if it is not set. */
 export type HostAddresses = Readonly<{ flag: string; interfaces: readonly InterfaceAddress[] }>;
 
 export type NodeAddresses = Pick<

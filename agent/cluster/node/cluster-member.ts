@@ -519,6 +519,7 @@ export class ClusterMember implements Member {
       ...(hostUsers && { hostUsers }),
       hasClusterVolumes: update.hasClusterVolumes,
       servesTokenApi: update.servesTokenApi,
+      servesDashboard: update.servesDashboard,
       ...(update.drill && { isDrill: true }),
       isUnreachable: unreachableNodeIds.includes(this.#record.nodeId) || undefined,
       isRebooting: this.#reboot.isRebooting || undefined,

@@ -24,7 +24,7 @@ export type NodeRecord = Readonly<{
   listenAddress: string;
   advertiseAddress: string;
   /**
-   * The requested address and the daemon's `--advertise-address` flag at the time `advertiseAddress` was chosen. Each
+   * The requested address and the daemon's `--advertise-addr` flag at the time `advertiseAddress` was chosen. Each
    * is empty if it was not set.
    */
   advertise?: Readonly<{ asked: string; flag: string }>;
@@ -43,6 +43,8 @@ export type NodeRecord = Readonly<{
   hasClusterVolumes?: boolean | undefined;
   /** Whether this node is a manager of a cluster that has enabled the token API. */
   servesTokenApi?: boolean | undefined;
+  /** Whether this node is a manager of a cluster that has enabled the dashboard. */
+  servesDashboard?: boolean | undefined;
   /** Whether the cluster is a drill, whose tasks have no outbound network. */
   isDrill?: boolean | undefined;
   /** Whether the managers listed this node as unreachable at the last contact. */

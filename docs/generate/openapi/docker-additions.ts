@@ -132,6 +132,7 @@ export const DOCKER_ADDITIONS: Section = {
         'The address ranges that differ from their defaults, by name. They can be set only when the cluster is created.',
       ),
       'TokenAPI?': clusterSwitch('Whether the managers serve this API over HTTPS for tokens.'),
+      'Dashboard?': clusterSwitch('Whether the managers serve the dashboard and the token API.'),
     }),
     NodeSpec: openObject({
       'KeepVolumes?': boolean('Whether the local volumes of a drained node stay on it.'),

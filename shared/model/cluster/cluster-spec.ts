@@ -66,6 +66,7 @@ export function completeClusterSpec(given: ClusterSpec, before: ClusterSpec): Cl
     addressRanges: given.addressRanges ?? before.addressRanges,
     mesh: (given.mesh ?? before.mesh) || undefined,
     tokenApi: (given.tokenApi ?? before.tokenApi) || undefined,
+    dashboard: (given.dashboard ?? before.dashboard) || undefined,
   };
 }
 

@@ -3,6 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import test from 'ava';
 import { agentFlags } from '../../../agent/settings/flags.ts';
+import { parseCommandLine } from '../../../agent/settings/io/command-line.ts';
 import { FLAG_NAMES, FLAG_OPTIONS, USAGE } from '../../../agent/settings/usage.ts';
 import { NO_PROXIES } from '../../../shared/model/network/http-proxy.ts';
 
@@ -23,6 +24,11 @@ test("the help lists every flag, and each flag reaches shoald's settings", (t) =
     socket: '/s',
     hostname: 'h',
   });
+});
+
+test('--advertise-address is an alias of --advertise-addr', (t) => {
+  for (const args of [['--advertise-address', '10.0.0.1'], ['--advertise-address=10.0.0.1'], ['--advertise-addr=10.0.0.1']])
+    t.deepEqual<unknown, unknown>({ ...parseCommandLine(args) }, { 'advertise-addr': '10.0.0.1' });
 });
 
 test('help and usage errors need neither root nor containerd and print no stack trace', (t) => {

@@ -63,3 +63,10 @@ for (const [text, message] of [
     await t.throwsAsync(flagsOf(text), { message });
   });
 }
+
+test('shoald.yaml accepts either name of advertise-addr, but not both', async (t) => {
+  const [earlier, current] = ['advertise-address: 10.0.0.1\n', 'advertise-addr: 10.0.0.1\n'];
+  for (const text of [earlier, current]) t.is((await flagsOf(text)).advertiseAddress, '10.0.0.1');
+  t.is((await flagsOf(earlier, { 'advertise-addr': '10.0.0.2' })).advertiseAddress, '10.0.0.2');
+  await t.throwsAsync(flagsOf(earlier + current), { message: /line 2: .* already set on line 1/ });
+});

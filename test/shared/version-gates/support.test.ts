@@ -52,6 +52,7 @@ test('every name that was ever announced is still announced', (t) => {
     'problems',
     'restic-targets',
     'token-api',
+    'cluster-dashboard',
     'mesh',
     'address-ranges',
   ];
@@ -100,6 +101,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'sink-options',
       'existing-volumes',
       'token-api',
+      'cluster-dashboard',
       'mesh',
       'address-ranges',
     ],

@@ -57,9 +57,9 @@ export async function openHostDashboard(at: DashboardAddress, deps: HostDashboar
   return openDashboard(at, () => ({ ...deps, certificate, others, roots, log }), log);
 }
 
-/** Serves only the token API, on all addresses of the family that the node advertises. */
-export function openTokenApi(deps: HostDashboardDeps) {
+/** Opens the port that the cluster's settings enable, on all addresses of the family that the node advertises. */
+export function openClusterPort(deps: HostDashboardDeps) {
   const address = deps.membership.localStatus().nodeAddress.includes(':') ? '::' : '0.0.0.0';
   const at = { address, port: TOKEN_API_PORT, files: undefined };
-  return openHostDashboard(at, { ...deps, isTokenOnly: true });
+  return openHostDashboard(at, deps);
 }

@@ -45,6 +45,7 @@ type WireSpec = {
   encryption: { autolock: boolean };
   mesh: Switch | undefined;
   tokenApi: Switch | undefined;
+  dashboard: Switch | undefined;
   ranges: { [key: string]: string } | undefined;
 };
 type Switch = { enabled: boolean };
@@ -124,6 +125,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     // Not in Docker's API.
     mesh: ['Mesh', optionalSwitch],
     tokenApi: ['TokenAPI', optionalSwitch],
+    dashboard: ['Dashboard', optionalSwitch],
     ranges: ['AddressRanges', maybe(textMap)],
   }),
   ({
@@ -137,6 +139,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     encryption,
     mesh,
     tokenApi,
+    dashboard,
     ranges = {},
   }) => ({
     name,
@@ -151,6 +154,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     defaultLogDriver: tasks.logDriver,
     ...(mesh && { mesh: mesh.enabled }),
     ...(tokenApi && { tokenApi: tokenApi.enabled }),
+    ...(dashboard && { dashboard: dashboard.enabled }),
     ...(Object.keys(ranges).length > 0 && { addressRanges: { ranges } }),
   }),
   (spec) => ({
@@ -168,6 +172,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     encryption: { autolock: spec.autolockManagers },
     mesh: spec.mesh ? { enabled: true } : undefined,
     tokenApi: spec.tokenApi ? { enabled: true } : undefined,
+    dashboard: spec.dashboard ? { enabled: true } : undefined,
     ranges: spec.addressRanges?.ranges,
   }),
 );

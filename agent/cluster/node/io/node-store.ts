@@ -62,6 +62,7 @@ export class NodeStore {
   #imagePolicy: ImagePolicy | undefined;
   #hostUsers: HostUsers | undefined;
   #servesTokenApi = false;
+  #servesDashboard = false;
   #addressRanges: RangeSettings | undefined;
   /** Set while `node.json` is damaged. */
   #damage: DamagedFileError | undefined;
@@ -101,6 +102,10 @@ export class NodeStore {
 
   get servesTokenApi(): boolean {
     return this.#servesTokenApi;
+  }
+
+  get servesDashboard(): boolean {
+    return this.#servesDashboard;
   }
 
   /** Calls `listener` when one of the cluster's settings may have changed. Returns a function that unsubscribes. */
@@ -194,6 +199,7 @@ export class NodeStore {
     this.#imagePolicy = imagePolicy;
     this.#hostUsers = hostUsers;
     this.#servesTokenApi = servesTokenApi === true;
+    this.#servesDashboard = record.servesDashboard === true;
     this.#damage = undefined;
     this.#isLoaded = true;
     for (const listener of this.#listeners) listener();

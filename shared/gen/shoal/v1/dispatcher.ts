@@ -375,6 +375,10 @@ export interface SessionUpdate {
   servesTokenApi?:
     | boolean
     | undefined;
+  /** True if the node is a manager and ClusterSpec.dashboard is set. */
+  servesDashboard?:
+    | boolean
+    | undefined;
   /** True until the managers have stored a description of the node without a `join_problem`. */
   isJoining?:
     | boolean
@@ -3491,6 +3495,7 @@ function createBaseSessionUpdate(): SessionUpdate {
     unreachableNodeIds: [],
     isUpgrading: undefined,
     servesTokenApi: undefined,
+    servesDashboard: undefined,
     isJoining: undefined,
     hasMesh: undefined,
   };
@@ -3545,6 +3550,9 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     }
     if (message.servesTokenApi !== undefined) {
       writer.uint32(288).bool(message.servesTokenApi);
+    }
+    if (message.servesDashboard !== undefined) {
+      writer.uint32(296).bool(message.servesDashboard);
     }
     if (message.isJoining !== undefined) {
       writer.uint32(720).bool(message.isJoining);
@@ -3696,6 +3704,14 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
             message.servesTokenApi = reader.bool();
             continue;
           }
+          case 37: {
+            if (tag !== 296) {
+              break;
+            }
+
+            message.servesDashboard = reader.bool();
+            continue;
+          }
           case 90: {
             if (tag !== 720) {
               break;
@@ -3749,6 +3765,7 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     message.unreachableNodeIds = object.unreachableNodeIds?.map((e) => e) || [];
     message.isUpgrading = object.isUpgrading ?? undefined;
     message.servesTokenApi = object.servesTokenApi ?? undefined;
+    message.servesDashboard = object.servesDashboard ?? undefined;
     message.isJoining = object.isJoining ?? undefined;
     message.hasMesh = object.hasMesh ?? undefined;
     return message;

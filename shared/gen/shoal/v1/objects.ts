@@ -1376,6 +1376,10 @@ export interface ClusterSpec {
   tokenApi?:
     | boolean
     | undefined;
+  /** Whether the managers serve the dashboard, which includes that API. If absent in a request, the stored value is kept. */
+  dashboard?:
+    | boolean
+    | undefined;
   /** Set when the cluster is created, and never changed. Absent if all ranges have their defaults. */
   addressRanges?: AddressRangeSettings | undefined;
 }
@@ -12765,6 +12769,7 @@ function createBaseClusterSpec(): ClusterSpec {
     drill: undefined,
     mesh: undefined,
     tokenApi: undefined,
+    dashboard: undefined,
     addressRanges: undefined,
   };
 }
@@ -12839,6 +12844,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     }
     if (message.tokenApi !== undefined) {
       writer.uint32(288).bool(message.tokenApi);
+    }
+    if (message.dashboard !== undefined) {
+      writer.uint32(480).bool(message.dashboard);
     }
     if (message.addressRanges !== undefined) {
       AddressRangeSettings.encode(message.addressRanges, writer.uint32(402).fork()).join();
@@ -13046,6 +13054,14 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
             message.tokenApi = reader.bool();
             continue;
           }
+          case 60: {
+            if (tag !== 480) {
+              break;
+            }
+
+            message.dashboard = reader.bool();
+            continue;
+          }
           case 50: {
             if (tag !== 402) {
               break;
@@ -13114,6 +13130,7 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     message.drill = object.drill ?? undefined;
     message.mesh = object.mesh ?? undefined;
     message.tokenApi = object.tokenApi ?? undefined;
+    message.dashboard = object.dashboard ?? undefined;
     message.addressRanges = (object.addressRanges !== undefined && object.addressRanges !== null)
       ? AddressRangeSettings.fromPartial(object.addressRanges)
       : undefined;

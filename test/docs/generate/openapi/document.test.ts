@@ -140,7 +140,7 @@ test('the list of HTTP routes matches its schema', async (t) => {
 });
 
 test('cluster routes match their schemas', async (t) => {
-  const on = { TokenAPI: { Enabled: true } };
+  const on = { TokenAPI: { Enabled: true }, Dashboard: { Enabled: true } };
   await check(t, `POST /swarm/update?version=${await versionOf(t, '/swarm')}`, on);
   await check(t, `POST /swarm/update?version=${await versionOf(t, '/swarm')}`, {});
   t.like(await check(t, 'GET /swarm'), { Spec: on });
