@@ -12,6 +12,8 @@ async function run(args: readonly string[]): Promise<void> {
   // Imported lazily, because every remote command waits for the relay to start.
   const { readCommandLine } = await import('./command-line/io/command-line.ts');
   const { COMMANDS } = await import('./commands/all.ts');
+  if (args[0] === '__complete')
+    return (await import('./completion/io/complete.ts')).runCompletion(args.slice(1), COMMANDS);
   const request = readCommandLine(args, COMMANDS);
   if (request.kind === 'print') {
     printText(request.text);

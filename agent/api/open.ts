@@ -58,8 +58,8 @@ import { ContextCache } from './buildkit/io/context-cache.ts';
 import { openSessionInputs } from './buildkit/io/open-session-inputs.ts';
 import { BuildkitServer } from './buildkit/io/server.ts';
 import { Sessions } from './buildkit/sessions.ts';
-import { openClusterPort, openHostDashboard } from './dashboard/io/host-dashboard.ts';
 import { followHttpsPort, type HttpsPortSetting } from './dashboard/https-port.ts';
+import { openClusterPort, openHostDashboard } from './dashboard/io/host-dashboard.ts';
 import { HostUsage } from './disk-usage/io/host-usage.ts';
 import { diskUsageRoutes, nodeDiskUsageRoutes } from './disk-usage/routes.ts';
 import { type ExamineDeps, examineHost } from './doctor/io/examine.ts';
@@ -336,7 +336,11 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
   // A host's own address replaces the cluster's settings.
   const listener =
     flags.dashboard === undefined
-      ? followHttpsPort(options.node.httpsPort, (content) => openClusterPort({ ...https, isTokenOnly: content === 'token-api' }), log)
+      ? followHttpsPort(
+          options.node.httpsPort,
+          (content) => openClusterPort({ ...https, isTokenOnly: content === 'token-api' }),
+          log,
+        )
       : await openHostDashboard(flags.dashboard, https);
   lifetime.defer(() => listener.close());
 }

@@ -112,7 +112,9 @@ export const FLAGS = [
 ] as const;
 
 /** The earlier names of flags, which keep working on the command line and in shoald.yaml. */
-export const FLAG_ALIASES: ReadonlyMap<string, string> = new Map([['advertise-address', 'advertise-addr']]);
+export const FLAG_ALIASES: ReadonlyMap<string, string> = new Map([
+  ['advertise-address', 'advertise-addr'],
+]);
 
 const REPEATED: readonly string[] = ['host', 'insecure-registry', 'label', 'node-generic-resource'];
 

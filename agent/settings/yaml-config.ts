@@ -29,7 +29,8 @@ export function yamlHostConfig(
     if (value === null && key !== 'image-policy') continue;
     const name = FLAG_ALIASES.get(key) ?? key;
     if (names.includes(name)) {
-      if (name in flags) throw fail(key, `"${key}" is already set on line ${flagLines[name]}, under its other name`);
+      if (name in flags)
+        throw fail(key, `"${key}" is already set on line ${flagLines[name]}, under its other name`);
       flags[name] = flagValue(name, value, (reason) => fail(key, `"${key}": ${reason}`));
       flagLines[name] = lineOf(key);
     } else if (KNOWN_KEYS.includes(key)) others[key] = value;

@@ -5,7 +5,6 @@ import { httpLabels } from '../../shared/compose/x-http.ts';
 import type { AutoscalingJson } from '../../shared/docker/api/extensions.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { yamlFile, yamlText } from '../files/io/yaml-file.ts';
-import { drawLive } from '../terminal/io/live.ts';
 import { type AutoscaleFlags, settingsChange } from './autoscale-flags.ts';
 import { autoscaleText, explainText, replayText, topText } from './autoscale-text.ts';
 
@@ -51,18 +50,10 @@ export async function serviceExplain(engine: Engine, name: string) {
   return { json: state, text: isScaled ? explainText(state) : '' };
 }
 
-/** Implements `top`. If `isLive` is set, redraws the terminal every second instead of returning the output. */
-export async function top(engine: Engine, isLive: boolean): Promise<Output | undefined> {
-  const read = () => engine.get<AutoscalingJson[]>('/autoscale');
-  if (!isLive) {
-    const states = await read();
-    return { json: states, text: topText(states) };
-  }
-  await drawLive(async (signal) => {
-    engine.cancelOn(signal);
-    return `${new Date().toISOString().slice(11, 19)}\n\n${topText(await read())}`;
-  });
-  return undefined;
+/** Returns the load and the targets of the autoscaled services. */
+export async function autoscaledServices(engine: Engine): Promise<Output> {
+  const states = await engine.get<AutoscalingJson[]>('/autoscale');
+  return { json: states, text: topText(states) };
 }
 
 /**

@@ -63,7 +63,7 @@ export function allCommandsHelp(entries: readonly Entry[]): string {
 }
 
 /** Returns the first sentence of a description. */
-function summaryOf(about: string): string {
+export function summaryOf(about: string): string {
   return about.replace(/\. .*/s, '');
 }
 

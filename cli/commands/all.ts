@@ -5,6 +5,7 @@ import { audit } from './audit.ts';
 import { backup } from './backup.ts';
 import { cert } from './cert.ts';
 import { cluster } from './cluster.ts';
+import { completion } from './completion.ts';
 import { compose } from './compose.ts';
 import { context } from './context.ts';
 import { cp } from './cp.ts';
@@ -70,4 +71,5 @@ export const COMMANDS: readonly (Command | Group)[] = [
   logout,
   migrate,
   local,
+  completion,
 ];

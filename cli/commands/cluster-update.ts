@@ -23,7 +23,8 @@ const SWITCH_TIMEOUT_MS = 120_000;
 
 export const clusterUpdate = command({
   name: 'update',
-  about: 'Turn the dashboard, the token API or the encrypted mesh on or off, and wait for the nodes',
+  about:
+    'Turn the dashboard, the token API or the encrypted mesh on or off, and wait for the nodes',
   flags: {
     mesh: { about: 'Encrypt the traffic between nodes with a WireGuard mesh' },
     'no-mesh': { about: 'Turn the mesh off' },
@@ -34,7 +35,9 @@ export const clusterUpdate = command({
     'token-api': {
       about: 'Accept API tokens on that port, even without the dashboard',
     },
-    'no-token-api': { about: 'Turn the token API off. The port closes if the dashboard is off too' },
+    'no-token-api': {
+      about: 'Turn the token API off. The port closes if the dashboard is off too',
+    },
   },
   waits: true,
   examples: [
@@ -93,7 +96,8 @@ async function reportPort(
     const rest = Spec.TokenAPI === undefined ? '' : ' The port still accepts API tokens.';
     printLine(`The dashboard is off, except on managers with dashboard-addr.${rest}`);
   }
-  if (tokenApi === false) printLine('The token API is off, except on managers with dashboard-addr.');
+  if (tokenApi === false)
+    printLine('The token API is off, except on managers with dashboard-addr.');
   if (dashboard) {
     await reportAddresses(engine, 'the dashboard', 'serves the dashboard and accepts API tokens');
     printLine('To sign in, create a user with "shoal user add".');

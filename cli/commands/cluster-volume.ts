@@ -9,6 +9,7 @@ import { command } from '../command-line/command.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { createOnce, repeat } from '../follow/io/repeat.ts';
 import { printLine, printOutput, warn } from '../output/io/output.ts';
+import { announceRemoval } from '../output/io/removal.ts';
 import {
   clusterPartOf,
   findClusterVolume,
@@ -143,11 +144,13 @@ export const rm = command({
     for (const name of requireArguments(rest, 'a volume')) {
       if (flags.node !== undefined) {
         if (flags.force) throw new UsageError('--force cannot be combined with --node');
+        announceRemoval(engine, `volume ${name} on node ${flags.node}`);
         await engine.remove(`/nodes/${encodeURIComponent(flags.node)}${volumePath(name)}?unused=1`);
         printLine(name);
         continue;
       }
       const { Driver, Labels, ClusterVolume } = await repeat(() => read(engine, name));
+      announceRemoval(engine, `volume ${name}`);
       const id = ClusterVolume?.ID;
       // The name of a later argument could refer to another local volume on the next manager.
       if (id !== undefined && name === rest.at(-1)) engine.allowFailover();

@@ -1,10 +1,11 @@
 import type { InfoJson } from '../../shared/docker/api/engine.ts';
 import { command } from '../command-line/command.ts';
-import { printLine, printOutput } from '../output/io/output.ts';
+import { printHint, printLine, printOutput } from '../output/io/output.ts';
 
 export const info = command({
   name: 'info',
-  about: 'Show information about this host and its cluster membership',
+  about:
+    'Show information about this host and its cluster membership. For the whole cluster, use "status"',
   examples: ['shoal info', 'shoal info --format json'],
   async run({ engine, flags }) {
     const found = await engine.get<InfoJson>('/info');
@@ -21,5 +22,6 @@ export const info = command({
       `Node: ${swarm.NodeID}\nAddress: ${swarm.NodeAddr}\nManager: ${swarm.ControlAvailable}`,
     );
     if (swarm.ControlAvailable) printLine(`Nodes: ${swarm.Nodes}\nManagers: ${swarm.Managers}`);
+    printHint('This describes one host. For the whole cluster, run "shoal status".');
   },
 });

@@ -16,6 +16,7 @@ import { stayingLine } from '../volume/move-progress.ts';
 import { setup } from './host.ts';
 import { nodeAutoscale } from './node-autoscale.ts';
 import { nodeDf } from './node-df.ts';
+import { nodePs } from './node-ps.ts';
 import {
   nodeActivate,
   nodeDemote,
@@ -159,6 +160,7 @@ export const node: Group = {
   commands: [
     ls,
     nodeInspect,
+    nodePs,
     nodeDf,
     nodeAdd,
     nodeLabel,

@@ -6,10 +6,10 @@ import { readPayload } from '../files/io/input-file.ts';
 import { interruptible } from '../follow/io/interruptible.ts';
 import { fileDetails } from '../output/details.ts';
 import { printLine, printList, printOutput } from '../output/io/output.ts';
+import { confirmRemoval, YES } from '../output/io/removal.ts';
 import { fileRows } from '../output/rows.ts';
 import type { FileKind } from '../stack/file-versions.ts';
 import { idsIn, rotate } from '../stack/rotate.ts';
-import { confirm } from '../terminal/io/confirm.ts';
 
 /** `name` and `file` appear in the examples. */
 type Subject = Readonly<{ kind: FileKind; name: string; file: string }>;
@@ -72,7 +72,7 @@ const rm = ({ kind, name }: Subject): Command =>
     name: 'rm',
     about: `Remove ${kind}s that no service uses`,
     takes: 'NAME...',
-    flags: { yes: { short: 'y', about: 'Do not prompt for confirmation' } },
+    flags: YES,
     examples: [`shoal ${kind} rm ${name}`],
     async run({ engine, flags, rest }) {
       const names = new Map<string, string>();
@@ -80,8 +80,7 @@ const rm = ({ kind, name }: Subject): Command =>
         const { ID, Spec } = await engine.get<FileJson>(pathOf(kind, given));
         names.set(ID, Spec.Name);
       }
-      const question = `Permanently remove ${kind} ${[...names.values()].join(', ')}?`;
-      if (!flags.yes && !(await confirm(question, '--yes'))) throw new Error('nothing was removed');
+      await confirmRemoval(engine, `${kind} ${[...names.values()].join(', ')}`, flags.yes);
       for (const [id, removed] of names) {
         await engine.remove(pathOf(kind, id));
         printLine(removed);

@@ -14,6 +14,7 @@ import type { Engine } from '../engine/io/engine.ts';
 import { interruptible } from '../follow/io/interruptible.ts';
 import { registryLogins } from '../image/io/registry-logins.ts';
 import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
+import { announceRemoval } from '../output/io/removal.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
 import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
 import { buildRefusals, builtImages } from '../stack/compose-build.ts';
@@ -394,6 +395,7 @@ const rm = command({
   async run({ engine, rest }) {
     for (const stack of requireArguments(rest, 'a stack name')) {
       const warnings = await incompleteDataWarnings(engine, { label: [`${STACK_LABEL}=${stack}`] });
+      announceRemoval(engine, `stack ${stack}`);
       const found = await removeStack(
         engine,
         stack,

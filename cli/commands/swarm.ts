@@ -1,4 +1,5 @@
 // The commands that call the `/swarm` routes of the Engine API, which create a cluster and change its membership.
+
 import type { SwarmJson } from '../../shared/docker/api/swarm.ts';
 import { type ClusterJson, initialSpec } from '../../shared/docker/api/swarm.ts';
 import { labelledToken } from '../../shared/pki/io/labelled-token.ts';
@@ -7,6 +8,7 @@ import { oneArgument, positiveInteger, UsageError } from '../command-line/argume
 import { command, type Flags } from '../command-line/command.ts';
 import { readToken } from '../files/io/input-file.ts';
 import { printLine, warn } from '../output/io/output.ts';
+import { announceRemoval } from '../output/io/removal.ts';
 import { checkNewRanges } from '../provision/adoption.ts';
 import { ADDRESS_RANGE_FLAG, addressRangesOf } from './address-ranges.ts';
 
@@ -178,6 +180,7 @@ export const nodeLeave = command({
   failover: 'never',
   examples: ['shoal node leave', 'shoal node leave --force'],
   async run({ engine, flags }) {
+    announceRemoval(engine, 'the connected node');
     await engine.post(`/swarm/leave${flags.force ? '?force=1' : ''}`);
   },
 });

@@ -1,16 +1,27 @@
-import { top as loads } from '../autoscale/autoscale.ts';
+import { autoscaledServices } from '../autoscale/autoscale.ts';
 import { command } from '../command-line/command.ts';
 import { isTerminal, printOutput } from '../output/io/output.ts';
+import { drawLive } from '../terminal/io/live.ts';
 
 export const top = command({
   name: 'top',
-  about: 'Show a live view of the load and targets of autoscaled services',
-  flags: { 'no-stream': { about: 'Print the table once instead of updating it' } },
+  about: 'Show a live view of the CPU and memory of all nodes and services, and of autoscaling',
+  flags: {
+    'no-stream': {
+      about: 'Print the autoscaled services once. This is the default without a terminal',
+    },
+    all: { short: 'a', about: 'Print all nodes and services once' },
+  },
   failover: 'any-time',
-  examples: ['shoal top', 'shoal top --no-stream'],
+  examples: ['shoal top', 'shoal top --all --format json', 'shoal top --no-stream'],
   async run({ engine, flags }) {
     const isLive = isTerminal() && flags.format !== 'json' && !flags['no-stream'];
-    const shown = await loads(engine, isLive);
-    if (shown !== undefined) printOutput(flags, shown);
+    if (!isLive && !flags.all) return printOutput(flags, await autoscaledServices(engine));
+    const { clusterLoad } = await import('../top/io/cluster-load.ts');
+    if (flags.all) return printOutput(flags, await clusterLoad(engine));
+    await drawLive(async (signal) => {
+      engine.cancelOn(signal);
+      return `${new Date().toISOString().slice(11, 19)}\n\n${(await clusterLoad(engine)).text}`;
+    });
   },
 });

@@ -1,12 +1,14 @@
 /**
  * Usage: manual.ts DIRECTORY (such as /usr/share)
- * Generates man pages and bash, zsh and fish completions from the help texts of shoal and shoald.
+ * Writes man pages from the help texts of shoal and shoald, and the completions for bash, zsh and fish.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { FLAGS } from '../../agent/settings/usage.ts';
-import { type Command, type Flags, GLOBAL_FLAGS } from '../../cli/command-line/command.ts';
+import { type Flags, GLOBAL_FLAGS } from '../../cli/command-line/command.ts';
+import { namedCommands } from '../../cli/command-line/lookup.ts';
 import { COMMANDS } from '../../cli/commands/all.ts';
+import { SCRIPTS } from '../../cli/completion/scripts.ts';
 import { SHOAL_VERSION } from '../../shared/version.ts';
 
 const [, , folder] = process.argv;
@@ -16,13 +18,6 @@ const write = (path: string, text: string) => {
   mkdirSync(dirname(join(folder, path)), { recursive: true });
   writeFileSync(join(folder, path), text);
 };
-
-/** Every command, with the words that follow `shoal` to invoke it. */
-const commands: readonly { words: string; command: Command }[] = COMMANDS.flatMap((entry) =>
-  'commands' in entry
-    ? entry.commands.map((command) => ({ words: `${entry.name} ${command.name}`, command }))
-    : [{ words: entry.name, command: entry }],
-);
 
 // ---- man pages ----
 
@@ -58,9 +53,9 @@ write(
 The command-line client for shoald. The docker CLI also works with shoald. shoal adds commands for the features that Docker does not have.
 .SH GLOBAL FLAGS
 ${flagItems(GLOBAL_FLAGS)}.SH COMMANDS
-${commands
-  .map(({ words, command }) => {
-    const usage = `.SS shoal ${words}${command.takes === undefined ? '' : ` ${roff(command.takes)}`}\n`;
+${namedCommands(COMMANDS)
+  .map(({ path, command }) => {
+    const usage = `.SS shoal ${path}${command.takes === undefined ? '' : ` ${roff(command.takes)}`}\n`;
     const examples = command.examples.map((example) => `${roff(example)}\n`).join('.br\n');
     return `${usage}${roff(command.about)}\n${flagItems(command.flags ?? {})}.PP\n${examples}`;
   })
@@ -92,104 +87,6 @@ State, images and volumes.
 
 // ---- completions ----
 
-const flagNames = (flags: Flags) => Object.keys(flags).map((name) => `--${name}`);
-const words = (entries: readonly { name: string }[]) => entries.map(({ name }) => name).join(' ');
-const nouns = COMMANDS.flatMap((entry) => ('commands' in entry ? [entry] : []));
-const globalFlags = flagNames(GLOBAL_FLAGS).join(' ');
-
-write(
-  'bash-completion/completions/shoal',
-  `_shoal() {
-  local word=\${COMP_WORDS[COMP_CWORD]} choices
-  case "\${COMP_WORDS[1]} \${COMP_WORDS[2]}" in
-${commands
-  .map(({ words: path, command }) => {
-    const pattern = path.includes(' ') ? `'${path}'` : `'${path} '*`;
-    return `  ${pattern}) choices='${[...flagNames(command.flags ?? {}), globalFlags].join(' ')}' ;;\n`;
-  })
-  .join('')}  *) choices='${globalFlags}' ;;
-  esac
-  if [ "$COMP_CWORD" = 1 ]; then choices='${words(COMMANDS)} ${globalFlags}'; fi
-  if [ "$COMP_CWORD" = 2 ]; then
-    case \${COMP_WORDS[1]} in
-${nouns.map(({ name, commands: verbs }) => `    ${name}) choices='${words(verbs)}' ;;\n`).join('')}    esac
-  fi
-  # Also complete file names, unless the word is a flag.
-  mapfile -t COMPREPLY < <(compgen -W "$choices" -- "$word"; [[ $word == -* || $COMP_CWORD -lt 3 ]] || compgen -f -- "$word")
-}
-complete -o filenames -F _shoal shoal
-`,
-);
-
-const quoted = (text: string) => `'${text.replaceAll("'", "'\\''")}'`;
-const described = (entries: readonly { name: string; about: string }[]) =>
-  entries.map(({ name, about }) => quoted(`${name}:${about.replaceAll(':', '\\:')}`)).join(' ');
-const zshFlags = (flags: Flags) =>
-  Object.entries(flags)
-    .map(([name, { value, about }]) => {
-      const text = about.replace(/[[\]:]/g, '\\$&');
-      return quoted(
-        `*--${name}${value === undefined ? '' : '='}[${text}]${value === undefined ? '' : `:${value}:_files`}`,
-      );
-    })
-    .join(' ');
-write(
-  'zsh/vendor-completions/_shoal',
-  `#compdef shoal
-local -a entries
-if (( CURRENT == 2 )); then
-  entries=(${described(COMMANDS)})
-  _describe command entries
-  return
-fi
-case "$words[2] $words[3]" in
-${nouns
-  .map(
-    ({ name, commands: verbs }) =>
-      `'${name} '*) if (( CURRENT == 3 )); then entries=(${described(verbs)}); _describe command entries; return; fi ;|\n`,
-  )
-  .join('')}${commands
-  .map(({ words: path, command }) => {
-    const pattern = path.includes(' ') ? `'${path}'` : `'${path} '*`;
-    return `${pattern}) _arguments ${zshFlags({ ...command.flags, ...GLOBAL_FLAGS })} '*:argument:_files' ;;\n`;
-  })
-  .join('')}esac
-`,
-);
-
-const fishFlags = (flags: Flags, condition: string) =>
-  Object.entries(flags)
-    .map(([name, { short, value, about }]) => {
-      const parts = [
-        'complete -c shoal',
-        condition,
-        `-l ${name}`,
-        short === undefined ? '' : `-s ${short}`,
-        value === undefined ? '' : '-r',
-        `-d ${quoted(about)}`,
-      ];
-      return `${parts.filter(Boolean).join(' ')}\n`;
-    })
-    .join('');
-const fishEntry = (name: string, about: string, condition: string) =>
-  `complete -c shoal -f -n ${quoted(condition)} -a ${name} -d ${quoted(about)}\n`;
-write(
-  'fish/vendor_completions.d/shoal.fish',
-  [
-    ...COMMANDS.map(({ name, about }) => fishEntry(name, about, '__fish_use_subcommand')),
-    ...nouns.flatMap(({ name, commands: verbs }) =>
-      verbs.map((verb) =>
-        fishEntry(
-          verb.name,
-          verb.about,
-          `__fish_seen_subcommand_from ${name}; and not __fish_seen_subcommand_from ${words(verbs)}`,
-        ),
-      ),
-    ),
-    fishFlags(GLOBAL_FLAGS, ''),
-    ...commands.map(({ words: path, command }) => {
-      const seen = path.split(' ').map((word) => `__fish_seen_subcommand_from ${word}`);
-      return fishFlags(command.flags ?? {}, `-n ${quoted(seen.join('; and '))}`);
-    }),
-  ].join(''),
-);
+write('bash-completion/completions/shoal', SCRIPTS.bash);
+write('zsh/vendor-completions/_shoal', SCRIPTS.zsh);
+write('fish/vendor_completions.d/shoal.fish', SCRIPTS.fish);

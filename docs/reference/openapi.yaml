@@ -8385,6 +8385,14 @@ components:
               type: boolean
           required:
             - Enabled
+        Dashboard:
+          description: Whether the managers serve the dashboard and the token API. Returned only while it is enabled. An update that omits this field keeps the current setting.
+          type: object
+          properties:
+            Enabled:
+              type: boolean
+          required:
+            - Enabled
       additionalProperties: true
     NodeSpec:
       type: object

@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import anyTest, { type TestFn } from 'ava';
 import {
+  autoscaledServices,
   composeAutoscale,
   serviceAutoscale,
   serviceExplain,
-  top,
 } from '../../cli/autoscale/autoscale.ts';
 import { Engine } from '../../cli/engine/io/engine.ts';
 import { ListRequest } from '../../shared/gen/shoal/v1/control.ts';
@@ -80,7 +80,7 @@ test.serial(
       (await serviceExplain(engine, 'web')).text,
       /^web: 1 replica \(1 ready\), between 1 and 4/,
     );
-    t.regex((await top(engine, false))?.text ?? '', /^web +1\/1 +1-4 /m);
+    t.regex((await autoscaledServices(engine)).text, /^web +1\/1 +1-4 /m);
     t.regex((await run({ off: true })).text, /^web is not autoscaled/);
     t.deepEqual(warnings, [], 'no count was asked for');
   },

@@ -319,7 +319,7 @@ test.serial('the token API follows the role of a node, until it is turned off', 
   await becomes(h2, '404');
   await cluster.giveRole(h1, 'demote', 'h2');
   await becomes(h2, CLOSED);
-  t.regex(await cluster.shoal(h1, 'cluster', 'update', '--dashboard'), /serves the dashboard/);
+  t.regex(await cluster.shoal(h1, 'cluster', 'update', '--dashboard'), /To sign in/);
   await becomes(h1, '200');
   t.regex(await cluster.shoal(h1, 'cluster', 'update', '--no-dashboard'), /still accepts API/);
   await becomes(h1, '404');

@@ -172,8 +172,9 @@ test.serial(
       'shoal-native',
     );
     const completions = join(unpacked, 'usr/share/bash-completion/completions/shoal');
-    const script = `. "$1"; COMP_WORDS=(shoal service au); COMP_CWORD=2; _shoal; echo "\${COMPREPLY[@]}"`;
-    t.is((await run('bash', ['-c', script, 'bash', completions])).trim(), 'autoscale');
+    const script = `PATH=$2:$PATH; . "$1"; COMP_LINE='shoal service au'; COMP_POINT=16; _shoal; echo "\${COMPREPLY[@]}"`;
+    const bin = join(unpacked, 'usr/bin');
+    t.is((await run('bash', ['-c', script, 'bash', completions, bin])).trim(), 'autoscale');
     t.regex(
       await run('cat', [join(unpacked, 'usr/share/doc/shoal/copyright')]),
       /==== @grpc\/grpc-js ====/,

@@ -32,11 +32,11 @@ export function followHttpsPort(
     if (content !== undefined) current = { content, listener: await open(content) };
   };
   const reconcile = () => {
-    pending = pending
-      .then(apply)
-      .catch((error: unknown) =>
-        log.error('failed to open or close the port of the dashboard and the token API', { error: messageOf(error) }),
-      );
+    pending = pending.then(apply).catch((error: unknown) =>
+      log.error('failed to open or close the port of the dashboard and the token API', {
+        error: messageOf(error),
+      }),
+    );
   };
   const unsubscribe = setting.onChange(reconcile);
   reconcile();

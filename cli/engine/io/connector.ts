@@ -14,6 +14,8 @@ export type Destination = Readonly<{
   guard?: ContextGuard;
   /** Loads the TLS settings for a `tcp://` address. Returns undefined for an unencrypted connection. */
   tls?: () => TlsSettings | undefined;
+  /** Set if no user can answer a prompt or read a warning. The context is then not updated either. */
+  isUnattended?: boolean;
 }>;
 
 /**
@@ -112,7 +114,7 @@ export class Connector {
   }
 
   async #select(): Promise<Connection> {
-    const { addresses, guard } = this.destination;
+    const { addresses, guard, isUnattended } = this.destination;
     const canChoose =
       this.#failover === 'any-time' ||
       (this.#failover === 'at-start' && this.#current === undefined);
@@ -121,7 +123,7 @@ export class Connector {
         ? await this.#findManager(addresses)
         : await this.#useOnly(this.url).catch((error: unknown) => this.#explainFailover(error));
     const open = (other: string) => this.#open(other, PROBE_TIMEOUT_MS / 1_000);
-    await guard?.learn(url, connection, open, this.#warn);
+    if (!isUnattended) await guard?.learn(url, connection, open, this.#warn);
     this.#current = { url, connection };
     this.#failures = 0;
     return connection;
@@ -208,7 +210,7 @@ export class Connector {
     // Imported lazily, because local commands need neither. HTTP/2 is loaded while ssh connects.
     const { startRelay } = await import('./ssh-process.ts');
     const [relay, { SshConnection }] = await Promise.all([
-      startRelay(url, address, connectTimeoutSeconds),
+      startRelay(url, address, connectTimeoutSeconds, this.destination.isUnattended),
       import('./ssh-connection.ts'),
     ]);
     return new SshConnection(url, relay);

@@ -20,6 +20,9 @@ const MAX_PROFILE_BYTES = 1 << 20;
 /** Time for the last error output of ssh to arrive. A proxy command can keep that pipe open after ssh has exited. */
 const LAST_OUTPUT_MS = 200;
 
+/** Leaves a completion enough time to try the next manager. */
+const UNATTENDED_CONNECT_SECONDS = 2;
+
 const NO_CLIENT = 'the "ssh" command is not installed: install an OpenSSH client';
 /** The causes of a failure, by the exit code of ssh. For other codes, ssh or the relay has printed the cause. */
 const REASONS: Readonly<Record<number, string>> = {
@@ -32,20 +35,27 @@ const REASONS: Readonly<Record<number, string>> = {
 
 /**
  * Starts the relay on a server and waits until it is ready. The messages of ssh and of the server appear on standard
- * error, because they can ask the user to act. Throws NoDaemonError.
+ * error, because they can ask the user to act. With `isUnattended`, ssh fails instead of prompting. Throws NoDaemonError.
  */
 export async function startRelay(
   url: string,
   { target, socket }: SshAddress,
   connectTimeoutSeconds?: number,
+  isUnattended = false,
 ): Promise<RelayProcess> {
   const command = socket === undefined ? 'shoal relay' : `shoal relay ${socket}`;
-  const args = sshArguments(target, command, connectTimeoutSeconds);
+  const args = isUnattended
+    ? ['-o', 'BatchMode=yes', ...sshArguments(target, command, UNATTENDED_CONNECT_SECONDS)]
+    : sshArguments(target, command, connectTimeoutSeconds);
+  // The ssh of a jump host does not inherit BatchMode, so it gets neither a terminal nor a password dialog.
+  const options = isUnattended
+    ? { detached: true, env: { ...process.env, SSH_ASKPASS_REQUIRE: 'never' } }
+    : {};
   const ssh =
     process.platform === 'win32'
       ? spawn('ssh', args)
-      : spawn('/bin/sh', ['-c', IGNORE_SIGNALS, 'ssh', ...args]);
-  ssh.stderr.on('data', (chunk: Buffer) => process.stderr.write(chunk));
+      : spawn('/bin/sh', ['-c', IGNORE_SIGNALS, 'ssh', ...args], options);
+  ssh.stderr.on('data', (chunk: Buffer) => isUnattended || process.stderr.write(chunk));
   ssh.stdin.on('error', () => undefined); // A failure is reported when ssh's output ends.
   // Later, ssh exits at the end of its input. At a prompt it does not read that input, and would outlive this process.
   const stop = () => ssh.kill();

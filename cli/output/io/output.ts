@@ -101,6 +101,11 @@ export function reasonPrinter(): (reasons: readonly string[]) => void {
   };
 }
 
+/** Prints advice for a user at a terminal. A script receives nothing, not even on stderr. */
+export function printHint(text: string): void {
+  if (isTerminal() && process.stderr.isTTY) printNote(`${text}\n`);
+}
+
 export function isTerminal(): boolean {
   return process.stdout.isTTY;
 }

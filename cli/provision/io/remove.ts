@@ -14,6 +14,7 @@ import { parseSshTarget, sshAddress } from '../../engine/io/ssh.ts';
 import { unsupportedFlag } from '../../engine/io/unsupported-flag.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { printLine, printNote, reasonPrinter, warn } from '../../output/io/output.ts';
+import { announceRemoval } from '../../output/io/removal.ts';
 import { waitForDrain } from '../../service/io/wait-for-tasks.ts';
 import type { DatedTask } from '../../service/replacements.ts';
 import { waitForVolumes } from '../../volume/io/follow-moves.ts';
@@ -68,6 +69,7 @@ export async function removeNode(
       `cannot remove ${name}: it is down, so its data cannot move. Start it, or power it off permanently and use --force`,
     );
   }
+  announceRemoval(connected, `node ${name}`);
   const { engine, addresses } = await otherManager(connected, nodes, node, listed, own);
 
   if (isUp) {

@@ -27,7 +27,11 @@ test("the help lists every flag, and each flag reaches shoald's settings", (t) =
 });
 
 test('--advertise-address is an alias of --advertise-addr', (t) => {
-  for (const args of [['--advertise-address', '10.0.0.1'], ['--advertise-address=10.0.0.1'], ['--advertise-addr=10.0.0.1']])
+  for (const args of [
+    ['--advertise-address', '10.0.0.1'],
+    ['--advertise-address=10.0.0.1'],
+    ['--advertise-addr=10.0.0.1'],
+  ])
     t.deepEqual<unknown, unknown>({ ...parseCommandLine(args) }, { 'advertise-addr': '10.0.0.1' });
 });
 

@@ -43,7 +43,11 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['doctor', /kernel/, 'reports'],
     ['ps', /talk/],
     ['top --no-stream', /scaled/],
+    ['top --all', /^h1 .*^web /ms],
+    ['completion bash', /^complete .* shoal$/m],
+    ['__complete service ps w', /^web$/m],
     ['node ls', /h1/],
+    ['node ps', /web\.1 .* h1/],
     ['node inspect h1', /^Role: +manager/m],
     ['node label h1 zone=b', /labels of h1/],
     ['node pause h1', /h1 is paused/],
@@ -207,5 +211,5 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['node add root@127.0.0.1:9', /PROBLEM ssh/, 'is rejected'],
     ['node rm h1', /last manager/, 'is rejected'],
     ['node drain h1', /h1/],
-    ['node leave --force', /^$/],
+    ['node leave --force', /^Removing the connected node from the cluster at unix:\S+\n$/],
   ];

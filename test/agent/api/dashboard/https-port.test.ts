@@ -49,7 +49,11 @@ test('followHttpsPort() replaces the listener when the dashboard is turned on or
     return { close: async () => void events.push('close') };
   };
   followHttpsPort(setting, open, silentLog);
-  for (const change of [{ servesTokenApi: true }, { servesDashboard: false }, { servesTokenApi: false }]) {
+  for (const change of [
+    { servesTokenApi: true },
+    { servesDashboard: false },
+    { servesTokenApi: false },
+  ]) {
     await settle();
     Object.assign(setting, change);
     notify();

@@ -2,8 +2,8 @@
 import { printable } from '../../../shared/text/text.ts';
 import type { Flags } from '../../command-line/command.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { printNote } from '../../output/io/output.ts';
-import { confirm } from './confirm.ts';
+import { confirm } from '../../terminal/io/confirm.ts';
+import { printNote } from './output.ts';
 
 type Target = Pick<Engine, 'context' | 'url'>;
 
@@ -23,7 +23,7 @@ export async function confirmRemoval(
   isConfirmed = false,
 ): Promise<void> {
   if (isConfirmed) return announceRemoval(engine, subject);
-  if (!(await confirm(`Remove ${fromCluster(engine, subject)}?`, '--yes')))
+  if (!(await confirm(`Permanently remove ${fromCluster(engine, subject)}?`, '--yes')))
     throw new Error('nothing was removed');
 }
 
