@@ -1,4 +1,6 @@
-export type LogLine = Readonly<{ taskId: string; at: string; isError: boolean; text: string }>;
+import type { LogLine as ShownLine } from './log-lines.ts';
+
+type LogLine = Omit<ShownLine, 'label' | 'node'>;
 
 const HEADER_BYTES = 8;
 /** Maximum frame length. It is far above any real log line, so a larger length indicates an invalid frame. */
@@ -47,12 +49,10 @@ export class LogReader {
 }
 
 const LINE = /^(\d{4}-\S+) (?:(\S*com\.docker\.swarm\.task\.id=([^, ]+)\S*) )?/;
-/** Matches ANSI escape sequences, such as colours. */
-const ANSI_ESCAPES = new RegExp(`${String.fromCharCode(27)}\\[[0-9;?]*[A-Za-z]`, 'g');
 
 function lineOf(line: string, isError: boolean): LogLine {
   const [head = '', at = '', , taskId = ''] = LINE.exec(line) ?? [];
-  const text = line.slice(head.length).replace(ANSI_ESCAPES, '').replace(/\r$/, '');
+  const text = line.slice(head.length).replace(/\r$/, '');
   return { taskId, at, isError, text };
 }
 

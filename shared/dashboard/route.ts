@@ -18,6 +18,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     'cluster/(load|maintenance|operations|task-summary|task-page|volumes)',
     'cluster/(backup-schedule|disk-usage|ingress|service-usage|volume-locations)',
     'containers/json',
+    'logs',
     'users|tokens',
     `services/${NAME}(/logs|/autoscale|/explain|/failures)?`,
     `(tasks|containers)/${NAME}/logs`,

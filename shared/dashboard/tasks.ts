@@ -79,7 +79,7 @@ export function rowName(task: TaskRow, nameOf: NameOf): string {
 }
 
 /** Returns what distinguishes a task within its service, such as `2` or `pre-start-1`. Empty for a global service. */
-export function slotLabel({ slot, step }: TaskRow): string {
+function slotLabel({ slot, step }: TaskRow): string {
   return step ? `pre-start-${step}` : String(slot || '');
 }
 

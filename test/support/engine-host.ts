@@ -267,6 +267,8 @@ export class EngineHost {
   readonly accessLogs = { own: EMPTY_ACCESS_LOG, far: EMPTY_ACCESS_LOG };
   /** The logs that `GET /logs` searches. The far node is reachable only if its description has an `imagePort`. */
   readonly taskLogs: Readonly<Record<'own' | 'far', TaskLogFiles>>;
+  /** Whether the other hosts lack all relayed routes, as an older version lacks some. */
+  isFarOutdated = false;
   /** The paths and volumes of this host and of the other hosts. All others are missing. */
   readonly bindSources: Record<'own' | 'far', Record<string, SourceState>> = { own: {}, far: {} };
   /** The usage profiles of this host and of the other hosts. */
@@ -490,7 +492,10 @@ export class EngineHost {
     const routes = engineRoutes(deps);
     const relay = {
       control: (caller: Caller) => access.controlIfManager(caller),
-      hosts: { send: (_place: unknown, call: RelayedCall) => sendTo(far, call) },
+      hosts: {
+        send: (_place: unknown, call: RelayedCall) =>
+          sendTo(this.isFarOutdated ? engineDispatch([]) : far, call),
+      },
       nodeId: () => this.self.id,
     };
     const blobs = new BlobStore(join(folder, 'shipped'), fakeSpace());

@@ -37,12 +37,12 @@ test('LogReader returns the same lines regardless of chunk boundaries', (t) => {
   );
 });
 
-test('LogReader reports which task wrote each line, and strips color codes', (t) => {
+test('LogReader reports which task wrote each line, and keeps color codes', (t) => {
   const details = 'com.docker.swarm.node.id=n,com.docker.swarm.task.id=t1';
   const [line] = new LogReader(true).push(
     frame(1, `${AT} ${details} ${ESCAPE}[31mred${ESCAPE}[0m\r\n`),
   );
-  t.deepEqual(line, { taskId: 't1', at: AT, isError: false, text: 'red' });
+  t.deepEqual(line, { taskId: 't1', at: AT, isError: false, text: `${ESCAPE}[31mred${ESCAPE}[0m` });
 });
 
 test('LogReader reads the unframed log of a terminal', (t) => {

@@ -83,51 +83,46 @@ test.serial(
   },
 );
 
-test.serial(
-  'a service is usable by keyboard, its logs render as text, and changes require confirmation',
-  async (t) => {
-    const { host, page, complaints } = t.context;
-    await page.keyboard.press('/');
-    await page.keyboard.type('lost');
-    await row(page, 'services', 'web').waitFor({ state: 'detached' });
-    await page.keyboard.press('ControlOrMeta+a');
-    await page.keyboard.press('Delete');
-    await row(page, 'services', 'web').waitFor();
-    await page.getByRole('listbox', { name: 'services' }).focus();
-    await page.keyboard.press('End');
-    await page.keyboard.press('Enter');
-    const dialog = page.getByRole('dialog', { name: 'Service web' });
-    await dialog.getByRole('button', { name: 'Logs' }).click();
-    await dialog.getByText(`said ${MARKUP}`).first().waitFor();
+test.serial('a service is usable by keyboard, and changes require confirmation', async (t) => {
+  const { host, page, complaints } = t.context;
+  await page.keyboard.press('/');
+  await page.keyboard.type('lost');
+  await row(page, 'services', 'web').waitFor({ state: 'detached' });
+  await page.keyboard.press('ControlOrMeta+a');
+  await page.keyboard.press('Delete');
+  await row(page, 'services', 'web').waitFor();
+  await page.getByRole('listbox', { name: 'services' }).focus();
+  await page.keyboard.press('End');
+  await page.keyboard.press('Enter');
+  const dialog = page.getByRole('dialog', { name: 'Service web' });
 
-    const ask = async (button: string) => {
-      await dialog.getByRole('button', { name: button }).click();
-      return page.getByRole('dialog', { name: button.replace('…', ' web') });
-    };
-    const scale = await ask('Scale…');
-    await scale.getByLabel('Tasks').fill('0');
-    await scale.getByText('Stops all tasks').waitFor();
-    await page.keyboard.press('Escape');
-    await scale.waitFor({ state: 'detached' });
-    t.is(replicas(host), 2);
+  const ask = async (button: string) => {
+    await dialog.getByRole('button', { name: button }).click();
+    return page.getByRole('dialog', { name: button.replace('…', ' web') });
+  };
+  const scale = await ask('Scale…');
+  await scale.getByLabel('Tasks').fill('0');
+  await scale.getByText('Stops all tasks').waitFor();
+  await page.keyboard.press('Escape');
+  await scale.waitFor({ state: 'detached' });
+  t.is(replicas(host), 2);
 
-    await (await ask('Scale…')).getByLabel('Tasks').fill('3');
-    await page.keyboard.press('Enter');
-    await dialog.getByText('3 of 3 running').waitFor();
-    t.is(replicas(host), 3);
+  await (await ask('Scale…')).getByLabel('Tasks').fill('3');
+  await page.keyboard.press('Enter');
+  await dialog.getByText('3 of 3 running').waitFor();
+  t.is(replicas(host), 3);
 
-    await (await ask('Roll back…')).getByRole('button', { name: 'Roll back' }).click();
-    await dialog.getByText('2 of 2 running').waitFor();
+  await (await ask('Roll back…')).getByRole('button', { name: 'Roll back' }).click();
+  await dialog.getByText('2 of 2 running').waitFor();
 
-    const restart = await ask('Restart…');
-    await restart.getByRole('button', { name: 'Restart' }).click();
-    await restart.waitFor({ state: 'detached' });
-    t.is(serviceNamed(host, 'web')?.spec?.task?.forceUpdate, 1);
-    await page.keyboard.press('Escape');
-    await dialog.waitFor({ state: 'detached' });
-    t.deepEqual(complaints, []);
-  },
-);
+  const restart = await ask('Restart…');
+  await restart.getByRole('button', { name: 'Restart' }).click();
+  await restart.waitFor({ state: 'detached' });
+  t.is(serviceNamed(host, 'web')?.spec?.task?.forceUpdate, 1);
+  await page.keyboard.press('Escape');
+  await dialog.waitFor({ state: 'detached' });
+  t.deepEqual(complaints, []);
+});
 
 test.serial(
   'a stack can be deployed, and then edited after its changes are previewed',

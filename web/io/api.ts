@@ -107,6 +107,17 @@ export async function stream(
   return { type, chunks: chunksOf(response.body) };
 }
 
+/** Yields the values that each chunk completes, from a stream with one JSON value per line. */
+export async function* jsonLines<T>(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<T[]> {
+  const decoder = new TextDecoder();
+  let open = '';
+  for await (const chunk of chunks) {
+    const lines = (open + decoder.decode(chunk, { stream: true })).split('\n');
+    open = lines.pop() ?? '';
+    yield lines.filter((line) => line !== '').map((line) => JSON.parse(line) as T);
+  }
+}
+
 /** Opens a binary WebSocket to the API. */
 export function connect(path: string): WebSocket {
   const url = new URL(API + path, document.baseURI);

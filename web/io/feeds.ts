@@ -6,10 +6,9 @@ import type { ProblemsJson } from '../../shared/docker/api/problems.ts';
 import type { FileJson, NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { routesOf } from '../../shared/model/http/routes.ts';
 import { type EventRow, eventRow } from '../events.ts';
-import { type LogLine, LogReader } from '../log-frames.ts';
 import { type Cluster, clusterOf } from '../model.ts';
 import { containerRows, fileRows, networkRows, type ObjectRow } from '../objects.ts';
-import { ApiError, filtersQuery, get, stream } from './api.ts';
+import { ApiError, filtersQuery, get, jsonLines, stream } from './api.ts';
 import { pause, poll, untilVisible } from './poll.ts';
 import { fetchTaskSummary } from './tasks.ts';
 
@@ -24,7 +23,6 @@ export type Overview = Readonly<{
 const RETRY_MS = 2_000;
 const MAX_EVENTS = 500;
 const PAST_EVENTS_S = 3_600;
-const MAX_LOG_LINES = 1_000;
 
 /** Wakes the polling loops, so that a change made in the dashboard shows immediately. */
 export const changes = new EventTarget();
@@ -188,58 +186,16 @@ export function watchEvents(
     const since = Math.floor((rows[0]?.atMs ?? Date.now() - PAST_EVENTS_S * 1000) / 1000);
     const filters = filtersQuery({ scope: ['swarm'] });
     const { chunks } = await stream(`events?since=${since}&${filters}`, ended);
-    const decoder = new TextDecoder();
-    let open = '';
-    for await (const chunk of chunks) {
-      const lines = (open + decoder.decode(chunk, { stream: true })).split('\n');
-      open = lines.pop() ?? '';
-      add(lines.filter((line) => line !== '').map((line) => JSON.parse(line) as EventJson));
-    }
+    for await (const events of jsonLines<EventJson>(chunks)) add(events);
   };
   void follow(read, signal);
-}
-
-/** A log line with a rendering key that is stable while the line is displayed. */
-export type ShownLine = LogLine & Readonly<{ key: number }>;
-
-/** Follows the logs of a service, task or container, starting with the most recent lines. */
-export function watchLogs(
-  path: string,
-  onUpdate: (lines: readonly ShownLine[], problem: string) => void,
-  signal: AbortSignal,
-): void {
-  let lines: readonly ShownLine[] = [];
-  let count = 0;
-  let isDue = false;
-  // Lines arrive in bursts, so render at most once per animation frame.
-  const draw = (problem = '') => {
-    if (isDue && problem === '') return;
-    isDue = true;
-    requestAnimationFrame(() => {
-      isDue = false;
-      if (!signal.aborted) onUpdate(lines, problem);
-    });
-  };
-  const read = async (ended: AbortSignal) => {
-    const query = 'follow=1&stdout=1&stderr=1&timestamps=1&details=1&tail=200';
-    const { type, chunks } = await stream(`${path}/logs?${query}`, ended);
-    const reader = new LogReader(type.includes('multiplexed'));
-    lines = []; // Clear the lines, because the server sends the most recent lines again after a reconnect.
-    draw();
-    for await (const chunk of chunks) {
-      const fresh = reader.push(chunk).map((line) => ({ ...line, key: count++ }));
-      lines = [...lines, ...fresh].slice(-MAX_LOG_LINES);
-      draw();
-    }
-  };
-  void follow(read, signal, draw);
 }
 
 /**
  * Reads a stream and reconnects when it ends. A hidden page closes its connection, because browsers limit connections
  * per host.
  */
-async function follow(
+export async function follow(
   read: (signal: AbortSignal) => Promise<void>,
   signal: AbortSignal,
   fail: (problem: string) => void = () => undefined,

@@ -21,7 +21,11 @@ export function Container({ id, shared, tab, show, close }: Props) {
     level: 'ok',
     facts: [`on ${host}`],
     tabs: [
-      { name: 'logs', label: 'Logs', draw: () => h(Logs, { path: `containers/${id}` }) },
+      {
+        name: 'logs',
+        label: 'Logs',
+        draw: () => h(Logs, { source: { kind: 'container', name: id } }),
+      },
       {
         name: 'terminal',
         label: 'Terminal',

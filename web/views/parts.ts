@@ -86,7 +86,7 @@ export function Gauge({
   );
 }
 
-export const clock = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
+const clock = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
 const day = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium', timeStyle: 'medium' });
 
 export function Time({ atMs }: Readonly<{ atMs: number }>) {

@@ -1,6 +1,6 @@
 import { h } from 'preact';
-import { useMemo, useState } from 'preact/hooks';
-import { slotLabel, sortedTasks, type TaskRow } from '../../shared/dashboard/tasks.ts';
+import { useState } from 'preact/hooks';
+import { sortedTasks, type TaskRow } from '../../shared/dashboard/tasks.ts';
 import { removeService, restart, scale } from '../io/actions.ts';
 import { delaysOf, isUnplaced, type ServiceRow } from '../model.ts';
 import { changeDeniedReason } from '../permissions.ts';
@@ -33,10 +33,6 @@ export function Service({ service, shared, tab, show, close }: Props) {
   const tasks = useTasks('service', id);
   const [isRollingBack, setRollingBack] = useState(false);
   const isScaled = scaledIds.has(id);
-  const slots = useMemo(
-    () => new Map(tasks?.map((task) => [task.id, slotLabel(task) || '·'])),
-    [tasks],
-  );
   const deniedReason = changeDeniedReason(session.caller, 'service', service);
   const button = (label: string, action: Parameters<typeof confirm>[0]) =>
     h(ActionButton, { label, deniedReason, onClick: () => confirm(action) });
@@ -100,8 +96,7 @@ export function Service({ service, shared, tab, show, close }: Props) {
       {
         name: 'logs',
         label: 'Logs',
-        draw: () =>
-          h(Logs, { path: `services/${id}`, labelOf: (taskId) => slots.get(taskId) ?? '·' }),
+        draw: () => h(Logs, { source: { kind: 'service', name } }),
       },
       ...(isScaled
         ? [{ name: 'scaling', label: 'Scaling', draw: () => h(Scaling, { id, name }) }]

@@ -12,6 +12,7 @@ import type { StackRow } from '../stacks.ts';
 import { Details } from './details.ts';
 import { lazy } from './lazy.ts';
 import { List } from './list.ts';
+import { Logs } from './logs.ts';
 import { ActionButton, Links, type ViewContext } from './parts.ts';
 import { drawService } from './rows.ts';
 
@@ -88,6 +89,14 @@ export function Stack({ stack, shared, tab, show, close }: Props) {
             empty: 'No services.',
             draw: drawService,
           }),
+      },
+      {
+        name: 'logs',
+        label: 'Logs',
+        draw: () => {
+          const names = services.map((service) => service.name).sort();
+          return h(Logs, { source: { kind: 'stack', name, services: names } });
+        },
       },
       {
         name: 'releases',

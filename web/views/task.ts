@@ -34,7 +34,7 @@ export function TaskView({ id, shared, tab, show, close }: Props) {
     problem: reason,
     diagnosis: isUnplaced(task) && h(Placement, { serviceId: task.serviceId }),
     tabs: [
-      { name: 'logs', label: 'Logs', draw: () => h(Logs, { path: `tasks/${id}` }) },
+      { name: 'logs', label: 'Logs', draw: () => h(Logs, { source: { kind: 'task', name: id } }) },
       ...(canType
         ? [
             {

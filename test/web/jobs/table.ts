@@ -1,7 +1,8 @@
 import { ACCESS_JOBS } from './access.ts';
 import { CLUSTER_JOBS } from './cluster.ts';
 import type { Job } from './job.ts';
+import { LOG_JOBS } from './logs.ts';
 import { SERVICE_JOBS } from './services.ts';
 
 /** The daily jobs of an operator. `page.test.ts` does each of them, starting from the overview. */
-export const JOBS: readonly Job[] = [...SERVICE_JOBS, ...CLUSTER_JOBS, ...ACCESS_JOBS];
+export const JOBS: readonly Job[] = [...SERVICE_JOBS, ...LOG_JOBS, ...CLUSTER_JOBS, ...ACCESS_JOBS];

@@ -1,0 +1,133 @@
+// The two ways to read logs: the search across nodes, and Docker's routes.
+
+import type { TaskLogLineJson } from '../../shared/docker/api/task-logs.ts';
+import { LogReader } from '../log-frames.ts';
+import { type LogFilter, type LogLine, type LogSource, taskLabel } from '../log-lines.ts';
+import { ApiError, jsonLines, stream } from './api.ts';
+
+export type LogRequest = LogFilter &
+  Readonly<{
+    source: LogSource;
+    /** The number of newest lines to read, or undefined for all. */
+    tail: number | undefined;
+    follows: boolean;
+  }>;
+
+export type LogBatch = Readonly<{ lines: readonly LogLine[]; warnings: readonly string[] }>;
+
+/** The search cannot read all logs, because a node runs an older version. */
+export class NoSearchError extends Error {}
+
+/** The search sends a heartbeat every 5 s. Without one, the connection is presumed broken. */
+const MAX_SILENCE_MS = 60_000;
+
+/** Searches the logs of running and ended tasks on all nodes. Throws `NoSearchError`. */
+export async function* searchLogs(
+  request: LogRequest,
+  signal: AbortSignal,
+): AsyncGenerator<LogBatch> {
+  const { source, text, since, until, taskId, tail, follows } = request;
+  const query = queryOf({
+    task: taskId,
+    [source.kind]: source.name,
+    ...(text !== '' && { grep: text, fixed: '1', ignoreCase: '1' }),
+    since,
+    until,
+    tail: String(tail ?? ''),
+    follow: follows ? '1' : '',
+  });
+  for await (const entries of readEntries(`logs?${query}`, signal)) {
+    const lines: LogLine[] = [];
+    const warnings: string[] = [];
+    for (const entry of entries) {
+      if ('Warning' in entry) {
+        if (entry.Outdated) throw new NoSearchError(entry.Warning);
+        warnings.push(entry.Warning);
+        continue;
+      }
+      const { Time: at, TaskID: id, Node: node, Service, Slot, Stream, Text } = entry;
+      const label = taskLabel(source, Service, String(Slot ?? node), id);
+      const isError = Stream === 'stderr';
+      lines.push({ at, taskId: id, label, node, isError, text: Text.replace(/\r$/, '') });
+    }
+    yield { lines, warnings };
+  }
+}
+
+async function* readEntries(path: string, signal: AbortSignal): AsyncGenerator<TaskLogLineJson[]> {
+  const stop = new AbortController();
+  const onSilence = () => stop.abort(new ApiError('The manager stopped responding'));
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  try {
+    const { chunks } = await stream(path, AbortSignal.any([signal, stop.signal]));
+    for await (const entries of jsonLines<TaskLogLineJson>(chunks)) {
+      clearTimeout(timer);
+      timer = setTimeout(onSilence, MAX_SILENCE_MS);
+      yield entries;
+    }
+  } catch (error) {
+    const isMissing = error instanceof ApiError && error.status === 404;
+    throw isMissing ? new NoSearchError('the manager runs an older version') : error;
+  } finally {
+    clearTimeout(timer);
+    stop.abort();
+  }
+}
+
+/** Docker's routes cannot search, so the page filters this many lines of each task. */
+const MAX_FILTERED_LINES = 10_000;
+
+/**
+ * Reads logs through Docker's routes, and filters them here. The services of a stack are read one after the other,
+ * because browsers limit the connections to a host. A stack therefore cannot be followed.
+ */
+export async function* readDockerLogs(
+  request: LogRequest,
+  signal: AbortSignal,
+): AsyncGenerator<LogBatch> {
+  const { source, text, since, until, taskId, follows } = request;
+  const isLimited = request.tail !== undefined && (text !== '' || until !== '' || taskId !== '');
+  if (isLimited) {
+    const count = MAX_FILTERED_LINES.toLocaleString('en');
+    yield {
+      lines: [],
+      warnings: [`Only the newest ${count} lines of each container are searched.`],
+    };
+  }
+  const query = queryOf({
+    ...{
+      stdout: '1',
+      stderr: '1',
+      timestamps: '1',
+      details: source.kind === 'container' ? '' : '1',
+    },
+    since: since && String(Math.floor(Date.parse(since) / 1000)),
+    tail: String(isLimited ? MAX_FILTERED_LINES : (request.tail ?? 'all')),
+    follow: follows ? '1' : '',
+  });
+  const wanted = text.toLowerCase();
+  const isWanted = (line: LogLine) =>
+    (taskId === '' || line.taskId === taskId) &&
+    (until === '' || Date.parse(line.at) <= Date.parse(until)) &&
+    line.text.toLowerCase().includes(wanted);
+  const [kind, names] =
+    source.kind === 'stack' ? ['service', source.services] : [source.kind, [source.name]];
+  for (const name of names) {
+    const { type, chunks } = await stream(`${kind}s/${name}/logs?${query}`, signal);
+    const reader = new LogReader(type.includes('multiplexed'));
+    for await (const chunk of chunks) {
+      const read = reader
+        .push(chunk)
+        .map((line) => ({ ...line, node: '', label: taskLabel(source, name, '', line.taskId) }));
+      // Only the daemon's own messages, such as the list of unavailable nodes, have no time.
+      const warnings = read
+        .filter((line) => line.at === '' && line.text !== '')
+        .map((line) => line.text);
+      yield { lines: read.filter((line) => line.at !== '' && isWanted(line)), warnings };
+    }
+  }
+}
+
+function queryOf(values: Readonly<Record<string, string>>): URLSearchParams {
+  return new URLSearchParams(Object.entries(values).filter(([, value]) => value !== ''));
+}
