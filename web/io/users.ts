@@ -7,17 +7,7 @@ import type {
 } from '../../shared/docker/api/users.ts';
 import type { Action } from '../actions.ts';
 import { accessWarnings } from '../users.ts';
-import { get, post, remove } from './api.ts';
-
-export type Accounts = Readonly<{ users: readonly UserJson[]; tokens: readonly TokenJson[] }>;
-
-export async function fetchAccounts(signal: AbortSignal): Promise<Accounts> {
-  const [users, tokens] = await Promise.all([
-    get<UserJson[]>('users', signal),
-    get<TokenJson[]>('tokens', signal),
-  ]);
-  return { users, tokens };
-}
+import { post, remove } from './api.ts';
 
 /** Omitted permissions and an omitted password stay unchanged in an update. */
 type UserRequest = Partial<PermissionsJson> & Readonly<{ Password?: string }>;

@@ -1,21 +1,14 @@
 import { h } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { scopeText, type TokenJson, type UserJson } from '../../shared/docker/api/users.ts';
 import type { Action } from '../actions.ts';
-import { messageOf, watchValue } from '../io/feeds.ts';
-import {
-  type Accounts,
-  createSignInSecret,
-  fetchAccounts,
-  removeUser,
-  revokeToken,
-  unbindUser,
-} from '../io/users.ts';
+import { createSignInSecret, removeUser, revokeToken, unbindUser } from '../io/users.ts';
 import { canManageUsers } from '../permissions.ts';
 import { List } from './list.ts';
 import { matches } from './overview.ts';
 import { ActionButton, Panel, type ViewContext } from './parts.ts';
 import { emptyText } from './tables.ts';
+import { outdatedText, usePolled } from './use-polled.ts';
 import { type Credential, ShownOnce, TokenForm, UserForm } from './user-forms.ts';
 
 type Props = Readonly<{ shared: ViewContext }>;
@@ -31,12 +24,14 @@ export function Users({ shared }: Props) {
 function UsersAndTokens({ shared }: Props) {
   const { session, query, confirm } = shared;
   const { caller } = session;
-  const { accounts, problem } = useAccounts();
+  const polledUsers = usePolled<UserJson[]>('users');
+  const polledTokens = usePolled<TokenJson[]>('tokens');
+  const problem = outdatedText(polledUsers) || outdatedText(polledTokens);
   const [form, setForm] = useState<OpenForm>();
   const [credential, setCredential] = useState<Credential>();
   const alert = problem !== '' && h('p', { class: 'problem', role: 'alert' }, problem);
-  if (accounts === undefined) return alert || null;
-  const { users, tokens } = accounts;
+  const [users, tokens] = [polledUsers.last, polledTokens.last];
+  if (users === undefined || tokens === undefined) return alert || null;
   const close = () => setForm(undefined);
   const onCreated = (name: string, secret: string) =>
     setCredential({ title: `Token ${name}`, secret, note: 'Anyone who has it can use the API.' });
@@ -103,22 +98,6 @@ function UsersAndTokens({ shared }: Props) {
     form?.kind === 'token' && h(TokenForm, { users, onCreated, close }),
     credential && h(ShownOnce, { ...credential, close: () => setCredential(undefined) }),
   );
-}
-
-/** Polls the users and tokens. After a failure it keeps the last result. */
-function useAccounts(): Readonly<{ accounts?: Accounts; problem: string }> {
-  const [state, setState] = useState<ReturnType<typeof useAccounts>>({ problem: '' });
-  useEffect(() => {
-    const stop = new AbortController();
-    const read = () =>
-      fetchAccounts(stop.signal).then(
-        (accounts) => ({ accounts, problem: '' }),
-        (error: unknown) => ({ problem: messageOf(error) }),
-      );
-    watchValue(read, (next) => setState((last) => ({ ...last, ...next })), stop.signal);
-    return () => stop.abort();
-  }, []);
-  return state;
 }
 
 /** `isOnManager` is false for `shoal dashboard`, whose address is useless to other users. */
