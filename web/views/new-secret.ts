@@ -63,7 +63,7 @@ function SecretForm({ caller, close }: Readonly<{ caller: Caller; close: () => v
         onChange: (event: Event) => setFile((event.currentTarget as HTMLInputElement).files?.[0]),
       }),
     ),
-    field('Labels', h('textarea', { ...labels, rows: 1, placeholder: 'key=value, one per line' })),
+    field('Labels', h('textarea', { ...labels, rows: 2, placeholder: 'key=value, one per line' })),
     file === undefined &&
       /^\s|\s$/.test(text.value) &&
       h(
