@@ -135,6 +135,8 @@ export function clusterOf(
       .reverse(),
   );
   const drains = operations?.filter(({ Kind }) => Kind === 'drain');
+  const progressOf =
+    drains && new Map(drains.map((one) => [one.Object?.ID, one.Progress || 'in progress']));
   const serviceRows = services
     .map((one) =>
       serviceRow(one, causes.get(one.ID) ?? '', shortageOf.get(one.ID) ?? '', httpsPort),
@@ -144,8 +146,7 @@ export function clusterOf(
     .map((node) =>
       nodeRow(node, {
         cause: causes.get(node.ID) ?? '',
-        drainProgress:
-          drains && (drains.find((drain) => drain.Object?.ID === node.ID)?.Progress ?? ''),
+        drainProgress: progressOf && (progressOf.get(node.ID) ?? ''),
         usage: usageOf.get(node.ID),
         load: loadOf.get(node.ID),
       }),
