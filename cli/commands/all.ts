@@ -43,7 +43,6 @@ export const COMMANDS: readonly (Command | Group)[] = [
   service,
   rollout,
   stack,
-  logs,
   exec,
   attach,
   cp,
@@ -67,6 +66,8 @@ export const COMMANDS: readonly (Command | Group)[] = [
   doctor,
   ps,
   image,
+  // Before a command's name, a short flag has its first meaning in this list. `-t` must remain that of `image build`.
+  logs,
   login,
   logout,
   migrate,
