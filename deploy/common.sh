@@ -9,14 +9,14 @@ is_checkout() { [ -e "$root/agent/main.ts" ]; }
 package_version() { sed -n 's/^ *"version": "\(.*\)",*$/\1/p' "$root/package.json"; }
 
 # Sets $node to the Node version that the lock file pins. npm installs it inside or next to the package, but only if install
-# scripts and optional dependencies are enabled. The fallbacks are the copy that `shoal setup` installs, then the system's Node if it is 24 or later.
+# scripts and optional dependencies are enabled. The fallbacks are the copy that `shoal node setup` installs, then the system's Node if it is 24 or later.
 find_node() {
   for node in "$root/node_modules/.bin/node" "$root/node_modules/node/bin/node" "$root/../node/bin/node" "$state_lib/node_modules/.bin/node"; do
     [ ! -x "$node" ] || return 0
   done
   node=$(command -v node) && "$node" -e 'process.exit(parseInt(process.versions.node) < 24)' 2>/dev/null
 }
-need_node() { find_node || die "Node 24 is not installed, because npm skipped its optional download: run \"shoal setup\" as root"; }
+need_node() { find_node || die "Node 24 is not installed, because npm skipped its optional download: run \"shoal node setup\" as root"; }
 
 # Sets $lib to the directory of the compiled native code. A package includes that code only for the architecture that it was
 # built on. Elsewhere, it is compiled into $state_lib.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds dist/ for prepare.js. That directory holds the package's compiled JavaScript, the server's sources and the native code
-# for this machine's architecture. On other architectures, `shoal setup` compiles that code.
+# for this machine's architecture. On other architectures, `shoal node setup` compiles that code.
 set -eu
 cd "$(dirname "$0")/.."
 export PATH="$PWD/node_modules/.bin:$PATH"

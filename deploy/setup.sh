@@ -2,7 +2,7 @@
 # Installs Shoal's dependencies on a Debian machine: Debian packages, npm packages and the native code. Prints nothing if
 # everything is up to date. Installing Debian packages requires root.
 #   setup.sh [--demo|--test]   sets up a checkout
-#   setup.sh --host            sets up a host and its shoald service, from a checkout or the package (`shoal setup`)
+#   setup.sh --host            sets up a host and its shoald service, from a checkout or the package (`shoal node setup`)
 set -eu
 program=setup
 . "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/common.sh"

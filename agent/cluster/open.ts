@@ -99,7 +99,7 @@ async function resume(context: DaemonContext, saved: SavedMembership): Promise<N
     // Stop a manager that outlived the previous shoald, because it still has the unlock key in memory.
     await stopLeftoverManager(context);
     membership.lock(saved.record);
-    context.log.warn('this node is locked: unlock it with docker swarm unlock');
+    context.log.warn('this node is locked: unlock it with shoal node unlock --key-file FILE');
   }
   context.lifetime.defer(() => membership.close());
   return {

@@ -146,5 +146,5 @@ ${FLAGS.map(([name, value, help]) => `  --${`${name} ${value}`.padEnd(width + 1)
   --${'version'.padEnd(width + 1)}   Show the version
   --${'help'.padEnd(width + 1)}   Show this help
 
-shoald runs in the foreground. To install it as a service, run "shoal setup".
+shoald runs in the foreground. To install it as a service, run "shoal node setup".
 `;

@@ -28,7 +28,7 @@ const TIMES = {
 } as const;
 const NS_PER_MS = 1e6;
 
-/** Converts the flags of `cluster hosts` to the body of the API request. */
+/** Converts the flags of `node autoscale` to the body of the API request. */
 export function hostSettings(
   flags: Readonly<Record<string, string | boolean | readonly string[] | undefined>>,
 ): Record<string, number | boolean> {

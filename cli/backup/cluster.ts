@@ -73,7 +73,7 @@ export async function clusterRestore(
     });
     await engine.adoptCluster();
     const { NodeID } = JSON.parse(answer) as { NodeID: string };
-    const restored = `restored cluster ${clusterId} as of ${createdAt} (${objects} objects). This node (${NodeID}) is its only manager. To add nodes, use "shoal swarm join-token". To remove nodes that no longer exist, use "docker node rm".`;
+    const restored = `restored cluster ${clusterId} as of ${createdAt} (${objects} objects). This node (${NodeID}) is its only manager. To add nodes, use "shoal cluster join-token". To remove nodes that no longer exist, use "shoal node rm --force".`;
     const notes = options.drill ? [`Note: ${DRILL_TEXT}`] : await scheduleWarning(engine);
     return [restored, ...notes].join('\n');
   } finally {

@@ -58,7 +58,9 @@ const FILES = {
   'accept-changes': {
     about: 'Give existing services the Compose meaning of their keys, as listed by "stack diff"',
   },
-  'with-registry-auth': { about: 'Send the registry credentials from "docker login" to the nodes' },
+  'with-registry-auth': {
+    about: 'Send the registry credentials from "shoal login" or "docker login" to the nodes',
+  },
   'resolve-image': {
     value: 'WHEN',
     about: 'Query the registry to resolve image digests: always (default), changed or never',

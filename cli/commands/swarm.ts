@@ -93,7 +93,7 @@ export const nodeJoin = command({
     const remote = oneArgument(rest, 'HOST:PORT');
     const file = flags['token-file'];
     const token = file === undefined ? flags.token : await readToken(file);
-    if (token === undefined) throw new UsageError('"swarm join" requires --token or --token-file');
+    if (token === undefined) throw new UsageError('"node join" requires --token or --token-file');
     const joined = await engine.post<{ Warnings?: string[] } | undefined>('/swarm/join', {
       ListenAddr: flags['listen-addr'] ?? LISTEN_ADDRESS,
       AdvertiseAddr: flags['advertise-addr'] ?? '',
@@ -168,7 +168,7 @@ export const nodeUnlock = command({
   failover: 'never',
   examples: ['shoal node unlock --key-file key.txt'],
   async run({ engine, flags }) {
-    if (flags['key-file'] === undefined) throw new UsageError('"swarm unlock" requires --key-file');
+    if (flags['key-file'] === undefined) throw new UsageError('"node unlock" requires --key-file');
     await engine.post('/swarm/unlock', { UnlockKey: await readToken(flags['key-file']) });
   },
 });

@@ -60,7 +60,9 @@ export function routeWarnings(listed: RoutesJson, problems: readonly ProblemJson
   return [
     ...own.map((one) => `${objectText(one)}: ${causeText(one)}\n  -> ${one.Remedy}`),
     ...new Set(errors),
-    ...(isUnserved ? ['no node runs a proxy: see the constraints in "shoal ingress inspect"'] : []),
+    ...(isUnserved
+      ? ['no node runs a proxy: see the constraints in "shoal route proxy inspect"']
+      : []),
   ];
 }
 

@@ -1,3 +1,4 @@
+// The advice uses the aliases under `shoal swarm`, because it applies to a server that can have an older version.
 import type { ClusterJson } from '../../shared/docker/api/swarm.ts';
 import {
   type RangeSettings,

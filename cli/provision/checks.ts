@@ -115,13 +115,13 @@ function membership(facts: Facts, intent: Intent): Finding[] {
     return problem(
       'cluster',
       'the server is already a manager of a cluster',
-      'to manage that cluster from this computer, run "shoal context create NAME ssh://USER@HOST". To reuse the server, first remove it with "shoal node remove"',
+      'to manage that cluster from this computer, run "shoal context create NAME ssh://USER@HOST". To reuse the server, first remove it with "shoal node rm"',
     );
   }
   return problem(
     'cluster',
     `the server belongs to another cluster (node state: ${facts.membership.LocalNodeState})`,
-    'remove it from that cluster with "shoal node remove", or run "shoal swarm leave" on the server',
+    'remove it from that cluster with "shoal node rm", or run "shoal swarm leave" on the server',
   );
 }
 

@@ -77,7 +77,7 @@ export function quorumProblem(nodes: readonly NodeJson[], node: NodeJson): strin
   if (node.ManagerStatus === undefined) return undefined;
   const others = nodes.filter(({ ID, ManagerStatus }) => ID !== node.ID && ManagerStatus);
   if (others.length === 0) {
-    return 'it is the last manager. Add another one first, or run "shoal swarm leave --force" on it to delete the cluster';
+    return 'it is the last manager. Add another one first, or run "shoal node leave --force" on it to delete the cluster';
   }
   const reachable = others.filter(
     ({ ManagerStatus }) => ManagerStatus?.Reachability === 'reachable',

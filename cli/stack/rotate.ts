@@ -41,7 +41,7 @@ export async function rotate(
   }
   if (known.Spec.Driver) {
     throw new Error(
-      `cannot rotate secret ${given}, because its value comes from the driver ${known.Spec.Driver.Name}: change the value in the driver's store, then run "docker service update --force"`,
+      `cannot rotate secret ${given}, because its value comes from the driver ${known.Spec.Driver.Name}: change the value in the driver's store, then run "shoal service restart"`,
     );
   }
   const name = originalName(known);

@@ -1570,7 +1570,7 @@ paths:
       tags:
         - Cluster
       summary: Download a backup of the cluster's state
-      description: The stream contains secrets and keys, and is not encrypted with a passphrase. `shoal cluster backup` encrypts it.
+      description: The stream contains secrets and keys, and is not encrypted with a passphrase. `shoal backup create cluster` encrypts it.
       x-shoal-permission:
         role: viewer
         scoped: false
@@ -4376,7 +4376,7 @@ paths:
             type: boolean
         - name: framed
           in: query
-          description: Use the framing of `shoal volume backup`, which also carries warnings and errors.
+          description: Use the framing of `shoal backup create volume`, which also carries warnings and errors.
           required: false
           schema:
             type: boolean
@@ -4632,7 +4632,7 @@ paths:
             type: boolean
         - name: framed
           in: query
-          description: Use the framing of `shoal volume backup`, which also carries warnings and errors.
+          description: Use the framing of `shoal backup create volume`, which also carries warnings and errors.
           required: false
           schema:
             type: boolean

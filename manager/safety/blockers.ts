@@ -99,7 +99,7 @@ export const BLOCKERS: readonly Blocker[] = [
     condition:
       'A `pre_start` step is due or running, and either runs on the node, or shares a stack or a network with a ready task on it.',
     remedy:
-      '`shoal service abort` for a step that has not started. A running step ends at its timeout.',
+      '`shoal rollout abort` for a step that has not started. A running step ends at its timeout.',
     delays: ALL,
     isTemporary: true,
     until: 'stop-tasks',
@@ -133,14 +133,14 @@ export const BLOCKERS: readonly Blocker[] = [
   {
     name: 'Update',
     condition: 'A service that has a ready task on the node is being updated.',
-    remedy: '`shoal service pause`',
+    remedy: '`shoal rollout pause`',
     delays: ['reboot'],
     isTemporary: true,
     until: 'stop-tasks',
     reason: ({ serving }) => {
       const name = serving.find(isUpdating)?.spec?.name;
       return (
-        name && `service ${name} is being updated (to override, run "shoal service pause ${name}")`
+        name && `service ${name} is being updated (to override, run "shoal rollout pause ${name}")`
       );
     },
   },

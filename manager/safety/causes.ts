@@ -49,7 +49,7 @@ export const CAUSES: Readonly<Record<StopCause, Cause>> = {
         ({ stack, allowDowntime }) => allowDowntime && stack === service.spec?.labels[STACK_LABEL],
       ),
     remedy: (_, service) =>
-      `${service.spec?.labels[STACK_LABEL] === undefined ? '' : 'deploy with --allow-downtime, or '}run "shoal service resume ${nameOf(service)} --allow-downtime"`,
+      `${service.spec?.labels[STACK_LABEL] === undefined ? '' : 'deploy with --allow-downtime, or '}run "shoal rollout resume ${nameOf(service)} --allow-downtime"`,
   },
   drain: { needsData: true, ...BY_DRAIN },
   constraint: { needsData: true, ...BY_DRAIN },

@@ -36,7 +36,7 @@ export function grantMove(view: ReadView, set: VolumeSet, presence?: Presence): 
   if (grant.refusal !== undefined || updated === undefined) return grant;
   const name = nameOf(updated.service);
   return {
-    refusal: `service ${name} is being updated (to override, run "shoal service pause ${name}")`,
+    refusal: `service ${name} is being updated (to override, run "shoal rollout pause ${name}")`,
   };
 }
 

@@ -240,5 +240,5 @@ function isOnLostNode(view: ReadView, { nodeId }: Task): boolean {
 
 function lostNodeText(view: ReadView, { nodeId }: Task): string {
   const name = hostnameOf(view, nodeId);
-  return `Its node ${name} is down: wait for the node, or remove it with "shoal node remove --force ${name}"`;
+  return `Its node ${name} is down: wait for the node, or remove it with "shoal node rm --force ${name}"`;
 }

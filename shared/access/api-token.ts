@@ -28,5 +28,5 @@ export function pinnedRoot(token: string): string | undefined {
   return TOKEN.exec(token)?.[1];
 }
 
-/** The port of `shoal swarm update --token-api`. */
+/** The port of `shoal cluster update --token-api`. */
 export const TOKEN_API_PORT = 2378;

@@ -96,7 +96,7 @@ function resticTarget(schedule: BackupSchedule): ResticTarget {
 }
 
 /**
- * Returns the first line of a secret as the passphrase, as `shoal cluster restore --passphrase-file` does. Throws
+ * Returns the first line of a secret as the passphrase, as `shoal backup restore cluster --passphrase-file` does. Throws
  * ShoalError `invalid-argument`.
  */
 export function backupPassphrase(data: Uint8Array): string {

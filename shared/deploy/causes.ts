@@ -74,7 +74,7 @@ function rejectionCause(reason: string): Cause {
     detail === undefined || (REGISTRY_REFUSAL.test(detail) && !RATE_LIMIT.test(detail));
   if (!isImage || !isRefused) return { reason, kind: 'temporary' };
   const remedy =
-    'Check the name and the tag of the image. If it is private, run "docker login" and deploy with --with-registry-auth.';
+    'Check the name and the tag of the image. If it is private, run "shoal login" and deploy with --with-registry-auth.';
   return { reason, remedy, kind: 'permanent' };
 }
 

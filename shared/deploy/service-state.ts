@@ -5,7 +5,7 @@ import { CRON_SCHEDULE_LABEL } from '../labels/names.ts';
 import { routePorts, routesOf } from '../model/http/routes.ts';
 import { completions } from '../model/jobs/completions.ts';
 import { finishesOnSuccess, hasComposeLifecycle } from '../model/service/lifecycle.ts';
-import { promotionHint, updateObstacle } from '../model/service/waiting.ts';
+import { hasPromotionHint, updateObstacle } from '../model/service/waiting.ts';
 import { printable } from '../text/text.ts';
 import { withRemedy } from './causes.ts';
 import {
@@ -204,7 +204,7 @@ export function serviceState(
       (lastError && `a task ${last && hasEnded(last) ? 'failed' : 'is waiting'}: ${lastError}`),
     isUnserved: !job && hasClients && isDone,
     isUpdating: isStopped || isBusy(UpdateStatus?.State),
-    awaitsPromotion: isStopped && !hasGivenUp && message.endsWith(promotionHint(Spec.Name)),
+    awaitsPromotion: isStopped && !hasGivenUp && hasPromotionHint(message, Spec.Name),
     isStable: true,
     running: (job ? [] : started).map((task) => ({
       id: task.ID,

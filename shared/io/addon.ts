@@ -15,7 +15,7 @@ function open(): object {
   try {
     process.dlopen(addon, join(LIB_DIRECTORY, 'shoal-native.node'));
   } catch (cause) {
-    const message = `${messageOf(cause)}: run "shoal setup", or native/build.sh in a checkout`;
+    const message = `${messageOf(cause)}: run "shoal node setup", or native/build.sh in a checkout`;
     throw new ShoalError('failed-precondition', message, { cause });
   }
   return addon.exports;

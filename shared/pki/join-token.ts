@@ -33,7 +33,7 @@ export function parseJoinToken(text: string): JoinToken {
     throw new ShoalError(
       'invalid-argument',
       'token: not a join token: expected SWMTKN-1-, 50 characters, a dash and 25 characters, ' +
-        'as printed by `docker swarm join-token`',
+        'as printed by `shoal cluster join-token`',
     );
   }
   return { rootDigest, secret, ...(grant && { grant }) };

@@ -70,7 +70,7 @@ const TABLE = {
       'A task of a job, or of the last run of a scheduled job, has failed for good or three times. It ends when a retry or a later run has completed.',
     delayMs: 0,
     remedy:
-      'read "shoal service logs NAME", fix the cause, and run the job again with "docker service update --force NAME"',
+      'read "shoal service logs NAME", fix the cause, and run the job again with "shoal service run-now NAME"',
   },
   'update-stalled': {
     subject: 'service',
@@ -78,7 +78,7 @@ const TABLE = {
     condition:
       'A failure has paused an update or a rollback, or an update has not advanced for an hour. The updates of a release appear as problems of their stack.',
     delayMs: 5 * SECOND,
-    remedy: `${EXPLAIN}, and then deploy a fix or run "docker service rollback NAME"`,
+    remedy: `${EXPLAIN}, and then deploy a fix or run "shoal service rollback NAME"`,
   },
   'route-failing': {
     subject: 'service',
@@ -115,7 +115,7 @@ const TABLE = {
     severity: 'critical',
     condition: 'A task waits for the lost node that has its local volume.',
     delayMs: 0,
-    remedy: 'start the node again, or restore the volume with "shoal volume restore"',
+    remedy: 'start the node again, or restore the volume with "shoal backup restore volume"',
   },
   'data-left-behind': {
     subject: 'service',
@@ -156,7 +156,7 @@ const TABLE = {
       'The node is [down](liveness.md), unless a plan is rebooting it. It is a warning if the node is drained, or has left the cluster.',
     delayMs: 0,
     remedy:
-      'check the host, its network and "systemctl status shoald". If the host is gone for good, run "shoal node remove --force NAME"',
+      'check the host, its network and "systemctl status shoald". If the host is gone for good, run "shoal node rm --force NAME"',
   },
   'manager-unreachable': {
     subject: 'node',
@@ -171,7 +171,7 @@ const TABLE = {
     condition:
       'A new node receives no task and no vote, because its paths to the managers do not work.',
     delayMs: 20 * SECOND,
-    remedy: 'open the port that the cause names, or run "shoal node remove NAME"',
+    remedy: 'open the port that the cause names, or run "shoal node rm NAME"',
   },
   'node-unreachable': {
     subject: 'node',
@@ -231,7 +231,7 @@ const TABLE = {
     severity: 'warning',
     condition: 'A drained node still runs replicas, and no volume is being copied from it.',
     delayMs: 15 * MINUTE,
-    remedy: 'run "shoal service explain" for the services that "docker node ps NAME" lists',
+    remedy: 'run "shoal service explain" for the services that "shoal node ps NAME" lists',
   },
   'volume-waiting': {
     subject: 'volume',
@@ -267,7 +267,7 @@ const TABLE = {
     condition:
       'An ACME order has failed or cannot be placed, or a certificate secret cannot be used. A failed order is critical if the host name has no valid ACME certificate.',
     delayMs: 0,
-    remedy: 'run "shoal ingress certificate ls"',
+    remedy: 'run "shoal cert ls"',
   },
   'certificate-expiring': {
     subject: 'certificate',
@@ -275,14 +275,14 @@ const TABLE = {
     condition:
       'The certificate [expires soon](certificates.md) and has not been renewed. It is critical from the last day.',
     delayMs: 0,
-    remedy: 'run "shoal ingress certificate ls"',
+    remedy: 'run "shoal cert ls"',
   },
   'sink-failing': {
     subject: 'sink',
     severity: 'warning',
     condition: 'The leader cannot deliver to an alert sink or an event sink.',
     delayMs: 0,
-    remedy: 'check the address and credentials of the sink, and run "shoal alert-sink test NAME"',
+    remedy: 'check the address and credentials of the sink, and run "shoal alert sink test NAME"',
   },
   'no-quorum': {
     subject: 'cluster',
@@ -306,7 +306,7 @@ const TABLE = {
     condition:
       'The loss of one more manager would end the quorum. A cluster with one manager is exempt.',
     delayMs: 10 * SECOND,
-    remedy: 'restore the unreachable managers, or promote another node with "docker node promote"',
+    remedy: 'restore the unreachable managers, or promote another node with "shoal node promote"',
   },
   'proxy-missing': {
     subject: 'cluster',

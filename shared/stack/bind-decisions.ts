@@ -144,7 +144,7 @@ function checkMissing(bind: BindSource, nodes: BindFacts['nodes']): void {
     .map(({ Hostname, Problem = 'the lookup failed or timed out' }) => `${Hostname} (${Problem})`);
   if (silent.length === 0) return;
   throw invalid(
-    `cannot determine whether the bind source ${bind.path} exists on these nodes: ${silent.join(', ')}. Deploy again when they respond, or remove them with "shoal node remove --force"`,
+    `cannot determine whether the bind source ${bind.path} exists on these nodes: ${silent.join(', ')}. Deploy again when they respond, or remove them with "shoal node rm --force"`,
   );
 }
 

@@ -116,6 +116,6 @@ async function requireClusterVolume(engine: ClusterReader, volume: string): Prom
   if (Volumes.some(({ Name }) => Name === volume)) return;
   throw new ShoalError(
     'invalid-argument',
-    `external volume "${volume}" not found on any node: create it with "docker volume create ${volume}", or remove "external"`,
+    `external volume "${volume}" not found on any node: create it with "shoal volume create ${volume}", or remove "external"`,
   );
 }

@@ -136,7 +136,7 @@ const TABLE = {
   'image-policy': {
     ...OLDER_THAN_USERS,
     title: 'a cluster-wide image policy',
-    usage: '`shoal cluster policy`',
+    usage: '`shoal image policy`',
     detect: { cluster: ({ imagePolicy }) => isEnforced(imagePolicy) && imagePolicy },
     requiresAllNodes: true,
     // An older node that joins later would run images without checking them against the image policy.
@@ -341,14 +341,14 @@ const TABLE = {
   },
   'route-certificates': {
     title: 'certificates for HTTP routes',
-    usage: '`shoal ingress acme enable`, or a stored certificate of an HTTP route',
+    usage: '`shoal cert acme enable`, or a stored certificate of an HTTP route',
     since: '0.2.0',
     detect: { cluster: ({ acme }) => acme?.directory && acme },
     requiredInLog: true,
   },
   'acme-profiles': {
     title: 'ACME profiles',
-    usage: '`shoal ingress acme enable --profile`',
+    usage: '`shoal cert acme enable --profile`',
     since: '0.3.0',
     detect: { cluster: ({ acme }) => acme?.profile },
     requiredInLog: true,
@@ -356,7 +356,7 @@ const TABLE = {
   'default-routes': {
     title: 'a default route or certificate',
     usage:
-      '`shoal ingress update --default-route` or `--default-certificate`. The proxies of older workers ignore them.',
+      '`shoal route proxy update --default-route` or `--default-certificate`. The proxies of older workers ignore them.',
     since: '0.3.0',
     detect: {
       cluster: ({ httpIngress }) => httpIngress?.defaultRoute || httpIngress?.defaultCertificate,
@@ -413,7 +413,7 @@ const TABLE = {
   },
   'http-routes': {
     title: 'HTTP routes',
-    usage: `A service with the label \`${HTTP_HOST_LABEL}\` or with \`x-http\`, or \`shoal ingress update\`. Older nodes run neither its tasks nor a proxy.`,
+    usage: `A service with the label \`${HTTP_HOST_LABEL}\` or with \`x-http\`, or \`shoal route proxy update\`. Older nodes run neither its tasks nor a proxy.`,
     since: '0.2.0',
     detect: {
       service: (spec) => routesOfSpec(spec).length > 0,
@@ -445,7 +445,7 @@ const TABLE = {
   },
   'access-log': {
     title: 'the access log',
-    usage: '`shoal ingress update --access-log yes`. Older nodes record no requests.',
+    usage: '`shoal route proxy update --access-log yes`. Older nodes record no requests.',
     since: '0.3.0',
     detect: {
       cluster: ({ httpIngress }) => httpIngress?.accessLog || httpIngress?.accessLogDriver,
@@ -542,7 +542,7 @@ const TABLE = {
   'alert-sinks': {
     title: 'alert sinks',
     usage:
-      '`shoal alert-sink add`, or an event sink of the type `slack`, `discord`, `ntfy` or `email`',
+      '`shoal alert sink add`, or an event sink of the type `slack`, `discord`, `ntfy` or `email`',
     since: '0.3.0',
     // An older leader would send no messages, and would let operators use the sink's secrets.
     detect: { config: isAlertSink },
@@ -566,7 +566,7 @@ const TABLE = {
   },
   'token-api': {
     title: 'the token API',
-    usage: '`shoal swarm update --token-api`',
+    usage: '`shoal cluster update --token-api`',
     since: '0.3.0',
     detect: { cluster: ({ tokenApi }) => tokenApi },
     requiredInLog: true,
@@ -581,7 +581,7 @@ const TABLE = {
   mesh: {
     title: 'the encrypted mesh',
     usage:
-      '`shoal swarm init --mesh` or `shoal swarm update --mesh`. The managers then reject the sessions of older nodes.',
+      '`shoal cluster create --mesh` or `shoal cluster update --mesh`. The managers then reject the sessions of older nodes.',
     since: '0.3.0',
     detect: { cluster: ({ mesh }) => mesh },
     requiredInLog: true,

@@ -47,7 +47,7 @@ test('route logs merges the nodes by time, as text or JSON', async (t) => {
     '2026-01-02T03:04:07.000Z h1 - 192.0.2.7 GET http://a.test/c%0A%1B[2J 404 120B 3ms',
     '',
   ]);
-  t.regex(stderr, /the access log is off: .* "shoal ingress update --access-log yes"/);
+  t.regex(stderr, /the access log is off: .* "shoal route proxy update --access-log yes"/);
   t.regex((await shoal('ingress', 'update', '--access-log', 'yes')).stdout, /Access log: +yes/);
   const json = await shoal('route', 'logs', '--filter', 'status=5xx', '--format', 'json');
   t.is(json.stderr, '');

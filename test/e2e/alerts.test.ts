@@ -1,4 +1,4 @@
-// Tests `shoal alert-sink` and the messages of a cluster through the loss of its leader. A real ntfy server runs on h3.
+// Tests `shoal alert sink` and the messages of a cluster through the loss of its leader. A real ntfy server runs on h3.
 import { execFile, spawn } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -32,7 +32,7 @@ test.before(async () => {
 });
 test.after.always(() => (process.env.KEEP ? undefined : cluster.down()));
 
-/** Runs `shoal alert-sink` against h2. */
+/** Runs `shoal alert sink` against h2. */
 function alertSink(command: string, input = ''): Promise<Output> {
   const args = ['-H', `unix://${cluster.host(2).socket}`, 'alert-sink', ...command.split(' ')];
   return new Promise((resolve) => {

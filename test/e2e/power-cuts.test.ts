@@ -37,7 +37,7 @@ test.serial(
     t.regex(await host.docker('info -f {{.Warnings}}'), /networks\.json is damaged/);
     for (const command of ['node ls', 'swarm init', 'swarm leave']) {
       await t.throwsAsync(host.docker(command), {
-        message: /node\.json is damaged.*swarm leave --force/,
+        message: /node\.json is damaged.*node leave --force/,
       });
     }
     t.is(await host.docker(`run --rm ${IMAGE} echo works`), 'works');

@@ -181,12 +181,12 @@ test.serial('node remove moves the data off the manager that the client uses', a
   );
   await cluster.ok(first, 'volume create forgotten');
 
-  const { stdout } = await laptop.run('shoal node remove h1');
+  const { stdout } = await laptop.run('shoal node rm h1');
   t.regex(stdout, /would lose data:\n {2}volume forgotten does not move with a task\nMove/);
   t.is(await cluster.ok(first, 'node inspect -f {{.Spec.Availability}} h1'), 'active');
 
   await cluster.ok(first, 'volume rm forgotten');
-  t.log(await laptop.ok('shoal node remove root@203.0.113.1'));
+  t.log(await laptop.ok('shoal node rm root@203.0.113.1'));
   t.is((await cluster.nodes(second)).length, 4);
   t.deepEqual((await contextManagers())?.sort(), [
     'ssh://root@203.0.113.2',
@@ -237,8 +237,8 @@ test.serial(
 test.serial('node remove needs --force for a node that is down', async (t) => {
   await cluster.local('kill', '--host', 'h5');
   await until('h5 to be down', async () => / h5 .* Down /.test(await laptop.ok('shoal node ls')));
-  t.regex((await laptop.run('shoal node remove h5')).stdout, /it is down/);
-  t.regex(await laptop.ok('shoal node remove --force h5'), /h5 was removed/);
+  t.regex((await laptop.run('shoal node rm h5')).stdout, /it is down/);
+  t.regex(await laptop.ok('shoal node rm --force h5'), /h5 was removed/);
   t.is((await cluster.nodes(cluster.host(2))).length, 2);
 });
 

@@ -92,7 +92,7 @@ test.before(async () => {
   await run(h1, 'docker node update --label-add tier=front h1');
   await cluster.ok(h1, 'import -c', 'ENV PATH=/bin:/usr/bin', ROOTFS, 'shoal-databases:1');
   await run(h1, `shoal stack deploy -c ${SUPPORT}orders/compose.yaml shop`);
-  await run(h1, 'shoal ingress certificate ca > ca.pem');
+  await run(h1, 'shoal cert ca > ca.pem');
 
   const sql = (statement: string) =>
     run(h2, `docker exec $(docker ps -qf name=shop_db) psql -h 127.0.0.1 -c '${statement}'`);

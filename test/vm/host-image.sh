@@ -32,7 +32,7 @@ if [ -z "$image" ]; then image=$work/host.raw; check 'the image is made' deploy/
 deploy/local-cluster up --name $cluster --hosts 1 --managers 1 >/dev/null || exit 1
 eval "$(deploy/local-cluster env --name $cluster)"
 address=$(deploy/local-cluster status --name $cluster | grep -oE '([0-9]+\.){3}[0-9]+' | head -n 1)
-token=$(deploy/shoal swarm join-token worker | grep -o 'SWMTKN[^ ]*')
+token=$(deploy/shoal cluster join-token worker | grep -o 'SWMTKN[^ ]*')
 # Without KVM, a busy VM can delay heartbeats by several seconds.
 docker swarm update --dispatcher-heartbeat 30s >/dev/null
 

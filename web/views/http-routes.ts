@@ -62,7 +62,7 @@ export function HttpRoutes({ shared }: Readonly<{ shared: ViewContext }>) {
 
 function proxyProblems({ Routes, Proxies, ProxyProblems }: RoutesJson): string[] {
   if (Routes.length > 0 && Proxies === 0) {
-    return ['No node runs a proxy. See the constraints in "shoal ingress inspect".'];
+    return ['No node runs a proxy. See the constraints in "shoal route proxy inspect".'];
   }
   const more = ProxyProblems.length - MAX_PROXY_PROBLEMS;
   return [

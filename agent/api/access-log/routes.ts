@@ -17,7 +17,7 @@ export type NodeAccessLog = NodeLog<AccessQuery, AccessRecord>;
 type Deps = MergedRouteDeps & Readonly<{ accessLog: NodeAccessLog }>;
 
 const IS_OFF =
-  'the access log is off: an administrator can turn it on with "shoal ingress update --access-log yes"';
+  'the access log is off: an administrator can turn it on with "shoal route proxy update --access-log yes"';
 
 export const ACCESS_LOG_ENDPOINT: NodeEndpoint<AccessQuery> = {
   path: '/access-log',

@@ -20,12 +20,12 @@ export function certificateAdvice({
       ? warning(
           'https',
           `${text} until their ACME orders complete`,
-          'wait, then run "shoal ingress certificate ls"',
+          'wait, then run "shoal cert ls"',
         )
       : warning(
           'https',
           `ACME is disabled, so ${text}, which browsers do not trust by default`,
-          'run "shoal ingress acme enable", or install the root from "shoal ingress certificate ca" on the clients',
+          'run "shoal cert acme enable", or install the root from "shoal cert ca" on the clients',
         ),
   ];
 }

@@ -49,7 +49,7 @@ function hostWarning(text: string): Finding {
 
 function proxyProblem(text: string): Finding {
   const remedy = text.includes('already in use')
-    ? 'stop the process or container that uses the port, or choose other ports or nodes with "shoal ingress update"'
+    ? 'stop the process or container that uses the port, or choose other ports or nodes with "shoal route proxy update"'
     : 'fix the cause; Shoal retries automatically';
   return problem('proxy', `this host ${text}`, remedy);
 }
@@ -62,7 +62,7 @@ function haproxyFindings(
 ): Finding[] {
   if (text === undefined || reported.some((each) => each.includes(text))) return [];
   const remedy =
-    'fix the cause on that host, or exclude it with "shoal ingress update --constraint"';
+    'fix the cause on that host, or exclude it with "shoal route proxy update --constraint"';
   return [warning('proxy', `${host} ${PROXY_PROBLEM_PREFIX}${text}`, remedy)];
 }
 
@@ -118,7 +118,9 @@ function clusterFindings(
   mesh: NetworkCheck['mesh'],
 ): Finding[] {
   if (cluster.isLocked) {
-    return [problem('cluster', 'this manager is locked', 'run "docker swarm unlock"')];
+    return [
+      problem('cluster', 'this manager is locked', 'run "shoal node unlock --key-file FILE"'),
+    ];
   }
   // The routes to the containers of a node stay while it is down.
   const down = (mesh ?? []).flatMap(({ downAddresses = [] }) => downAddresses);
@@ -165,7 +167,7 @@ function nodeFindings(nodes: readonly ClusterNode[]): Finding[] {
     found.push(
       nodes.length < 3
         ? ok('quorum', text)
-        : warning('quorum', text, 'promote two more nodes with "docker node promote"'),
+        : warning('quorum', text, 'promote two more nodes with "shoal node promote"'),
     );
   } else if (spare > 0) {
     found.push(

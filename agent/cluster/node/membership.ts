@@ -469,7 +469,7 @@ export class NodeMembership implements Membership {
       await this.#deps.cancelJoin(targets, enrolment.identity).catch((cause: unknown) => {
         const { nodeId } = record;
         this.#deps.log.warn('cannot cancel the failed join', { nodeId, error: messageOf(cause) });
-        const why = `${messageOf(error)}. To remove the node's entry, run "docker node rm ${nodeId}" on a manager`;
+        const why = `${messageOf(error)}. To remove the node's entry, run "shoal node rm --force ${nodeId}" on a manager`;
         throw new ShoalError('unavailable', why, { cause: error });
       });
       throw error;

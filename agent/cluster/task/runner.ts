@@ -125,7 +125,7 @@ export class TaskRunner {
     const refuse = (why: string) =>
       new ShoalError(
         'failed-precondition',
-        `cannot restart container ${this.containerId}: ${why}: use "docker service update --force ${this.#task.serviceName}"`,
+        `cannot restart container ${this.containerId}: ${why}: use "shoal service restart ${this.#task.serviceName}"`,
       );
     if (this.#state.phase !== 'running' || this.#stop.signal.aborted)
       throw refuse('its task is not running');

@@ -16,7 +16,9 @@ export async function preflight(flags: Readonly<{ socket: string; containerd: st
   const needed = flags.containerd === '' ? TOOLS : TOOLS.filter((tool) => tool !== 'containerd');
   const missing = needed.filter((tool) => findProgram(tool, process.env.PATH ?? '') === undefined);
   if (missing.length > 0) {
-    throw preflightError(`cannot find ${missing.join(', ')}: run "shoal setup", or install them`);
+    throw preflightError(
+      `cannot find ${missing.join(', ')}: run "shoal node setup", or install them`,
+    );
   }
   loadAddon(); // Fails unless the native code is built.
   // Check this early. A second daemon would adopt the first one's manager and containerd before it found the socket in

@@ -140,7 +140,7 @@ async function fetchRoot(url: string, server: Server, pin: string, warn: Warn): 
   const { status, text } = await requestRoots(server).catch((error: unknown) => {
     throw unreachable(
       url,
-      `${messageOf(error).trim()}. The host must be a manager, and its firewall must allow the port. To open the port, run "shoal swarm update --token-api"`,
+      `${messageOf(error).trim()}. The host must be a manager, and its firewall must allow the port. To open the port, run "shoal cluster update --token-api"`,
       error,
     );
   });

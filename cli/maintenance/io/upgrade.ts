@@ -141,7 +141,9 @@ export async function warnAboutAutolock(api: Api): Promise<void> {
     '/swarm',
   );
   if (Spec.EncryptionConfig?.AutoLockManagers)
-    warn('autolock is enabled: run "docker swarm unlock" on each manager when it has restarted');
+    warn(
+      'autolock is enabled: run "shoal node unlock --key-file FILE" on each manager when it has restarted',
+    );
 }
 
 function versionOf(packages: readonly string[]): string {

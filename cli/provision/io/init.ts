@@ -143,7 +143,7 @@ async function enableAcme(server: Server, request: AcmeRequest): Promise<void> {
   if (Directory !== '') {
     report(
       server,
-      `ACME is already enabled for ${Email}. To change it, run "shoal ingress acme enable"`,
+      `ACME is already enabled for ${Email}. To change it, run "shoal cert acme enable"`,
     );
     return;
   }

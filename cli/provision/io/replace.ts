@@ -84,7 +84,7 @@ async function offer(
   if (isAgreed || (process.stdin.isTTY && (await confirm(question, '--replace')))) return true;
   if (old.ManagerStatus) {
     throw new Error(
-      `the old manager ${hostnameOf(old)} would still count toward the quorum: add --replace, or first run "shoal node remove --force ${old.ID}". No server was changed`,
+      `the old manager ${hostnameOf(old)} would still count toward the quorum: add --replace, or first run "shoal node rm --force ${old.ID}". No server was changed`,
     );
   }
   report(

@@ -61,7 +61,7 @@ export async function waitForMovedTasks(
 }
 
 function drainOf(nodeId: string): Operation {
-  return { subject: 'the drain', check: `docker node ps ${nodeId}`, intervalMs: POLL_MS };
+  return { subject: 'the drain', check: `shoal node ps ${nodeId}`, intervalMs: POLL_MS };
 }
 
 /** Waits until the given tasks of a service have stopped. Their replacements run on other nodes. */

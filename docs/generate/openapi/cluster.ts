@@ -234,7 +234,7 @@ export const CLUSTER: Section = {
       id: 'ClusterBackup',
       summary: "Download a backup of the cluster's state",
       description:
-        'The stream contains secrets and keys, and is not encrypted with a passphrase. `shoal cluster backup` encrypts it.',
+        'The stream contains secrets and keys, and is not encrypted with a passphrase. `shoal backup create cluster` encrypts it.',
       responses: {
         200: {
           description: 'A sequence of messages, each preceded by its length in four bytes.',

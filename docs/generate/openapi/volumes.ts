@@ -50,7 +50,7 @@ const ON_THIS_HOST: Readonly<Record<string, Operation>> = {
     query: {
       'pause?': boolean('Pause the containers that use the volume while its files are copied.'),
       'framed?': boolean(
-        'Use the framing of `shoal volume backup`, which also carries warnings and errors.',
+        'Use the framing of `shoal backup create volume`, which also carries warnings and errors.',
       ),
     },
     responses: {

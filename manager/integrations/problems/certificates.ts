@@ -18,7 +18,7 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /invalidProfile/,
-    'run "shoal ingress acme enable" with a profile that the certificate authority offers',
+    'run "shoal cert acme enable" with a profile that the certificate authority offers',
   ],
   [/CAA/, "allow the certificate authority in the domain's CAA record"],
   [
@@ -58,9 +58,9 @@ function certificateFailed(record: RouteCertificate, nowMs: number): Finding {
   const fix = REMEDIES.find(([pattern]) => pattern.test(cause))?.[1] ?? 'fix the cause';
   const remedy =
     RATE_LIMIT.test(cause) || (!hasFailed && blockedUntilMs > 0)
-      ? 'wait for the next attempt, which "shoal ingress certificate ls" shows'
+      ? 'wait for the next attempt, which "shoal cert ls" shows'
       : hasFailed
-        ? `${fix}, then run "shoal ingress certificate renew '${id}'"`
+        ? `${fix}, then run "shoal cert renew '${id}'"`
         : 'change the configuration as described';
   const validUntilMs = acme?.notAfterMs ?? 0;
   return validUntilMs > nowMs

@@ -43,7 +43,7 @@ function nodeDown({ view }: Facts, node: Node): Finding {
   return {
     cause,
     severity: 'warning',
-    remedy: `run "docker node rm ${displayName('node', node)}"`,
+    remedy: `run "shoal node rm --force ${displayName('node', node)}"`,
   };
 }
 

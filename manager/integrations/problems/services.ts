@@ -116,8 +116,8 @@ function updateStalled(facts: Facts, service: Service, tasks: readonly Task[]): 
   if (dueMs > nowMs) return { recheckAtMs: dueMs };
   const cause = `the update has not advanced for an hour: ${message}`;
   if (heldBy === undefined) return { cause };
-  const command = `shoal service ${heldBy === 'canary' ? 'promote' : 'resume'} ${spec?.name}`;
-  return { cause, remedy: `run "${command}", or "shoal service abort ${spec?.name}"` };
+  const command = `shoal rollout ${heldBy === 'canary' ? 'promote' : 'resume'} ${spec?.name}`;
+  return { cause, remedy: `run "${command}", or "shoal rollout abort ${spec?.name}"` };
 }
 
 /** Detects a task that does not listen on the target of a published port. */

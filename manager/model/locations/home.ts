@@ -131,7 +131,7 @@ export function lossReason(view: LocationView, set: VolumeSet): string | undefin
   const [state, wait] = view.get('node', nodeId)
     ? ['is down', 'wait for the node, ']
     : ['was removed', ''];
-  return `volume ${volume} is on ${nodeName}, which ${state}: ${wait}restore a backup on another node with "shoal volume restore", or start without the data with "shoal volume use ${volume} --empty"`;
+  return `volume ${volume} is on ${nodeName}, which ${state}: ${wait}restore a backup on another node with "shoal backup restore volume", or start without the data with "shoal volume use ${volume} --empty"`;
 }
 
 /**

@@ -269,7 +269,7 @@ export class CertificateAuthority {
     }
     if (parsed.grant !== undefined) {
       const labels = this.#deps.signer.grantedLabels(parsed, root);
-      if (labels === undefined) throw staleToken('shoal swarm join-token worker --label');
+      if (labels === undefined) throw staleToken('shoal cluster join-token worker --label');
       return { role: NodeRole.WORKER, labels };
     }
     // An empty stored secret must never match, so that a partially initialized cluster admits no node.
@@ -281,7 +281,7 @@ export class CertificateAuthority {
     if (host !== undefined && before?.status?.state !== NodeState.READY) {
       return { role: NodeRole.WORKER, host };
     }
-    throw staleToken('docker swarm join-token');
+    throw staleToken('shoal cluster join-token');
   }
 
   async #sign(

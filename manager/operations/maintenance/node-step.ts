@@ -27,7 +27,7 @@ const UNSAFE_LIMIT_MS = 20_000;
 /** Time for another node to accept the replacement of a task with a bind mount. After that, the task restarts in place. */
 const BIND_LIMIT_MS = 15_000;
 const MAX_TEXT = 400;
-const UNLOCK_HINT = ' (autolock is enabled: run "docker swarm unlock" on it)';
+const UNLOCK_HINT = ' (autolock is enabled: run "shoal node unlock --key-file FILE" on it)';
 
 /** Returns the next record of a node that is in progress. */
 export function stepNode(node: Node, record: NodeMaintenance, context: Context): NodeMaintenance {

@@ -168,7 +168,7 @@ function remedyOf(detail: string, nodes: readonly Node[]): string {
   if (/^constraint node\.role\s*==\s*(?!\s|manager|worker)/i.test(detail))
     return 'Use node.role==manager or node.role==worker.';
   if (/^constraint node\.labels\./.test(detail))
-    return 'Correct deploy.placement.constraints, or label a node with "docker node update --label-add".';
+    return 'Correct deploy.placement.constraints, or label a node with "shoal node label".';
   if (detail.startsWith('constraint ')) return 'Correct deploy.placement.constraints.';
   return 'Change the service, or add a node that meets its requirements.';
 }

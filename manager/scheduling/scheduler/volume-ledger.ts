@@ -283,7 +283,7 @@ function inactiveReason(volume: Volume): string | undefined {
   if (volume.pendingDelete) return `volume ${nameOf(volume)} is being removed`;
   const availability = volume.spec?.availability || 'active';
   if (availability === 'active') return undefined;
-  return `volume ${nameOf(volume)} has the availability ${availability}: run "docker volume update --availability active ${nameOf(volume)}"`;
+  return `volume ${nameOf(volume)} has the availability ${availability}: run "shoal volume update --availability active ${nameOf(volume)}"`;
 }
 
 function uncreatedReason(volume: Volume): string | undefined {

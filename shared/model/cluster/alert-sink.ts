@@ -7,7 +7,7 @@ import { decodeJsonText } from '../../text/text.ts';
 type Spec = Pick<ConfigSpec, 'labels' | 'data'> | undefined;
 
 /**
- * The types of event sinks that `shoal alert-sink` manages. They receive alerts as readable messages instead of
+ * The types of event sinks that `shoal alert sink` manages. They receive alerts as readable messages instead of
  * CloudEvents, except for `heartbeat`, which receives a periodic request.
  */
 export const ALERT_SINK_TYPES = ['slack', 'discord', 'ntfy', 'email', 'heartbeat'] as const;

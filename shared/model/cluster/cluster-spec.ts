@@ -171,7 +171,7 @@ export type AddressPools = Readonly<{ defaultAddressPools: readonly string[]; su
 export function newClusterSpec(given: ClusterSpec): ClusterSpec {
   if (given.externalCas.length > 0) {
     throw invalid(
-      'an external CA cannot sign for a newly generated root: initialize the swarm without the external CA, then run "docker swarm ca --rotate --ca-cert FILE --external-ca ..."',
+      'an external CA cannot sign for a newly generated root: initialize the swarm without the external CA, then run "shoal cluster ca --rotate --ca-cert FILE --external-ca ..."',
     );
   }
   const spec = completeClusterSpec(given, DEFAULT_CLUSTER_SPEC);

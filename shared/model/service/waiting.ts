@@ -13,6 +13,11 @@ export function updateObstacle({ UpdateStatus }: ServiceJson): string | undefine
 }
 
 /** Returns the end of the status message of a canary that waits for the operator. Clients recognize that state by it. */
-export function promotionHint(service: string): string {
-  return `use "shoal service promote ${service}" to update the rest, or "shoal service abort ${service}"`;
+export function promotionHint(service: string, group = 'rollout'): string {
+  return `use "shoal ${group} promote ${service}" to update the rest, or "shoal ${group} abort ${service}"`;
+}
+
+/** Reports whether a status message ends with the hint. Managers before version 0.4.0 name the commands of `service`. */
+export function hasPromotionHint(message: string, service: string): boolean {
+  return ['rollout', 'service'].some((group) => message.endsWith(promotionHint(service, group)));
 }

@@ -9,7 +9,7 @@ export const IDENTITY_FILE = 'node.pem';
 export const ROOTS_FILE = 'ca.crt';
 /** The advice in the error message if a file that stores the node's cluster membership is damaged. */
 export const REJOIN_REMEDY =
-  'restore the file and restart shoald, or run "docker swarm leave --force" and join the swarm again';
+  'restore the file and restart shoald, or run "shoal node leave --force" and join the cluster again';
 const BEGIN_CERTIFICATE = '-----BEGIN CERTIFICATE-----';
 const BEGIN_LOCKED_KEY = '-----BEGIN ENCRYPTED PRIVATE KEY-----';
 

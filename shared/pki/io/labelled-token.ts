@@ -15,7 +15,7 @@ export function labelledToken(rootDigest: string, secrets: JoinSecrets, labels: 
   if (bytes.length > MAX_GRANT_BYTES) {
     throw new ShoalError(
       'invalid-argument',
-      `the labels take ${bytes.length} bytes, but a join token can hold at most ${MAX_GRANT_BYTES}: set the remaining labels with "docker node update"`,
+      `the labels take ${bytes.length} bytes, but a join token can hold at most ${MAX_GRANT_BYTES}: set the remaining labels with "shoal node label"`,
     );
   }
   const grant = bytes.toString('hex');

@@ -48,7 +48,7 @@ test('service update succeeds when a canary waits for the operator, and says so'
   const { stdout } = await shoal('service update web --image web:2');
   t.regex(
     stdout,
-    /^web: the update is paused: 1 of 2 tasks are updated: use "shoal service promote web"/,
+    /^web: the update is paused: 1 of 2 tasks are updated: use "shoal rollout promote web"/,
   );
 });
 

@@ -117,7 +117,7 @@ test('an update waits for a missing member, says why, and can be overridden', as
   const service = cluster.service(id);
   t.regex(
     service.updateStatus?.message ?? '',
-    /waiting for more ready replicas.*service resume db --allow-downtime/,
+    /waiting for more ready replicas.*rollout resume db --allow-downtime/,
   );
   await cluster.fixture.writer.write([
     updateAction('service', { ...service, downtimeSpecVersion: service.specVersion }),

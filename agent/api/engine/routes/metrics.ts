@@ -81,7 +81,8 @@ async function managerMetrics(deps: Deps, call: Call): Promise<readonly Metric[]
 /** Readiness check for load balancers and for scripts that wait for this host. */
 async function ready(deps: Deps, call: Call): Promise<Reply> {
   const { localState, rebootProblem } = deps.membership.localStatus();
-  if (localState === 'locked') return textReply(503, 'locked: unlock it with docker swarm unlock');
+  if (localState === 'locked')
+    return textReply(503, 'locked: unlock it with shoal node unlock --key-file FILE');
   if (rebootProblem !== undefined) return textReply(503, `not ready: ${rebootProblem}`);
   const [pressure] = deps.disk.warnings();
   if (pressure !== undefined) return textReply(503, `not ready: ${pressure}`);

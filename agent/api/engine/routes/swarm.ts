@@ -69,7 +69,7 @@ async function init(deps: Deps, call: Call): Promise<Reply> {
   if (suppliedRootOfInit(body).certificatePem !== '') {
     throw new HttpError(
       400,
-      'Spec.CAConfig.SigningCACert cannot be set at init: set it afterwards with "docker swarm ca --rotate"',
+      'Spec.CAConfig.SigningCACert cannot be set at init: set it afterwards with "shoal cluster ca --rotate"',
     );
   }
   const nodeId = await asSwarm(() =>

@@ -24,7 +24,7 @@ export async function requireFreePorts(
         const { host, port } = address;
         throw new ShoalError(
           'failed-precondition',
-          `port ${port} is already in use on this host (${joinHostPort(host, port)}): stop the process that uses it, for example Docker in swarm mode, or choose another port with "swarm init --listen-addr" or "shoald --raft-port"`,
+          `port ${port} is already in use on this host (${joinHostPort(host, port)}): stop the process that uses it, for example Docker in swarm mode, or choose another port with "shoal cluster create --listen-addr" or "shoald --raft-port"`,
         );
       }
       await sleep(clock, RETRY_MS);

@@ -29,7 +29,7 @@ export class InstalledHaproxy {
     if (path !== undefined) return path;
     throw new ShoalError(
       'failed-precondition',
-      'haproxy is not installed: run "shoal setup" on this host',
+      'haproxy is not installed: run "shoal node setup" on this host',
     );
   }
 

@@ -76,7 +76,7 @@ export async function waitForHosts(
       const { JoinTokens } = await engine.get<SwarmJson>('/swarm');
       const address = nodes.find(({ ID }) => ID === NodeID)?.ManagerStatus?.Addr;
       printLine(
-        `Run this on each of the other new hosts. To continue with fewer, press Ctrl-C and add --nodes.\n\n  docker swarm join --token ${JoinTokens.Worker} ${address}\n`,
+        `Run this on each of the other new hosts. To continue with fewer, press Ctrl-C and add --nodes.\n\n  shoal node join --token ${JoinTokens.Worker} ${address}\n`,
       );
     }
     return undefined;
@@ -124,7 +124,7 @@ export async function promoteManagers(engine: Engine, pairs: readonly Pair[]): P
       });
       printLine(`node ${name} is a manager`);
     } catch (error) {
-      warn(`cannot promote node ${name}: ${messageOf(error)}. Check "docker node ls" afterwards`);
+      warn(`cannot promote node ${name}: ${messageOf(error)}. Check "shoal node ls" afterwards`);
       return;
     }
   }

@@ -211,7 +211,7 @@ async function carryOut(run: Run, plan: Plan): Promise<void> {
   const next = plan.isDrill
     ? 'Delete the hosts when the drill is over.'
     : 'Point your DNS records at the new hosts. When you have checked the data, run "shoal backup resume".';
-  printLine(`\nAll services are released. Follow them with "docker service ls".\n${next}`);
+  printLine(`\nAll services are released. Follow them with "shoal service ls".\n${next}`);
 }
 
 async function replaceNodes({ engine, options, situation }: Run, plan: Plan): Promise<Pair[]> {

@@ -47,7 +47,7 @@ export async function situationOf(engine: Engine): Promise<Situation> {
   const absent = nodes.find(({ Status }) => Status.State !== 'ready');
   if (absent !== undefined) {
     throw new Error(
-      `node ${hostnameOf(absent)} is not ready: start it, or remove it with "docker node rm"`,
+      `node ${hostnameOf(absent)} is not ready: start it, or remove it with "shoal node rm --force"`,
     );
   }
   const address = nodes.find(({ ID }) => ID === Swarm.NodeID)?.ManagerStatus?.Addr ?? '';

@@ -93,7 +93,7 @@ async function crossSigned(
   if (root.keyPem !== '') return deps.roots.crossSign(next.certificatePem, root, deps.clock.now());
   if (next.keyPem !== '') return (await externalSigner(deps)).crossSign(externalCas, next);
   throw precondition(
-    'cannot rotate from one external root to another: run "docker swarm ca --rotate" in between',
+    'cannot rotate from one external root to another: run "shoal cluster ca --rotate" in between',
   );
 }
 
@@ -101,7 +101,7 @@ function ofRoot(server: ExternalCa, certificatePem: string): ExternalCa {
   if (server.certificatePem === '' || isSamePem(server.certificatePem, certificatePem))
     return { ...server, certificatePem };
   throw invalid(
-    `external CA ${server.url} does not match the current root certificate: use "docker swarm ca --rotate --ca-cert FILE --external-ca ..."`,
+    `external CA ${server.url} does not match the current root certificate: use "shoal cluster ca --rotate --ca-cert FILE --external-ca ..."`,
   );
 }
 

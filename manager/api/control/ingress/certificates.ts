@@ -60,7 +60,7 @@ export async function renewCertificate(
   }
   if (record.local === undefined && acmeSettingsOf(store) === undefined) {
     throw precondition(
-      `the certificate of ${host} comes from an ACME server, but ACME is disabled: run "shoal ingress acme enable"`,
+      `the certificate of ${host} comes from an ACME server, but ACME is disabled: run "shoal cert acme enable"`,
     );
   }
   const marked = updateAction('certificate', { ...record, renewalRequested: true });

@@ -173,7 +173,7 @@ function checkUnpublished(
     if (other === undefined) continue;
     const name = inScope?.(other.spec) === false ? 'another service' : nameOf(other);
     throw invalid(
-      `HTTP routes need port '${port}', which is already in use by ${name}: stop publishing that port, or choose other ports with "shoal ingress update"`,
+      `HTTP routes need port '${port}', which is already in use by ${name}: stop publishing that port, or choose other ports with "shoal route proxy update"`,
     );
   }
 }

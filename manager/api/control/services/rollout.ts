@@ -69,7 +69,7 @@ function changedStatus(service: Service, action: Action, nowMs: number): UpdateS
     if (status?.state !== 'updating' && status?.state !== 'rollback_started') {
       throw precondition(`service ${name} has no update in progress to pause`);
     }
-    const message = `${isRollback ? 'rollback' : 'update'} paused by request: use "shoal service resume ${name}"`;
+    const message = `${isRollback ? 'rollback' : 'update'} paused by request: use "shoal rollout resume ${name}"`;
     return {
       ...status,
       state: isRollback ? 'rollback_paused' : 'paused',
@@ -83,14 +83,14 @@ function changedStatus(service: Service, action: Action, nowMs: number): UpdateS
   const isCanary = status.heldBy === 'canary';
   if (action === 'promote' && !isCanary) {
     throw precondition(
-      `the update of ${name} is not awaiting canary promotion: use "shoal service resume ${name}"`,
+      `the update of ${name} is not awaiting canary promotion: use "shoal rollout resume ${name}"`,
     );
   }
   if (action === 'resume' && isCanary) {
     const analysis = pendingCanaryOf(service)?.analysis;
     if (analysis !== undefined) return analysisStatus(status.startedAtMs, analysis.periodMs);
     throw precondition(
-      `the update of ${name} is paused after its canary tasks: use "shoal service promote ${name}", or "shoal service abort ${name}"`,
+      `the update of ${name} is paused after its canary tasks: use "shoal rollout promote ${name}", or "shoal rollout abort ${name}"`,
     );
   }
   return {

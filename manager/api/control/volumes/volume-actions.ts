@@ -83,7 +83,8 @@ function expanded(view: ReadView, volume: Volume, requiredBytes: number): Volume
 function withSnapshot({ random, clock }: ControlDeps, volume: Volume, name: string): Volume {
   const { spec, snapshots, replication } = volume;
   checkName('snapshot', name);
-  if (replication) throw invalid('replicated volumes have no snapshots: use "shoal volume backup"');
+  if (replication)
+    throw invalid('replicated volumes have no snapshots: use "shoal backup create volume"');
   checkCreated(volume);
   if (snapshots.some((each) => each.name === name)) {
     throw new ShoalError('already-exists', `volume ${spec?.name} already has a snapshot ${name}`);

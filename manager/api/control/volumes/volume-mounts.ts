@@ -74,7 +74,7 @@ function resolveMount(view: ReadView, mount: Mount, wasClusterMount: boolean): M
   if (volume === undefined) {
     if (driver === REPLICATED_DRIVER && !wasClusterMount) {
       throw precondition(
-        `mount ${target}: replicated volume ${source} does not exist: create it with "docker volume create -d replicated --opt size=SIZE ${source}", or use "shoal stack deploy"`,
+        `mount ${target}: replicated volume ${source} does not exist: create it with "shoal volume create --driver replicated --opt size=SIZE ${source}", or use "shoal stack deploy"`,
       );
     }
     if (driver !== '' || !wasClusterMount) return mount;

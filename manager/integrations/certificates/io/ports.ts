@@ -41,7 +41,7 @@ export function certificatePorts(
     async awaitProxies(index, signal) {
       if (proxyNodes().length === 0) {
         throw new Error(
-          'no node runs a proxy that could answer the challenge: check the constraints in "shoal ingress inspect"',
+          'no node runs a proxy that could answer the challenge: check the constraints in "shoal route proxy inspect"',
         );
       }
       try {

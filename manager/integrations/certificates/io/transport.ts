@@ -79,7 +79,7 @@ export class AcmeTransport {
       this.#signal.throwIfAborted();
       const { code = '' } = error as { code?: string };
       const reason = /SELF_SIGNED|UNABLE_TO_(GET|VERIFY)/.test(code)
-        ? 'its certificate is signed by an unknown authority: pass the root certificate to "shoal ingress acme enable --ca-root"'
+        ? 'its certificate is signed by an unknown authority: pass the root certificate to "shoal cert acme enable --ca-root"'
         : messageOf(error) || code;
       throw new Error(`cannot reach the ACME server ${url.host}: ${reason}`, { cause: error });
     }

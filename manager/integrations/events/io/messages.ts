@@ -20,7 +20,7 @@ import type { SendMessage } from '../sink.ts';
 import { sendMail } from './smtp.ts';
 
 const MAX_RESPONSE_BYTES = 64 << 10;
-const CA_ADVICE = 'pass the root certificate to "shoal alert-sink add --ca-root"';
+const CA_ADVICE = 'pass the root certificate to "shoal alert sink add --ca-root"';
 
 /** Returns the function that sends messages to alert sinks. It reads the secrets for each message. */
 export function messageSender(

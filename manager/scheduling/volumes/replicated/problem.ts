@@ -23,7 +23,7 @@ export function problemOf(
 function deletionProblem(view: ReadView, record: Replication, name: string): string {
   const lost = holdersOf(record).find((id) => isLost(view.get('node', id)));
   if (lost === undefined) return '';
-  return `waiting for ${hostnameOf(view, lost)} to delete its copy: start or remove the node, or run "docker volume rm --force ${name}" to leave the data there`;
+  return `waiting for ${hostnameOf(view, lost)} to delete its copy: start or remove the node, or run "shoal volume rm --force ${name}" to leave the data there`;
 }
 
 function stateProblem(view: ReadView, record: Replication, name: string): string {

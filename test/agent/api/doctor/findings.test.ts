@@ -96,7 +96,7 @@ const CASES: readonly [
     { warnings: ['cannot serve HTTP routes: port 80/tcp is already in use on this host'] },
     'problem',
     /^this host cannot serve HTTP routes: port 80/,
-    /shoal ingress update/,
+    /shoal route proxy update/,
   ],
   [
     { haproxyProblem: 'HAProxy 2.4.24 is too old' },
@@ -110,7 +110,7 @@ const CASES: readonly [
     /^h1 cannot serve HTTP routes: too old/,
     /--constraint/,
   ],
-  [cluster({ isLocked: true }), 'problem', /locked/, /docker swarm unlock/],
+  [cluster({ isLocked: true }), 'problem', /locked/, /shoal node unlock --key-file FILE/],
   [
     cluster({ managers: [{ address: 'b:2377', error: 'ECONNREFUSED' }] }),
     'problem',

@@ -207,7 +207,7 @@ test('a worker without paths stays in the cluster with a warning', async (t) => 
 test('a failed join names the entry that older managers keep', async (t) => {
   const cancelJoin = () => Promise.reject(new Error('unimplemented'));
   const { result } = await joinWithoutPaths('manager', { cancelJoin });
-  t.regex(result ?? '', /port 4788\. .*"docker node rm n{25}"/);
+  t.regex(result ?? '', /port 4788\. .*"shoal node rm --force n{25}"/);
 });
 
 const QUORUM = { reachable: 3, unreachable: 0, isDemoted: false };

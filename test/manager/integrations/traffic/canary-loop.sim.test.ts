@@ -156,7 +156,7 @@ test('a canary without traffic waits for the operator', async (t) => {
   await reaches('paused');
   t.regex(
     status()?.message ?? '',
-    /^canary inconclusive with fewer than 100 .*shoal service promote/,
+    /^canary inconclusive with fewer than 100 .*shoal rollout promote/,
   );
   t.is(status()?.heldBy, 'canary');
   t.is(split()?.share, 0.2);
@@ -191,5 +191,5 @@ test('removing the analysis label hands the canary to the operator', async (t) =
   await analysis();
   await change((spec) => ({ ...spec, labels: { 'shoal.update-canary': '1' } }));
   await reaches('paused');
-  t.regex(status()?.message ?? '', /^canary analysis turned off: use "shoal service promote/);
+  t.regex(status()?.message ?? '', /^canary analysis turned off: use "shoal rollout promote/);
 });

@@ -208,7 +208,7 @@ test('an invalid external CA or setting leaves the cluster unchanged', async (t)
   await t.throwsAsync(goExternal([]), { message: /requires its private key or an external CA/ });
   await t.throwsAsync(update({ externalCas: servers }), { message: /unable to (verify|get)/ });
   t.throws(() => newClusterSpec({ ...DEFAULT_CLUSTER_SPEC, externalCas: servers }), {
-    message: /swarm ca --rotate/,
+    message: /cluster ca --rotate/,
   });
   t.is(store.index, index);
 });

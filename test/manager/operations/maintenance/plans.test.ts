@@ -159,7 +159,7 @@ test('with autolock, the error for a manager that does not return explains how t
   await world.until('the reboot', () => !host(0).isOn);
   host(0).die();
   await rest();
-  t.regex(client.plan?.message ?? '', /did not come back .*"docker swarm unlock"/);
+  t.regex(client.plan?.message ?? '', /did not come back .*"shoal node unlock --key-file FILE"/);
 });
 
 test('a reboot does not start while the tasks fit nowhere else', async (t) => {

@@ -63,7 +63,7 @@ for (const name of ['node.json', 'certificates/node.pem', 'certificates/ca.crt']
     for (const content of contents) {
       writeFileSync(path, content);
       const error = await t.throwsAsync(new NodeStore(folder).load(), {
-        message: /swarm leave --force/,
+        message: /node leave --force/,
       });
       t.true(error.message.startsWith(`${path} is damaged`), error.message);
     }

@@ -68,9 +68,9 @@ for (const [before, action, after] of [
   [
     status('paused', 'canary'),
     'resume',
-    /use "shoal service promote web", or "shoal service abort web"/,
+    /use "shoal rollout promote web", or "shoal rollout abort web"/,
   ],
-  [status('paused'), 'promote', /use "shoal service resume web"/],
+  [status('paused'), 'promote', /use "shoal rollout resume web"/],
   [status('updating'), 'stop', /unknown action "stop": use pause, resume, promote/],
 ] as const) {
   test(`${action} of an update that is ${before?.state} by ${before?.heldBy}`, async (t) => {
