@@ -6,6 +6,7 @@ import type { FileJson, NodeJson, ServiceJson, TaskJson } from '../../shared/doc
 import { withoutDigest } from '../../shared/docker/reference.ts';
 import { joinHostPort } from '../../shared/model/network/host-port.ts';
 import { hostAddressesOf } from '../../shared/model/network/port-address.ts';
+import { stepName } from '../../shared/model/service/one-off.ts';
 import { hasSchedule } from '../jobs/cron.ts';
 import { modeText, replicasText } from '../jobs/job-progress.ts';
 import { ageText } from '../terminal/table.ts';
@@ -109,7 +110,7 @@ export function taskRows(
   return {
     headings: ['ID', 'NAME', 'IMAGE', 'NODE', 'DESIRED STATE', 'CURRENT STATE', 'ERROR'],
     rows: sorted.map((task) => {
-      const step = task.PreStartStep && `pre-start-${task.PreStartStep}`;
+      const step = task.PreStartStep === undefined ? undefined : stepName(task.PreStartStep);
       const name = `${nameOf(task)}.${step ?? task.Slot ?? task.NodeID ?? ''}`;
       const shown = name === last ? ` \\_ ${name}` : name;
       last = name;

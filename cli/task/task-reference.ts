@@ -1,4 +1,5 @@
 import type { NodeJson, TaskJson } from '../../shared/docker/api/swarm.ts';
+import { stepName } from '../../shared/model/service/one-off.ts';
 
 /** The container that a command operates on. */
 export type Target = Readonly<{
@@ -31,15 +32,15 @@ export function chooseTask(
   const hostOf = ({ NodeID }: TaskJson) =>
     nodes.find(({ ID }) => ID === NodeID)?.Description.Hostname ?? NodeID ?? '';
   const slotOf = (each: TaskJson) =>
-    each.PreStartStep
-      ? `pre-start-${each.PreStartStep}`
+    each.PreStartStep !== undefined
+      ? stepName(each.PreStartStep)
       : each.Slot
         ? String(each.Slot)
         : hostOf(each);
   const matches = (each: TaskJson) =>
     (task === '' || each.ID === task) &&
     (slotOf(each) === slot ||
-      (!each.PreStartStep && (slot === '' || (!each.Slot && each.NodeID === slot))));
+      (each.PreStartStep === undefined && (slot === '' || (!each.Slot && each.NodeID === slot))));
   const rank = ({ Status }: TaskJson) => (Status.State === 'running' ? 0 : 1);
   const matching = tasks.filter(matches).sort(
     (a, b) =>

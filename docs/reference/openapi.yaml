@@ -302,6 +302,187 @@ paths:
           description: The request succeeded.
         default:
           $ref: '#/components/responses/Error'
+  /services/{id}/run:
+    post:
+      operationId: OneOffTaskCreate
+      tags:
+        - Services
+      summary: Create a one-off task with the service's image, variables, networks and volumes
+      description: When the state of the task is `ready`, attach to its container and start the task. The request is idempotent. See docs/reference/projects.md.
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: true
+      parameters:
+        - name: id
+          in: path
+          description: ID or name of the service.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                ID:
+                  description: The ID of the new task, which is 25 random lowercase letters or digits.
+                  type: string
+                Command:
+                  description: Replaces the entrypoint, and discards the service's arguments.
+                  type: array
+                  items:
+                    type: string
+                Args:
+                  description: The arguments of the entrypoint. The default is the service's.
+                  type: array
+                  items:
+                    type: string
+                Env:
+                  description: Adds to the service's variables, or overrides them.
+                  type: array
+                  items:
+                    type: string
+                Dir:
+                  description: The default is the service's working directory.
+                  type: string
+                User:
+                  description: The default is the service's user.
+                  type: string
+                TTY:
+                  description: Whether the command has a terminal.
+                  type: boolean
+                OpenStdin:
+                  description: Whether the command reads a client's input. Without a terminal, the end of that input closes its stdin.
+                  type: boolean
+              additionalProperties: false
+      responses:
+        '204':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /tasks/{id}/start:
+    post:
+      operationId: OneOffTaskStart
+      tags:
+        - Services
+      summary: Start a one-off task
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      parameters:
+        - name: id
+          in: path
+          description: ID of the task.
+          required: true
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The task is allowed to start, unless there is an obstacle.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Obstacle:
+                    description: Why the task cannot start yet. Repeat the request until it is empty.
+                    type: string
+                required:
+                  - Obstacle
+        default:
+          $ref: '#/components/responses/Error'
+  /tasks/{id}/renew:
+    post:
+      operationId: OneOffTaskRenew
+      tags:
+        - Services
+      summary: Keep a one-off task for another minute
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      parameters:
+        - name: id
+          in: path
+          description: ID of the task.
+          required: true
+          schema:
+            type: string
+      responses:
+        '204':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /tasks/{id}:
+    delete:
+      operationId: OneOffTaskDelete
+      tags:
+        - Services
+      summary: Stop and remove a one-off task
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      parameters:
+        - name: id
+          in: path
+          description: ID of the task.
+          required: true
+          schema:
+            type: string
+      responses:
+        '204':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+    get:
+      operationId: TaskInspect
+      tags:
+        - Docker
+      summary: Inspect a task
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: false
+      x-shoal-extends-docker: true
+      parameters:
+        - name: id
+          in: path
+          description: ID of the task.
+          required: true
+          schema:
+            type: string
+        - name: stale
+          in: query
+          description: Read this manager's replica, however old it is. Works without a leader.
+          required: false
+          schema:
+            type: boolean
+      responses:
+        '200':
+          description: As in Docker's API.
+          headers:
+            Shoal-Index:
+              description: Raft index of the state that was read.
+              schema:
+                type: integer
+                format: int64
+            Shoal-Stale:
+              description: Present in the response to a stale read.
+              schema:
+                type: string
+                enum:
+                  - 'true'
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Task'
+        default:
+          $ref: '#/components/responses/Error'
   /services/{id}/rebalance:
     post:
       operationId: ServiceRebalance
@@ -5578,51 +5759,6 @@ paths:
                   $ref: '#/components/schemas/Task'
         default:
           $ref: '#/components/responses/Error'
-  /tasks/{id}:
-    get:
-      operationId: TaskInspect
-      tags:
-        - Docker
-      summary: Inspect a task
-      x-shoal-permission:
-        role: viewer
-        scoped: true
-        hosts: false
-      x-shoal-extends-docker: true
-      parameters:
-        - name: id
-          in: path
-          description: ID of the task.
-          required: true
-          schema:
-            type: string
-        - name: stale
-          in: query
-          description: Read this manager's replica, however old it is. Works without a leader.
-          required: false
-          schema:
-            type: boolean
-      responses:
-        '200':
-          description: As in Docker's API.
-          headers:
-            Shoal-Index:
-              description: Raft index of the state that was read.
-              schema:
-                type: integer
-                format: int64
-            Shoal-Stale:
-              description: Present in the response to a stale read.
-              schema:
-                type: string
-                enum:
-                  - 'true'
-          content:
-            application/json:
-              schema:
-                $ref: '#/components/schemas/Task'
-        default:
-          $ref: '#/components/responses/Error'
   /nodes:
     get:
       operationId: NodeList
@@ -8457,7 +8593,7 @@ components:
       type: object
       properties:
         PreStartStep:
-          description: The number of the step that the task runs, from 1. Such a task has no `Slot`.
+          description: The number of the step that the task runs, from 1, or 0 for a one-off task. Such a task has no `Slot`.
           type: integer
           format: int64
         Status:

@@ -72,6 +72,7 @@ function* featuresInUse(view: ReadView): Generator<Feature, void, void> {
   if (view.count('volume') + view.count('claim') > 0) yield 'cluster-volumes';
   for (const { spec } of view.all('volume')) yield* usedFeatures('volume', spec);
   if (view.count('location') > 0) yield 'volume-copies';
+  if (view.countByKey('task', 'kind', 'one-off') > 0) yield 'one-off-tasks';
   if (view.count('release') > 0) yield 'stack-releases';
   if (view.cluster()?.recovery?.isFinished === false) yield 'recovery';
   const { plan, window } = view.cluster()?.maintenance ?? {};

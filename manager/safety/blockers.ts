@@ -11,6 +11,7 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { BLOCK_MAINTENANCE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { runsToCompletion } from '../../shared/model/jobs/jobs.ts';
+import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { leavesForReboot } from '../model/locations/home.ts';
 import { isActive, nameOf, setOfLocation } from '../model/locations/volume-set.ts';
 import { disruptionOf } from '../model/node-state.ts';
@@ -97,9 +98,9 @@ export const BLOCKERS: readonly Blocker[] = [
   {
     name: 'Step',
     condition:
-      'A `pre_start` step is due or running, and either runs on the node, or shares a stack or a network with a ready task on it.',
+      'A `pre_start` step or a one-off task is due or running, and either runs on the node, or shares a stack or a network with a ready task on it.',
     remedy:
-      '`shoal rollout abort` for a step that has not started. A running step ends at its timeout.',
+      '`shoal rollout abort` for a step that has not started. A running step ends at its timeout. `shoal run --stop` for a one-off task.',
     delays: ALL,
     isTemporary: true,
     until: 'stop-tasks',
@@ -108,6 +109,7 @@ export const BLOCKERS: readonly Blocker[] = [
         ({ service, task }) =>
           task?.nodeId === node.id || serving.some((used) => mayUse(service, used)),
       );
+      if (step?.task !== undefined && isOneOff(step.task)) return stepText(step);
       return step && `${stepText(step)} (a step ends at its timeout at the latest)`;
     },
   },

@@ -39,7 +39,9 @@ export function grantStop(
     for (const step of steps) if (mayUse(step.service, service)) related.add(step);
   }
   // A step starts in a transaction that writes its service, so it cannot start concurrently with this permission.
-  const waiting = [...related].map(({ service }) => service).filter(({ id }) => !budgets.has(id));
+  const waiting = [...new Set([...related].map(({ service }) => service))].filter(
+    ({ id }) => !budgets.has(id),
+  );
   return {
     actions: [
       ...[...budgets.values()].flatMap((budget) => budget.record()),

@@ -1,8 +1,10 @@
 // A `pre_start` step, such as a migration, is never repeated. Planned stops therefore wait for the steps that may use a
-// service, and a step waits for the planned stops that have already been granted.
+// service, and a step waits for the planned stops that have already been granted. A one-off task counts as a step.
+
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { phaseOf, stopsAllTasks } from '../../shared/maintenance/plan.ts';
+import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { isPreStart, preStartSteps } from '../../shared/model/service/pre-start.ts';
 import { hostnameOf, isLost } from '../model/claims.ts';
 import { isActive, nameOf } from '../model/locations/volume-set.ts';
@@ -21,12 +23,16 @@ export function outstandingSteps(view: ReadView): Step[] {
     // The step of a superseded update can still be running.
     if (preStartSteps(spec).length + preStartSteps(previousSpec).length === 0) continue;
     const task = [...view.tasksOfService(service.id)].find(
-      (one) => isPreStart(one) && isActive(one),
+      (one) => isPreStart(one) && !isOneOff(one) && isActive(one),
     );
     const isRunning = task?.desiredState === TaskState.RUNNING;
     const isDue =
       preStart !== undefined && updateStatus?.state === 'updating' && hold === undefined;
     if (isRunning || isDue) steps.push({ service, task, isRunning });
+  }
+  for (const task of view.byKey('task', 'kind', 'one-off').filter(isActive)) {
+    const service = view.get('service', task.serviceId);
+    if (service) steps.push({ service, task, isRunning: task.desiredState === TaskState.RUNNING });
   }
   return steps;
 }
@@ -42,8 +48,10 @@ export function mayUse(user: Service, service: Service): boolean {
   );
 }
 
-export function stepText({ service }: Step): string {
-  return `a pre_start step of service ${nameOf(service)} has not finished`;
+export function stepText({ service, task }: Step): string {
+  return task !== undefined && isOneOff(task)
+    ? `a one-off task of service ${nameOf(service)} has not finished (to override, run "shoal run --stop ${task.id}")`
+    : `a pre_start step of service ${nameOf(service)} has not finished`;
 }
 
 /** Returns why a step of the service must not start yet, or undefined if it can start. */

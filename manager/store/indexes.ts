@@ -1,6 +1,7 @@
 import { NodeRole, type Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { routeSecrets } from '../../shared/model/http/routes.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
+import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { holdersOf } from '../../shared/replication/record.ts';
 import { imageKeys, retainedImageKeys } from './image-keys.ts';
@@ -51,6 +52,7 @@ export const INDEXES: {
     routeSecret: (service) => routeSecrets(claimedRoutes(service)),
     volume: ({ spec }) => clusterMounts(spec?.task).map(({ source }) => source),
   },
+  task: { kind: (task) => (isOneOff(task) ? ['one-off'] : []) },
   network: { ...OF_SPEC, role: ({ spec }) => (spec?.ingress ? ['ingress'] : []) },
   secret: OF_SPEC,
   config: OF_SPEC,

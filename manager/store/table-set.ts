@@ -1,4 +1,5 @@
 import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { IdBuckets } from './id-buckets.ts';
 import { INDEXES } from './indexes.ts';
 import { KeyIndex } from './key-index.ts';
@@ -106,7 +107,8 @@ export class TableSet {
     }
     if (table === 'task') {
       this.tasks.replaceTask(previous as Task | undefined, next as Task | undefined);
-      return;
+      // Only one-off tasks have keys, and task changes are the most frequent ones.
+      if (!isOneOff((next ?? previous) as Task)) return;
     }
     for (const index of indexes.values()) index.replace(previous, next);
     if (table === 'node') this.tasks.replaceNode(id, next as Node | undefined);

@@ -92,8 +92,9 @@ export interface IndexNames extends Record<TableName, string> {
   release: 'stack' | 'state';
   /** `secret` has the ids of the secrets that a service's spec mounts. */
   releaseSpec: 'stack' | 'secret' | 'image';
+  /** The only key of `kind` is `one-off`. */
+  task: 'kind';
   cluster: never;
-  task: never;
   autoscaling: never;
   sink: never;
   alert: never;

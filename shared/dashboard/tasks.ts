@@ -1,6 +1,8 @@
 // The dashboard's view of tasks. The manager computes the summary and the pages, so that the browser does not download
 // all tasks. The browser runs the same functions only if the daemon is too old to do that.
+
 import type { TaskSummaryJson } from '../docker/api/extensions.ts';
+import { stepName } from '../model/service/one-off.ts';
 
 /** The health of an object. `bad` needs attention, and `busy` is still converging to the desired state. */
 export type Level = 'ok' | 'busy' | 'bad' | 'off';
@@ -80,7 +82,7 @@ export function rowName(task: TaskRow, nameOf: NameOf): string {
 
 /** Returns what distinguishes a task within its service, such as `2` or `pre-start-1`. Empty for a global service. */
 function slotLabel({ slot, step }: TaskRow): string {
-  return step ? `pre-start-${step}` : String(slot || '');
+  return step === undefined ? String(slot || '') : stepName(step);
 }
 
 /** Sums the active tasks of each node, and explains the missing replicas of the services that `isShort` selects. */

@@ -725,8 +725,9 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     topic: 'internal',
     objects: ['container'],
     setBy: 'Shoal',
-    format: 'A number, from 1',
-    description: 'Marks the container of a `pre_start` step.',
+    format: 'A number',
+    description:
+      'Marks the container of a `pre_start` step, from 1, or with 0 that of `shoal run`.',
   },
   [names.RECOVERY_MOUNT_LABEL]: {
     topic: 'internal',

@@ -46,6 +46,7 @@ import { isEncrypted } from '../model/network/network-options.ts';
 import { isNodeLocal } from '../model/network/node-local.ts';
 import { hasHostAddress } from '../model/network/port-address.ts';
 import { hasComposeLifecycle, mayFinish } from '../model/service/lifecycle.ts';
+import { isOneOff } from '../model/service/one-off.ts';
 import { partitionPolicyOf } from '../model/service/partition.ts';
 import { isPreStart } from '../model/service/pre-start.ts';
 import { clusterMounts } from '../model/volume/cluster-mounts.ts';
@@ -529,6 +530,15 @@ const TABLE = {
     requiredInLog: true,
     // An older node could run a step again after losing its container.
     restrictsTask: isPreStart,
+  },
+  'one-off-tasks': {
+    title: 'one-off tasks',
+    usage: '`shoal run`',
+    since: '0.4.0',
+    detect: {},
+    requiredInLog: true,
+    // An older node would not pass the end of the client's input to the command.
+    restrictsTask: isOneOff,
   },
   'cluster-volumes': {
     title: 'cluster volumes',

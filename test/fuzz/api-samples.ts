@@ -458,6 +458,7 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
   ],
   'POST /services/{id}/rollout': [{ query: { ...version, action: 'pause' } }],
   'POST /services/{id}/rebalance': [{ query: { ...version, budget: '1' } }],
+  'POST /services/{id}/run': [{ body: { ID: 'r'.repeat(25), Args: ['true'], Env: ['A=1'] } }],
   'POST /services/{id}/volume-move': [
     { query: { step: 'hold', volume: 'data', from: '$node', to: '$node' } },
   ],

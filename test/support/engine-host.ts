@@ -774,6 +774,7 @@ export class EngineHost {
       certificates: () => control.certificates(),
       listVolumeLocations: (request) => this.control.listVolumeLocations(request),
       changeMaintenance: (request) => control.changeMaintenance(request),
+      changeOneOffTask: (request) => control.changeOneOffTask(request),
       changeRecovery: (request) => control.changeRecovery(request),
       changeVolumeLocation: (request) => control.changeVolumeLocation(request),
       renewCertificate: (host) => control.renewCertificate(host),

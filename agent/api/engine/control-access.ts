@@ -147,6 +147,7 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     listVolumeLocations: (request, signal) =>
       client.listVolumeLocations(request, signal).catch(raise),
     changeMaintenance: (request, signal) => client.changeMaintenance(request, signal).catch(raise),
+    changeOneOffTask: (request, signal) => client.changeOneOffTask(request, signal).catch(raise),
     changeRecovery: (request, signal) => client.changeRecovery(request, signal).catch(raise),
     changeVolumeLocation: (request, signal) =>
       client.changeVolumeLocation(request, signal).catch(raise),

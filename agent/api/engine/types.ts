@@ -54,6 +54,10 @@ import type {
   StoreObject,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
+  ChangeOneOffTaskRequest,
+  ChangeOneOffTaskResponse,
+} from '../../../shared/gen/shoal/v1/one_off.ts';
+import type {
   ListOperationsRequest,
   ListOperationsResponse,
 } from '../../../shared/gen/shoal/v1/operations.ts';
@@ -257,6 +261,10 @@ export interface ControlClient {
     request: ListVolumeLocationsRequest,
     signal?: AbortSignal,
   ): Promise<ListVolumeLocationsResponse>;
+  changeOneOffTask(
+    request: ChangeOneOffTaskRequest,
+    signal?: AbortSignal,
+  ): Promise<ChangeOneOffTaskResponse>;
   changeRecovery(
     request: ChangeRecoveryRequest,
     signal?: AbortSignal,

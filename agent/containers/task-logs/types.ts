@@ -7,7 +7,7 @@ export type TaskLog = Readonly<{
   taskId: string;
   /** Docker's name for the task, such as `web.3.ID`. */
   taskName: string;
-  /** The middle part of `taskName`: a slot number, the node ID for a global service, or `pre-start-1` for a step. */
+  /** The middle part of `taskName`: a slot number, the node ID for a global service, `pre-start-1` for a step, or `run`. */
   slot: string;
   serviceId: string;
   serviceName: string;

@@ -173,7 +173,7 @@ export const DOCKER_ADDITIONS: Section = {
     }),
     Task: openObject({
       'PreStartStep?': integer(
-        'The number of the step that the task runs, from 1. Such a task has no `Slot`.',
+        'The number of the step that the task runs, from 1, or 0 for a one-off task. Such a task has no `Slot`.',
       ),
       Status: openObject({
         'ClosedPorts?': openObject(

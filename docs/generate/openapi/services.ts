@@ -1,5 +1,16 @@
-import { DONE, returns, type Section } from './operation.ts';
-import { array, boolean, integer, object, oneOf, openObject, ref, string } from './schema.ts';
+import { oneOffRequest } from '../../../agent/api/engine/routes/one-off-tasks.ts';
+import { DONE, NO_CONTENT, returns, type Section } from './operation.ts';
+import {
+  array,
+  boolean,
+  fromCodec,
+  integer,
+  object,
+  oneOf,
+  openObject,
+  ref,
+  string,
+} from './schema.ts';
 
 export const READS = { role: 'viewer', isScoped: true } as const;
 export const CHANGES = { role: 'operator', isScoped: true } as const;
@@ -138,6 +149,47 @@ export const SERVICES: Section = {
         ),
       },
       responses: DONE,
+    },
+    'POST /services/{id}/run': {
+      id: 'OneOffTaskCreate',
+      summary: "Create a one-off task with the service's image, variables, networks and volumes",
+      description:
+        'When the state of the task is `ready`, attach to its container and start the task. The request is idempotent. See docs/reference/projects.md.',
+      ...CHANGES,
+      body: {
+        schema: fromCodec(oneOffRequest, {
+          ID: 'The ID of the new task, which is 25 random lowercase letters or digits.',
+          Command: "Replaces the entrypoint, and discards the service's arguments.",
+          Args: "The arguments of the entrypoint. The default is the service's.",
+          Env: "Adds to the service's variables, or overrides them.",
+          Dir: "The default is the service's working directory.",
+          User: "The default is the service's user.",
+          TTY: 'Whether the command has a terminal.',
+          OpenStdin:
+            "Whether the command reads a client's input. Without a terminal, the end of that input closes its stdin.",
+        }),
+      },
+      responses: NO_CONTENT,
+    },
+    'POST /tasks/{id}/start': {
+      id: 'OneOffTaskStart',
+      summary: 'Start a one-off task',
+      responses: returns(
+        'The task is allowed to start, unless there is an obstacle.',
+        object({
+          Obstacle: string('Why the task cannot start yet. Repeat the request until it is empty.'),
+        }),
+      ),
+    },
+    'POST /tasks/{id}/renew': {
+      id: 'OneOffTaskRenew',
+      summary: 'Keep a one-off task for another minute',
+      responses: NO_CONTENT,
+    },
+    'DELETE /tasks/{id}': {
+      id: 'OneOffTaskDelete',
+      summary: 'Stop and remove a one-off task',
+      responses: NO_CONTENT,
     },
     'POST /services/{id}/rebalance': {
       id: 'ServiceRebalance',

@@ -38,6 +38,10 @@ import type {
 import type { StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
 import { RouteCertificate, VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
+  ChangeOneOffTaskRequest,
+  ChangeOneOffTaskResponse,
+} from '../../../shared/gen/shoal/v1/one_off.ts';
+import type {
   ChangeRecoveryRequest,
   ChangeRecoveryResponse,
 } from '../../../shared/gen/shoal/v1/recovery.ts';
@@ -203,6 +207,35 @@ export class AuthorizedControl {
     const carryOut = () => this.#deps.control.changeRecovery(request, signal);
     const step = `${request.action} ${request.name}`.trim();
     return this.#change('recover', undefined, signal, authorize, carryOut, step);
+  }
+
+  /** Requires the permission to use hosts, as a command in a running task does. Renewals and starts are not audited. */
+  async changeOneOffTask(
+    request: ChangeOneOffTaskRequest,
+    signal?: AbortSignal,
+  ): Promise<ChangeOneOffTaskResponse> {
+    const { action, taskId, spec } = request;
+    const authorize = () => checkPermission(this.#caller, 'use', nameless('host'));
+    const carryOut = () => this.#deps.control.changeOneOffTask(request, signal);
+    if (action === 'remove')
+      return await this.#change(
+        action,
+        () => this.#stored('task', taskId),
+        signal,
+        authorize,
+        carryOut,
+      );
+    if (action !== 'create' || spec === undefined) {
+      authorize();
+      return await carryOut();
+    }
+    const service = () => this.#stored('service', spec.service);
+    const authorizeRun = () => {
+      authorize();
+      this.#check('change', service());
+    };
+    const command = [...spec.command, ...spec.args].join(' ');
+    return await this.#change('run', service, signal, authorizeRun, carryOut, command);
   }
 
   /** Omits the host names of services that the caller is not allowed to read. */

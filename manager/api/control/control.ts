@@ -40,6 +40,10 @@ import type {
 } from '../../../shared/gen/shoal/v1/maintenance.ts';
 import type { Service, StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
+  ChangeOneOffTaskRequest,
+  ChangeOneOffTaskResponse,
+} from '../../../shared/gen/shoal/v1/one_off.ts';
+import type {
   ChangeRecoveryRequest,
   ChangeRecoveryResponse,
 } from '../../../shared/gen/shoal/v1/recovery.ts';
@@ -70,6 +74,7 @@ import { type RecentChange, RecentChanges } from './reads/recent.ts';
 import { redact } from './reads/redact.ts';
 import { taskPageOf, taskSummaryOf } from './reads/task-overview.ts';
 import { explainService } from './services/explain-service.ts';
+import { changeOneOffTask } from './services/one-off-tasks.ts';
 import { planService } from './services/plan-service.ts';
 import { rebalance } from './services/rebalance.ts';
 import { changeRollout } from './services/rollout.ts';
@@ -473,6 +478,14 @@ export class Control {
     await this.#barrier(false, signal);
     await this.#lock.exclusive(() => changeRecovery(this.#deps, request, signal), signal);
     return {};
+  }
+
+  async changeOneOffTask(
+    request: ChangeOneOffTaskRequest,
+    signal?: AbortSignal,
+  ): Promise<ChangeOneOffTaskResponse> {
+    await this.#barrier(false, signal);
+    return changeOneOffTask(this.#deps, request, signal);
   }
 
   /** Returns the unlock key, which is empty if autolock is disabled. */

@@ -12,6 +12,7 @@ import {
   type Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isCordoned } from '../../../shared/maintenance/plan.ts';
+import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { rolloutOf } from '../../../shared/model/service/rollout-labels.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { printable } from '../../../shared/text/text.ts';
@@ -39,6 +40,7 @@ export function unplacedTask(view: ReadView, service: Service): Task | undefined
   return [...view.tasksOfService(service.id)].find(
     (task) =>
       isPending(task) &&
+      !isOneOff(task) &&
       task.specVersion === service.specVersion &&
       task.status?.err.startsWith('no suitable node'),
   );

@@ -1,5 +1,6 @@
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
+import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
@@ -82,6 +83,8 @@ export class ServiceDraft {
   readonly slots = new Map<string, Slot>();
   /** The tasks of `pre_start` steps, which belong to no slot. */
   readonly steps = new Slot('', 0, '');
+  /** The tasks of `shoal run`, which belong to no slot either. */
+  readonly oneOffs = new Slot('', 0, '');
   /** Whether clients connect to the service's tasks. `update.ts` computes it on demand. */
   hasClients: boolean | undefined;
   /** The service's budget for planned stops. `permit.ts` creates it on demand. */
@@ -99,7 +102,8 @@ export class ServiceDraft {
     this.#storedService = service;
     for (const task of tasks) {
       const entry = { task, stored: task, removed: false };
-      (isPreStart(task) ? this.steps : this.slot(task.slot, task.nodeId)).entries.push(entry);
+      if (isPreStart(task)) (isOneOff(task) ? this.oneOffs : this.steps).entries.push(entry);
+      else this.slot(task.slot, task.nodeId).entries.push(entry);
     }
     this.steps.entries.sort((a, b) => newestFirst(a.task, b.task));
     for (const { entries } of this.slots.values())
@@ -165,6 +169,7 @@ export class ServiceDraft {
       const unit = slot.entries.flatMap(actionsOf);
       if (unit.length > 0) units.push(unit);
     }
+    units.push(...this.oneOffs.entries.map(actionsOf).filter((unit) => unit.length > 0));
     return units;
   }
 }

@@ -4,6 +4,7 @@ import {
   type PreStartProgress,
   type Service,
   type Task,
+  type TaskSpec,
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { DRAIN_DELAY_LABEL, PRE_STOP_LABEL } from '../../../shared/labels/names.ts';
@@ -23,7 +24,7 @@ import { mayStillRun } from './partition.ts';
 import { RECHECK_RULES_MS } from './permit.ts';
 import { exitedOnItsOwn } from './restart.ts';
 import { isOccupied } from './scale.ts';
-import { createdAtMs, newTask } from './tasks.ts';
+import { createdAtMs, newTask, type TaskCreationContext } from './tasks.ts';
 import { localTie, losesVolume } from './volumes.ts';
 
 /**
@@ -68,7 +69,12 @@ function supervise(
   draft.setDesiredState(entry, TaskState.SHUTDOWN);
 }
 
-function lossReason(service: Service, task: Task, context: ServiceContext): string | undefined {
+/** Returns why the task of a step cannot continue on its node, if it cannot. */
+export function lossReason(
+  service: Service,
+  task: Task,
+  context: ServiceContext,
+): string | undefined {
   // The node was removed or has shut down.
   if (isTerminal(stateOf(task))) return task.status?.message || 'its node has stopped it';
   const node = nodeOf(context, task);
@@ -100,21 +106,30 @@ function createStep(
     report(draft, service, `${stepTitle(service)} is waiting for the step of an earlier update`);
     return;
   }
-  const { [PRE_STOP_LABEL]: _hook, [DRAIN_DELAY_LABEL]: _delay, ...labels } = spec.labels;
-  const task = stepTaskSpec(spec.task, step);
   const created: Task = {
-    // The task stays READY until its container exists. See `followStep`.
-    ...newTask(
-      context.cluster,
-      { ...service, spec: { ...spec, labels, task, endpoint: undefined } },
-      { slot: firstSlot(draft), desiredState: TaskState.READY },
-    ),
+    ...newStepTask(context.cluster, draft, service, stepTaskSpec(spec.task, step)),
     sequence: (draft.steps.entries[0]?.task.sequence ?? 0) + 1,
     preStart: { step: progress.completed + 1, timeoutMs: stepTimeoutMs(step) },
   };
   draft.create(draft.steps, created);
   const started = { ...service, preStart: { ...progress, taskId: created.id } };
   report(draft, started, `${stepTitle(service)} is starting`);
+}
+
+/** Returns a task with the volumes of the first replica. It stays READY until its container exists. See `followStep`. */
+export function newStepTask(
+  cluster: TaskCreationContext,
+  draft: ServiceDraft,
+  service: Service,
+  task: TaskSpec,
+): Task {
+  const { spec } = service;
+  const { [PRE_STOP_LABEL]: _hook, [DRAIN_DELAY_LABEL]: _delay, ...labels } = spec?.labels ?? {};
+  return newTask(
+    cluster,
+    { ...service, spec: spec && { ...spec, labels, task, endpoint: undefined } },
+    { slot: firstSlot(draft), desiredState: TaskState.READY },
+  );
 }
 
 /** Returns the slot whose volumes a step uses. The step of a global service runs on any eligible node. */

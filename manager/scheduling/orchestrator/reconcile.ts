@@ -12,6 +12,7 @@ import { recordMayFinish } from './finish.ts';
 import { finishSlot } from './handover.ts';
 import { stepJob } from './jobs.ts';
 import { explainMoves, forgetVolumeMove, moveTasks } from './move.ts';
+import { superviseOneOffs } from './one-off.ts';
 import { stepPreStart } from './pre-start.ts';
 import { orphanLost, reapSlot } from './reap.ts';
 import { replacePreempted, superviseSlot } from './restart.ts';
@@ -67,6 +68,7 @@ export function reconcileService(
     stepJob(draft, service, context);
   }
   stepPreStart(draft, context);
+  superviseOneOffs(draft, context);
   reapSlot(draft, draft.steps, context, false);
   const updating = draft.service !== undefined && isUpdating(draft.service);
   for (const slot of draft.slots.values()) reapSlot(draft, slot, context, updating);

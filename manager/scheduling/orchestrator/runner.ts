@@ -10,6 +10,7 @@ import { newId } from '../../../shared/ids.ts';
 import { NETWORK_OF_LABEL } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isAttachment } from '../../../shared/model/network/attachment.ts';
+import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
 import { peersOf, setOfLocation } from '../../model/locations/volume-set.ts';
@@ -213,6 +214,8 @@ export class Orchestrator implements LoopBody {
     const { object, previous, action } = change;
     // Nodes manage their own attachments. The orchestrator reacts only when the node itself changes.
     if (isAttachment(object)) return;
+    // A one-off task belongs to no slot, and only the reconciliation of the whole service supervises it.
+    if (isOneOff(object)) this.#dirtyService(object.serviceId);
     // The slot is part of the service's next reconciliation, even if this change does not require one.
     const work = this.#work.get(object.serviceId);
     work?.slotChanged(slotIdOf(object));

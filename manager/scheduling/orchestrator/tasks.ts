@@ -21,7 +21,7 @@ export type NewTask = Readonly<{
   like?: Task;
 }>;
 
-type TaskCreationContext = Pick<ClusterContext, 'newId' | 'nowMs' | 'defaultLogDriver'>;
+export type TaskCreationContext = Pick<ClusterContext, 'newId' | 'nowMs' | 'defaultLogDriver'>;
 
 export function newTask(
   cluster: TaskCreationContext,

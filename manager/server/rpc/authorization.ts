@@ -82,6 +82,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/ListVolumeLocations': ADMINISTRATORS,
   '/shoal.v1.Control/ChangeVolumeLocation': ADMINISTRATORS,
   '/shoal.v1.Control/ChangeMaintenance': ADMINISTRATORS,
+  '/shoal.v1.Control/ChangeOneOffTask': ADMINISTRATORS,
   '/shoal.v1.Control/ChangeRecovery': ADMINISTRATORS,
   '/shoal.v1.Control/ReadAcmeDirectory': ADMINISTRATORS,
   '/shoal.v1.Control/ListAlertSinks': ADMINISTRATORS,

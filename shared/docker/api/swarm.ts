@@ -83,7 +83,7 @@ export type TaskJson = Readonly<{
   /** Absent or empty for the network attachment of a standalone container. */
   ServiceID?: string;
   Slot?: number;
-  /** The number of the `pre_start` step that the task runs, from 1. */
+  /** The number of the `pre_start` step that the task runs, from 1. It is 0 for a one-off task. */
   PreStartStep?: number;
   NodeID?: string;
   Spec: TaskSpecJson;

@@ -17,7 +17,7 @@ export function preStartSteps(spec: ServiceSpec | undefined): readonly PreStartS
   return spec?.preStart?.steps ?? [];
 }
 
-/** Reports whether a task runs a `pre_start` step. Such a task is not a replica, and receives no traffic. */
+/** Reports whether a task runs a `pre_start` step or a one-off command. Such a task is not a replica, and receives no traffic. */
 export function isPreStart(task: Pick<Task, 'preStart'>): boolean {
   return task.preStart !== undefined;
 }

@@ -1,5 +1,6 @@
 import type { Task } from '../../gen/shoal/v1/objects.ts';
 import { shownSlot } from '../jobs/jobs.ts';
+import { stepName } from './one-off.ts';
 
 type Named = Pick<Task, 'id' | 'serviceName' | 'slot' | 'nodeId' | 'jobIteration' | 'preStart'>;
 
@@ -10,7 +11,7 @@ export function taskName(task: Named): string {
 
 /** Returns the name that `docker service ps` prints, such as `web.3`, or `web.pre-start-1` for a step. */
 export function slotName(task: Omit<Named, 'id'>): string {
-  return `${task.serviceName}.${task.preStart ? `pre-start-${task.preStart.step}` : slotText(task)}`;
+  return `${task.serviceName}.${task.preStart ? stepName(task.preStart.step) : slotText(task)}`;
 }
 
 /** Returns the slot number of a task, or the node ID for a task of a global service. */

@@ -175,6 +175,8 @@ function controlClient(
       link.unary(ControlService.listVolumeLocations, request, read(signal)),
     changeMaintenance: (request, signal) =>
       link.unary(ControlService.changeMaintenance, request, write(signal)),
+    changeOneOffTask: (request, signal) =>
+      link.unary(ControlService.changeOneOffTask, request, write(signal)),
     changeRecovery: (request, signal) =>
       link.unary(ControlService.changeRecovery, request, write(signal)),
     changeVolumeLocation: (request, signal) =>

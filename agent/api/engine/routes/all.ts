@@ -29,6 +29,7 @@ import { metricsRoutes } from './metrics.ts';
 import { networkMemberRoutes } from './network-members.ts';
 import { networkRoutes } from './networks.ts';
 import { nodeRoutes } from './nodes.ts';
+import { oneOffRoutes } from './one-off-tasks.ts';
 import { operationRoutes } from './operations.ts';
 import { pluginRoutes } from './plugins.ts';
 import { portRoutes } from './ports.ts';
@@ -71,6 +72,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...autoscaleRoutes(deps),
     ...httpRouteRoutes(deps),
     ...taskRoutes(deps),
+    ...oneOffRoutes(deps),
     ...taskOverviewRoutes(deps),
     ...fileRoutes(deps),
     ...networkRoutes(deps),

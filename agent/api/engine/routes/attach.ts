@@ -1,5 +1,7 @@
 import { frame } from '../../../../shared/docker/stream-frames.ts';
 import { messageOf } from '../../../../shared/errors.ts';
+import { PRE_START_STEP_LABEL } from '../../../../shared/labels/names.ts';
+import { ONE_OFF_STEP } from '../../../../shared/model/service/one-off.ts';
 import { containerEvent, doneBy } from '../../../containers/events/container-events.ts';
 import type {
   AttachedStreams,
@@ -57,7 +59,8 @@ async function attach(deps: Deps, call: Call, canMultiplex: boolean): Promise<Re
   }
   const flag = (name: string) => isTrue(call.query.get(name));
   const keys = detachKeys(call.query.get('detachKeys') ?? '', config.tty);
-  const stdinOnce = !config.tty && config.standalone?.config.StdinOnce === true;
+  const isOneOff = config.labels[PRE_START_STEP_LABEL] === String(ONE_OFF_STEP);
+  const stdinOnce = !config.tty && (isOneOff || config.standalone?.config.StdinOnce === true);
   const choice = {
     stdin: flag('stdin') && config.openStdin,
     stdout: flag('stdout'),

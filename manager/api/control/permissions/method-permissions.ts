@@ -69,6 +69,7 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/ListVolumeLocations': { action: 'use', kind: 'host' },
   '/shoal.v1.Control/ChangeVolumeLocation': 'by-object',
   '/shoal.v1.Control/ChangeMaintenance': 'by-object',
+  '/shoal.v1.Control/ChangeOneOffTask': 'by-object',
   '/shoal.v1.Control/ChangeRecovery': 'by-object',
   '/shoal.v1.Control/ListOperations': 'by-object',
 

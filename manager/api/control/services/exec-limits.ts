@@ -33,7 +33,8 @@ function problemsOf(view: ReadView, spec: ServiceSpec): string[] {
   ];
 }
 
-function oversized({
+/** Describes each variable and argument that is too large. */
+export function oversized({
   env,
   command,
   args,

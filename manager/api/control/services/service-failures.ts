@@ -4,6 +4,7 @@ import type {
 } from '../../../../shared/gen/shoal/v1/advice.ts';
 import { type Service, type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { jobIterationOf } from '../../../../shared/model/jobs/jobs.ts';
+import { isOneOff } from '../../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../../shared/model/service/pre-start.ts';
 import { slotName } from '../../../../shared/model/service/task-name.ts';
 import { newestFirst } from '../../../../shared/model/service/task-order.ts';
@@ -69,7 +70,11 @@ export function serviceFailures(
 /** Returns the tasks of each slot that has a failed task, newest first. */
 function slotsWithFailures(view: ReadView, service: Service): Task[][] {
   const keyOf = (task: Task) =>
-    isPreStart(task) ? 'steps' : `${task.jobIteration}/${task.slot || task.nodeId}`;
+    isOneOff(task)
+      ? 'one-off'
+      : isPreStart(task)
+        ? 'steps'
+        : `${task.jobIteration}/${task.slot || task.nodeId}`;
   const slots = new Map<string, Task[]>();
   for (const task of view.tasksOfService(service.id)) {
     if (isFailure(task)) slots.set(keyOf(task), []);
@@ -81,7 +86,7 @@ function slotsWithFailures(view: ReadView, service: Service): Task[][] {
 
 /** A task that exits with code 0 counts as a failure only if it was meant to keep running. */
 function isFailure(task: Task): boolean {
-  if (task.desiredState === TaskState.REMOVE) return false;
+  if (task.desiredState === TaskState.REMOVE || isOneOff(task)) return false;
   const state = stateOf(task);
   if (state === TaskState.COMPLETE) return restartPolicyOf(task).condition === 'any';
   if (isPreStart(task) && task.stopReason !== undefined) return true;

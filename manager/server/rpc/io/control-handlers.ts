@@ -165,6 +165,11 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         controlFor(caller).changeMaintenance(request, signal),
       ),
     ),
+    changeOneOffTask: handleUnary(
+      methods.onLeader(ControlService.changeOneOffTask, (request, signal, caller) =>
+        controlFor(caller).changeOneOffTask(request, signal),
+      ),
+    ),
     changeRecovery: handleUnary(
       methods.onLeader(ControlService.changeRecovery, (request, signal, caller) =>
         controlFor(caller).changeRecovery(request, signal),

@@ -53,6 +53,7 @@ import {
   TaskState,
   VolumeMove,
 } from "./objects.ts";
+import { ChangeOneOffTaskRequest, ChangeOneOffTaskResponse } from "./one_off.ts";
 import { ListOperationsRequest, ListOperationsResponse } from "./operations.ts";
 import { ChangeRecoveryRequest, ChangeRecoveryResponse } from "./recovery.ts";
 import {
@@ -6434,6 +6435,18 @@ export const ControlService = {
       Buffer.from(ChangeRecoveryResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ChangeRecoveryResponse => ChangeRecoveryResponse.decode(value),
   },
+  /** Creates, starts, renews or removes the task of `shoal run`. */
+  changeOneOffTask: {
+    path: "/shoal.v1.Control/ChangeOneOffTask" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ChangeOneOffTaskRequest): Buffer =>
+      Buffer.from(ChangeOneOffTaskRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ChangeOneOffTaskRequest => ChangeOneOffTaskRequest.decode(value),
+    responseSerialize: (value: ChangeOneOffTaskResponse): Buffer =>
+      Buffer.from(ChangeOneOffTaskResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ChangeOneOffTaskResponse => ChangeOneOffTaskResponse.decode(value),
+  },
   /** Returns the releases, updates, drains and other operations that are in progress. */
   listOperations: {
     path: "/shoal.v1.Control/ListOperations" as const,
@@ -6535,6 +6548,8 @@ export interface ControlServer extends UntypedServiceImplementation {
   changeMaintenance: handleUnaryCall<ChangeMaintenanceRequest, ChangeMaintenanceResponse>;
   /** Performs one step of a disaster recovery. */
   changeRecovery: handleUnaryCall<ChangeRecoveryRequest, ChangeRecoveryResponse>;
+  /** Creates, starts, renews or removes the task of `shoal run`. */
+  changeOneOffTask: handleUnaryCall<ChangeOneOffTaskRequest, ChangeOneOffTaskResponse>;
   /** Returns the releases, updates, drains and other operations that are in progress. */
   listOperations: handleUnaryCall<ListOperationsRequest, ListOperationsResponse>;
 }
@@ -7171,6 +7186,22 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ChangeRecoveryResponse) => void,
+  ): ClientUnaryCall;
+  /** Creates, starts, renews or removes the task of `shoal run`. */
+  changeOneOffTask(
+    request: ChangeOneOffTaskRequest,
+    callback: (error: ServiceError | null, response: ChangeOneOffTaskResponse) => void,
+  ): ClientUnaryCall;
+  changeOneOffTask(
+    request: ChangeOneOffTaskRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ChangeOneOffTaskResponse) => void,
+  ): ClientUnaryCall;
+  changeOneOffTask(
+    request: ChangeOneOffTaskRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ChangeOneOffTaskResponse) => void,
   ): ClientUnaryCall;
   /** Returns the releases, updates, drains and other operations that are in progress. */
   listOperations(

@@ -269,7 +269,7 @@ export interface Task {
   sequence?:
     | number
     | undefined;
-  /** Set if the task runs a `pre_start` step. It is then no replica, and `slot` only selects its volumes. */
+  /** Set if the task runs a `pre_start` step or a one-off command. It is then no replica, and `slot` only selects its volumes. */
   preStart?:
     | PreStartTask
     | undefined;
@@ -608,9 +608,11 @@ export interface PreStartProgress {
 }
 
 export interface PreStartTask {
-  /** The number of the step, starting at 1. */
+  /** The number of the step, starting at 1. It is 0 for a one-off task, which a client runs under the rules of a step. */
   step: number;
   timeoutMs: number;
+  /** When the client of a one-off task last renewed its lease, by the leader's clock. Unset after a request to remove it. */
+  renewedAtMs?: number | undefined;
 }
 
 export interface ReplicatedMode {
@@ -6751,7 +6753,7 @@ export const PreStartProgress: MessageFns<PreStartProgress> = {
 };
 
 function createBasePreStartTask(): PreStartTask {
-  return { step: 0, timeoutMs: 0 };
+  return { step: 0, timeoutMs: 0, renewedAtMs: undefined };
 }
 
 export const PreStartTask: MessageFns<PreStartTask> = {
@@ -6761,6 +6763,9 @@ export const PreStartTask: MessageFns<PreStartTask> = {
     }
     if (message.timeoutMs !== 0) {
       writer.uint32(16).int64(message.timeoutMs);
+    }
+    if (message.renewedAtMs !== undefined) {
+      writer.uint32(24).int64(message.renewedAtMs);
     }
     return writer;
   },
@@ -6794,6 +6799,14 @@ export const PreStartTask: MessageFns<PreStartTask> = {
             message.timeoutMs = longToNumber(reader.int64());
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.renewedAtMs = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6813,6 +6826,7 @@ export const PreStartTask: MessageFns<PreStartTask> = {
     const message = createBasePreStartTask();
     message.step = object.step ?? 0;
     message.timeoutMs = object.timeoutMs ?? 0;
+    message.renewedAtMs = object.renewedAtMs ?? undefined;
     return message;
   },
 };

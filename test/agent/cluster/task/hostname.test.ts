@@ -17,7 +17,7 @@ for (const [subject, fields, expected] of [
   ['a global Compose task', { slot: 0, nodeId: 'abcdefghijklmnop' }, 'shop-db-abcdefghijkl'],
   ['a task that sets one', { spec: { container: { hostname: 'own' } } }, 'own'],
   ['a Swarm task', { serviceLabels: {} }, '0123456789ab'],
-  ['a pre_start step', { preStart: { step: 0 } }, '0123456789ab'],
+  ['a pre_start step', { preStart: { step: 1 } }, '0123456789ab'],
   ["a task with Docker's socket", { spec: { container: { mounts: [SOCKET] } } }, '0123456789ab'],
 ] satisfies [string, Parameters<typeof nameOf>[0], string][]) {
   test(`the hostname of ${subject} is ${expected}`, (t) => t.is(nameOf(fields), expected));

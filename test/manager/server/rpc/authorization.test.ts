@@ -71,6 +71,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Control/ListVolumeLocations': '                    no  no  yes yes',
   'Control/ChangeVolumeLocation': '                   no  no  yes yes',
   'Control/ChangeMaintenance': '                      no  no  yes yes',
+  'Control/ChangeOneOffTask': '                       no  no  yes yes',
   'Control/ChangeRecovery': '                         no  no  yes yes',
   'Control/RenewCertificate': '                       no  no  yes yes',
   'Control/ReadAcmeDirectory': '                      no  no  yes yes',

@@ -1,0 +1,48 @@
+// Supervises the tasks of `shoal run`. Control creates and starts them, and they are never replaced.
+
+import { type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { ONE_OFF_LEASE_MS } from '../../../shared/model/service/one-off.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
+import type { ClusterContext, ServiceContext } from './context.ts';
+import { type Entry, type ServiceDraft, Slot } from './draft.ts';
+import { lossReason } from './pre-start.ts';
+import { orphanLost, reapSlot } from './reap.ts';
+import { exitedOnItsOwn } from './restart.ts';
+
+/** Stops the one-off tasks that have lost their node or volume, and removes those that have lost their client or service. */
+export function superviseOneOffs(draft: ServiceDraft, context: ServiceContext): void {
+  const { oneOffs } = draft;
+  if (oneOffs.entries.length === 0) return;
+  orphanLost(draft, oneOffs, context);
+  for (const entry of oneOffs.entries) supervise(draft, entry, context);
+  // The history limit does not apply, because a client still has to read the result of its task.
+  const unwanted = new Slot('', 0, '');
+  unwanted.entries.push(
+    ...oneOffs.entries.filter(({ task }) => task.desiredState === TaskState.REMOVE),
+  );
+  reapSlot(draft, unwanted, context, false);
+}
+
+function supervise(draft: ServiceDraft, entry: Entry, context: ServiceContext): void {
+  const { service } = draft;
+  const { task } = entry;
+  const expiryMs = expiryMsOf(task, context.cluster);
+  if (service === undefined || expiryMs <= context.nowMs) {
+    draft.setDesiredState(entry, TaskState.REMOVE);
+    return;
+  }
+  draft.wakeAt(expiryMs);
+  if (!isWanted(task.desiredState)) return;
+  if (!exitedOnItsOwn(task)) {
+    const stopReason = lossReason(service, task, context);
+    if (stopReason === undefined) return;
+    entry.task = { ...task, stopReason };
+  }
+  draft.setDesiredState(entry, TaskState.SHUTDOWN);
+}
+
+/** A new leader restarts the lease, because the client could not renew it without a leader. */
+function expiryMsOf({ preStart }: Task, { adjust, leadingSinceMs }: ClusterContext): number {
+  if (preStart?.renewedAtMs === undefined) return 0;
+  return Math.max(adjust(preStart.renewedAtMs), leadingSinceMs) + ONE_OFF_LEASE_MS;
+}
