@@ -22,9 +22,12 @@ import { migrate } from './migrate.ts';
 import { network } from './network.ts';
 import { node } from './node.ts';
 import { portForward } from './port-forward.ts';
+import { deploy, rollback, scale } from './project.ts';
 import { ps } from './ps.ts';
+import { restart } from './restart.ts';
 import { rollout } from './rollout.ts';
 import { route } from './route.ts';
+import { run } from './run.ts';
 import { config, secret } from './secret-config.ts';
 import { service } from './service.ts';
 import { stack } from './stack.ts';
@@ -37,7 +40,12 @@ import { volume } from './volume.ts';
 /** All commands, in the order in which the help lists them. */
 export const COMMANDS: readonly (Command | Group)[] = [
   context,
+  deploy,
   status,
+  rollback,
+  restart,
+  scale,
+  run,
   cluster,
   node,
   service,

@@ -1,7 +1,8 @@
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { exitWith, warn } from '../output/io/output.ts';
-import { findTarget } from '../task/io/find-target.ts';
+import { findProjectTarget } from '../project/io/find-task.ts';
+import { PROJECT_FLAGS } from '../project/project-flags.ts';
 import { attachStreams, requireTerminal, terminalSize } from '../terminal/io/terminal.ts';
 
 type ExecJson = Readonly<{ Running: boolean; ExitCode: number | null }>;
@@ -25,6 +26,7 @@ export const exec = command({
       value: 'KEYS',
       about: 'Key sequence for detaching from the command (default: ctrl-p,ctrl-q)',
     },
+    ...PROJECT_FLAGS,
   },
   examples: [
     'shoal exec -it web sh',
@@ -38,7 +40,7 @@ export const exec = command({
     }
     const { interactive: input = false, tty = false, detach = false } = flags;
     if (tty && input && !detach) requireTerminal();
-    const { id } = await findTarget(engine, name);
+    const { id } = await findProjectTarget(engine, flags, name);
     const size = terminalSize();
     const ConsoleSize = tty && size !== undefined ? [size.rows, size.columns] : undefined;
     const { Id } = await engine.post<{ Id: string }>(`/containers/${id}/exec`, {

@@ -41,6 +41,7 @@ import {
   withImage,
 } from '../service/service-spec.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
+import { serviceRestart } from './restart.ts';
 import { autoscale } from './service-autoscale.ts';
 
 export const DETACH = {
@@ -188,7 +189,7 @@ const rollback = command({
   },
 });
 
-const scale = command({
+export const scale = command({
   name: 'scale',
   about: 'Scale one or more replicated services or jobs',
   takes: 'SERVICE=REPLICAS...',
@@ -411,6 +412,7 @@ export const service: Group = {
     inspect,
     scale,
     update,
+    serviceRestart,
     rollback,
     rebalance,
     runNow,

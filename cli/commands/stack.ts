@@ -33,7 +33,7 @@ import {
   requireReleases,
   rollbackDifference,
 } from '../stack/stack-history.ts';
-import { defaultStack } from '../stack/stack-name.ts';
+import { defaultStack, servicesIn } from '../stack/stack-name.ts';
 import { startRollback } from '../stack/start-release.ts';
 import { traefikRoutes } from '../stack/traefik-routes.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
@@ -80,7 +80,9 @@ async function changeOf(
     flags['env-file'],
   );
   const stack =
-    rest.length === 0 ? await defaultStack(engine, project) : oneArgument(rest, 'a stack name');
+    rest.length === 0
+      ? await defaultStack(servicesIn(engine), project)
+      : oneArgument(rest, 'a stack name');
   if (!/^[a-zA-Z0-9][a-zA-Z0-9_-]*$/.test(stack)) {
     throw new UsageError(`invalid stack name "${stack}": use only letters, digits, "-" and "_"`);
   }
@@ -134,7 +136,7 @@ function parseRelease(flag: string, text: string): number {
   throw new UsageError(`invalid ${flag} "${text}": expected a number from "shoal stack history"`);
 }
 
-const deploy = command({
+export const deploy = command({
   name: 'deploy',
   about: 'Deploy a new stack or update an existing stack from Compose files',
   takes: '[STACK]',
@@ -248,7 +250,7 @@ const history = command({
   },
 });
 
-const rollback = command({
+export const rollback = command({
   name: 'rollback',
   about:
     'Return the services of a stack to an earlier release. Volumes and secrets keep their content',

@@ -1,5 +1,7 @@
 import { command } from '../command-line/command.ts';
 import { exitWith, printOutput } from '../output/io/output.ts';
+import { projectAmong } from '../project/io/project.ts';
+import { PROJECT_FLAGS } from '../project/project-flags.ts';
 import { readStatus } from '../status/io/read-status.ts';
 import { EXIT_CODES, statusOf } from '../status/status.ts';
 import { statusText } from '../status/status-text.ts';
@@ -8,12 +10,15 @@ export const status = command({
   name: 'status',
   about:
     'Show the nodes, stacks, operations and problems of the cluster. Exits with 3 for warnings, 4 for critical problems, and 5 if the health is unknown',
-  flags: { all: { short: 'a', about: 'Show all entries instead of the first ones of each list' } },
+  flags: {
+    all: { short: 'a', about: 'Show all entries instead of the first ones of each list' },
+    ...PROJECT_FLAGS,
+  },
   failover: 'any-time',
   examples: ['shoal status', 'shoal status --format json'],
   async run({ engine, flags }) {
     const facts = await readStatus(engine);
-    const result = statusOf(facts);
+    const result = statusOf(facts, await projectAmong(facts.services, flags));
     // The manager's clock has set the times, so the ages do not depend on this machine's clock.
     const nowMs = facts.problems === undefined ? Date.now() : Date.parse(facts.problems.Now);
     printOutput(flags, { json: result, text: statusText(result, nowMs, flags.all) });

@@ -24,3 +24,20 @@ export function memberNamed<T extends Named>(
   const named = (full: string) => members.find(({ Spec }) => Spec.Name === full);
   return named(name) ?? named(`${stack}_${validServiceKey(name)}`);
 }
+
+/**
+ * Converts a task reference with a name from the Compose file, such as `web.2`, to one with the service's full name.
+ * Returns undefined if it names no service of the stack. The name in the file can contain dots.
+ */
+export function fullReference(
+  services: readonly Named[],
+  stack: string,
+  text: string,
+): string | undefined {
+  const parts = text.split('.');
+  for (let count = parts.length; count > 0; count--) {
+    const member = memberNamed(services, stack, parts.slice(0, count).join('.'));
+    if (member !== undefined) return [member.Spec.Name, ...parts.slice(count)].join('.');
+  }
+  return undefined;
+}

@@ -4,12 +4,14 @@ import { stackPath } from '../../shared/compose/release.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { TaskJson } from '../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { printable } from '../../shared/text/text.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
-import { follow, type Operation } from '../follow/io/follow.ts';
+import { follow, type Operation, type Poll } from '../follow/io/follow.ts';
 import { repeat } from '../follow/io/repeat.ts';
-import { printLine, warn } from '../output/io/output.ts';
+import { isTerminal, printLine, statusArea, warn } from '../output/io/output.ts';
 import { ProgressDisplay } from '../service/io/progress-display.ts';
 import { lastOutput } from '../service/io/service-logs.ts';
+import { isApplied, progressLines, releaseProgress } from '../service/progress-lines.ts';
 import { failureAdvice, failureSummary } from './deployment-result.ts';
 import { STEP_LABELS } from './step-labels.ts';
 
@@ -57,7 +59,7 @@ export async function followRelease(
 }
 
 /** Returns the release once it is no longer deploying, or with `detach` once its services are changed. */
-function untilEnded(
+async function untilEnded(
   engine: Engine,
   first: ReleaseJson,
   { signal, detach }: FollowOptions,
@@ -67,14 +69,18 @@ function untilEnded(
   if (first.Kind !== 'deploy') printLine(rollbackHeading(first));
   let [printed, warned] = [skipped, 0];
   let unread: ReleaseJson | undefined = first;
-  return follow<ReleaseJson>(operationOf(first, signal), async (show) => {
+  let latest = first;
+  // On a terminal, a line for each service replaces the line for each change.
+  const isLive = !detach && isTerminal() && process.stderr.isTTY && statusArea().maxLines > 1;
+  const poll: Poll<ReleaseJson> = async (show) => {
     const release = unread ?? (await read(engine, first.Stack, first.Number));
     unread = undefined;
     if (release === undefined)
       throw new Error(`stack ${first.Stack} was removed during release ${first.Number}`);
+    latest = release;
     const applied = release.Services.filter(({ Applied }) => Applied > printed);
     for (const { Name, Action, Applied } of applied.sort((a, b) => a.Applied - b.Applied)) {
-      if (Action !== 'keep') printLine(`${STEP_LABELS[Action][1]} ${Name}`);
+      if (Action !== 'keep' && !isLive) printLine(`${STEP_LABELS[Action][1]} ${Name}`);
       printed = Applied;
     }
     for (const warning of release.Warnings.slice(warned)) warn(warning);
@@ -82,14 +88,16 @@ function untilEnded(
     const isRunning = release.State === 'deploying' || release.State === 'paused';
     if (detach && isRunning && isApplied(release)) return { ...release, State: 'deploying' };
     if (release.State !== 'deploying') return release;
-    const waiting = release.Waiting.map(({ Name, Text, Notice }) => ({
-      name: Name,
-      text: Text,
-      notice: Notice,
-    }));
-    show(display.update(waiting));
+    const notices = release.Waiting.map(({ Name, Notice }) => ({ name: Name, notice: Notice }));
+    show(display.update(notices, releaseProgress(release)));
     return undefined;
-  });
+  };
+  try {
+    return await follow(operationOf(first, signal), poll);
+  } finally {
+    if (isLive)
+      for (const line of progressLines(releaseProgress(latest))) printLine(printable(line));
+  }
 }
 
 function operationOf({ Stack, Number: number }: ReleaseJson, signal: AbortSignal): Operation {
@@ -98,13 +106,6 @@ function operationOf({ Stack, Number: number }: ReleaseJson, signal: AbortSignal
 
 function rollbackHeading({ Number: number, RollbackTo }: ReleaseJson): string {
   return `Rolling back${RollbackTo ? ` to release ${RollbackTo}` : ''} as release ${number}`;
-}
-
-/** Reports whether only the removals are left that wait until the changed services are ready. */
-function isApplied({ Services }: ReleaseJson): boolean {
-  const changes = Services.filter(({ Action }) => Action !== 'keep');
-  const others = changes.filter(({ Action }) => Action !== 'remove');
-  return (others.length > 0 ? others : changes).every(({ Applied }) => Applied > 0);
 }
 
 async function problemOf(engine: Engine, release: ReleaseJson): Promise<string> {

@@ -5,19 +5,24 @@ import type { Engine } from '../engine/io/engine.ts';
 import { warn } from '../output/io/output.ts';
 import type { ProjectNames } from './io/compose-files.ts';
 
+/** Returns the services of a stack. */
+export type ServicesOf = (stack: string) => Promise<readonly ServiceJson[]>;
+
+export function servicesIn(engine: Pick<Engine, 'get'>): ServicesOf {
+  return (stack) => engine.get('/services', { label: [`${STACK_LABEL}=${stack}`] });
+}
+
 /**
  * Returns the name of a stack for which the command line has none. The Swarm meaning ignores `COMPOSE_PROJECT_NAME`, so
  * the project may already run under another name. A second stack would start with empty volumes. `how` tells
  * the user how to pass a name instead.
  */
 export async function defaultStack(
-  engine: Pick<Engine, 'get'>,
+  servicesOf: ServicesOf,
   { name, fileName }: ProjectNames,
   how = 'as an argument',
 ): Promise<string> {
   if (name === fileName) return name;
-  const servicesOf = (stack: string) =>
-    engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] });
   const [named, older] = await Promise.all([servicesOf(name), servicesOf(fileName)]);
   const conflict = `COMPOSE_PROJECT_NAME is "${name}", but the project may already run as the stack "${fileName}"`;
   if (older.some(({ Spec }) => meaningOfSpec(Spec) === 'swarm')) {

@@ -25,6 +25,7 @@ export function statusText(status: Status, nowMs: number, showsAll = false): str
     section(unhealthyFirst(status.Services), limits, 'service', (shown) =>
       workloadTable('SERVICE', shown, limits),
     ),
+    projectText(status, limits),
     section(status.Operations ?? [], limits, 'operation', (shown) => operationTable(shown, nowMs)),
     section(status.Problems ?? [], limits, 'problem', (shown) =>
       shown.map((problem) => problemText(problem, nowMs)).join(''),
@@ -44,6 +45,15 @@ function section<T>(
   const more = entries.length - rows;
   const note = more > 0 ? `... and ${counted(more, `more ${noun}`)}: use --all\n` : '';
   return format(entries.slice(0, rows)) + note;
+}
+
+function projectText({ Project }: Status, limits: Limits): string {
+  if (Project === undefined) return '';
+  const stack = printable(Project.Stack);
+  if (Project.Services.length === 0) return `This project's stack ${stack} is not deployed.\n`;
+  return section(unhealthyFirst(Project.Services), limits, 'service', (shown) =>
+    workloadTable(`SERVICE OF ${stack}`, shown, limits),
+  );
 }
 
 function unhealthyFirst<T extends Readonly<{ Health: Health }>>(entries: readonly T[]): T[] {

@@ -1,4 +1,5 @@
 // Builds the result of `shoal status`. The health comes only from the managers' list of problems.
+
 import { nodeState } from '../../shared/dashboard/node-state.ts';
 import { compareNames } from '../../shared/dashboard/tasks.ts';
 import type { OperationJson } from '../../shared/docker/api/operations.ts';
@@ -7,6 +8,7 @@ import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
 import { hostnameOf } from '../output/hostname.ts';
+import { shortName } from '../project/service-names.ts';
 import { serviceUrls, type UrlBase } from '../stack/urls.ts';
 
 export type StatusFacts = Readonly<{
@@ -40,6 +42,8 @@ export type Status = Readonly<{
   Stacks: readonly WorkloadStatus[];
   /** The services that belong to no stack. */
   Services: readonly WorkloadStatus[];
+  /** The stack of the project, with its services by their names in the Compose file. Absent outside a project. */
+  Project?: Readonly<{ Stack: string; Services: readonly WorkloadStatus[] }>;
   Operations: readonly OperationJson[] | null;
   Problems: readonly ProblemJson[] | null;
 }>;
@@ -62,7 +66,8 @@ export type WorkloadStatus = Readonly<{
   Health: Health;
 }>;
 
-export function statusOf(facts: StatusFacts): Status {
+/** `project` only adds the services of that stack. It changes no other field. */
+export function statusOf(facts: StatusFacts, project?: string): Status {
   const { isCurrent, nodes, services, urlBase, operations } = facts;
   const problems = facts.problems?.Problems;
   const isKnown = isCurrent && problems?.some(({ Kind }) => Kind === 'health-unknown') === false;
@@ -76,6 +81,12 @@ export function statusOf(facts: StatusFacts): Status {
     URLs: serviceUrls(members, urlBase),
     Health,
   });
+  const single = (name: string, service: ServiceJson) =>
+    workload(
+      name,
+      [service],
+      healthOf(({ ID }) => ID === service.ID),
+    );
   const stacks = Map.groupBy(services, ({ Spec }) => Spec.Labels?.[STACK_LABEL] ?? '');
   const separate = stacks.get('') ?? [];
   stacks.delete('');
@@ -107,15 +118,15 @@ export function statusOf(facts: StatusFacts): Status {
         ),
       )
       .sort(byName),
-    Services: separate
-      .map((service) =>
-        workload(
-          service.Spec.Name,
-          [service],
-          healthOf(({ ID }) => ID === service.ID),
-        ),
-      )
-      .sort(byName),
+    Services: separate.map((service) => single(service.Spec.Name, service)).sort(byName),
+    ...(project !== undefined && {
+      Project: {
+        Stack: project,
+        Services: (stacks.get(project) ?? [])
+          .map((service) => single(shortName(service.Spec.Name, project), service))
+          .sort(byName),
+      },
+    }),
     Operations: operations ?? null,
     Problems: problems ?? null,
   };

@@ -253,6 +253,20 @@ test.serial('pre_start steps run once, and a failure leaves the old version runn
   t.is(await news(), 'version 2\n');
   await cluster.ok(host, 'service update --env-add VERSION=3 steps_web');
   t.is(await news(), 'version 3\nmigrate 3 secret\nseed 3\n');
+
+  // A one-off task has the service's variables, secrets and volumes, and the client's streams.
+  const script = 'cat >>/data/log; echo $VERSION $(cat /run/secrets/key); exit 7';
+  const line = [CLI, '-H', `unix://${host.socket}`, 'run', '--stack', 'steps', 'web', 'sh', '-c'];
+  const oneOff = promisify(execFile)(process.execPath, [...line, script]);
+  oneOff.child.stdin?.end('input\n');
+  t.like(await t.throwsAsync(oneOff), { code: 7, stdout: '3 secret\n' });
+  t.is(await news(), 'version 3\ninput\n');
+  const stopped = promisify(execFile)(process.execPath, [...line, 'echo started; sleep 1003']);
+  stopped.child.stdout?.once('data', () => stopped.child.kill('SIGINT'));
+  t.like(await t.throwsAsync(stopped), { code: 130 });
+  await until('the removal of the one-off tasks', async () => {
+    return !(await cluster.ok(host, 'ps -a --format {{.Names}}')).includes('steps_web.run.');
+  });
   await cluster.shoal(host, 'stack', 'rm', 'steps');
 });
 

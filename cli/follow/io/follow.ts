@@ -29,10 +29,12 @@ export type Operation = Readonly<{
   outageMs?: number | undefined;
   /** Selects the errors after which the poll is repeated. The default accepts lost connections and server errors. */
   isTransient?: (error: unknown) => boolean;
+  /** Omits the progress line, because the terminal shows the output of a remote process. */
+  isSilent?: boolean;
   clock?: Clock;
 }>;
 
-/** Returns the result, or undefined to be called again. `show` sets the progress line of a terminal. */
+/** Returns the result, or undefined to be called again. `show` sets the progress lines of a terminal. */
 export type Poll<T> = (show: (progress: string) => void) => Promise<T | undefined>;
 
 /** The managers were unavailable for too long, so the outcome of an operation is unknown. */
@@ -79,7 +81,8 @@ export async function follow<T>(operation: Operation, poll: Poll<T>): Promise<T>
         outage.record(error);
       }
       const seconds = Math.floor((clock.monotonicMs() - startMs) / 1_000);
-      showStatus(progress || `waiting for ${outage ? 'the managers' : subject} (${seconds} s)`);
+      if (!operation.isSilent)
+        showStatus(progress || `waiting for ${outage ? 'the managers' : subject} (${seconds} s)`);
       await sleep(clock, outage?.retryMs ?? intervalMs, signal);
     }
   } finally {

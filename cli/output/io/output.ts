@@ -62,19 +62,35 @@ export function clearProgress(): void {
   if (process.stderr.isTTY) process.stderr.write('\r\x1b[K');
 }
 
-let hasStatus = false;
+/** The number of progress lines on the terminal. */
+let statusLines = 0;
 
-/** Replaces the progress line, if stderr is a terminal. The next message erases the line. */
+/** Returns the space for progress lines. A terminal that cannot move its cursor has one line. */
+export function statusArea(): Readonly<{ maxLines: number; columns: number }> {
+  const { rows, columns } = process.stderr;
+  const maxLines = process.env.TERM === 'dumb' ? 1 : Math.max(1, (rows || 24) - 1);
+  return { maxLines, columns: Math.max(1, (columns || 80) - 1) };
+}
+
+/** Replaces the progress lines, if stderr is a terminal. The next message erases them. */
 export function showStatus(text: string): void {
   const { stderr } = process;
   if (!stderr.isTTY) return;
-  hasStatus = true;
-  stderr.write(`\r${printable(text).slice(0, (stderr.columns || 80) - 1)}\x1b[K`);
+  const { maxLines, columns } = statusArea();
+  const lines = text.split('\n', maxLines).map((line) => printable(line).slice(0, columns));
+  if (lines.length === 1) {
+    stderr.write(`\r${lines[0]}${statusLines > 1 ? '\x1b[J' : '\x1b[K'}`);
+  } else {
+    // The cursor returns to the first line, where it stays even if a resized terminal wraps the others.
+    stderr.write(`\r${lines.join('\x1b[K\r\n')}\x1b[J\r\x1b[${lines.length - 1}A`);
+  }
+  statusLines = lines.length;
 }
 
 export function clearStatus(): void {
-  if (hasStatus) clearProgress();
-  hasStatus = false;
+  if (statusLines > 1) process.stderr.write('\r\x1b[J');
+  else if (statusLines === 1) clearProgress();
+  statusLines = 0;
 }
 
 /** Writes text to stdout without adding a newline. */

@@ -1,11 +1,13 @@
 // Resolves the stack and the services that a command refers to in the directory of a Compose project.
+
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { UsageError } from '../../command-line/arguments.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { warn } from '../../output/io/output.ts';
 import { readProjectNames } from '../../stack/io/compose-files.ts';
-import { defaultStack } from '../../stack/stack-name.ts';
+import { defaultStack, type ServicesOf, servicesIn } from '../../stack/stack-name.ts';
 import { type ProjectFlags, selectsStack } from '../project-flags.ts';
 import { memberNamed, membersOf, shortName } from '../service-names.ts';
 
@@ -17,14 +19,18 @@ const MAX_LISTED_SERVICES = 20;
  * Returns the value of `--stack`, or else the name that `stack deploy` would use. Returns undefined outside a project.
  * The stack may not exist yet.
  */
-export async function findStack(engine: Reader, flags: ProjectFlags): Promise<string | undefined> {
+export function findStack(engine: Reader, flags: ProjectFlags): Promise<string | undefined> {
+  return stackOf(flags, servicesIn(engine));
+}
+
+async function stackOf(flags: ProjectFlags, servicesOf: ServicesOf): Promise<string | undefined> {
   if (flags.stack === '') throw new UsageError('--stack needs a value: --stack=STACK');
   if (flags.stack !== undefined) return flags.stack;
   const names = await readProjectNames(flags['compose-file'] ?? []).catch((error: unknown) => {
     const message = `cannot determine the project's stack: ${messageOf(error)}. Fix that, or pass --stack STACK`;
     throw new Error(message, { cause: error });
   });
-  return names && defaultStack(engine, names, 'with --stack');
+  return names && defaultStack(servicesOf, names, 'with --stack');
 }
 
 /** Like `findStack`, but throws a UsageError outside a project. */
@@ -36,9 +42,9 @@ export async function requireStack(engine: Reader, flags: ProjectFlags): Promise
   );
 }
 
-/** Returns the services of a stack. Throws if it has none. */
+/** Returns the services of a stack, with their task counts. Throws if it has none. */
 export async function stackServices(engine: Reader, stack: string): Promise<ServiceJson[]> {
-  const services = await engine.get<ServiceJson[]>('/services', {
+  const services = await engine.get<ServiceJson[]>('/services?status=true', {
     label: [`${STACK_LABEL}=${stack}`],
   });
   if (services.length === 0) throw stackNotFound(stack);
@@ -66,11 +72,43 @@ export async function resolveServices(
   });
 }
 
+/** Like `resolveServices`, for one name. */
+export async function resolveService(
+  engine: Reader,
+  flags: ProjectFlags,
+  name: string,
+): Promise<ServiceJson> {
+  const [service] = await resolveServices(engine, flags, [name]);
+  if (service === undefined) throw serviceNotFound([], undefined, name);
+  return service;
+}
+
+/**
+ * Like `findStack` for a report about the whole cluster, whose services are already known. The working directory must not
+ * make such a report fail, so a project that cannot be read is only a warning. A stack that the flags select must exist.
+ */
+export async function projectAmong(
+  services: readonly ServiceJson[],
+  flags: ProjectFlags,
+): Promise<string | undefined> {
+  try {
+    const stack = await stackOf(flags, async (name) => membersOf(services, name));
+    if (stack === undefined || !selectsStack(flags) || membersOf(services, stack).length > 0)
+      return stack;
+    throw stackNotFound(stack);
+  } catch (error) {
+    if (selectsStack(flags)) throw error;
+    warn(messageOf(error));
+    return undefined;
+  }
+}
+
 function stackNotFound(stack: string): Error {
   return new Error(`stack "${stack}" not found: run "shoal deploy", or see "shoal stack ls"`);
 }
 
-function serviceNotFound(
+/** Returns the error for a name that matches no service. `stack` is undefined outside a project. */
+export function serviceNotFound(
   services: readonly ServiceJson[],
   stack: string | undefined,
   name: string,

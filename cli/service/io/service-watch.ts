@@ -35,7 +35,9 @@ export function watchServices(
     observed = observations;
     const result = checkWait(states, isOver(states), options, times, now.monotonicMs);
     if (result.kind === 'over') return states;
-    show(display.update([...states.values()].filter(isOpen)));
+    const all = [...states.values()];
+    const lines = all.map((state) => ({ ...state, isAwaited: isOpen(state) }));
+    show(display.update(all.filter(isOpen), lines));
     if (result.kind === 'failed') {
       const output = result.task ? await lastOutput(engine, result.task) : [];
       throw new Error([result.message, ...output].join('\n'));

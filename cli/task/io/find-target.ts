@@ -5,6 +5,9 @@ import { chooseTask, parseTaskReference, type Target } from '../task-reference.t
 const NOT_FOUND = 404;
 const NO_MANAGER = 503;
 
+/** A name matches no service, task or container. */
+export class UnknownTargetError extends Error {}
+
 /**
  * Resolves a name to a container. The name can be a task reference such as `web.3` on any node, a task ID, or a
  * container name or ID as with docker. If the cluster has no leader, the lookup uses the local manager's possibly stale
@@ -40,6 +43,8 @@ export async function findTarget(engine: Engine, text: string): Promise<Target> 
   const [refusal] = refusals;
   throw (
     refusal ??
-    new Error(`no such service, task or container "${text}": see "shoal service ls" and "shoal ps"`)
+    new UnknownTargetError(
+      `no such service, task or container "${text}": see "shoal service ls" and "shoal ps"`,
+    )
   );
 }

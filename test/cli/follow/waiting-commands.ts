@@ -1,13 +1,15 @@
 // A scenario for each command that waits. Services, stacks, nodes and cluster volumes use the real control plane. Scripts
 // stand in for the leader's other loops, which need real hosts.
+
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Engine } from '../../../cli/engine/io/engine.ts';
 import { updateNode, waitFor } from '../../../cli/provision/io/nodes.ts';
 import { sha256 } from '../../../cli/provision/io/package-files.ts';
 import { converge } from '../../../cli/service/io/converge.ts';
+import { OneOffTask } from '../../../cli/task/io/one-off-task.ts';
 import { removeAction, updateAction } from '../../../manager/store/tables.ts';
-import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
+import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { BackupStatus, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { EngineHost } from '../../support/engine-host.ts';
 import type { Script } from '../../support/failing-managers.ts';
@@ -186,11 +188,33 @@ export const SCENARIOS: readonly Scenario[] = [
     once: /^POST \/services\/create$/,
     isDone: (host: EngineHost) => tasksIn(host, TaskState.RUNNING).length === 2,
   })),
-  {
-    line: 'service scale web=4',
+  ...['service scale web=4', 'scale web=4'].map((line) => ({
+    line,
     prepare: createWeb,
     once: UPDATE,
-    isDone: (host) => tasksIn(host, TaskState.RUNNING).length === 4,
+    isDone: (host: EngineHost) => tasksIn(host, TaskState.RUNNING).length === 4,
+  })),
+  ...['service restart web', 'restart web'].map((line) => ({
+    line,
+    prepare: createWeb,
+    once: UPDATE,
+    isDone: (host: EngineHost) => service(host)?.updateStatus?.state === 'completed',
+  })),
+  {
+    line: 'run web',
+    prepare: createWeb,
+    // The streams are omitted, because they would be those of this process.
+    async run(engine) {
+      const task = new OneOffTask(engine, await engine.get<ServiceJson>('/services/web'));
+      const { signal } = new AbortController();
+      await task.create({}, signal);
+      await task.start(Number.POSITIVE_INFINITY, signal);
+    },
+    isDone: (host) =>
+      host.store
+        .byKey('task', 'kind', 'one-off')
+        .map((task) => task.desiredState)
+        .join() === `${TaskState.RUNNING}`,
   },
   {
     line: 'service update web --image web:2',
@@ -252,7 +276,7 @@ export const SCENARIOS: readonly Scenario[] = [
     isDone: (host) => runningOn(host, 'h1') === 2,
   },
   {
-    line: DEPLOY,
+    line: DEPLOY.replace('stack ', ''),
     prepare: (setting) => writeStack(setting, 'web:1'),
     once: /^POST \/stacks\/shop\/releases$/,
     isDone: (host) => host.store.get('release', 'shop/1')?.state === 'deployed',
@@ -262,6 +286,12 @@ export const SCENARIOS: readonly Scenario[] = [
     prepare: (setting) => deploy(setting, 'web:1').then(() => writeStack(setting, 'web:2')),
     once: /^POST \/stacks\/shop\/releases$/,
     isDone: (host) => host.store.get('release', 'shop/2')?.state === 'deployed',
+  },
+  {
+    line: 'rollback --detach --stack shop',
+    prepare: (setting) => deploy(setting, 'web:1', 'web:2'),
+    once: /^POST \/stacks\/shop\/rollback$/,
+    isDone: (host) => imageOf(host, 'shop_web') === 'web:1',
   },
   {
     line: 'stack rollback shop',

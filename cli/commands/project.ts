@@ -1,0 +1,60 @@
+// The short forms of stack and service commands, for the project in the working directory.
+import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
+import { command } from '../command-line/command.ts';
+import { requireStack, resolveServices } from '../project/io/project.ts';
+import { PROJECT_FLAGS } from '../project/project-flags.ts';
+import { scalePair } from '../service/service-spec.ts';
+import { scale as serviceScale } from './service.ts';
+import { deploy as stackDeploy, rollback as stackRollback } from './stack.ts';
+
+export const deploy = command({
+  name: 'deploy',
+  about: 'Build and deploy the project in the current directory',
+  takes: '[STACK]',
+  flags: { ...stackDeploy.flags, stack: PROJECT_FLAGS.stack },
+  waits: true,
+  examples: ['shoal deploy', 'shoal deploy --atomic --prune', 'shoal deploy shop-staging'],
+  run({ engine, flags, rest }) {
+    const stack = namedStack(flags.stack, rest);
+    return stackDeploy.run({ engine, flags, rest: stack === undefined ? [] : [stack] });
+  },
+});
+
+export const rollback = command({
+  name: 'rollback',
+  about: 'Return the project to an earlier release. Volumes and secrets keep their content',
+  takes: '[STACK]',
+  flags: { ...stackRollback.flags, ...PROJECT_FLAGS },
+  waits: true,
+  examples: ['shoal rollback', 'shoal rollback --to 4'],
+  async run({ engine, flags, rest }) {
+    const stack = namedStack(flags.stack, rest) ?? (await requireStack(engine, flags));
+    await stackRollback.run({ engine, flags, rest: [stack] });
+  },
+});
+
+export const scale = command({
+  name: 'scale',
+  about: 'Set the number of replicas of services of the project',
+  takes: 'SERVICE=REPLICAS...',
+  flags: { ...serviceScale.flags, ...PROJECT_FLAGS },
+  waits: true,
+  examples: ['shoal scale web=5', 'shoal scale web=5 worker=20'],
+  async run({ engine, flags, rest }) {
+    const pairs = requireArguments(rest, 'SERVICE=REPLICAS').map(scalePair);
+    const services = await resolveServices(
+      engine,
+      flags,
+      pairs.map(({ service }) => service),
+    );
+    const full = services.map(({ Spec }, index) => `${Spec.Name}=${pairs[index]?.replicas}`);
+    await serviceScale.run({ engine, flags, rest: full });
+  },
+});
+
+/** Returns the stack that the command line names, either as an argument or with `--stack`. */
+function namedStack(flag: string | undefined, rest: readonly string[]): string | undefined {
+  if (rest.length === 0) return flag;
+  if (flag !== undefined) throw new UsageError('--stack cannot be combined with an argument');
+  return oneArgument(rest, 'a stack name');
+}

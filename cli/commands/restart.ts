@@ -1,0 +1,41 @@
+import { requireArguments } from '../command-line/arguments.ts';
+import { command, type Flags } from '../command-line/command.ts';
+import { requireStack, resolveServices, stackServices } from '../project/io/project.ts';
+import { PROJECT_FLAGS } from '../project/project-flags.ts';
+import { restartServices } from '../service/io/restart-services.ts';
+import { longRunning } from '../service/restart.ts';
+
+const FLAGS = {
+  detach: { short: 'd', about: 'Restart all services at once, and do not wait for the result' },
+} as const satisfies Flags;
+
+export const restart = command({
+  name: 'restart',
+  about: 'Restart some or all services of the project with a rolling update',
+  takes: '[SERVICE...]',
+  flags: { ...FLAGS, ...PROJECT_FLAGS },
+  waits: true,
+  examples: ['shoal restart', 'shoal restart web worker', 'shoal restart --stack shop web'],
+  async run({ engine, flags, rest }) {
+    const detach = flags.detach ?? false;
+    if (rest.length > 0)
+      return restartServices(engine, await resolveServices(engine, flags, rest), detach);
+    const stack = await requireStack(engine, flags);
+    const services = longRunning(await stackServices(engine, stack));
+    if (services.length === 0) throw new Error(`stack ${stack} has no running services`);
+    await restartServices(engine, services, detach);
+  },
+});
+
+export const serviceRestart = command({
+  name: 'restart',
+  about: 'Restart one or more services with a rolling update, or run jobs again',
+  takes: 'SERVICE...',
+  flags: FLAGS,
+  waits: true,
+  examples: ['shoal service restart shop_web'],
+  async run({ engine, flags, rest }) {
+    const services = await resolveServices(engine, {}, requireArguments(rest, 'a service'));
+    await restartServices(engine, services, flags.detach ?? false);
+  },
+});

@@ -1,0 +1,71 @@
+import { UsageError } from '../command-line/arguments.ts';
+import { command } from '../command-line/command.ts';
+import { parseTimeoutMs } from '../command-line/timeout-flag.ts';
+import { exitWith, printLine } from '../output/io/output.ts';
+import { hasClearedEntrypoint } from '../project/io/cleared-entrypoint.ts';
+import { resolveService } from '../project/io/project.ts';
+import { PROJECT_FLAGS } from '../project/project-flags.ts';
+import { stopOneOffTask } from '../task/io/one-off-task.ts';
+import { runOneOff } from '../task/io/run-one-off.ts';
+import { commandOf, variablesOf } from '../task/one-off-request.ts';
+import { requireTerminal } from '../terminal/io/terminal.ts';
+
+export const run = command({
+  name: 'run',
+  about: "Run a command once in a new task with a service's image, variables, networks and volumes",
+  takes: 'SERVICE [COMMAND [ARGUMENT...]]',
+  passesAfter: 1,
+  waits: true,
+  flags: {
+    env: {
+      short: 'e',
+      value: 'KEY=VALUE',
+      many: true,
+      about: 'Set an environment variable. Without a value, it is taken from this environment',
+    },
+    user: { short: 'u', value: 'USER', about: 'User name or UID (format: USER[:GROUP])' },
+    workdir: { short: 'w', value: 'DIRECTORY', about: 'Working directory inside the container' },
+    entrypoint: { value: 'COMMAND', about: 'Replace the entrypoint. An empty value removes it' },
+    'no-tty': { short: 'T', about: 'Do not allocate a pseudo-TTY, even on a terminal' },
+    tty: { short: 't', about: 'Allocate a pseudo-TTY (default: on a terminal)' },
+    interactive: { short: 'i', about: 'Keep standard input open, which is always done' },
+    rm: { about: 'Remove the task afterwards, which is always done' },
+    timeout: {
+      value: 'DURATION',
+      about: 'Maximum time to wait for the command to start (default: 15m)',
+    },
+    stop: { value: 'TASK', about: 'Stop the one-off task with this ID, instead of running one' },
+    ...PROJECT_FLAGS,
+  },
+  examples: [
+    'shoal run web python manage.py createsuperuser',
+    'shoal run -e RAILS_LOG_LEVEL=debug web bin/rails console',
+    'shoal run db pg_dump -h db -U postgres > dump.sql',
+  ],
+  async run({ engine, flags, rest }) {
+    const [name, ...words] = rest;
+    if (flags.stop !== undefined) {
+      if (name !== undefined) throw new UsageError('--stop cannot be combined with a service');
+      await stopOneOffTask(engine, flags.stop);
+      return printLine(`stopped task ${flags.stop}`);
+    }
+    if (name === undefined)
+      throw new UsageError('this command requires at least one argument: a service');
+    if (flags.tty && flags['no-tty'])
+      throw new UsageError('--tty cannot be combined with --no-tty');
+    if (flags.tty) requireTerminal();
+    const withinMs = parseTimeoutMs(flags.timeout);
+    const service = await resolveService(engine, flags, name);
+    const mayBeCleared = flags.entrypoint === undefined && words.length > 0;
+    const isCleared = mayBeCleared && (await hasClearedEntrypoint(service, flags));
+    const request = {
+      ...commandOf(isCleared ? '' : flags.entrypoint, words),
+      Env: variablesOf(flags.env ?? [], process.env),
+      Dir: flags.workdir,
+      User: flags.user,
+      TTY: flags.tty ?? Boolean(!flags['no-tty'] && process.stdin.isTTY && process.stdout.isTTY),
+      OpenStdin: true,
+    };
+    exitWith(await runOneOff(engine, service, request, withinMs));
+  },
+});

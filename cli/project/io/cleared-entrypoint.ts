@@ -1,0 +1,35 @@
+import { clearsEntrypoint } from '../../../shared/compose/read-process.ts';
+import { Entry } from '../../../shared/compose/reader.ts';
+import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { warn } from '../../output/io/output.ts';
+import { readProject, readProjectNames } from '../../stack/io/compose-files.ts';
+import type { ProjectFlags } from '../project-flags.ts';
+import { shortName } from '../service-names.ts';
+
+/**
+ * Reports whether the project's file gives a service an empty `entrypoint`. The service's spec then has the file's
+ * `command` as its entrypoint, and only the file shows that the command of `shoal run` has to replace it.
+ */
+export async function hasClearedEntrypoint(
+  { Spec }: ServiceJson,
+  flags: ProjectFlags,
+): Promise<boolean> {
+  const { Command = [], Args = [] } = Spec.TaskTemplate.ContainerSpec ?? {};
+  const stack = Spec.Labels?.[STACK_LABEL];
+  if (stack === undefined || Command.length === 0 || Args.length > 0) return false;
+  const files = flags['compose-file'] ?? [];
+  try {
+    const names = await readProjectNames(files);
+    if (names?.name !== stack && names?.fileName !== stack) return false;
+    const { tree } = (await readProject(files, ['*'])).load(undefined, stack);
+    const service = new Entry(tree, '').at('services').at(shortName(Spec.Name, stack));
+    return service.isGiven && clearsEntrypoint(service);
+  } catch (error) {
+    warn(
+      `using the entrypoint "${Command.join(' ')}", because the Compose file cannot be read: ${messageOf(error)}`,
+    );
+    return false;
+  }
+}

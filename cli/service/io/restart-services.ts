@@ -1,0 +1,56 @@
+import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { interruptible } from '../../follow/io/interruptible.ts';
+import { hasSchedule, withForceUpdate } from '../../jobs/cron.ts';
+import { printLine, warn } from '../../output/io/output.ts';
+import { InterruptedError } from '../../terminal/interrupted-error.ts';
+import { restartRefusal } from '../restart.ts';
+import { updateService } from './change-service.ts';
+import { followChange } from './converge.ts';
+import { incompleteDataWarnings } from './initializing-tasks.ts';
+
+/**
+ * Replaces the tasks of the services, one service after the other, and follows each like an update. Throws at the first
+ * failure, and before any change if one of the services cannot be restarted.
+ */
+export async function restartServices(
+  engine: Engine,
+  services: readonly ServiceJson[],
+  detach: boolean,
+): Promise<void> {
+  const waiting = [...new Map(services.map((service) => [service.ID, service])).values()];
+  waiting.forEach(checkRestart);
+  try {
+    await interruptible(engine, async () => {
+      for (let next = waiting.shift(); next !== undefined; next = waiting.shift())
+        await restart(engine, next, detach);
+    });
+  } catch (error) {
+    const names = waiting.map(({ Spec }) => Spec.Name);
+    if (names.length > 0) warn(`not restarted: ${names.join(', ')}`);
+    if (!(error instanceof InterruptedError)) throw error;
+    throw new InterruptedError('interrupted: a restart that has begun continues in the cluster');
+  }
+}
+
+async function restart(engine: Engine, service: ServiceJson, detach: boolean): Promise<void> {
+  const { ID, Spec } = service;
+  const stopped = await incompleteDataWarnings(engine, { service: [ID] });
+  const warnings = await updateService(engine, ID, {
+    change: (current) => {
+      checkRestart(current);
+      return withForceUpdate(current.Spec);
+    },
+    isApplied: (current, before) =>
+      current.Spec.TaskTemplate.ForceUpdate !== before.Spec.TaskTemplate.ForceUpdate,
+  });
+  [...warnings, ...stopped].forEach(warn);
+  // The run of a scheduled job is not followed.
+  if (detach || hasSchedule(service)) printLine(`started the restart of ${Spec.Name}`);
+  else printLine((await followChange(engine, ID, 'update')) ?? `${Spec.Name} restarted`);
+}
+
+function checkRestart(service: ServiceJson): void {
+  const refusal = restartRefusal(service);
+  if (refusal !== undefined) throw new Error(`cannot restart ${service.Spec.Name}: ${refusal}`);
+}

@@ -1,0 +1,38 @@
+// Decides which services a restart can include. A restart is a forced update.
+import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
+import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
+
+export function isJobService({ Spec }: ServiceJson): boolean {
+  return (Spec.Mode.ReplicatedJob ?? Spec.Mode.GlobalJob) !== undefined;
+}
+
+/**
+ * Returns the services that the restart of a whole stack includes. Jobs and finished services, such as a migration, do
+ * not run again. The oldest service is first, because a deployment creates the dependencies of a service before it.
+ */
+export function longRunning(services: readonly ServiceJson[]): ServiceJson[] {
+  const createdAtMs = ({ CreatedAt = '' }: ServiceJson) => Date.parse(CreatedAt);
+  return services
+    .filter((service) => !isJobService(service) && expectedTasks(service) > 0)
+    .sort((a, b) => createdAtMs(a) - createdAtMs(b));
+}
+
+/** Returns why a service cannot be restarted, if it cannot. */
+export function restartRefusal(service: ServiceJson): string | undefined {
+  const { Spec, PreviousSpec, UpdateStatus, PreStartStatus } = service;
+  const { Name, Mode } = Spec;
+  if (Mode.Replicated?.Replicas === 0) return `it has no replicas`;
+  const state = UpdateStatus?.State;
+  if (isJobService(service) || (state !== 'updating' && state !== 'paused')) return undefined;
+  // A forced update would give all replicas the new version, repeat a failed step, and replace the rollback target.
+  if (PreStartStatus === undefined && PreviousSpec && tasksOf(PreviousSpec) === tasksOf(Spec))
+    return undefined;
+  return state === 'paused'
+    ? `its update is paused: continue it with "shoal rollout resume ${Name}", or undo it with "shoal rollout abort ${Name}"`
+    : `it is being updated: wait for the update, or undo it with "shoal rollout abort ${Name}"`;
+}
+
+function tasksOf({ TaskTemplate }: ServiceSpecJson): string {
+  return JSON.stringify({ ...TaskTemplate, ForceUpdate: 0 });
+}

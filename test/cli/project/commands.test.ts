@@ -1,0 +1,95 @@
+// Runs the everyday commands in the directory of a project, against the API with the real control plane.
+import { execFile } from 'node:child_process';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import anyTest, { type TestFn } from 'ava';
+import { Engine } from '../../../cli/engine/io/engine.ts';
+import type { Status } from '../../../cli/status/status.ts';
+import { CLI } from '../../support/cli.ts';
+import { EngineHost } from '../../support/engine-host.ts';
+import { storeProblem } from '../../support/stored-problems.ts';
+
+const test = anyTest as TestFn<{ host: EngineHost }>;
+
+const FILE = `services:
+  web.app:
+    image: "web:\${TAG:?set a tag}"
+    deploy: {update_config: {monitor: 1ms}, rollback_config: {monitor: 1ms}}`;
+
+/** Runs a command line in a directory of the host's temporary directory. */
+function shoal({ socketPath, folder }: EngineHost, directory: string, line: string, env = {}) {
+  const options = { cwd: join(folder, directory), env: { ...process.env, ...env } };
+  return new Promise<{ code: unknown; stdout: string; stderr: string }>((resolve) => {
+    const all = [CLI, '--host', `unix://${socketPath}`, ...line.split(' ')];
+    execFile(process.execPath, all, options, (error, stdout, stderr) =>
+      resolve({ code: error?.code ?? 0, stdout, stderr }),
+    );
+  });
+}
+
+test.before(async (t) => {
+  const host = await EngineHost.start();
+  t.context.host = host;
+  for (const [name, text] of [
+    ['shop', FILE],
+    ['broken', 'services: ['],
+  ] as const) {
+    await mkdir(join(host.folder, name));
+    await writeFile(join(host.folder, name, 'compose.yaml'), text);
+  }
+});
+test.after.always((t) => t.context.host?.close());
+
+test.serial(
+  'the commands use the stack of the directory, and only deploy needs its variables',
+  async (t) => {
+    const { host } = t.context;
+    const spec = () => host.store.byName('service', 'shop_web-app')?.spec;
+    const first = await shoal(host, 'shop', 'deploy --resolve-image never', { TAG: '1' });
+    t.regex(first.stdout, /^Creating service shop_web-app\nDeployed release 1 of stack shop /m);
+    t.like(await shoal(host, 'shop', 'restart'), { code: 0, stdout: 'shop_web-app restarted\n' });
+    t.is(Number(spec()?.task?.forceUpdate), 1);
+    t.like(await shoal(host, 'shop', 'scale web.app=2'), { code: 0 });
+    t.like(spec()?.mode, { value: { replicas: 2 } });
+    t.like(await shoal(host, 'shop', 'exec web.app.2 echo inside'), { stdout: 'inside\n' });
+    const outside = await shoal(host, '', 'rollback');
+    t.is(outside.code, 2);
+    t.regex(outside.stderr, /pass --stack STACK/);
+  },
+);
+
+test.serial('an exact service name wins, and a broken project does not disturb exec', async (t) => {
+  const { host } = t.context;
+  await new Engine(`unix://${host.socketPath}`).post('/services/create', {
+    Name: 'web-app',
+    TaskTemplate: { ContainerSpec: { Image: 'other:1' } },
+  });
+  t.like(await shoal(host, 'shop', 'scale web-app=1'), { stdout: 'web-app scaled to 1\n' });
+  t.regex((await shoal(host, 'shop', 'exec web-app.2 true')).stderr, /task web-app\.2 not found/);
+  t.like(await shoal(host, 'broken', 'exec web-app echo inside'), {
+    stdout: 'inside\n',
+    stderr: '',
+  });
+});
+
+test.serial(
+  "status adds the project's services, and still reports the whole cluster",
+  async (t) => {
+    const { host } = t.context;
+    const id = host.store.byName('service', 'web-app')?.id ?? '';
+    await storeProblem(host, 'route-errors', { id, name: 'web-app', stack: '' }, '9% fail');
+    const inside = await shoal(host, 'shop', 'status --format json');
+    t.is(inside.code, 3);
+    t.like(JSON.parse(inside.stdout) as Status, {
+      Health: 'warning',
+      Project: {
+        Stack: 'shop',
+        Services: [{ Name: 'web-app', RunningTasks: 2, Health: 'healthy' }],
+      },
+    });
+    const broken = await shoal(host, 'broken', 'status');
+    t.is(broken.code, 3);
+    t.regex(broken.stdout, /9% fail/);
+    t.regex(broken.stderr, /cannot determine the project's stack/);
+  },
+);
