@@ -15,7 +15,7 @@ const REGISTRY = '"shoal deploy" pulls and builds images, and the nodes share th
  * The advice for commands and flags that other tools have. A key is the start of a command line, and can end with a
  * flag. The key with the most words applies. A value without quotes is a command.
  */
-const GUESSES: Readonly<Record<string, string>> = {
+export const GUESSES: Readonly<Record<string, string>> = {
   up: 'deploy',
   apply: 'deploy',
   down: REMOVE_STACK,

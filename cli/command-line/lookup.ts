@@ -5,7 +5,7 @@ import type { Command, Entry } from './command.ts';
 /** A command with all the words of its name, such as `alert sink add`. */
 export type NamedCommand = Readonly<{ path: string; command: Command }>;
 
-export type Match = Readonly<{
+type Match = Readonly<{
   /** The current name of the command or group. It is empty if the first word is unknown. */
   path: string;
   /** Undefined if `path` names a group. */

@@ -11,7 +11,7 @@ const FIRST_STEPS: readonly Row[] = [
 ];
 
 /** The commands and groups of the short help, by heading. */
-const EVERYDAY: Readonly<Record<string, readonly Row[]>> = {
+export const EVERYDAY: Readonly<Record<string, readonly Row[]>> = {
   "In a project's directory": [
     ['deploy', 'Deploy or update the stack'],
     ['status', 'Show what is running and what is wrong'],

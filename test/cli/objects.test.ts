@@ -62,7 +62,7 @@ test('a config is read from standard input, and a wrong name removes nothing', a
   t.regex(await shoal(host, 'config inspect site'), /^Content: +one\n +two\n$/m);
   await t.throwsAsync(shoal(host, 'config rm -y site other'), { message: /other/ });
   t.regex(await shoal(host, 'config ls'), /site +.* ago/);
-  t.is(await shoal(host, 'config rm -y site'), 'site\n');
+  t.regex(await shoal(host, 'config rm -y site'), /^site\nRemoving config site from the cluster/);
   t.is(host.store.byName('config', 'site'), undefined);
 });
 
