@@ -6,15 +6,26 @@
 /** The stream of a frame: 1 for stdout, 2 for stderr, and 3 for an error from the server itself. */
 export type StreamNumber = 1 | 2 | 3;
 
-const HEADER_BYTES = 8;
+export const HEADER_BYTES = 8;
 const LENGTH_AT = 4;
 
 export function frame(stream: StreamNumber, data: Uint8Array): Uint8Array {
   const framed = new Uint8Array(HEADER_BYTES + data.length);
-  framed[0] = stream;
-  new DataView(framed.buffer).setUint32(LENGTH_AT, data.length);
+  writeFrameHeader(framed, 0, stream, data.length);
   framed.set(data, HEADER_BYTES);
   return framed;
+}
+
+/** Writes a frame's header at offset `at` of a zeroed buffer. */
+export function writeFrameHeader(
+  buffer: Uint8Array,
+  at: number,
+  stream: StreamNumber,
+  payloadBytes: number,
+): void {
+  buffer[at] = stream;
+  for (let byte = 0; byte < 4; byte++)
+    buffer[at + LENGTH_AT + byte] = payloadBytes >>> (24 - 8 * byte);
 }
 
 /** Splits a multiplexed stream into frames incrementally. */

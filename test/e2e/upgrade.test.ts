@@ -66,7 +66,8 @@ async function upgrade(
     (await cluster.ok(host, `ps -q -f name=${name}`)).split('\n').sort();
   for (const host of cluster.hosts) {
     const [id] = await containersOf(host);
-    await cluster.ok(host, `exec ${id} sh -c`, 'echo old >/data/kept');
+    const write = `echo old >/data/kept; echo logged-on-${host.name} >/proc/1/fd/1`;
+    await cluster.ok(host, `exec ${id} sh -c`, write);
     await until(`${host.name} to answer`, () =>
       cluster.fetchFrom(h1, `http://${host.address}:8090${PAGE}`),
     );
@@ -107,6 +108,13 @@ async function upgrade(
   t.regex(page, /^Hello from/, 'a container of the earlier version still resolves names');
 
   // h3 still runs the earlier version, and can be the leader.
+  for (const host of [h1, h3]) {
+    const lines = await until(`${host.name} to read the logs of all nodes`, async () => {
+      const found = (await cluster.ok(host, 'service logs --raw web')).match(/^logged-on-.*/gm);
+      return found !== null && found.length >= 3 && found.sort();
+    });
+    t.deepEqual(lines, ['logged-on-h1', 'logged-on-h2', 'logged-on-h3']);
+  }
   const scheduleJob = async () => {
     await cluster.create(h1, 'yearly', '-d --mode replicated-job --label cron.schedule=@yearly');
     await cluster.ok(h1, 'service rm yearly');

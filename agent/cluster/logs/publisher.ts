@@ -2,14 +2,16 @@ import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { LogSubscriptionChange } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { LogMessage, LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
 import type { Log } from '../../../shared/log.ts';
-import { logTimeMs } from '../../containers/runtime/streams/logs.ts';
-import type { LogQuery, Runtime } from '../../containers/runtime/types.ts';
+import type { ContainerdRuntime } from '../../containers/runtime/runtime.ts';
+import { logTimeMs, matchLine } from '../../containers/runtime/streams/logs.ts';
+import type { LogQuery } from '../../containers/runtime/types.ts';
 import type { Session } from '../session/types.ts';
 import { linesAfter } from './lines-after.ts';
 import { MergedStream } from './merge.ts';
+import { blockMessages, type LineFilter, lineMessages } from './messages.ts';
 
 export type LogPublisherDeps = Readonly<{
-  runtime: Pick<Runtime, 'logs'>;
+  runtime: Pick<ContainerdRuntime, 'logBlocks'>;
   session: Pick<Session, 'publishLogs'>;
   nodeId: string;
   /** Returns the container and service of a task, or undefined if the task has no container. */
@@ -104,18 +106,11 @@ export class LogPublisher {
     const { containerId, serviceId } = found;
     const seen = subscription.resume?.seen.find((position) => position.taskId === taskId);
     const isUnseen = linesAfter(seen);
-    for await (const lines of runtime.logs(containerId, queryOf(subscription, seen?.at), signal)) {
-      yield lines.filter(isUnseen).map((line) => ({
-        nodeId,
-        serviceId,
-        taskId,
-        stream: line.stream,
-        at: line.at,
-        data: Buffer.from(line.data.buffer, line.data.byteOffset, line.data.byteLength),
-        partial: line.partial,
-        batch: undefined,
-      }));
-    }
+    const toMessages = subscription.acceptsBlocks === true ? blockMessages : lineMessages;
+    const query = queryOf(subscription, seen?.at);
+    const isWanted: LineFilter = (line) => matchLine(line, query) === 'show' && isUnseen(line);
+    for await (const block of runtime.logBlocks(containerId, query, signal))
+      yield toMessages({ nodeId, serviceId, taskId }, block, isWanted);
   }
 }
 

@@ -506,6 +506,11 @@ export class ContainerdRuntime implements Runtime {
     return this.#streams.logs(id, query, signal);
   }
 
+  /** Like `logs`, but yields blocks in the format of the log files, and does not filter them by stream or time. */
+  logBlocks(id: string, query: LogQuery, signal: AbortSignal): AsyncIterable<Uint8Array> {
+    return this.#streams.logBlocks(id, query, signal);
+  }
+
   async stats(id: string): Promise<ContainerStats | undefined> {
     const entry = this.#table.need(id);
     if (!entry.alive) return undefined;

@@ -1,5 +1,4 @@
 import type { LogFile } from '../runtime/streams/io/log-file.ts';
-import type { LogLine, LogQuery } from '../runtime/types.ts';
 
 /** Describes the log of one task. It has everything that a search and a scope check need without the task object. */
 export type TaskLog = Readonly<{
@@ -31,10 +30,4 @@ export interface TaskLogs {
    * them. A deleted log has no files.
    */
   open(containerId: string, after?: LogFile): Promise<LogFile[]>;
-  /** Reads a log like `Runtime.logs`. A deleted log has no lines. */
-  read(
-    containerId: string,
-    query: LogQuery,
-    signal: AbortSignal,
-  ): AsyncIterable<readonly LogLine[]>;
 }

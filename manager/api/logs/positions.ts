@@ -7,10 +7,11 @@ export class Positions {
   readonly #byTask = new Map<string, LogPosition>();
 
   note(messages: readonly LogMessage[]): void {
-    for (const { taskId, at } of messages) {
+    for (const { taskId, at: lineAt, block } of messages) {
+      const { lastAt: at = lineAt, linesAtLast = 1, hasEarlierLines = false } = block ?? {};
       const known = this.#byTask.get(taskId);
-      if (known?.at === at) known.messages += 1;
-      else this.#byTask.set(taskId, { taskId, at, messages: 1 });
+      if (known?.at === at && !hasEarlierLines) known.messages += linesAtLast;
+      else this.#byTask.set(taskId, { taskId, at, messages: linesAtLast });
     }
   }
 

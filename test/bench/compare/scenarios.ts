@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { median } from '../scale/measure.ts';
+import { logs } from './logs.ts';
 import { elapsedMs, poll, repeat, type Session } from './session.ts';
 
 /** Records a figure. For every figure, a lower value is better. */
@@ -196,6 +197,7 @@ export const SCENARIOS = {
   rolling,
   rested: idle('after activity'),
   api,
+  logs,
   churn,
   ...FAILURE_SCENARIOS,
   join,

@@ -20,6 +20,7 @@ import { LinkClient } from '../../../../shared/rpc/io/link-client.ts';
 import { linkPathOf } from '../../../../shared/rpc/io/link-socket.ts';
 import type { Reads } from '../../http/http.ts';
 import { type ListPart, splitChunk } from '../lists/list-chunk.ts';
+import { linesOf } from '../streams/log-blocks.ts';
 import type {
   ControlClient,
   ListFilters,
@@ -208,13 +209,12 @@ function controlClient(
         metadata,
       }),
     serviceLogs: async function* (subscription, signal) {
-      const request = { ...subscription, batched: true };
+      const request = { ...subscription, batched: true, acceptsBlocks: true };
       const messages = serverStream(streams(), ControlService.serviceLogs, request, {
         signal,
         metadata,
       });
-      // A manager of an older version does not batch log lines, and sends one line per message.
-      for await (const message of messages) yield message.batch?.messages ?? [message];
+      for await (const message of messages) yield* linesOf(message);
     },
   };
 }

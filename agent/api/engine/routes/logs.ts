@@ -16,6 +16,7 @@ import {
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { isInRange, nanoseconds, type TimeRange, timeRange } from '../query/times.ts';
+import { logChunk, type OutputLine } from '../streams/log-chunk.ts';
 import { LineJoiner } from '../streams/log-lines.ts';
 import { findContainer } from './find-container.ts';
 
@@ -82,7 +83,7 @@ async function containerLogs(deps: Deps, call: Call): Promise<Reply> {
   return logsReply(call, config.tty, chunks);
 }
 
-/** Formats log lines for the client. Without a TTY, each line is wrapped in a multiplexing frame. */
+/** Formats a container's log lines for the client. */
 export async function* containerChunks(
   batches: AsyncIterable<readonly LogLine[]>,
   options: Readonly<{ timestamps: boolean; details: string }>,
@@ -90,16 +91,20 @@ export async function* containerChunks(
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   let continues = false;
-  const chunkOf = (line: LogLine) => {
+  const outputOf = (line: LogLine): OutputLine => {
     // Only the first part of a long line gets the timestamp and details.
     const time = options.timestamps ? `${line.at} ` : '';
     const head = continues ? '' : `${time}${options.details}`;
-    const payload = withText(head, line.data, line.partial || line.isOpen ? '' : '\n');
     continues = line.partial;
-    return tty ? payload : frame(line.stream, payload);
+    return {
+      stream: line.stream,
+      head,
+      data: line.data,
+      hasNewline: !line.partial && !line.isOpen,
+    };
   };
   try {
-    for await (const batch of batches) yield Buffer.concat(batch.map(chunkOf));
+    for await (const batch of batches) yield logChunk(batch.map(outputOf), tty);
   } catch (error) {
     if (!signal.aborted) yield failure(error, tty);
   }
@@ -110,7 +115,7 @@ export async function* containerChunks(
  * makes the CLI exit with an error. A TTY log is not multiplexed, so it gets plain text.
  */
 function failure(error: unknown, tty: boolean): Uint8Array {
-  const text = encoder.encode(`Error grabbing logs: ${messageOf(error)}\n`);
+  const text = Buffer.from(`Error grabbing logs: ${messageOf(error)}\n`);
   return tty ? text : frame(3, text);
 }
 
@@ -151,22 +156,27 @@ async function* clusterChunks(
   tty: boolean,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
-  const chunkOf = (message: LogMessage) => {
-    const time = options.timestamps ? `${message.at} ` : '';
-    const details = options.details ? `${messageDetails(message)} ` : '';
-    const payload = withText(`${time}${details}`, message.data, message.partial ? '' : '\n');
-    return tty ? payload : frame(message.stream === 2 ? 2 : 1, payload);
+  // Consecutive lines usually belong to one task, and therefore have the same details.
+  let last = { taskId: '', details: '' };
+  const outputOf = (message: LogMessage): OutputLine => {
+    const { taskId, stream, at, data, partial } = message;
+    if (options.details && taskId !== last.taskId)
+      last = { taskId, details: `${messageDetails(message)} ` };
+    const head = options.timestamps ? `${at} ${last.details}` : last.details;
+    return { stream: stream === 2 ? 2 : 1, head, data, hasNewline: !partial };
   };
   const joiner = new LineJoiner();
   try {
     for await (const batch of batches) {
-      const lines = batch.flatMap((message) => joiner.push(message) ?? []);
-      yield Buffer.concat(lines.map(chunkOf));
+      const lines = batch
+        .map((message) => joiner.push(message))
+        .filter((line) => line !== undefined);
+      yield logChunk(lines.map(outputOf), tty);
     }
-    yield Buffer.concat(joiner.rest().map(chunkOf));
+    yield logChunk(joiner.rest().map(outputOf), tty);
   } catch (error) {
     if (signal.aborted) return;
-    yield Buffer.concat(joiner.rest().map(chunkOf));
+    yield logChunk(joiner.rest().map(outputOf), tty);
     yield failure(rpcError(error), tty);
   }
 }
@@ -181,17 +191,4 @@ export function messageDetails(message: LogMessage): string {
     `${SERVICE_ID_LABEL}=${encodeURIComponent(message.serviceId)}`,
     `${TASK_ID_LABEL}=${encodeURIComponent(message.taskId)}`,
   ].join(',');
-}
-
-const encoder = new TextEncoder();
-
-function withText(head: string, data: Uint8Array, tail: string): Uint8Array {
-  if (head === '' && tail === '') return data;
-  const before = encoder.encode(head);
-  const after = encoder.encode(tail);
-  const all = new Uint8Array(before.length + data.length + after.length);
-  all.set(before);
-  all.set(data, before.length);
-  all.set(after, before.length + data.length);
-  return all;
 }

@@ -20,6 +20,7 @@ export class LineJoiner {
 
   /** Returns the line or piece that this message completes, or undefined if the line is still incomplete. */
   push(message: LogMessage): LogMessage | undefined {
+    if (this.#open.size === 0 && !message.partial) return message;
     const key = `${message.taskId} ${message.stream}`;
     const open = this.#open.get(key);
     if (open === undefined && !message.partial) return message;

@@ -13,7 +13,7 @@ import type {
   StreamChoice,
 } from '../types.ts';
 import { Attachment } from './io/attachment.ts';
-import { readLogFiles } from './io/log-files.ts';
+import { matchingLines, readLogBlocks } from './io/log-files.ts';
 import type { LogHelper } from './io/log-helper.ts';
 import type { LogSupervisor } from './log-supervisor.ts';
 
@@ -112,6 +112,10 @@ export class ContainerStreams {
   }
 
   logs(id: string, query: LogQuery, signal: AbortSignal): AsyncIterable<readonly LogLine[]> {
+    return matchingLines(this.logBlocks(id, query, signal), query);
+  }
+
+  logBlocks(id: string, query: LogQuery, signal: AbortSignal): AsyncIterable<Uint8Array> {
     const entry = this.#deps.table.need(id);
     if (entry.config.logDriver === 'none') {
       throw new ShoalError('unimplemented', LOGS_UNREADABLE);
@@ -120,9 +124,9 @@ export class ContainerStreams {
     // After `docker wait` returns, the log helper may still be writing the last lines, so wait for them.
     const isWhole = () => entry.alive || entry.logsDone;
     if (!query.follow && !isWhole()) {
-      return readLogFiles(directory, { ...query, follow: true }, isWhole, signal);
+      return readLogBlocks(directory, { ...query, follow: true }, isWhole, signal);
     }
-    return readLogFiles(directory, query, () => this.#logsOver(entry), signal);
+    return readLogBlocks(directory, query, () => this.#logsOver(entry), signal);
   }
 
   #connect(id: string, client: Attachment, waitedFor: boolean): Promise<void> {

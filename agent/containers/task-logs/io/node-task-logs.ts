@@ -1,13 +1,13 @@
 import { stat } from 'node:fs/promises';
 import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import type { LogFile } from '../../runtime/streams/io/log-file.ts';
-import { openFiles, readLogFiles } from '../../runtime/streams/io/log-files.ts';
-import type { LogLine, LogQuery, Runtime } from '../../runtime/types.ts';
+import { openFiles } from '../../runtime/streams/io/log-files.ts';
+import type { Runtime } from '../../runtime/types.ts';
 import { taskLogOf } from '../record.ts';
 import type { TaskLog, TaskLogs } from '../types.ts';
 import type { KeptLogs } from './kept-logs.ts';
 
-type Containers = Pick<Runtime, 'list' | 'get' | 'logs'> & { logDirectoryOf(id: string): string };
+type Containers = Pick<Runtime, 'list'> & { logDirectoryOf(id: string): string };
 
 /**
  * Combines the logs of existing containers with the kept logs. A log can move from its container to the store at any
@@ -33,22 +33,6 @@ export class NodeTaskLogs implements TaskLogs {
     if (!(await this.#isKept(containerId))) return files;
     await Promise.all(files.map((file) => file.close()));
     return openFiles(this.#kept.directoryOf(containerId), after);
-  }
-
-  async *read(
-    containerId: string,
-    query: LogQuery,
-    signal: AbortSignal,
-  ): AsyncGenerator<readonly LogLine[]> {
-    const exists = (await this.#runtime.get(containerId)) !== undefined;
-    let hasRead = false;
-    for await (const lines of exists ? this.#runtime.logs(containerId, query, signal) : []) {
-      hasRead = true;
-      yield lines;
-    }
-    if (hasRead || !(await this.#isKept(containerId))) return;
-    const directory = this.#kept.directoryOf(containerId);
-    yield* readLogFiles(directory, { ...query, follow: false }, () => true, signal);
   }
 
   async #isKept(containerId: string): Promise<boolean> {

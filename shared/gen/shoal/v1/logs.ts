@@ -35,6 +35,11 @@ export interface LogSubscription {
     | undefined;
   /** True if the reader supports `LogMessage.batch`. */
   batched: boolean;
+  /**
+   * True if the reader supports `LogMessage.block`. A manager of an older version drops this field when it forwards the
+   * subscription, so an agent sends blocks only if the reader and every manager in between support them.
+   */
+  acceptsBlocks?: boolean | undefined;
 }
 
 export interface LogResume {
@@ -65,7 +70,33 @@ export interface LogMessage {
   /** True if the line exceeds the entry limit (16 KiB) and continues in the task's next message on the same stream. */
   partial: boolean;
   /** If set, all other fields are empty. Sent only if the subscription has `batched`. */
-  batch: LogBatch | undefined;
+  batch:
+    | LogBatch
+    | undefined;
+  /**
+   * If set, the message holds several lines of the task, and `stream`, `at`, `data` and `partial` are empty. Sent only if
+   * the subscription has `accepts_blocks`.
+   */
+  block?: LogBlock | undefined;
+}
+
+/**
+ * Consecutive lines of one task. Managers relay them without reading them, and derive the `LogPosition` from the other
+ * fields.
+ */
+export interface LogBlock {
+  /**
+   * Each line has the format of the log files, as in `2026-11-21T01:56:58.885364036Z stdout F text`, and ends with a
+   * newline. The flag is P for a partial line, and otherwise F or E.
+   */
+  lines: Buffer;
+  /** The timestamp of the last line, and the number of lines at the end of the block that have it. */
+  lastAt: string;
+  linesAtLast: number;
+  /** True if other lines precede those. */
+  hasEarlierLines: boolean;
+  /** True if `lines` is a Zstandard frame with at most 1 MiB of content. */
+  isCompressed: boolean;
 }
 
 export interface LogBatch {
@@ -265,7 +296,14 @@ export const LogOptions: MessageFns<LogOptions> = {
 };
 
 function createBaseLogSubscription(): LogSubscription {
-  return { id: "", selector: undefined, options: undefined, resume: undefined, batched: false };
+  return {
+    id: "",
+    selector: undefined,
+    options: undefined,
+    resume: undefined,
+    batched: false,
+    acceptsBlocks: undefined,
+  };
 }
 
 export const LogSubscription: MessageFns<LogSubscription> = {
@@ -284,6 +322,9 @@ export const LogSubscription: MessageFns<LogSubscription> = {
     }
     if (message.batched !== false) {
       writer.uint32(40).bool(message.batched);
+    }
+    if (message.acceptsBlocks !== undefined) {
+      writer.uint32(48).bool(message.acceptsBlocks);
     }
     return writer;
   },
@@ -341,6 +382,14 @@ export const LogSubscription: MessageFns<LogSubscription> = {
             message.batched = reader.bool();
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.acceptsBlocks = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -369,6 +418,7 @@ export const LogSubscription: MessageFns<LogSubscription> = {
       ? LogResume.fromPartial(object.resume)
       : undefined;
     message.batched = object.batched ?? false;
+    message.acceptsBlocks = object.acceptsBlocks ?? undefined;
     return message;
   },
 };
@@ -529,6 +579,7 @@ function createBaseLogMessage(): LogMessage {
     data: Buffer.alloc(0),
     partial: false,
     batch: undefined,
+    block: undefined,
   };
 }
 
@@ -557,6 +608,9 @@ export const LogMessage: MessageFns<LogMessage> = {
     }
     if (message.batch !== undefined) {
       LogBatch.encode(message.batch, writer.uint32(66).fork()).join();
+    }
+    if (message.block !== undefined) {
+      LogBlock.encode(message.block, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -638,6 +692,14 @@ export const LogMessage: MessageFns<LogMessage> = {
             message.batch = LogBatch.decode(reader, reader.uint32());
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.block = LogBlock.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -665,6 +727,112 @@ export const LogMessage: MessageFns<LogMessage> = {
     message.batch = (object.batch !== undefined && object.batch !== null)
       ? LogBatch.fromPartial(object.batch)
       : undefined;
+    message.block = (object.block !== undefined && object.block !== null)
+      ? LogBlock.fromPartial(object.block)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseLogBlock(): LogBlock {
+  return { lines: Buffer.alloc(0), lastAt: "", linesAtLast: 0, hasEarlierLines: false, isCompressed: false };
+}
+
+export const LogBlock: MessageFns<LogBlock> = {
+  encode(message: LogBlock, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.lines.length !== 0) {
+      writer.uint32(10).bytes(message.lines);
+    }
+    if (message.lastAt !== "") {
+      writer.uint32(18).string(message.lastAt);
+    }
+    if (message.linesAtLast !== 0) {
+      writer.uint32(24).int64(message.linesAtLast);
+    }
+    if (message.hasEarlierLines !== false) {
+      writer.uint32(32).bool(message.hasEarlierLines);
+    }
+    if (message.isCompressed !== false) {
+      writer.uint32(40).bool(message.isCompressed);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LogBlock {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLogBlock();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.lines = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.lastAt = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.linesAtLast = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.hasEarlierLines = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isCompressed = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LogBlock>): LogBlock {
+    return LogBlock.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LogBlock>): LogBlock {
+    const message = createBaseLogBlock();
+    message.lines = object.lines ?? Buffer.alloc(0);
+    message.lastAt = object.lastAt ?? "";
+    message.linesAtLast = object.linesAtLast ?? 0;
+    message.hasEarlierLines = object.hasEarlierLines ?? false;
+    message.isCompressed = object.isCompressed ?? false;
     return message;
   },
 };

@@ -1,23 +1,18 @@
 import test from 'ava';
+import { linesOf } from '../../../../agent/api/engine/streams/log-blocks.ts';
 import { LogPublisher } from '../../../../agent/cluster/logs/publisher.ts';
-import type { LogLine } from '../../../../agent/containers/runtime/types.ts';
 import { LogSubscriptionChange } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { LogMessage } from '../../../../shared/gen/shoal/v1/logs.ts';
 import { silentLog } from '../../../../shared/log.ts';
 
-const line = (text: string, partial: boolean): LogLine => ({
-  stream: 1,
-  at: '2026-01-01T00:00:00.000000001Z',
-  data: new TextEncoder().encode(text),
-  partial,
-});
+const AT = '2026-01-01T00:00:00.000000001Z';
 
-test('the parts of a long line are published as partial messages', async (t) => {
+async function publish(acceptsBlocks: boolean | undefined): Promise<readonly LogMessage[]> {
   const published = Promise.withResolvers<readonly LogMessage[]>();
   const publisher = new LogPublisher({
     runtime: {
-      async *logs() {
-        yield [line('long ', true), line('line', false)];
+      async *logBlocks() {
+        yield Buffer.from(`${AT} stdout P long \n${AT} stderr F hidden\n${AT} stdout F line\n`);
       },
     },
     session: {
@@ -30,18 +25,27 @@ test('the parts of a long line are published as partial messages', async (t) => 
   });
   publisher.handle(
     LogSubscriptionChange.fromPartial({
-      subscription: { id: 'sub', options: { stdout: true, tail: -1 } },
+      subscription: { id: 'sub', options: { stdout: true, tail: -1 }, acceptsBlocks },
       taskIds: ['t1', 'a task without a container'],
     }),
   );
-  const messages = await published.promise;
-  t.deepEqual(
-    messages.map(({ taskId, serviceId, data, partial }) => [taskId, serviceId, `${data}`, partial]),
-    [
-      ['t1', 's1', 'long ', true],
-      ['t1', 's1', 'line', false],
-    ],
-  );
+  return published.promise;
+}
+
+test('lines are published as one block only if the subscription accepts blocks', async (t) => {
+  for (const acceptsBlocks of [true, undefined]) {
+    const messages = await publish(acceptsBlocks);
+    t.is(messages.length, acceptsBlocks ? 1 : 2);
+    t.deepEqual(
+      messages
+        .flatMap((message) => [...linesOf(message)].flat())
+        .map(({ taskId, serviceId, data, partial }) => [taskId, serviceId, `${data}`, partial]),
+      [
+        ['t1', 's1', 'long ', true],
+        ['t1', 's1', 'line', false],
+      ],
+    );
+  }
 });
 
 test('ending a subscription releases logs that have unread lines', async (t) => {
@@ -49,13 +53,13 @@ test('ending a subscription releases logs that have unread lines', async (t) => 
   const left = Promise.withResolvers<void>();
   const publisher = new LogPublisher({
     runtime: {
-      async *logs() {
+      async *logBlocks() {
         try {
           for (let i = 0; ; i++) {
             // This is more than the buffers between the log and the subscriber can hold.
             if (i === 1_000) t.fail('the reader did not hold the log back');
             if (i === 4) read.resolve();
-            yield [line('line', false)];
+            yield Buffer.from(`${AT} stdout F line\n`);
           }
         } finally {
           left.resolve();

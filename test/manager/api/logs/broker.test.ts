@@ -168,6 +168,25 @@ test('a node cannot publish unrequested logs or logs for tasks of other nodes', 
   t.deepEqual(lines, ['n1/t1: true']);
 });
 
+test('blocks are relayed unchanged, and are requested only for a reader that accepts them', async (t) => {
+  for (const acceptsBlocks of [true, undefined]) {
+    const the = await setUp([task('t1', 'n1'), task('t3', 'n2')], ['n1', 'n2']);
+    const subscription = { ...request(), acceptsBlocks };
+    const read = Array.fromAsync(the.broker.subscribe(subscription, new AbortController().signal));
+    await settle();
+    t.is(the.sessions.sent[0]?.change.subscription?.acceptsBlocks, acceptsBlocks);
+    t.is(the.asked[0]?.subscription.acceptsBlocks, acceptsBlocks);
+    const block = { lines: Buffer.from('opaque'), lastAt: 'now', linesAtLast: 2 };
+    const blocks = ['t3', 't1'].map((taskId) => LogMessage.fromPartial({ taskId, block }));
+    await the.broker.publish('n1', publications(the.sessions.lastId, blocks, { done: true }));
+    await the.broker.publish('n2', publications(the.sessions.lastId, [], { done: true }));
+    t.deepEqual(
+      (await read).flatMap(({ messages }) => messages),
+      [LogMessage.fromPartial({ nodeId: 'n1', serviceId: 'svc', taskId: 't1', block })],
+    );
+  }
+});
+
 test('a subscription with no nodes to query ends immediately', async (t) => {
   const the = await setUp([], []);
   const { lines, end } = reading(the.broker.subscribe(request(), new AbortController().signal));

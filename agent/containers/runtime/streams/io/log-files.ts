@@ -3,46 +3,59 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Backoff } from '../../../../../shared/async/backoff.ts';
 import type { LogLine, LogQuery } from '../../types.ts';
-import { findTail, LineSplitter, matchLine, oldestLogFile, parseLogLine } from '../logs.ts';
+import { LogCursor } from '../log-cursor.ts';
+import { findTail, matchLine, oldestLogFile } from '../logs.ts';
 import { BLOCK_BYTES, LogFile, readBlock } from './log-file.ts';
 
 const POLL = { firstMs: 20, lastMs: 200 };
+const NEWLINE = 10;
+const NO_BYTES = new Uint8Array();
+
+/** Parses blocks and yields one batch of lines for each. A batch is empty if no line matched the query. */
+export async function* matchingLines(
+  blocks: AsyncIterable<Uint8Array>,
+  query: LogQuery,
+): AsyncGenerator<readonly LogLine[], void, void> {
+  for await (const block of blocks) {
+    const { lines, isOver } = wantedLines(block, query);
+    yield lines;
+    if (isOver) return;
+  }
+}
 
 /**
- * Reads a container's rotated log files and yields one batch of lines per read. A batch is empty if no line matched the
- * query. With `follow`, it returns once `ended` reports that the log is complete and everything has been read. As in
- * Docker, `tail` is applied before the stream and time filters.
+ * Reads a container's rotated log files and yields one block of complete lines per read. With `follow`, it returns once
+ * `ended` reports that the log is complete and everything has been read. As in Docker, `tail` is applied before the
+ * stream and time filters, which are left to the caller.
  */
-export async function* readLogFiles(
+export async function* readLogBlocks(
   directory: string,
-  query: LogQuery,
+  query: Pick<LogQuery, 'follow' | 'tail' | 'untilMs'>,
   ended: () => boolean,
   signal: AbortSignal,
-): AsyncGenerator<readonly LogLine[], void, void> {
+): AsyncGenerator<Uint8Array, void, void> {
   let files = await openFiles(directory, undefined);
   try {
     const from = query.tail >= 0 ? await tailStart(files, query.tail) : { file: 0, position: 0 };
     await closeAll(files.splice(0, from.file));
     let { position } = from;
-    const splitter = new LineSplitter();
     const poll = new Backoff(POLL);
     for (;;) {
       signal.throwIfAborted();
       // Check for the end of the log before reading, so that this read includes everything written before the end.
       const over = ended();
       const [file] = files;
-      const block = file === undefined ? undefined : await readBlock(await file.text(), position);
-      if (block !== undefined && block.length > 0) {
+      const block = file === undefined ? NO_BYTES : await readBlock(await file.text(), position);
+      const linesEnd = block.lastIndexOf(NEWLINE) + 1;
+      // A line is much shorter than a block, so a full block without a newline is corrupt and is skipped.
+      if (linesEnd > 0 || block.length === BLOCK_BYTES) {
         poll.reset();
-        position += block.length;
-        const { lines, isOver } = wantedLines(splitter.push(block), query);
-        yield lines;
-        if (isOver) return;
+        position += linesEnd || BLOCK_BYTES;
+        yield block.subarray(0, linesEnd);
         continue;
       }
       if (files.length > 1) {
         await closeAll(files.splice(0, 1));
-        splitter.reset();
         position = 0;
         continue;
       }
@@ -63,16 +76,14 @@ export async function* readLogFiles(
 }
 
 function wantedLines(
-  texts: readonly Uint8Array[],
+  block: Uint8Array,
   query: LogQuery,
 ): { lines: readonly LogLine[]; isOver: boolean } {
   const lines: LogLine[] = [];
-  for (const text of texts) {
-    const line = parseLogLine(text);
-    if (line === undefined) continue;
+  for (const line = new LogCursor(block); line.next(); ) {
     const verdict = matchLine(line, query);
     if (verdict === 'after') return { lines, isOver: true };
-    if (verdict === 'show') lines.push(line);
+    if (verdict === 'show') lines.push(line.toLine());
   }
   return { lines, isOver: false };
 }

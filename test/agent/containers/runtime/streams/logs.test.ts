@@ -1,11 +1,11 @@
 import test from 'ava';
 import {
   findTail,
-  LineSplitter,
   logTimeMs,
   matchLine,
   oldestLogFile,
   parseLogLine,
+  parseLogLines,
 } from '../../../../../agent/containers/runtime/streams/logs.ts';
 import fc from '../../../../support/properties.ts';
 
@@ -34,6 +34,17 @@ test("only lines in the log helper's format are parsed", (t) => {
   }
 });
 
+test('a malformed line in a block is skipped', (t) => {
+  const block = `${AT} stdout F a\n\0\0\n${'x'.repeat(30)} stdout F b\n${AT} stderr E c\n`;
+  t.deepEqual(
+    parseLogLines(bytes(block)).map(({ stream, data, isOpen }) => [stream, text(data), isOpen]),
+    [
+      [1, 'a', undefined],
+      [2, 'c', true],
+    ],
+  );
+});
+
 test('log timestamps keep sub-millisecond precision', (t) => {
   t.is(logTimeMs(AT), Date.parse('2026-11-21T01:56:58Z') + 885.364036);
 });
@@ -46,23 +57,6 @@ test('log lines are filtered by stream and time', (t) => {
   t.is(matchLine(line, { ...QUERY, sinceMs: ms + 1 }), 'skip');
   t.is(matchLine(line, { ...QUERY, sinceMs: ms }), 'show');
   t.is(matchLine(line, { ...QUERY, untilMs: ms - 1 }), 'after');
-});
-
-test('log lines are reassembled however the input is chunked', (t) => {
-  fc.assert(
-    fc.property(fc.array(fc.string({ maxLength: 40 })), fc.array(fc.nat(20)), (parts, cuts) => {
-      const whole = parts.map((part) => part.replaceAll('\n', '')).join('\n');
-      const cutter = new LineSplitter();
-      const lines: string[] = [];
-      let rest = bytes(`${whole}\n`);
-      for (const cut of [...cuts, rest.length]) {
-        lines.push(...cutter.push(rest.subarray(0, cut)).map(text));
-        rest = rest.subarray(cut);
-      }
-      lines.push(...cutter.push(rest).map(text));
-      t.deepEqual(lines, whole.split('\n'));
-    }),
-  );
 });
 
 test('findTail() finds where the last lines begin', (t) => {

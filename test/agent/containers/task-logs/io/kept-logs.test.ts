@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { INITIAL_STATUS, stoppedState } from '../../../../../agent/containers/runtime/record.ts';
-import { readLogFiles } from '../../../../../agent/containers/runtime/streams/io/log-files.ts';
+import { parseLogLines } from '../../../../../agent/containers/runtime/streams/logs.ts';
 import type { Container, ContainerConfig } from '../../../../../agent/containers/runtime/types.ts';
 import { KeptLogs } from '../../../../../agent/containers/task-logs/io/kept-logs.ts';
 import { NodeTaskLogs } from '../../../../../agent/containers/task-logs/io/node-task-logs.ts';
@@ -21,8 +21,6 @@ import { containerConfig } from '../../../../support/container-config.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
 import { partialFake } from '../../../../support/partial-fake.ts';
 
-const ALL = { stdout: true, stderr: true, follow: false, tail: -1, sinceMs: 0, untilMs: 0 };
-const NEVER = new AbortController().signal;
 const LABELS = {
   [TASK_ID_LABEL]: 't1',
   [TASK_NAME_LABEL]: 'shop_web.3.t1',
@@ -43,8 +41,6 @@ function start(t: ExecutionContext, limits: Limits = { sizeBytes: 1 << 20, inode
     const logs = new NodeTaskLogs(
       {
         list: async () => [...containers.values()],
-        get: async (id) => containers.get(id),
-        logs: (id, query, signal) => readLogFiles(logDirectoryOf(id), query, () => true, signal),
         logDirectoryOf,
       },
       kept,
@@ -80,7 +76,13 @@ function start(t: ExecutionContext, limits: Limits = { sizeBytes: 1 << 20, inode
 }
 
 async function linesOf(logs: TaskLogs, id: string): Promise<string[]> {
-  return (await Array.fromAsync(logs.read(id, ALL, NEVER))).flat().map(({ data }) => `${data}`);
+  const lines: string[] = [];
+  for (const file of await logs.open(id)) {
+    const block = await (await file.text()).readFile();
+    lines.push(...parseLogLines(block).map(({ data }) => `${data}`));
+    await file.close();
+  }
+  return lines;
 }
 
 const idsOf = async (logs: TaskLogs) => (await logs.list()).map(({ containerId }) => containerId);
@@ -96,9 +98,6 @@ test("a task's log is readable before, during and after its removal, and after a
     t.is(found?.untilMs !== undefined, isKept);
     t.deepEqual(others, []);
     t.deepEqual(await linesOf(from, id), ['first', 'second']);
-    const files = await from.open(id);
-    t.is(files.length, 2);
-    await Promise.all(files.map((file) => file.close()));
   };
   await check(logs, false);
   await keep(id);

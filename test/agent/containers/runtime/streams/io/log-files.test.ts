@@ -2,17 +2,27 @@
 
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable, Writable } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
-import { readLogFiles } from '../../../../../../agent/containers/runtime/streams/io/log-files.ts';
+import {
+  matchingLines,
+  readLogBlocks,
+} from '../../../../../../agent/containers/runtime/streams/io/log-files.ts';
 import { sanitized } from '../../../../../support/c-programs.ts';
 import { suspend } from '../../../../../support/suspend.ts';
 
 const ALL = { stdout: true, stderr: true, follow: false, tail: -1, sinceMs: 0, untilMs: 0 };
 const LOGGER = await sanitized('shoal-logger');
+
+const readLogFiles = (
+  folder: string,
+  query: typeof ALL,
+  ended: () => boolean,
+  signal: AbortSignal,
+) => matchingLines(readLogBlocks(folder, query, ended, signal), query);
 
 type Logger = {
   folder: string;
@@ -109,6 +119,20 @@ test('a long line is split into 16 KiB parts without loss', async (t) => {
       ['1F', 10],
       ['1F', 5],
     ],
+  );
+});
+
+test('lines are read across blocks, zeros from a power cut and a torn end of a file', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'shoal-log-'));
+  t.teardown(() => rmSync(folder, { recursive: true }));
+  const line = (text: string) => `2026-01-01T00:00:00.000000001Z stdout F ${text}`;
+  const texts = Array.from({ length: 200 }, (_, index) => `${index}`.padEnd(1_000, '.'));
+  const older = [...texts.map(line), '\0'.repeat(150_000), line('after'), line('torn')];
+  writeFileSync(join(folder, 'log.1'), older.join('\n'));
+  writeFileSync(join(folder, 'log'), `${line('last')}\n`);
+  t.deepEqual(
+    await read(folder),
+    [...texts, 'after', 'last'].map((text) => `1F${text}`),
   );
 });
 
