@@ -3,7 +3,7 @@ import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
 
-export function isJobService({ Spec }: ServiceJson): boolean {
+function isJobService({ Spec }: ServiceJson): boolean {
   return (Spec.Mode.ReplicatedJob ?? Spec.Mode.GlobalJob) !== undefined;
 }
 

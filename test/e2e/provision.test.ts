@@ -140,7 +140,7 @@ test.serial('node add does not promote a worker behind NAT', async (t) => {
 });
 
 test.serial(
-  "stack deploy serves the README's file over HTTPS from tasks on every node",
+  "deploy serves the README's file over HTTPS from tasks on every node",
   async (t) => {
     t.log(await laptop.ok(DEPLOY));
     const tasks = await cluster.running(cluster.host(1), 'shop_web', 5);

@@ -1,14 +1,15 @@
 // A one-off task runs the command of `shoal run`. It is stored as step 0 of its service, so that every rule for the tasks
 // of `pre_start` steps applies to it.
 
-import type { Task } from '../../gen/shoal/v1/objects.ts';
+/** The part of a task that this file reads. The dashboard uses the file, so it cannot import the generated type. */
+type StepTask = Readonly<{ preStart?: Readonly<{ step: number }> | undefined }>;
 
 export const ONE_OFF_STEP = 0;
 
 /** The leader removes a one-off task whose client has not renewed it for this long. */
 export const ONE_OFF_LEASE_MS = 60_000;
 
-export function isOneOff(task: Pick<Task, 'preStart'>): boolean {
+export function isOneOff(task: StepTask): boolean {
   return task.preStart?.step === ONE_OFF_STEP;
 }
 

@@ -63,6 +63,7 @@ test.serial('an exact service name wins, and a broken project does not disturb e
   await new Engine(`unix://${host.socketPath}`).post('/services/create', {
     Name: 'web-app',
     TaskTemplate: { ContainerSpec: { Image: 'other:1' } },
+    UpdateConfig: { Monitor: 1 },
   });
   t.like(await shoal(host, 'shop', 'scale web-app=1'), { stdout: 'web-app scaled to 1\n' });
   t.regex((await shoal(host, 'shop', 'exec web-app.2 true')).stderr, /task web-app\.2 not found/);

@@ -147,7 +147,7 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['stack rollback shop', /no earlier successful release/, 'is rejected'],
     ['rollback --stack shop', /no earlier successful release/, 'is rejected'],
     ['scale --stack shop app=1 --detach', /^shop_app scaled to 1/],
-    ['run --stack shop --entrypoint echo app once', /^once/],
+    ['run --stack shop --entrypoint echo app once', /^once$/m],
     ['restart --stack shop missing', /its services are app, idle/, 'is rejected'],
     ['service restart missing', /not found/, 'is rejected'],
     ['deploy -c missing.yaml', /missing\.yaml/, 'is rejected'],
