@@ -262,7 +262,12 @@ export class Engine {
     };
     const response = await this.#request(method, path, { headers, body: text, allowUpgrade: true });
     if (response.upgraded === undefined) {
-      throw this.#errorOf(path, response.status, await readAll(response.body));
+      throw errorOf(
+        path,
+        response.status,
+        await readAll(response.body),
+        this.#connector.canFailOver,
+      );
     }
     const isFramed = response.headers['content-type'] === MULTIPLEXED_STREAM;
     return { socket: response.upgraded, isFramed };
@@ -316,7 +321,7 @@ export class Engine {
     const answer = await this.#request(method, path, { headers, body }, maxMisses);
     const { status, body: response, connection } = answer;
     if (status < 400) return response;
-    const error = this.#errorOf(path, status, await readAll(response));
+    const error = errorOf(path, status, await readAll(response), this.#connector.canFailOver);
     if (error.isOutage) this.#connector.reportFailure(connection);
     if (typeof body === 'object' && !body.readableEnded) {
       // Abort the upload. The daemon will not read the rest, and sending it would keep the process alive.
@@ -411,19 +416,25 @@ export class Engine {
     if (!hadContact || !(error instanceof NoDaemonError)) return error;
     return new DaemonGoneError(error.message, { cause: error });
   }
+}
 
-  #errorOf(path: string, status: number, body: string): EngineError {
-    // The daemon adds the `rpc error` prefix only because Docker's clients match on it.
-    const [, code = '', message = ''] =
-      /^(?:rpc error: code = (\w+) desc = )?(.*)/s.exec(messageIn(body)) ?? [];
-    const isNoManager = status === 503 && message.startsWith('This node is not a swarm manager');
-    if (isNoManager && !this.#connector.canFailOver) return new NotManagerError(status, message);
-    const isUnanswered =
-      ['DeadlineExceeded', 'Canceled', 'Unknown'].includes(code) &&
-      !message.includes('out of sequence');
-    const isOfManagers = code !== '' || isNoManager || !RELAYED.test(path);
-    return new EngineError(status, message, isOfManagers && (status === 503 || isUnanswered));
-  }
+/** Returns the error for a failed response. With `expectsManager`, a daemon that is not a manager counts as an outage. */
+export function errorOf(
+  path: string,
+  status: number,
+  body: string,
+  expectsManager: boolean,
+): EngineError {
+  // The daemon adds the `rpc error` prefix only because Docker's clients match on it.
+  const [, code = '', message = ''] =
+    /^(?:rpc error: code = (\w+) desc = )?(.*)/s.exec(messageIn(body)) ?? [];
+  const isNoManager = status === 503 && message.startsWith('This node is not a swarm manager');
+  if (isNoManager && !expectsManager) return new NotManagerError(status, message);
+  const isUnanswered =
+    ['DeadlineExceeded', 'Canceled', 'Unknown'].includes(code) &&
+    !message.includes('out of sequence');
+  const isOfManagers = code !== '' || isNoManager || !RELAYED.test(path);
+  return new EngineError(status, message, isOfManagers && (status === 503 || isUnanswered));
 }
 
 /**

@@ -11,6 +11,8 @@ import {
   writeContext,
 } from '../../engine/io/contexts.ts';
 import { type SshTarget, sshAddress } from '../../engine/io/ssh.ts';
+import { OUTAGE_MS } from '../../follow/io/follow.ts';
+import { repeat } from '../../follow/io/repeat.ts';
 import { printLine, warn } from '../../output/io/output.ts';
 import { adoptionProblem, checkNewRanges, rangesOf } from '../adoption.ts';
 import { type Facts, isMember } from '../facts.ts';
@@ -95,6 +97,11 @@ export async function initCluster(target: SshTarget, options: InitOptions): Prom
   });
 }
 
+/** Sends an idempotent request, and repeats it during an outage. A new manager on a small server can be slow to respond. */
+function callManager<T>(server: Server, path: string, body?: unknown): Promise<T> {
+  return repeat(() => callApi<T>(server, path, body), { outageMs: OUTAGE_MS });
+}
+
 async function checkCluster(server: Server, context: string, tie: ClusterTie): Promise<void> {
   if (!isForeign(tie, identityOfInfo(await callApi<InfoJson>(server, '/info')))) return;
   throw new Error(
@@ -114,9 +121,9 @@ async function tieContext(name: string, address: string, info: InfoJson): Promis
 }
 
 async function checkAdoption(server: Server, { hasMesh, ranges }: InitOptions): Promise<void> {
-  const swarm = await callApi<ClusterJson>(server, '/swarm');
-  const node = await callApi<NodeJson>(server, `/nodes/${server.facts.membership?.NodeID}`);
-  const services = await callApi<readonly unknown[]>(server, '/services');
+  const swarm = await callManager<ClusterJson>(server, '/swarm');
+  const node = await callManager<NodeJson>(server, `/nodes/${server.facts.membership?.NodeID}`);
+  const services = await callManager<readonly unknown[]>(server, '/services');
   const cluster = {
     isProvisioned: node.Spec.Labels?.[SSH_ADDRESS_LABEL] !== undefined,
     hasServices: services.length > 0,
@@ -135,11 +142,11 @@ async function createCluster(server: Server, { hasMesh, ranges }: InitOptions): 
       ...initialSpec(hasMesh, ranges),
     }),
   );
-  await checkNewRanges(ranges, () => callApi<ClusterJson>(server, '/swarm'));
+  await checkNewRanges(ranges, () => callManager<ClusterJson>(server, '/swarm'));
 }
 
 async function enableAcme(server: Server, request: AcmeRequest): Promise<void> {
-  const { Directory, Email } = await callApi<AcmeRequest>(server, ACME_PATH);
+  const { Directory, Email } = await callManager<AcmeRequest>(server, ACME_PATH);
   if (Directory !== '') {
     report(
       server,
@@ -148,7 +155,7 @@ async function enableAcme(server: Server, request: AcmeRequest): Promise<void> {
     return;
   }
   const { TermsOfService } = await step(server, 'enabling ACME', () =>
-    callApi<{ TermsOfService: string }>(server, ACME_PATH, { ...request, AcceptTerms: true }),
+    callManager<{ TermsOfService: string }>(server, ACME_PATH, { ...request, AcceptTerms: true }),
   );
   if (TermsOfService) report(server, `accepted the terms of service at ${TermsOfService}`);
 }

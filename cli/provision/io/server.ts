@@ -2,7 +2,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { apiRequest, parseApiResponse } from '../../../shared/maintenance/api-request.ts';
 import type { Address } from '../../../shared/net/address.ts';
 import { printable } from '../../../shared/text/text.ts';
-import { EngineError } from '../../engine/io/engine.ts';
+import { errorOf } from '../../engine/io/engine.ts';
 import { resolveTarget } from '../../engine/io/resolve-target.ts';
 import { type SshTarget, sshAddress, sshArguments } from '../../engine/io/ssh.ts';
 import { printNote } from '../../output/io/output.ts';
@@ -68,7 +68,7 @@ export async function callApi<T>({ shell }: Server, path: string, body?: unknown
     `${lock}${request}`,
     body === undefined ? {} : { input: Buffer.from(JSON.stringify(body)) },
   );
-  return JSON.parse(responseBody(output).trim() || '{}');
+  return JSON.parse(responseBody(path, output).trim() || '{}');
 }
 
 /** Downloads a binary response of the server's Engine API. */
@@ -76,14 +76,15 @@ export async function downloadFromApi({ shell }: Server, path: string): Promise<
   const request = apiRequest({ socket: SOCKET, path, timeoutSeconds: 0 });
   const encoded = await shell.run(`${request} 2>/dev/null | base64 -w 65536`);
   const output = Buffer.from(encoded, 'base64');
-  return Buffer.from(responseBody(output.toString('latin1')), 'latin1');
+  return Buffer.from(responseBody(path, output.toString('latin1')), 'latin1');
 }
 
-function responseBody(output: string): string {
+function responseBody(path: string, output: string): string {
   const response = parseApiResponse(output);
   if (response === undefined) throw new Error('the response of shoald is incomplete');
   if (response.status < 400) return response.body;
-  throw new EngineError(response.status, JSON.parse(response.body).message);
+  // The server's manager can still be starting.
+  throw errorOf(path, response.status, response.body, true);
 }
 
 /** Runs one step of a server's setup, and prints its latest `progress` every few seconds. An error names the step. */
