@@ -42,7 +42,8 @@ const FISH = `function __shoal_complete
     set -l current (commandline --current-token --cut-at-cursor)
     set -l lines (shoal __complete $words "$current" 2>/dev/null </dev/null)
     if test "$lines[1]" = files
-        __fish_complete_path (string replace -r -- '^--[^=]*=' '' "$current")
+        set -l flag (string match -r -- '^--[^=]*=' "$current")
+        string join -- \\n "$flag"(__fish_complete_path (string replace -r -- '^--[^=]*=' '' "$current"))
     else
         set -e lines[1]
         string join -- \\n $lines
