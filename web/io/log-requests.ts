@@ -5,7 +5,7 @@ import { LogReader } from '../log-frames.ts';
 import { type LogFilter, type LogLine, type LogSource, taskLabel } from '../log-lines.ts';
 import { ApiError, jsonLines, stream } from './api.ts';
 
-export type LogRequest = LogFilter &
+type LogRequest = LogFilter &
   Readonly<{
     source: LogSource;
     /** The number of newest lines to read, or undefined for all. */
