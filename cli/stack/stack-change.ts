@@ -12,6 +12,7 @@ import { type Need, readStack, type Stack } from '../../shared/compose/stack.ts'
 import { writeStack } from '../../shared/compose/write-stack.ts';
 import type { ClusterVolumeBody } from '../../shared/docker/api/cluster-volume.ts';
 import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
+import type { StackSourceJson } from '../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { isSameImageName, withoutDigest } from '../../shared/docker/reference.ts';
@@ -31,6 +32,7 @@ import { withLiveSettings } from '../../shared/stack/live-settings.ts';
 import { publishedServices, withoutBuilds } from '../../shared/stack/published-images.ts';
 import { socketNotes } from '../../shared/stack/socket-notes.ts';
 import type { StorageChange } from '../../shared/stack/stack-binds.ts';
+import { captureSource } from '../../shared/stack-edit/capture.ts';
 import { printable } from '../../shared/text/text.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { buildsOfCompose, type ComposeBuild } from './compose-file.ts';
@@ -48,6 +50,8 @@ export type StackChange = Readonly<{
   isNew: boolean;
   /** Whether all managers support releases. */
   hasReleases: boolean;
+  /** The files and variables to store with the release, if the cluster can store them. */
+  source: StackSourceJson | undefined;
   steps: readonly Step[];
   needs: readonly Need[];
   difference: readonly DifferenceLine[];
@@ -163,6 +167,10 @@ export async function stackChange(
     stack,
     isNew: specs.length === 0,
     hasReleases: features.has('stack-releases'),
+    source:
+      build && features.has('stack-sources')
+        ? captureSource(source.inputs, project, { stack, meaningOf })
+        : undefined,
     steps: [
       ...files.steps,
       ...shipped.steps,

@@ -118,13 +118,13 @@ async function checkReleaseOptions(
 /** Returns undefined if the cluster has no releases, or if the stack already matches its newest release. */
 async function recordRelease(
   engine: Engine,
-  { stack, hasReleases, steps, services, needs }: StackChange,
+  { stack, hasReleases, steps, services, needs, source }: StackChange,
   { signal, timeoutMs, note, atomic, expiresInMs, allowDowntime }: DeployOptions,
 ): Promise<ReleaseJson | undefined> {
   if (!hasReleases || (services.length === 0 && !steps.some(changesService))) return undefined;
   signal.throwIfAborted();
   const { Release, Warnings } = await startDeployment(engine, stack, {
-    ...{ steps, services, needs, note, atomic, expiresInMs, allowDowntime, timeoutMs },
+    ...{ steps, services, needs, source, note, atomic, expiresInMs, allowDowntime, timeoutMs },
     loginFor: (image) => engine.loginFor(image),
   });
   for (const warning of Warnings) warn(warning);

@@ -695,6 +695,8 @@ paths:
                       - Service
                       - 'On'
                       - Until
+                Source:
+                  $ref: '#/components/schemas/StackSource'
                 Atomic:
                   description: Rolls back all services if one fails.
                   type: boolean
@@ -793,6 +795,12 @@ paths:
           required: false
           schema:
             type: boolean
+        - name: source
+          in: query
+          description: Includes the dependencies. If you can change all services and secrets of the stack, also includes the Compose files and variables.
+          required: false
+          schema:
+            type: boolean
       responses:
         '200':
           description: The release.
@@ -875,6 +883,8 @@ paths:
                       - Service
                       - 'On'
                       - Until
+                Source:
+                  $ref: '#/components/schemas/StackSource'
                 Atomic:
                   description: Rolls back all services if one fails.
                   type: boolean
@@ -6526,6 +6536,51 @@ components:
           type: string
       required:
         - Name
+    StackSource:
+      type: object
+      properties:
+        Directory:
+          description: The project's directory on the client.
+          type: string
+        Roots:
+          description: The names of the files that are merged, in order.
+          type: array
+          items:
+            type: string
+        Files:
+          description: The Compose files before interpolation, by name.
+          type: object
+          additionalProperties:
+            type: string
+        Profiles:
+          type: array
+          items:
+            type: string
+        VariablesFile:
+          description: The name of the env file that supplies variables, if any.
+          type: string
+        Generated:
+          description: Whether the file was first generated from running services.
+          type: boolean
+        Variables:
+          description: Override the variables of `VariablesFile`. Stored in a secret.
+          type: object
+          additionalProperties:
+            type: string
+        EnvFiles:
+          description: All other files, by name. Stored in the same secret.
+          type: object
+          additionalProperties:
+            type: string
+      required:
+        - Directory
+        - Roots
+        - Files
+        - Profiles
+        - VariablesFile
+        - Generated
+        - Variables
+        - EnvFiles
     Release:
       type: object
       properties:
@@ -6628,6 +6683,27 @@ components:
               - Name
               - Text
               - Notice
+        Needs:
+          description: The dependencies between the services, if `source` is set.
+          type: array
+          items:
+            type: object
+            properties:
+              Service:
+                type: string
+              'On':
+                type: string
+              Until:
+                type: string
+              Optional:
+                type: boolean
+            required:
+              - Service
+              - 'On'
+              - Until
+              - Optional
+        Source:
+          $ref: '#/components/schemas/StackSource'
       required:
         - Stack
         - Number

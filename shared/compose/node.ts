@@ -3,8 +3,8 @@ import { printable } from '../text/text.ts';
 import type { Tree } from './reader.ts';
 
 /**
- * The source location of a value. Relative paths are resolved against `directory`, which is empty in the dashboard
- * because the dashboard cannot read files.
+ * The source location of a value. Relative paths are resolved against `directory`, which is empty for a file
+ * that belongs to no project.
  */
 export type Place = Readonly<{ file: string; line: number; directory: string }>;
 export type Scalar = string | number | boolean | null;

@@ -43,6 +43,7 @@ export function planOf(
   before: Stack | undefined,
   after: Stack,
   existingNetworks: ReadonlySet<string>,
+  merge = merged,
 ): readonly Step[] {
   const old = new Map((before?.services ?? []).map((spec) => [spec.Name, withoutDefaults(spec)]));
   const wanted = new Set(after.services.map(({ Name }) => Name));
@@ -65,7 +66,7 @@ export function planOf(
       // An update that omits the steps would keep them.
       const next = was.PreStart ? { PreStart: [], ...spec } : spec;
       const change = (live: ServiceSpecJson) =>
-        merged(base(live) as unknown as Tree, was as unknown as Tree, next as unknown as Tree);
+        merge(base(live) as unknown as Tree, was as unknown as Tree, next as unknown as Tree);
       return [
         {
           kind: 'update',

@@ -1,5 +1,5 @@
 // Submits the steps of a deployment as a release, and compares releases.
-import type { CreatedReleaseJson, ReleaseJson } from '../docker/api/release.ts';
+import type { CreatedReleaseJson, ReleaseJson, StackSourceJson } from '../docker/api/release.ts';
 import type { ServiceSpecJson } from '../docker/api/service-spec.ts';
 import type { ServiceJson } from '../docker/api/swarm.ts';
 import type { ClusterApi } from './apply.ts';
@@ -12,6 +12,8 @@ export type ReleaseRequest = Readonly<{
   /** The services that must be ready, in addition to the changed ones. */
   services: readonly string[];
   needs: readonly Need[];
+  /** The files to store with the release. The cluster must have the feature `stack-sources`. */
+  source?: StackSourceJson | undefined;
   note?: string | undefined;
   atomic?: boolean | undefined;
   allowDowntime?: boolean | undefined;
@@ -79,6 +81,7 @@ async function bodyOf(
       Until: until,
       Optional: isOptional,
     })),
+    Source: options.source,
     Note: options.note,
     Atomic: options.atomic,
     TimeoutMs: options.timeoutMs,

@@ -10,7 +10,7 @@ const USER = '[\\w.@+-]+';
 
 /**
  * The allowlist of Engine API requests. It limits what a bug in the page can do, by excluding images, builds, secret
- * values, and the creation of standalone containers, which could be privileged.
+ * values other than a stack's variables, and the creation of standalone containers, which could be privileged.
  */
 const CALLS: Readonly<Record<string, readonly string[]>> = {
   GET: [
@@ -26,14 +26,16 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     `stacks/${NAME}/releases(/\\d+)?`,
     `exec/${NAME}/(json|ws)`,
     // Image names can contain slashes, ports and tags.
-    'distribution/[\\w.:/-]+/json',
+    'distribution/[\\w.:/@-]+/(json|volumes)',
+    'cluster/(bind-sources|volume-locations)',
   ],
   POST: [
     `(services|nodes)/${NAME}/update`,
     '(services|networks|volumes|secrets|configs)/create',
     'services/check',
     'cluster/backup-schedule/run',
-    `stacks/${NAME}/(releases|rollback)`,
+    `stacks/${NAME}/(releases|rollback|check)`,
+    `cluster/volume-locations/${NAME}`,
     `volumes/${NAME}/expand`,
     `containers/${NAME}/exec`,
     `exec/${NAME}/resize`,

@@ -4,6 +4,13 @@ const MAX_NOTE = 500;
 /** How long each wait of a release lasts if the request has no timeout. */
 export const DEFAULT_RELEASE_TIMEOUT_MS = 900_000;
 export const MAX_EXPIRY_MS = 10 * 365 * 86_400_000;
+/** Maximum size of a release's Compose files and variables together. It is below the size limit of a secret. */
+export const MAX_SOURCE_BYTES = 480 << 10;
+
+/** Returns the size that counts toward `MAX_SOURCE_BYTES`. */
+export function sourceBytes(source: unknown): number {
+  return new TextEncoder().encode(JSON.stringify(source)).length;
+}
 
 /** Returns why a text cannot be the note of a release, or undefined if it can. */
 export function noteProblem(note: string): string | undefined {

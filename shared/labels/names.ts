@@ -126,6 +126,7 @@ export const STACK_MEANING_LABEL = 'stack.meaning';
 export const SINGLE_NODE_LABEL = 'stack.single-node';
 export const IMAGE_VOLUME_LABEL = 'stack.image-volume';
 export const BINDS_LABEL = 'shoal.binds';
+export const STACK_VARIABLES_LABEL = 'shoal.stack-variables';
 export const SHIPPED_LABEL = 'shoal.shipped';
 export const SHIPPED_BLOB_LABEL = 'shoal.shipped-blob';
 export const STACK_LABEL = 'com.docker.stack.namespace';

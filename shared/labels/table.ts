@@ -522,6 +522,13 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: '`true`',
     description: "Marks a volume that keeps the data of an image's `VOLUME`.",
   },
+  [names.STACK_VARIABLES_LABEL]: {
+    topic: 'internal',
+    objects: ['secret'],
+    setBy: 'Shoal',
+    format: '`true`',
+    description: "Marks a secret that holds the variables and env files of a stack's release.",
+  },
   [names.SHIPPED_LABEL]: {
     topic: 'internal',
     objects: ['secret'],

@@ -476,6 +476,15 @@ const TABLE = {
     detect: {},
     requiredInLog: true,
   },
+  'stack-sources': {
+    title: 'stored Compose files',
+    usage:
+      '`shoal deploy` and the dashboard. Until all managers support it, a release does not keep its Compose files.',
+    since: '0.4.0',
+    detect: {},
+    // Without the files, the dashboard generates one from the services.
+    requiredInLog: false,
+  },
   'volume-copies': {
     title: 'tasks that follow their local volumes',
     usage: `A service with \`${PLACE_VOLUME_LABEL}: follow\` or \`${PLACE_GROUP_LABEL}\`, or \`shoal node drain --keep-volumes\`. Once all managers support it, they record the node of each local volume. A move needs it on both nodes.`,

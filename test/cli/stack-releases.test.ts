@@ -50,6 +50,8 @@ test.serial(
   async (t) => {
     await deploy('db:1', 'web:1', '--note', 'first commit', 'shop');
     const first = images('shop');
+    const stored = [...host.store.all('releaseSpec')].flatMap(({ source }) => source ?? []);
+    t.regex(stored[0]?.files['compose.yaml'] ?? '', /depends_on/);
     t.regex(
       (await deploy('db:1', 'web:2', 'shop')).stdout,
       /^Updating service shop_web\nDeployed release 2 of stack shop on cluster unix:\S+ in \w+\n$/,

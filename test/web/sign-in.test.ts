@@ -41,6 +41,65 @@ async function signIn(page: Page, name: string, password: string): Promise<void>
   await page.getByRole('button', { name: 'Sign in', exact: true }).click();
 }
 
+test.serial(
+  'a draft is never discarded without a question, and only its author gets it back after a lost session',
+  async (t) => {
+    const { dashboard } = t.context;
+    const page = await newPage(t);
+    await page.goto(dashboard.url);
+    await signIn(page, 'ann', 'ann');
+    await page.getByRole('button', { name: 'Deploy a stack' }).click();
+    const file = page.getByLabel('Compose file');
+    const text = 'services: {db: {image: db, environment: {PASSWORD: hunter2}}}';
+    await file.fill(text);
+
+    const { x = 0, y = 0 } = (await file.boundingBox()) ?? {};
+    await page.mouse.move(x + 200, y + 20);
+    await page.mouse.down();
+    await page.mouse.move(1, y + 20);
+    await page.mouse.up();
+    const refuse = async (leave: () => Promise<unknown>) => {
+      await Promise.all([
+        page.waitForEvent('dialog').then((question) => question.dismiss()),
+        leave(),
+      ]);
+      await file.waitFor();
+    };
+    await refuse(() => page.keyboard.press('Escape'));
+    await refuse(() => page.mouse.click(1, 1));
+    await refuse(() => page.getByRole('button', { name: 'Cancel' }).click());
+    await refuse(() => page.evaluate('history.back()'));
+    await refuse(() => page.evaluate('location.reload()'));
+
+    dashboard.people.sessions.clear();
+    const lock = opened(page, 'Sign in again');
+    await lock.waitFor();
+    const isSession = (url: string) => url.endsWith('/session');
+    const request = {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ name: 'vera', password: 'vera' }),
+    };
+    t.true(
+      await page.evaluate(`fetch('sign-in', ${JSON.stringify(request)}).then(({ ok }) => ok)`),
+    );
+    await page.waitForResponse((response) => isSession(response.url()) && response.ok());
+    t.is(await file.count(), 0);
+    t.notRegex(
+      await page.evaluate<string>('JSON.stringify([localStorage, sessionStorage, history.state])'),
+      /hunter2/,
+    );
+
+    await lock.getByLabel('Password').fill('ann');
+    await lock.getByRole('button', { name: 'Sign in' }).click();
+    t.is(await file.inputValue(), text);
+    page.once('dialog', (question) => question.accept());
+    await page.getByRole('button', { name: 'Cancel' }).click();
+    await file.waitFor({ state: 'detached' });
+    dashboard.people.sessions.clear();
+  },
+);
+
 test.serial('users can sign in, change their password and sign out', async (t) => {
   const { dashboard } = t.context;
   const page = await newPage(t);

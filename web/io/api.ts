@@ -1,5 +1,6 @@
 import { type ClusterApi, changeObject } from '../../shared/compose/apply.ts';
 import { exactInteger, parseExactJson } from '../../shared/json/integers.ts';
+import { handleSignedOut } from './unsaved.ts';
 
 /** The API path, relative to the page. */
 const API = 'api/';
@@ -147,8 +148,7 @@ async function call(path: string, options: RequestInit): Promise<Response> {
     throw new ApiError(isLate ? 'The request timed out' : 'Cannot connect to the server');
   });
   if (response.ok) return response;
-  // The session has expired. On reload, the server shows the sign-in page.
-  if (response.status === SIGNED_OUT) location.reload();
+  if (response.status === SIGNED_OUT) handleSignedOut();
   const text = await response.text();
   throw new ApiError(
     messageIn(text) || `The server returned status ${response.status}`,

@@ -1,5 +1,6 @@
 import type { OtherManager } from '../permissions.ts';
 import { pause } from './poll.ts';
+import { hasDraft } from './unsaved.ts';
 
 /** Time to wait before failing over. A manager that is only restarting is back within this time. */
 const FAILOVER_DELAY_MS = 8_000;
@@ -39,8 +40,9 @@ export async function findReachableManager(
 
 const FROM = 'from';
 
-/** Navigates to the same view on another manager. */
+/** Navigates to the same view on another manager, unless that would discard a draft. */
 export function moveTo({ url }: OtherManager): void {
+  if (hasDraft()) return;
   location.assign(`${url}/?${FROM}=${encodeURIComponent(location.host)}${location.hash}`);
 }
 

@@ -5,6 +5,10 @@ export function fetchSession(signal?: AbortSignal): Promise<SessionInfo> {
   return getPage<SessionInfo>('session', signal);
 }
 
+export function signIn(name: string, password: string): Promise<void> {
+  return postPage('sign-in', { name, password });
+}
+
 export function changePassword(current: string, wanted: string): Promise<void> {
   return postPage('password', { current, wanted });
 }

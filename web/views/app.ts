@@ -4,6 +4,7 @@ import type { Action } from '../actions.ts';
 import type { EventRow } from '../events.ts';
 import { type Overview as Seen, watchCluster, watchEvents } from '../io/feeds.ts';
 import { fetchSession as loadSession } from '../io/session.ts';
+import { confirmLeaving } from '../io/unsaved.ts';
 import { faultsOf } from '../model.ts';
 import { changeDeniedReason, type SessionInfo } from '../permissions.ts';
 import { hashOf, type PageName, parseRoute, type Route } from '../route.ts';
@@ -200,9 +201,10 @@ function OpenDialog({ route, shared }: Readonly<{ route: Route; shared: ViewCont
     case 'edit-service': {
       const stack = kind === 'edit-stack' ? id : '';
       const service = kind === 'edit-service' ? id : '';
+      const user = shared.session.caller.name;
       const taken = new Set(cluster.services.map((each) => each.stack));
       const showReleases = (name: string) => navigate({ kind: 'stack', id: name, tab: 'releases' });
-      return h(Editor, { key, stack, service, taken, close, showReleases });
+      return h(Editor, { key, stack, service, user, taken, close, showReleases });
     }
     default:
       return null;
@@ -212,7 +214,10 @@ function OpenDialog({ route, shared }: Readonly<{ route: Route; shared: ViewCont
 function useRoute(): [Route, (route: Partial<Route>) => void] {
   const [route, setRoute] = useState(() => parseRoute(location.hash));
   useEffect(() => {
-    const onChange = () => setRoute(parseRoute(location.hash));
+    const onChange = ({ oldURL }: HashChangeEvent) => {
+      if (confirmLeaving()) setRoute(parseRoute(location.hash));
+      else history.pushState(null, '', oldURL);
+    };
     addEventListener('hashchange', onChange);
     return () => removeEventListener('hashchange', onChange);
   }, []);

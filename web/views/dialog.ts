@@ -3,14 +3,22 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Action } from '../actions.ts';
 import { refresh } from '../io/feeds.ts';
 
-/** A modal dialog. The browser traps the focus in it, and Escape closes it. */
+/** A modal dialog. The browser traps the focus in it, and Escape closes it unless `canClose` returns false. */
 export function Dialog({
   label,
   kind,
   close,
+  canClose = () => true,
   children,
-}: Readonly<{ label: string; kind: string; close: () => void; children?: ComponentChildren }>) {
+}: Readonly<{
+  label: string;
+  kind: string;
+  close: () => void;
+  canClose?: () => boolean;
+  children?: ComponentChildren;
+}>) {
   const box = useRef<HTMLDialogElement>(null);
+  const isPressedOutside = useRef(false);
   useLayoutEffect(() => {
     const before = document.activeElement;
     box.current?.showModal();
@@ -22,9 +30,18 @@ export function Dialog({
       ref: box,
       class: kind,
       'aria-label': label,
-      onClose: (event: Event) => event.target === box.current && close(),
-      // A click on the backdrop has the dialog element as its target.
-      onClick: (event: MouseEvent) => event.target === box.current && box.current?.close(),
+      // Browsers do not always let a page cancel Escape, so the dialog opens again instead.
+      onClose: (event: Event) => {
+        if (event.target !== box.current) return;
+        if (canClose()) close();
+        else box.current?.showModal();
+      },
+      // A click on the backdrop has the dialog element as its target. So does a selection that ends on the backdrop.
+      onPointerDown: (event: PointerEvent) => {
+        isPressedOutside.current = event.target === box.current;
+      },
+      onClick: (event: MouseEvent) =>
+        isPressedOutside.current && event.target === box.current && box.current?.close(),
     },
     h('div', { class: 'inside' }, children),
   );

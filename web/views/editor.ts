@@ -1,17 +1,24 @@
 import { h } from 'preact';
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { noteText } from '../../shared/compose/check.ts';
+import { useEffect, useState } from 'preact/hooks';
 import type { Step } from '../../shared/compose/plan.ts';
-import { decodeText } from '../../shared/text/text.ts';
+import { sameValue } from '../../shared/model/equal.ts';
+import { type Source, sourceWith, textOf } from '../../shared/stack-edit/source.ts';
+import { type EditSession, openService, openStack, type Preview } from '../io/edit-session.ts';
 import { messageOf } from '../io/feeds.ts';
-import { deploy, loadOriginal, type Original, type Plan, planText } from '../io/stacks.ts';
+import { confirmLeaving, releaseDraft } from '../io/unsaved.ts';
 import { Dialog } from './dialog.ts';
 import { Difference } from './difference.ts';
+import { DraftLock, useDraftLock } from './draft-lock.ts';
+import { EditorFiles, FileButton, withText } from './editor-files.ts';
+import { EditorVariables } from './editor-variables.ts';
 import { Icon } from './icons.ts';
+import { Steps, VERBS } from './steps.ts';
 
 type Props = Readonly<{
   stack: string;
   service: string;
+  /** The name of the signed-in user. */
+  user: string;
   /** Existing stack names, which a new stack cannot use. */
   taken: ReadonlySet<string>;
   close: () => void;
@@ -27,58 +34,110 @@ const EXAMPLE = `services:
       replicas: 2
 `;
 
-/** Debounce delay between the last keystroke and parsing the file. */
-const DEBOUNCE_MS = 250;
+/** The stack name in the preview, until the user has entered one. */
+const UNNAMED = 'new-stack';
+/** Delay between the last keystroke and the preview, which looks up images in their registries. */
+const DEBOUNCE_MS = 400;
 
-/** A Compose file editor with a preview of the changes. Nothing is applied until the user submits the form. */
-export function Editor({ stack, service, taken, close, showReleases }: Props) {
+/** An editor for Compose files and their variables, with a preview. Nothing is applied until the user submits the form. */
+export function Editor(props: Props) {
+  const { stack, service, taken, close, showReleases } = props;
   const isNew = stack === '' && service === '';
+  const [user] = useState(props.user);
   const [name, setName] = useState(stack);
-  const [original, setOriginal] = useState<Original>();
-  const [text, setText] = useState(isNew ? EXAMPLE : '');
+  const [session, setSession] = useState<EditSession>();
+  const [edited, setDraft] = useState<Source>();
+  const [chosen, show] = useState<string>();
   const [problem, setProblem] = useState('');
-  const [activeStep, setActiveStep] = useState<Step>();
+  const [attempt, setAttempt] = useState(0);
+  const [progress, setProgress] = useState<Step | 'checking'>();
+  const [example] = useState(() => sourceWith(isNew ? EXAMPLE : ''));
+  const base = session?.base ?? example;
+  const draft = edited ?? base;
+  const shown = chosen ?? draft.Roots[0] ?? '';
+  const isLocked = useDraftLock(user, !sameValue(draft, base));
+  const nameProblem = isNew && progress === undefined ? stackNameError(name, taken) : '';
+  const target = nameProblem === '' ? name : UNNAMED;
+
+  /** Reads the cluster again, and keeps the draft. */
+  const reopen = async (from: EditSession) => {
+    const next = await from.reopen(draft);
+    setSession(next.session);
+    setDraft(next.draft);
+    setProblem(next.warning);
+    return next;
+  };
   useEffect(() => {
-    loadOriginal({ stack, service }).then(
-      (found) => {
-        setOriginal(found);
-        if (!isNew) setText(found.text);
-      },
-      (error: unknown) => setProblem(messageOf(error)),
+    if (isLocked) return;
+    let isCurrent = true;
+    const open = async () => {
+      if (!isNew && session !== undefined) {
+        // The user must not type while the draft is merged with newer files.
+        setProgress('checking');
+        await reopen(session).finally(() => setProgress(undefined));
+        return;
+      }
+      const opened = await (service ? openService(service) : openStack(target, isNew));
+      if (!isCurrent) return;
+      setSession(opened);
+      setProblem('');
+    };
+    if (isNew) setSession(undefined);
+    const timer = setTimeout(
+      () => open().catch((error: unknown) => setProblem(messageOf(error))),
+      isNew ? DEBOUNCE_MS : 0,
     );
-  }, []);
-  const debounced = useDebounced(text);
-  const nameProblem = isNew ? stackNameError(name, taken) : '';
-  const { plan, fault } = useMemo(
-    () => tryPlan({ stack: name || 'stack', service }, original, debounced),
-    [original, debounced, name],
-  );
+    return () => {
+      isCurrent = false;
+      clearTimeout(timer);
+    };
+  }, [target, isLocked, attempt]);
+  const { preview, isCurrent } = usePreview(session, draft);
   const canApply =
-    nameProblem === '' &&
-    fault === '' &&
-    debounced === text &&
-    plan !== undefined &&
-    plan.steps.length > 0;
+    nameProblem === '' && isCurrent && preview?.apply !== undefined && progress === undefined;
+
   const submit = async (event: Event) => {
     event.preventDefault();
-    if (!canApply || activeStep !== undefined) return;
-    setProblem('');
+    if (!canApply || session === undefined) return;
+    setProgress('checking');
     try {
-      if (await deploy(name, plan, setActiveStep)) showReleases(name);
+      const next = await reopen(session);
+      const fresh = await next.session.preview(next.draft);
+      if (next.warning !== '' || fresh.apply === undefined || effectOf(fresh) !== effectOf(preview))
+        throw new Error(
+          `${next.warning || 'The cluster has changed in the meantime.'} Nothing was applied. Review the changes again.`,
+        );
+      const isRelease = await fresh.apply(setProgress);
+      releaseDraft();
+      if (isRelease) showReleases(name);
       else close();
     } catch (error) {
       setProblem(messageOf(error));
-      // The deployment steps before the failure were applied, so reload the deployed state that the next diff is based
-      // on.
-      const now = await loadOriginal({ stack: name, service }).catch(() => original);
-      setOriginal(now);
-      setActiveStep(undefined);
+      setProgress(undefined);
     }
   };
+  if (isLocked) return h(DraftLock, { user });
+
+  const isReadOnly = progress !== undefined || (!isNew && session === undefined);
+  const leave = () => confirmLeaving() && close();
+  const openFile = (text: string) => {
+    const isSaved = textOf(draft, shown) === textOf(base, shown);
+    if (isSaved || confirm(`Replace your changes to ${shown}?`))
+      setDraft(withText(draft, shown, text));
+  };
+  const generate = () => {
+    if (!confirmLeaving()) return;
+    setSession(session?.generate?.());
+    setDraft(undefined);
+    show(undefined);
+  };
+  const offered = [draft.VariablesFile, ...(preview?.missingFiles ?? [])].filter(Boolean);
+  const errors = [nameProblem, ...problem.split('\n'), ...(preview?.errors ?? [])].filter(Boolean);
+  const activeStep = progress === 'checking' ? undefined : progress;
   const title = isNew ? 'Deploy a stack' : `Edit ${stack || service}`;
   return h(
     Dialog,
-    { label: title, kind: 'editor', close },
+    { label: title, kind: 'editor', close, canClose: confirmLeaving },
     h(
       'form',
       { onSubmit: submit },
@@ -91,61 +150,96 @@ export function Editor({ stack, service, taken, close, showReleases }: Props) {
             'aria-label': 'Stack name',
             placeholder: 'Stack name',
             value: name,
+            readOnly: isReadOnly,
             onInput: (event: Event) =>
               setName((event.currentTarget as HTMLInputElement).value.trim()),
           }),
-        h(FileButton, { take: setText, fail: setProblem }),
+        !isReadOnly && h(FileButton, { take: openFile, fail: setProblem }),
         h(
           'button',
-          { type: 'button', class: 'close', 'aria-label': 'Close', onClick: close },
+          { type: 'button', class: 'close', 'aria-label': 'Close', onClick: leave },
           h(Icon, { name: 'close' }),
         ),
       ),
-      h('textarea', {
-        'aria-label': 'Compose file',
-        spellcheck: false,
-        value: text,
-        onInput: (event: Event) => setText((event.currentTarget as HTMLTextAreaElement).value),
+      h(EditorFiles, {
+        draft,
+        shown,
+        offered: service ? undefined : offered,
+        isReadOnly,
+        show,
+        change: setDraft,
+        generate: session?.generate && generate,
       }),
       h(
         'div',
-        { class: 'review', 'aria-live': 'polite' },
+        { class: 'review' },
+        session?.notices.map((text) => h('p', { key: text, class: 'hint' }, text)),
+        service === '' &&
+          h(EditorVariables, { draft, base: session?.base, isReadOnly, change: setDraft }),
         h('h3', null, 'Changes'),
-        [nameProblem, fault, problem]
-          .filter((each) => each !== '')
-          .map((each) => h('p', { key: each, class: 'problem', role: 'alert' }, each)),
-        fault === '' && plan && h(Steps, { plan, doing: activeStep }),
-        fault === '' &&
-          plan &&
-          !isNew &&
-          plan.difference.length > 0 &&
-          h(Difference, { lines: plan.difference }),
+        [...new Set(errors)].map((each) =>
+          h('p', { key: each, class: 'problem', role: 'alert' }, each),
+        ),
+        preview?.changes && h(Steps, { plan: preview.changes, doing: activeStep }),
+        !isNew &&
+          Boolean(preview?.changes?.difference.length) &&
+          h(Difference, { lines: preview?.changes?.difference ?? [] }),
       ),
       h(
         'footer',
         null,
-        h('button', { type: 'button', onClick: close }, 'Cancel'),
+        h(
+          'span',
+          { class: 'quiet checking', role: 'status' },
+          !isCurrent && problem === '' && 'Checking…',
+        ),
+        (problem !== '' || Boolean(preview?.errors.length)) &&
+          h('button', { type: 'button', onClick: () => setAttempt(attempt + 1) }, 'Check again'),
+        h('button', { type: 'button', onClick: leave }, 'Cancel'),
         h(
           'button',
-          { type: 'submit', class: 'main', disabled: !canApply || activeStep !== undefined },
-          activeStep === undefined
-            ? isNew
+          { type: 'submit', class: 'main', disabled: !canApply },
+          activeStep
+            ? `${VERBS[activeStep.kind].now} ${activeStep.name}…`
+            : isNew
               ? 'Deploy'
-              : 'Apply'
-            : `${VERBS[activeStep.kind].now} ${activeStep.name}…`,
+              : 'Apply',
         ),
       ),
     ),
   );
 }
 
-function useDebounced(text: string): string {
-  const [debounced, setDebounced] = useState(text);
+/** Returns the most recent preview, and whether it belongs to the given session and draft. */
+function usePreview(session: EditSession | undefined, draft: Source) {
+  const [last, setLast] =
+    useState<Readonly<{ session: EditSession; draft: Source; preview: Preview }>>();
   useEffect(() => {
-    const timer = setTimeout(() => setDebounced(text), DEBOUNCE_MS);
-    return () => clearTimeout(timer);
-  }, [text]);
-  return debounced;
+    if (session === undefined) return;
+    let isCurrent = true;
+    const run = async () => {
+      const preview = await session
+        .preview(draft)
+        .catch((error: unknown) => ({ errors: [messageOf(error)], missingFiles: [] }));
+      if (isCurrent) setLast({ session, draft, preview });
+    };
+    const timer = setTimeout(run, last?.session === session ? DEBOUNCE_MS : 0);
+    return () => {
+      isCurrent = false;
+      clearTimeout(timer);
+    };
+  }, [session, draft]);
+  return { preview: last?.preview, isCurrent: last?.draft === draft && last.session === session };
+}
+
+/** Returns a string that is equal for two previews with the same changes. */
+function effectOf({ changes }: Preview): string {
+  const lines = changes?.difference.filter(({ kind }) => kind === 'added' || kind === 'removed');
+  return JSON.stringify([
+    changes?.steps.map(({ kind, name }) => [kind, name]),
+    lines,
+    changes?.summary,
+  ]);
 }
 
 function stackNameError(name: string, taken: ReadonlySet<string>): string {
@@ -154,73 +248,4 @@ function stackNameError(name: string, taken: ReadonlySet<string>): string {
     return 'A stack name can only contain letters, digits, “-” and “_”.';
   }
   return taken.has(name) ? `A stack named ${name} already exists. Edit that stack instead.` : '';
-}
-
-function tryPlan(
-  subject: Readonly<{ stack: string; service: string }>,
-  original: Original | undefined,
-  text: string,
-): Readonly<{ plan: Plan | undefined; fault: string }> {
-  if (original === undefined || text === '') return { plan: undefined, fault: '' };
-  try {
-    const stack = subject.service === '' ? subject.stack : '';
-    return { plan: planText({ ...subject, stack }, original, text), fault: '' };
-  } catch (error) {
-    return { plan: undefined, fault: messageOf(error) };
-  }
-}
-
-const VERBS = {
-  'create-network': { will: 'Create network', now: 'Creating network' },
-  'create-secret': { will: 'Create secret', now: 'Creating secret' },
-  'create-config': { will: 'Create config', now: 'Creating config' },
-  'create-volume': { will: 'Create volume', now: 'Creating volume' },
-  'expand-volume': { will: 'Expand volume', now: 'Expanding volume' },
-  create: { will: 'Create', now: 'Creating' },
-  update: { will: 'Update', now: 'Updating' },
-  remove: { will: 'Remove', now: 'Removing' },
-} as const;
-
-export function Steps({ plan, doing }: Readonly<{ plan: Plan; doing: Step | undefined }>) {
-  return h(
-    'ul',
-    { class: 'steps' },
-    plan.steps.length === 0 && h('li', { class: 'quiet' }, 'No changes.'),
-    plan.steps.map((step) =>
-      h(
-        'li',
-        {
-          key: `${step.kind}-${step.name}`,
-          class: step === doing ? `${step.kind} doing` : step.kind,
-        },
-        h('strong', null, VERBS[step.kind].will),
-        ` ${step.name}`,
-        step.kind === 'update' &&
-          h('small', null, step.replaces ? 'replaces its tasks' : 'its tasks keep running'),
-      ),
-    ),
-    plan.notes.map((note) => h('li', { key: note.path, class: 'quiet' }, noteText(note))),
-  );
-}
-
-/** A button that loads a local file. It accepts any line endings, byte order mark and code page. */
-function FileButton({
-  take,
-  fail,
-}: Readonly<{ take: (text: string) => void; fail: (problem: string) => void }>) {
-  const input = useRef<HTMLInputElement>(null);
-  const onChange = async () => {
-    const file = input.current?.files?.[0];
-    if (file === undefined) return;
-    try {
-      take(decodeText(new Uint8Array(await file.arrayBuffer())).text);
-      fail('');
-    } catch (error) {
-      fail(`${file.name}: ${messageOf(error)}`);
-    }
-  };
-  return [
-    h('input', { ref: input, type: 'file', hidden: true, accept: '.yaml,.yml,.json', onChange }),
-    h('button', { type: 'button', onClick: () => input.current?.click() }, 'Open a file…'),
-  ];
 }

@@ -1,7 +1,7 @@
 import { h } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { messageOf } from '../io/feeds.ts';
-import { deploy, loadOriginal, type Original, planTree } from '../io/stacks.ts';
+import { applyPlan, loadOriginal, type Original, planTree } from '../io/service-edit.ts';
 import { EMPTY_FORM, fileOfForm, type ServiceForm } from '../new-service.ts';
 import { Dialog, field } from './dialog.ts';
 
@@ -13,20 +13,17 @@ export function NewService({ close }: Readonly<{ close: () => void }>) {
   const [original, setOriginal] = useState<Original>({
     text: '',
     networks: new Set(),
-    files: new Set(),
   });
   const [problem, setProblem] = useState('');
   const [isBusy, setBusy] = useState(false);
   useEffect(() => {
-    loadOriginal({ stack: '', service: '' }).then(setOriginal, (error: unknown) =>
-      setProblem(messageOf(error)),
-    );
+    loadOriginal('').then(setOriginal, (error: unknown) => setProblem(messageOf(error)));
   }, []);
   const submit = async (event: Event) => {
     event.preventDefault();
     setBusy(true);
     try {
-      await deploy('', planTree(original, fileOfForm(form)), () => undefined);
+      await applyPlan(planTree(original, fileOfForm(form)), () => undefined);
       close();
     } catch (error) {
       // Strip the Compose line number and path from the message, because the form has neither.

@@ -9,6 +9,7 @@ import { ALL_COMPOSE, type Meaning, type MeaningOf } from '../../../shared/compo
 import { childOf, type Node } from '../../../shared/compose/node.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Project } from '../../../shared/stack/client.ts';
+import type { ProjectInputs } from '../../../shared/stack-edit/capture.ts';
 import { fileReason } from '../../../shared/text/io/text-file.ts';
 import { decodeText } from '../../../shared/text/text.ts';
 import { inputFile } from '../../files/io/input-file.ts';
@@ -27,9 +28,16 @@ export type ProjectFiles = ProjectNames &
     directory: string;
     /** `stack` is the value of `COMPOSE_PROJECT_NAME` in the files. */
     load(meaningOf?: MeaningOf, stack?: string): Project;
+    /** The files that have been read so far. Each call of `load` can add some. */
+    inputs: ProjectInputs;
   }>;
 
-type Parsed = Readonly<{ roots: readonly Node[]; directory: string }>;
+type Parsed = Readonly<{
+  roots: readonly Node[];
+  directory: string;
+  /** The absolute path and the text of each file. */
+  texts: readonly (readonly [string, string])[];
+}>;
 
 /** Stands for a required variable that is not set. No variable of the environment can contain this character. */
 const MISSING = '\0';
@@ -67,6 +75,21 @@ export async function readProject(
   const project = variablesIn(own.directory, envFiles, 'compose');
   const { name, fileName } = namesOf(own, project);
 
+  const [composeFiles, otherFiles] = [new Map(own.texts), new Map<string, string>()];
+  const inputs: ProjectInputs = {
+    directory: own.directory,
+    roots: own.texts.map(([path]) => path),
+    composeFiles,
+    otherFiles,
+    variablesFiles: variablesFiles(own.directory, envFiles, 'compose').map((path) => resolve(path)),
+    profiles,
+  };
+  const recorded = (files: Map<string, string>, path: string) => {
+    const text = readComposeText(path);
+    files.set(path, text);
+    return text;
+  };
+
   const load = (meaningOf: MeaningOf = ALL_COMPOSE, stack = name): Project => {
     const variables: Variables = { ...project, COMPOSE_PROJECT_NAME: stack };
     const unset = new Map<string, Note>();
@@ -78,8 +101,8 @@ export async function readProject(
         .map((profile) => profile.trim())
         .filter(Boolean),
       files: {
-        parse: (path, base) => parseYaml(readComposeText(path), path, base),
-        text: optionalText,
+        parse: (path, base) => parseYaml(recorded(composeFiles, path), path, base),
+        text: (path) => (existsSync(path) ? recorded(otherFiles, path) : undefined),
       },
       unset: (variable, location) => {
         const text = `variable ${variable} is not set: defaulting to an empty string. Set it in .env or in the environment`;
@@ -94,7 +117,7 @@ export async function readProject(
     const shared = isMixed ? { ...variables, ...swarm.variables } : variables;
     return { ...loaded, notes: [...unset.values(), ...loaded.notes], variables: shared };
   };
-  return { name, fileName, directory: own.directory, load };
+  return { name, fileName, directory: own.directory, load, inputs };
 }
 
 /**
@@ -127,12 +150,14 @@ async function parsed(paths: readonly string[]): Promise<Parsed> {
   const [first = '-'] = paths;
   const directory = first === '-' ? process.cwd() : dirname(resolve(first));
   const roots: Node[] = [];
+  const texts: [string, string][] = [];
   for (const path of paths) {
     const { text } = await inputFile(path);
+    texts.push([resolve(path === '-' ? 'standard input' : path), text]);
     // As in Compose, each document of a file overrides the previous one.
     roots.push(...parseYamlDocuments(text, path === '-' ? 'standard input' : path, directory));
   }
-  return { roots, directory };
+  return { roots, directory, texts };
 }
 
 function namesOf({ roots, directory }: Parsed, variables: Variables): ProjectNames {
@@ -153,15 +178,8 @@ function variablesIn(
   meaning: Meaning,
   missing?: string,
 ): Variables {
-  const { COMPOSE_ENV_FILES = '', COMPOSE_DISABLE_ENV_FILE = '' } =
-    meaning === 'swarm' ? {} : process.env;
-  const named = envFiles.length > 0 ? envFiles : COMPOSE_ENV_FILES.split(',').filter(Boolean);
-  // A directory named `.env` is usually a Python environment.
-  const hasDefault =
-    !/^(1|t|true)$/i.test(COMPOSE_DISABLE_ENV_FILE) &&
-    statSync(`${directory}/.env`, { throwIfNoEntry: false })?.isDirectory() === false;
   let found: Variables = {};
-  for (const path of named.length === 0 && hasDefault ? [`${directory}/.env`] : named) {
+  for (const path of variablesFiles(directory, envFiles, meaning)) {
     const text = readComposeText(path);
     const earlier = found;
     found = {
@@ -170,6 +188,22 @@ function variablesIn(
     };
   }
   return { ...found, ...process.env };
+}
+
+/** Returns the env files that supply the variables of a project. */
+function variablesFiles(
+  directory: string,
+  envFiles: readonly string[],
+  meaning: Meaning,
+): readonly string[] {
+  const { COMPOSE_ENV_FILES = '', COMPOSE_DISABLE_ENV_FILE = '' } =
+    meaning === 'swarm' ? {} : process.env;
+  const named = envFiles.length > 0 ? envFiles : COMPOSE_ENV_FILES.split(',').filter(Boolean);
+  // A directory named `.env` is usually a Python environment.
+  const hasDefault =
+    !/^(1|t|true)$/i.test(COMPOSE_DISABLE_ENV_FILE) &&
+    statSync(`${directory}/.env`, { throwIfNoEntry: false })?.isDirectory() === false;
+  return named.length === 0 && hasDefault ? [`${directory}/.env`] : named;
 }
 
 /** Derives a project name from a directory name, as Docker Compose does. */
@@ -182,10 +216,6 @@ function projectName(directory: string): string {
 function defaultFiles(): readonly string[] {
   const found = DEFAULT_FILES.find(([name]) => existsSync(name)) ?? [];
   return found.filter((name) => existsSync(name));
-}
-
-function optionalText(path: string): string | undefined {
-  return existsSync(path) ? readComposeText(path) : undefined;
 }
 
 function readComposeText(path: string): string {

@@ -1,12 +1,6 @@
 import { scrypt } from 'node:crypto';
 import { promisify } from 'node:util';
-
-/**
- * These scrypt parameters cost about 80 ms per hash. This keeps users who can list secrets from brute-forcing a short
- * password from its version.
- */
-const COST = { N: 2 ** 15, r: 8, p: 1, maxmem: 64 * 2 ** 20 };
-const BYTES = 5;
+import { CONTENT_VERSION_BYTES, contentSalt, SCRYPT_COST } from '../../../shared/shipped/format.ts';
 
 /** Returns a short hash that identifies the content of a secret or config in its name and labels. */
 export async function contentVersion(
@@ -14,6 +8,8 @@ export async function contentVersion(
   template: string,
   data: Uint8Array,
 ): Promise<string> {
-  const derive = promisify<Uint8Array, string, number, typeof COST, Buffer>(scrypt);
-  return (await derive(data, `shoal ${name} ${template}`, BYTES, COST)).toString('hex');
+  const derive = promisify<Uint8Array, string, number, typeof SCRYPT_COST, Buffer>(scrypt);
+  return (
+    await derive(data, contentSalt(name, template), CONTENT_VERSION_BYTES, SCRYPT_COST)
+  ).toString('hex');
 }

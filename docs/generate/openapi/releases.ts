@@ -1,5 +1,5 @@
 import { returns, type Section } from './operation.ts';
-import { array, boolean, integer, object, oneOf, ref, string } from './schema.ts';
+import { array, boolean, integer, object, oneOf, ref, string, stringMap } from './schema.ts';
 import { CHANGES, READS } from './services.ts';
 
 const SPECS = { 'specs?': boolean('Includes the specs of the services.') };
@@ -34,6 +34,7 @@ const DEPLOYMENT = object({
     }),
     'The dependencies between the services.',
   ),
+  'Source?': ref('StackSource'),
   'Atomic?': boolean('Rolls back all services if one fails.'),
   'ExpiresInMs?': integer('The time until the stack is removed. 0 makes it permanent.'),
   ...COMMON,
@@ -50,6 +51,16 @@ export const RELEASES: Section = {
   name: 'Releases',
   description: 'The deployments and rollbacks of stacks. See docs/guides/releases.md.',
   schemas: {
+    StackSource: object({
+      Directory: string("The project's directory on the client."),
+      Roots: array(string(), 'The names of the files that are merged, in order.'),
+      Files: stringMap('The Compose files before interpolation, by name.'),
+      Profiles: array(string()),
+      VariablesFile: string('The name of the env file that supplies variables, if any.'),
+      Generated: boolean('Whether the file was first generated from running services.'),
+      Variables: stringMap('Override the variables of `VariablesFile`. Stored in a secret.'),
+      EnvFiles: stringMap('All other files, by name. Stored in the same secret.'),
+    }),
     Release: object({
       Stack: string(),
       Number: integer(),
@@ -84,6 +95,11 @@ export const RELEASES: Section = {
         object({ Name: string(), Text: string(), Notice: string() }),
         'The services that a release in progress waits for.',
       ),
+      'Needs?': array(
+        object({ Service: string(), On: string(), Until: string(), Optional: boolean() }),
+        'The dependencies between the services, if `source` is set.',
+      ),
+      'Source?': ref('StackSource'),
     }),
   },
   operations: {
@@ -98,7 +114,12 @@ export const RELEASES: Section = {
       id: 'ReleaseInspect',
       summary: 'Inspect a release',
       ...READS,
-      query: SPECS,
+      query: {
+        ...SPECS,
+        'source?': boolean(
+          'Includes the dependencies. If you can change all services and secrets of the stack, also includes the Compose files and variables.',
+        ),
+      },
       responses: returns('The release.', ref('Release')),
     },
     'POST /stacks/{name}/releases': {

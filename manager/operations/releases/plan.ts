@@ -44,7 +44,9 @@ export type Plan = Readonly<{
   kind: ReleaseKind;
   state?: ReleaseState;
 }> &
-  Partial<Pick<Release, 'needs' | 'atomic' | 'rollbackTo' | 'warnings' | 'failedService'>>;
+  Partial<
+    Pick<Release, 'needs' | 'atomic' | 'rollbackTo' | 'warnings' | 'failedService' | 'sourceId'>
+  >;
 
 /** Returns the entry of a service that a release does not change. */
 export function keptEntry(name: string, live: Service | undefined, newest?: Release): Entry {

@@ -2,7 +2,8 @@
 import {
   Release,
   type ReleaseService,
-  type ReleaseSpec,
+  type ReleaseSource,
+  ReleaseSpec,
   type ServiceSpec,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
@@ -75,6 +76,15 @@ export class Recorder {
     await writer.write([REQUIRE_RELEASES, ...tail, ...last]);
   }
 
+  /** Returns the id of the record with a source, which `write` stores if it is new. */
+  sourceIdOf(source: ReleaseSource): string {
+    const found = this.#byName.get(undefined)?.find((record) => sameValue(record.source, source));
+    if (found !== undefined) return found.id;
+    const id = newId(this.#random);
+    this.#added.set(id, { ...ReleaseSpec.create(), id, stack: this.#stack, source });
+    return id;
+  }
+
   /** Returns the id of the record with a spec, which `write` stores if it is new. */
   idOf(service: ServiceSpec | undefined): string {
     if (service === undefined) return '';
@@ -82,14 +92,14 @@ export class Recorder {
     const known = this.#byName.get(service.name) ?? [];
     const found = known.find((record) => sameValue(record.service, service));
     if (found !== undefined) return found.id;
-    const record = { id: newId(this.#random), meta: undefined, stack, service, config: undefined };
+    const record = { ...ReleaseSpec.create(), id: newId(this.#random), stack, service };
     this.#byName.set(service.name, [...known, record]);
     // A config's copy precedes the spec, so that a stored spec always has its copies.
     for (const { configId } of service.task?.container?.configs ?? []) {
       const id = configRecordId(stack, configId);
       const config = this.#view.get('config', configId)?.spec;
       if (config !== undefined && this.#view.get('releaseSpec', id) === undefined)
-        this.#added.set(id, { id, meta: undefined, stack, service: undefined, config });
+        this.#added.set(id, { ...ReleaseSpec.create(), id, stack, config });
     }
     this.#added.set(record.id, record);
     return record.id;

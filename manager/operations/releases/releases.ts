@@ -1,7 +1,7 @@
 import type { Caller } from '../../../shared/access/caller.ts';
 import { MAX_EXPIRY_MS, noteProblem } from '../../../shared/deploy/limits.ts';
 import type { ReleaseState } from '../../../shared/docker/api/release.ts';
-import { ShoalError } from '../../../shared/errors.ts';
+import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import { type Release, Service, type ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
   type CancelReleaseRequest,
@@ -20,23 +20,26 @@ import {
 } from '../../../shared/gen/shoal/v1/releases.ts';
 import { preStartSteps, stepTimeoutMs } from '../../../shared/model/service/pre-start.ts';
 import { blockingNode, unsupportedMessage } from '../../../shared/version-gates/support.ts';
+import type { Feature } from '../../../shared/version-gates/table.ts';
 import type { AuditTrail } from '../../api/audit/audit-log.ts';
 import type { Control } from '../../api/control/control.ts';
 import type { ControlDeps } from '../../api/control/deps.ts';
 import { checkPermission, subjectOf } from '../../api/control/permissions/method-permissions.ts';
 import type { NodeListeners } from '../../api/control/permissions/rules.ts';
 import { invalid, precondition } from '../../model/errors.ts';
-import { isRunning, kindOf, REQUIRE_RELEASES, stateOf } from '../../model/releases.ts';
+import { isRunning, kindOf, stateOf } from '../../model/releases.ts';
 import { createAction, toStoreObject, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import {
   type Actor,
   authorOf,
   canChange,
+  type Draft,
   draftOf,
   isAuthorized,
   subjectOfSpec,
 } from './changes.ts';
+import { checkSource, storeSource } from './compose-files.ts';
 import { dataRefusals, entriesOf, planDeployment } from './deployment.ts';
 import { reportActions } from './effects.ts';
 import {
@@ -76,11 +79,14 @@ export class Releases {
 
   async list(request: ListReleasesRequest, signal?: AbortSignal): Promise<ListReleasesResponse> {
     const { store, consensus } = this.#deps;
-    const { stack, number, withSpecs } = request;
+    const { stack, number, withSpecs, withSource } = request;
     await consensus.readBarrier(signal);
     const releases = historyOf(store, stack).flatMap((release, index) => {
       if (number !== 0 && release.number !== number) return [];
-      return statusOf(store, this.#caller, release, { isNewest: index === 0, withSpecs }) ?? [];
+      return (
+        statusOf(store, this.#caller, release, { isNewest: index === 0, withSpecs, withSource }) ??
+        []
+      );
     });
     return { releases };
   }
@@ -243,7 +249,8 @@ async function create(
   const { stack, note, allowDowntime, plan: wanted } = request;
   const { store, writer, clock, random } = deps;
   const { caller } = actor;
-  checkGate(store);
+  checkGate(store, 'stack-releases');
+  if (request.source) checkGate(store, 'stack-sources');
   const history =
     wanted?.$case === 'rollback' ? readableHistory(store, caller, stack) : historyOf(store, stack);
   const [newest] = history;
@@ -257,7 +264,11 @@ async function create(
   const planned = deployment
     ? await planDeployment(draftOf(files), actor, deployment, facts)
     : await planRollback(files, draftOf(files), actor, history, { ...rollback, found });
-  const plan = allowDowntime ? watchingUpdates(planned) : planned;
+  const recorder = new Recorder(files.store, random, stack);
+  const plan = {
+    ...(allowDowntime ? watchingUpdates(planned) : planned),
+    ...(deployment && (await sourceFields(files, actor, recorder, request, planned))),
+  };
   const timeoutMs = request.timeoutMs + (request.addsStepTimeouts ? stepsTimeoutMs(plan) : 0);
   checkAuthor(store, caller, plan, newest, expiresAtMs);
   // The override applies to all services of the stack.
@@ -269,11 +280,13 @@ async function create(
   };
 
   if (newest !== undefined && isRedundant(store, plan, newest, { timeoutMs, allowDowntime })) {
-    if (expiresAtMs !== newest.expiresAtMs)
-      await writer.write([REQUIRE_RELEASES, updateAction('release', { ...newest, expiresAtMs })]);
+    // The files can change without an effect on the services, as with a new comment.
+    const sourceId = (ownsAll(caller, plan) && plan.sourceId) || newest.sourceId;
+    const update = updateAction('release', { ...newest, expiresAtMs, sourceId });
+    if (expiresAtMs !== newest.expiresAtMs || sourceId !== newest.sourceId)
+      await recorder.write(writer, files.actions, [update]);
     return { release: isRunning(newest) ? statusFor(newest.id) : undefined };
   }
-  const recorder = new Recorder(files.store, random, stack);
   const baseline = newest === undefined ? baselineOf(plan) : undefined;
   const fields = { author: authorOf(caller), note, timeoutMs, expiresAtMs, allowDowntime };
   const number = (newest?.number ?? (baseline ? 1 : 0)) + 1;
@@ -295,6 +308,31 @@ async function create(
   return { release: statusFor(release.id) };
 }
 
+/** Stores the source of a deployment. If that is refused, the deployment continues with a warning. */
+async function sourceFields(
+  files: Draft,
+  actor: Actor,
+  recorder: Recorder,
+  { stack, source }: CreateReleaseRequest,
+  plan: Plan,
+): Promise<Pick<Plan, 'sourceId' | 'warnings'>> {
+  // Other users later edit these files, so they must come from someone who controls all services.
+  if (source === undefined || !ownsAll(actor.caller, plan)) return {};
+  try {
+    return { sourceId: await storeSource(files, actor, recorder, stack, source) };
+  } catch (error) {
+    if (!isShoalError(error)) throw error;
+    const warning = `the Compose files are not stored for the dashboard: ${error.message}`;
+    return { warnings: [...(plan.warnings ?? []), warning] };
+  }
+}
+
+function ownsAll(caller: Caller, { entries }: Plan): boolean {
+  return entries
+    .flatMap(({ spec, live }) => spec ?? live?.spec ?? [])
+    .every((spec) => canChange(caller, spec));
+}
+
 /** Makes a release wait for all unfinished updates of its stack, because its override ends with it. */
 function watchingUpdates(plan: Plan): Plan {
   const entries = plan.entries.map((one) =>
@@ -310,23 +348,24 @@ function stepsTimeoutMs({ kind, entries }: Plan): number {
   return kind === 'deploy' ? Math.max(0, ...entries.map(totalMs)) : 0;
 }
 
-function checkRequest({ stack, note, timeoutMs, plan }: CreateReleaseRequest): void {
+function checkRequest({ stack, note, timeoutMs, plan, source }: CreateReleaseRequest): void {
   if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$/.test(stack))
     throw invalid('invalid stack name: use up to 128 letters, digits, ".", "-" and "_"');
   const problem = noteProblem(note);
   if (problem !== undefined) throw invalid(problem);
   if (timeoutMs < 0) throw invalid('the timeout cannot be negative');
   if (plan === undefined) throw invalid('the request has neither a deployment nor a rollback');
+  if (source !== undefined) checkSource(source);
   const expiresInMs = plan.$case === 'deployment' ? (plan.value.expiresInMs ?? 0) : 0;
   if (expiresInMs < 0 || expiresInMs > MAX_EXPIRY_MS)
     throw invalid('the expiry must be in the future, and at most ten years away');
 }
 
 /** Like the dry run of a deployment, ignores a node that has not reported its features yet. */
-function checkGate(view: ReadView): void {
+function checkGate(view: ReadView, feature: Feature): void {
   const nodes = [...view.all('node')].filter(({ description }) => description !== undefined);
-  const node = blockingNode(nodes, 'stack-releases');
-  if (node !== undefined) throw precondition(unsupportedMessage(node, 'stack-releases'));
+  const node = blockingNode(nodes, feature);
+  if (node !== undefined) throw precondition(unsupportedMessage(node, feature));
 }
 
 function readableHistory(view: ReadView, caller: Caller, stack: string): Release[] {

@@ -7,6 +7,7 @@ import {
   SHIPPED_LABEL,
   SIGN_IN_LABEL,
   STACK_LABEL,
+  STACK_VARIABLES_LABEL,
   VERSION_LABEL,
 } from '../../../shared/labels/names.ts';
 import { removeFile } from '../../api/control/files.ts';
@@ -30,8 +31,8 @@ export function historyRemoval(view: ReadView, stack: string): StoreAction[] {
 }
 
 /**
- * Removes the releases that are not retained, and the records, configs
- * and shipped files that only they used. The history of a removed stack is dropped, but its files are left to the
+ * Removes the releases that are not retained, and the records, configs,
+ * variables and shipped files that only they used. The history of a removed stack is dropped, but its files are left to the
  * client that removes the stack.
  */
 export async function collect(
@@ -61,6 +62,11 @@ export async function collect(
     ...dropped.map(({ id }) => removeAction('release', id)),
     ...unused.map(({ id }) => removeAction('releaseSpec', id)),
   ]);
+  const needed = new Set([...used].map((id) => store.get('releaseSpec', id)?.source?.secretId));
+  for (const { id, spec } of objectsOf(store, 'secret', stack)) {
+    if (spec?.labels[STACK_VARIABLES_LABEL] !== undefined && !needed.has(id))
+      await unlessRefused(() => removeFile(draft, 'secret', id));
+  }
   const specs = unused.map(({ service }) => service);
   for (const id of new Set(specs.flatMap(configIds))) {
     const labels = store.get('config', id)?.spec?.labels ?? {};
@@ -93,7 +99,8 @@ function retainedReleases(view: ReadView, history: readonly Release[], keep: num
 /** Returns the ids of the records that the releases use. */
 function recordsOf(view: ReadView, releases: readonly Release[]): Set<string> {
   const used = new Set<string>();
-  for (const { stack, services } of releases) {
+  for (const { stack, services, sourceId } of releases) {
+    used.add(sourceId);
     for (const id of services.flatMap((one) => [one.specId, one.baseSpecId, one.undoSpecId])) {
       used.add(id);
       for (const configId of configIds(view.get('releaseSpec', id)?.service))

@@ -70,7 +70,8 @@ export async function planRollback(
     allowsEmpty: allowEmptyVolumes,
     isUndo: false,
   });
-  const plan = { ...planned, kind: 'rollback', rollbackTo: target.number } as const;
+  const { number: rollbackTo, sourceId } = target;
+  const plan = { ...planned, kind: 'rollback', rollbackTo, sourceId } as const;
   if (rehearsal === undefined) {
     const failures = obstacles.map(
       ({ entry, error }) => `${entry.name}: the rollback would be refused: ${error.message}`,
@@ -125,10 +126,12 @@ export async function planUndo(
   // A change that will be refused comes last, so that the other services still return.
   const refused = new Set(refusals.map(({ entry }) => entry.name));
   entries.sort((a, b) => Number(refused.has(a.name)) - Number(refused.has(b.name)));
+  const restored = history.find((one) => stateOf(one) === 'deployed');
   return {
     kind: 'undo',
     entries,
-    rollbackTo: history.find((one) => stateOf(one) === 'deployed')?.number ?? 0,
+    rollbackTo: restored?.number ?? 0,
+    sourceId: restored?.sourceId ?? '',
     failedService: omitted[0]?.entry.name ?? '',
     warnings: [
       ...planned.warnings,

@@ -9,17 +9,20 @@ import { isRunning, stateOf } from '../../model/releases.ts';
 import { toStoreObject } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { subjectOfSpec } from './changes.ts';
+import { canReadSource, declaredNeeds, sourceOf } from './compose-files.ts';
 import { handoversIn } from './handovers.ts';
 import { modifiedServices, specOf } from './history.ts';
 import { observe } from './observe.ts';
 import { waitOf } from './step.ts';
+
+type StatusOptions = Readonly<{ isNewest: boolean; withSpecs: boolean; withSource?: boolean }>;
 
 /** Returns a release without the services that the caller is not allowed to read, or undefined if none is left. */
 export function statusOf(
   view: ReadView,
   caller: Caller,
   release: Release,
-  { isNewest, withSpecs }: Readonly<{ isNewest: boolean; withSpecs: boolean }>,
+  { isNewest, withSpecs, withSource }: StatusOptions,
 ): ReleaseStatus | undefined {
   const ofStack = subjectOf(view, toStoreObject('release', release));
   const isReadable = (name: string, specId = '') => {
@@ -55,12 +58,14 @@ export function statusOf(
     release.message === '' ||
     stateOf(release) === 'cancelled' ||
     visible.has(release.failedService);
+  const showsSource = withSource === true && canReadSource(view, caller, release);
   return {
+    source: showsSource ? sourceOf(view, release) : undefined,
     release: {
       ...release,
       services,
       author: ReleaseAuthor.fromPartial({ name: release.author?.name ?? '' }),
-      needs: [],
+      needs: withSource && isComplete ? declaredNeeds(view, release) : [],
       warnings: release.warnings.filter(
         (text) => isComplete || visible.has(text.split(/[ ,:]/)[0] ?? ''),
       ),

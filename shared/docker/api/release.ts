@@ -1,3 +1,4 @@
+import type { StringMap } from './common.ts';
 import type { ServiceSpecJson } from './service-spec.ts';
 
 export type ReleaseState =
@@ -40,6 +41,28 @@ export type ReleaseJson = Readonly<{
   Modified: readonly string[];
   /** The services that a release in progress waits for. */
   Waiting: readonly Readonly<{ Name: string; Text: string; Notice: string }>[];
+  /** The dependencies between the services. Present if the source was requested and the release has any. */
+  Needs?: readonly Readonly<{ Service: string; On: string; Until: string; Optional: boolean }>[];
+  /** Present if it was requested, the release has one, and the caller can change the whole stack. */
+  Source?: StackSourceJson;
+}>;
+
+/** The files and variables from which a deployment was computed. File names are relative to `Directory` if possible. */
+export type StackSourceJson = Readonly<{
+  Directory: string;
+  /** The names of the files that are merged, in order. */
+  Roots: readonly string[];
+  /** The Compose files before interpolation, including those of `include` and `extends`. */
+  Files: StringMap;
+  Profiles: readonly string[];
+  /** The name of the env file that supplies variables, which need not exist. Empty if no file does. */
+  VariablesFile: string;
+  /** Whether the file was first generated from running services. */
+  Generated: boolean;
+  /** The variables that override those of `VariablesFile`. They are stored in a secret. */
+  Variables: StringMap;
+  /** All files other than Compose files. They are stored in the same secret. */
+  EnvFiles: StringMap;
 }>;
 
 export type ReleaseServiceJson = Readonly<{

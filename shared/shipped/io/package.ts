@@ -1,5 +1,6 @@
 // Packs an archive into the value of a secret. A small archive is the value itself. A large archive is encrypted and
 // stored outside the Raft log as a blob, and the value holds only its key.
+
 import { createCipheriv, createDecipheriv, createHash, scrypt } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
@@ -11,22 +12,17 @@ import {
   type ShippedEntry,
   type ShippedPackage,
 } from '../archive.ts';
+import { FORMAT, KEY_BYTES, SCRYPT_COST, shippedSalt, VERSION_BYTES } from '../format.ts';
 
 /** Maximum compressed size of an archive that is stored in its secret. */
 const MAX_INLINE_BYTES = 64 << 10;
 /** Compression can enlarge data that is already compressed. */
 export const MAX_BLOB_BYTES = MAX_ARCHIVE_BYTES + (1 << 20);
 
-/** The first byte of a secret's value. */
-const FORMAT = { inline: 1, key: 2 } as const;
 const CIPHER = 'aes-256-gcm';
-const KEY_BYTES = 32;
 const TAG_BYTES = 16;
-const VERSION_BYTES = 8;
 /** The key is derived from the plaintext, so no key encrypts two different plaintexts and the nonce can be fixed. */
 const NONCE = Buffer.alloc(12);
-/** The version and the blob are not confidential, so the cost keeps them from revealing a short password in a file. */
-const COST = { N: 2 ** 15, r: 8, p: 1, maxmem: 64 << 20 };
 
 export const digestOf = (data: Uint8Array) => createHash('sha256').update(data).digest('hex');
 
@@ -38,9 +34,9 @@ export async function pack(
   const archive = encodeArchive(entries);
   const compressed = await promisify(gzip)(archive);
   const isInline = compressed.length <= MAX_INLINE_BYTES;
-  const derive = promisify<string, string, number, typeof COST, Buffer>(scrypt);
+  const derive = promisify<string, string, number, typeof SCRYPT_COST, Buffer>(scrypt);
   const digest = digestOf(isInline ? archive : compressed);
-  const derived = await derive(digest, `shoal shipped ${salt}`, KEY_BYTES + VERSION_BYTES, COST);
+  const derived = await derive(digest, shippedSalt(salt), KEY_BYTES + VERSION_BYTES, SCRYPT_COST);
   const [key, version] = [derived.subarray(0, KEY_BYTES), derived.toString('hex', KEY_BYTES)];
   if (isInline) return { version, value: Buffer.concat([Buffer.of(FORMAT.inline), compressed]) };
   const cipher = createCipheriv(CIPHER, key, NONCE);

@@ -1,8 +1,15 @@
 import { ACCESS_JOBS } from './access.ts';
 import { CLUSTER_JOBS } from './cluster.ts';
+import { EDITOR_JOBS } from './editor.ts';
 import type { Job } from './job.ts';
 import { LOG_JOBS } from './logs.ts';
 import { SERVICE_JOBS } from './services.ts';
 
 /** The daily jobs of an operator. `page.test.ts` does each of them, starting from the overview. */
-export const JOBS: readonly Job[] = [...SERVICE_JOBS, ...LOG_JOBS, ...CLUSTER_JOBS, ...ACCESS_JOBS];
+export const JOBS: readonly Job[] = [
+  ...SERVICE_JOBS,
+  ...LOG_JOBS,
+  ...EDITOR_JOBS,
+  ...CLUSTER_JOBS,
+  ...ACCESS_JOBS,
+];

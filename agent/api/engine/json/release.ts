@@ -1,8 +1,25 @@
-import type { ReleaseJson } from '../../../../shared/docker/api/release.ts';
+import type { ReleaseJson, StackSourceJson } from '../../../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
-import { Release, type ReleaseNeed } from '../../../../shared/gen/shoal/v1/objects.ts';
-import type { ReleaseStatus, ServiceChange } from '../../../../shared/gen/shoal/v1/releases.ts';
-import { exact, flag, list, maybe, text, texts, uint64 } from '../../../../shared/json/codec.ts';
+import {
+  Release,
+  type ReleaseNeed,
+  ReleaseSource,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import type {
+  ReleaseStatus,
+  ServiceChange,
+  StackSource,
+} from '../../../../shared/gen/shoal/v1/releases.ts';
+import {
+  exact,
+  flag,
+  list,
+  maybe,
+  text,
+  textMap,
+  texts,
+  uint64,
+} from '../../../../shared/json/codec.ts';
 import { rfc3339 } from './meta.ts';
 import { serviceSpec } from './service.ts';
 import { shownSpec } from './service-defaults.ts';
@@ -23,6 +40,40 @@ const need = exact<ReleaseNeed>({
   isOptional: ['Optional', flag],
 });
 
+type SourceBody = Omit<ReleaseSource, 'secretId'> & Omit<StackSource, 'files'>;
+
+const sourceBody = exact<SourceBody>({
+  directory: ['Directory', text],
+  roots: ['Roots', texts],
+  files: ['Files', textMap],
+  profiles: ['Profiles', texts],
+  variablesFile: ['VariablesFile', text],
+  generated: ['Generated', flag],
+  variables: ['Variables', textMap],
+  envFiles: ['EnvFiles', textMap],
+});
+
+export function stackSourceOf({ variables, envFiles, ...files }: SourceBody): StackSource {
+  return { files: { ...files, secretId: '' }, variables, envFiles };
+}
+
+function sourceJson({
+  files = ReleaseSource.create(),
+  variables,
+  envFiles,
+}: StackSource): StackSourceJson {
+  return {
+    Directory: files.directory,
+    Roots: files.roots,
+    Files: files.files,
+    Profiles: files.profiles,
+    VariablesFile: files.variablesFile,
+    Generated: files.generated,
+    Variables: variables,
+    EnvFiles: envFiles,
+  };
+}
+
 export type CommonBody = { note: string; timeoutMs: number | undefined; allowDowntime: boolean };
 
 /** The body of `POST /stacks/{name}/releases` and of `POST /stacks/{name}/check`. */
@@ -33,12 +84,14 @@ export const deploymentBody = exact<
     needs: ReleaseNeed[];
     atomic: boolean;
     expiresInMs: number | undefined;
+    source: SourceBody | undefined;
   }
 >({
   changes: ['Changes', list(change)],
   watched: ['Watch', texts],
   needs: ['Needs', list(need)],
   atomic: ['Atomic', flag],
+  source: ['Source', maybe(sourceBody)],
   expiresInMs: ['ExpiresInMs', maybe(uint64)],
   allowDowntime: ['AllowDowntime', flag],
   note: ['Note', text],
@@ -58,7 +111,7 @@ export const rollbackBody = exact<
 });
 
 export function releaseJson(status: ReleaseStatus): ReleaseJson {
-  const { release = Release.create(), modified, specs, waiting } = status;
+  const { release = Release.create(), modified, specs, waiting, source } = status;
   const { finishedAtMs, expiresAtMs, rollbackTo, failedService, failedTaskId } = release;
   return {
     Stack: release.stack,
@@ -88,5 +141,14 @@ export function releaseJson(status: ReleaseStatus): ReleaseJson {
     }),
     Modified: modified,
     Waiting: waiting.map(({ name, text, notice }) => ({ Name: name, Text: text, Notice: notice })),
+    ...(release.needs.length > 0 && {
+      Needs: release.needs.map((one) => ({
+        Service: one.service,
+        On: one.on,
+        Until: one.until,
+        Optional: one.isOptional,
+      })),
+    }),
+    ...(source && { Source: sourceJson(source) }),
   };
 }

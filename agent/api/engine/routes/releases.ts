@@ -12,6 +12,7 @@ import {
   deploymentBody,
   releaseJson,
   rollbackBody,
+  stackSourceOf,
 } from '../json/release.ts';
 import { withStoredParts } from '../json/service-defaults.ts';
 import { addedHostNames } from '../services/host-name-warnings.ts';
@@ -36,7 +37,10 @@ export function releaseRoutes(deps: Deps): Route[] {
 }
 
 async function list({ access }: Deps, { caller, params, query, signal }: Call, number: number) {
-  const request = { stack: params.name ?? '', number, withSpecs: isTrue(query.get('specs')) };
+  const withSpecs = isTrue(query.get('specs'));
+  // The sources of a whole history could exceed the size limit of a response.
+  const withSource = number !== 0 && isTrue(query.get('source'));
+  const request = { stack: params.name ?? '', number, withSpecs, withSource };
   const { releases } = await access.control(caller).listReleases(request, signal);
   return releases.map(releaseJson);
 }
@@ -59,7 +63,11 @@ async function deploy(deps: Deps, call: Call): Promise<Reply> {
   for (const given of body.changes)
     changes.push(await changeOf(deps, call, given, warnings, hostNames));
   const plan = { $case: 'deployment', value: { ...body, changes } } as const;
-  const request = { ...commonOf(call, body), plan };
+  const request = {
+    ...commonOf(call, body),
+    plan,
+    source: body.source && stackSourceOf(body.source),
+  };
   const digests = await digestsOf(deps, call, changes, body.watched);
   const { release } = await deps.access.control(call.caller).createRelease(request, call.signal);
   deps.images.submitted(digests);
@@ -113,7 +121,7 @@ async function changeOf(
 async function rollBack({ access }: Deps, call: Call): Promise<Reply> {
   const body = rollbackBody.decode(await call.json(), '');
   const plan = { $case: 'rollback', value: body } as const;
-  const request = { ...commonOf(call, body), plan };
+  const request = { ...commonOf(call, body), plan, source: undefined };
   const { release } = await access.control(call.caller).createRelease(request, call.signal);
   return created({ ...(release && { Release: releaseJson(release) }), Warnings: [] });
 }

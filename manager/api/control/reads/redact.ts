@@ -11,7 +11,7 @@ import type {
 
 /**
  * Returns an object in the form that clients may receive. Removes secret data, registry credentials, signing keys,
- * tokens and all but the latest autoscaling decision. Objects that contain none of these are returned unchanged.
+ * tokens, Compose files and all but the latest autoscaling decision. Objects that contain none of these are returned unchanged.
  */
 export function redact(object: StoreObject): StoreObject {
   const { kind } = object;
@@ -26,7 +26,9 @@ export function redact(object: StoreObject): StoreObject {
       return { kind: { $case: 'service', value: redactService(kind.value) } };
     case 'releaseSpec': {
       const service = redactServiceSpec(kind.value.service);
-      return { kind: { $case: 'releaseSpec', value: { ...kind.value, service } } };
+      return {
+        kind: { $case: 'releaseSpec', value: { ...kind.value, service, source: undefined } },
+      };
     }
     case 'task':
       return { kind: { $case: 'task', value: redactTask(kind.value) } };

@@ -1752,6 +1752,8 @@ export interface Release {
   warnings: string[];
   /** If true, the availability rule does not delay the updates of the stack's services while this release is in progress. */
   allowDowntime: boolean;
+  /** The ReleaseSpec record with the release's Compose files. A rollback has those of its target. Empty if there are none. */
+  sourceId: string;
 }
 
 /** The caller that created a release, with the permissions at that time. The leader authorizes each change for it. */
@@ -1805,16 +1807,39 @@ export interface ReleaseNeed {
 }
 
 /**
- * A service's spec, or a copy of a config that such a spec uses. The releases of a stack share these records, which
- * never change. Exactly one of `service` and `config` is set.
+ * A service's spec, a copy of a config that such a spec uses, or a release's Compose files. The releases of a stack share
+ * these records, which never change. Exactly one of `service`, `config` and `source` is set.
  */
 export interface ReleaseSpec {
-  /** A random id for a service, and STACK/CONFIG_ID for a config. */
+  /** STACK/CONFIG_ID for a config, and otherwise a random id. */
   id: string;
   meta: Meta | undefined;
   stack: string;
   service: ServiceSpec | undefined;
   config: ConfigSpec | undefined;
+  source: ReleaseSource | undefined;
+}
+
+/** The Compose files of a release, before interpolation. Only clients interpret them. */
+export interface ReleaseSource {
+  /** The project's directory on the client. File names are relative to it, unless they are outside of it. */
+  directory: string;
+  /** The names of the files that are merged, in order. */
+  roots: string[];
+  /** The text of each Compose file by its name, including the files of `include` and `extends`. */
+  files: { [key: string]: string };
+  profiles: string[];
+  /** The name of the env file that supplies variables for interpolation, if any. */
+  variablesFile: string;
+  /** True if the file was first generated from running services. */
+  generated: boolean;
+  /** The secret that holds the variables and env files. Only the managers set it. Empty if there are none. */
+  secretId: string;
+}
+
+export interface ReleaseSource_FilesEntry {
+  key: string;
+  value: string;
 }
 
 /** The part of the cluster that a user or token is limited to. Without prefixes and labels, it is the whole cluster. */
@@ -15933,6 +15958,7 @@ function createBaseRelease(): Release {
     failedTaskId: "",
     warnings: [],
     allowDowntime: false,
+    sourceId: "",
   };
 }
 
@@ -15997,6 +16023,9 @@ export const Release: MessageFns<Release> = {
     }
     if (message.allowDowntime !== false) {
       writer.uint32(160).bool(message.allowDowntime);
+    }
+    if (message.sourceId !== "") {
+      writer.uint32(170).string(message.sourceId);
     }
     return writer;
   },
@@ -16174,6 +16203,14 @@ export const Release: MessageFns<Release> = {
             message.allowDowntime = reader.bool();
             continue;
           }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.sourceId = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -16213,6 +16250,7 @@ export const Release: MessageFns<Release> = {
     message.failedTaskId = object.failedTaskId ?? "";
     message.warnings = object.warnings?.map((e) => e) || [];
     message.allowDowntime = object.allowDowntime ?? false;
+    message.sourceId = object.sourceId ?? "";
     return message;
   },
 };
@@ -16598,7 +16636,7 @@ export const ReleaseNeed: MessageFns<ReleaseNeed> = {
 };
 
 function createBaseReleaseSpec(): ReleaseSpec {
-  return { id: "", meta: undefined, stack: "", service: undefined, config: undefined };
+  return { id: "", meta: undefined, stack: "", service: undefined, config: undefined, source: undefined };
 }
 
 export const ReleaseSpec: MessageFns<ReleaseSpec> = {
@@ -16617,6 +16655,9 @@ export const ReleaseSpec: MessageFns<ReleaseSpec> = {
     }
     if (message.config !== undefined) {
       ConfigSpec.encode(message.config, writer.uint32(42).fork()).join();
+    }
+    if (message.source !== undefined) {
+      ReleaseSource.encode(message.source, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -16674,6 +16715,14 @@ export const ReleaseSpec: MessageFns<ReleaseSpec> = {
             message.config = ConfigSpec.decode(reader, reader.uint32());
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.source = ReleaseSource.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -16700,6 +16749,214 @@ export const ReleaseSpec: MessageFns<ReleaseSpec> = {
     message.config = (object.config !== undefined && object.config !== null)
       ? ConfigSpec.fromPartial(object.config)
       : undefined;
+    message.source = (object.source !== undefined && object.source !== null)
+      ? ReleaseSource.fromPartial(object.source)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseReleaseSource(): ReleaseSource {
+  return { directory: "", roots: [], files: {}, profiles: [], variablesFile: "", generated: false, secretId: "" };
+}
+
+export const ReleaseSource: MessageFns<ReleaseSource> = {
+  encode(message: ReleaseSource, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.directory !== "") {
+      writer.uint32(10).string(message.directory);
+    }
+    for (const v of message.roots) {
+      writer.uint32(18).string(v!);
+    }
+    globalThis.Object.entries(message.files).forEach(([key, value]: [string, string]) => {
+      ReleaseSource_FilesEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
+    });
+    for (const v of message.profiles) {
+      writer.uint32(34).string(v!);
+    }
+    if (message.variablesFile !== "") {
+      writer.uint32(42).string(message.variablesFile);
+    }
+    if (message.generated !== false) {
+      writer.uint32(48).bool(message.generated);
+    }
+    if (message.secretId !== "") {
+      writer.uint32(58).string(message.secretId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReleaseSource {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReleaseSource();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.directory = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.roots.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            const entry3 = ReleaseSource_FilesEntry.decode(reader, reader.uint32());
+            if (entry3.value !== undefined) {
+              message.files[entry3.key] = entry3.value;
+            }
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.profiles.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.variablesFile = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.generated = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.secretId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReleaseSource>): ReleaseSource {
+    return ReleaseSource.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReleaseSource>): ReleaseSource {
+    const message = createBaseReleaseSource();
+    message.directory = object.directory ?? "";
+    message.roots = object.roots?.map((e) => e) || [];
+    message.files = (globalThis.Object.entries(object.files ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.profiles = object.profiles?.map((e) => e) || [];
+    message.variablesFile = object.variablesFile ?? "";
+    message.generated = object.generated ?? false;
+    message.secretId = object.secretId ?? "";
+    return message;
+  },
+};
+
+function createBaseReleaseSource_FilesEntry(): ReleaseSource_FilesEntry {
+  return { key: "", value: "" };
+}
+
+export const ReleaseSource_FilesEntry: MessageFns<ReleaseSource_FilesEntry> = {
+  encode(message: ReleaseSource_FilesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReleaseSource_FilesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReleaseSource_FilesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReleaseSource_FilesEntry>): ReleaseSource_FilesEntry {
+    return ReleaseSource_FilesEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReleaseSource_FilesEntry>): ReleaseSource_FilesEntry {
+    const message = createBaseReleaseSource_FilesEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };

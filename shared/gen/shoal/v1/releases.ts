@@ -3,7 +3,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
-import { Release, ReleaseNeed, ServiceSpec } from "./objects.ts";
+import { Release, ReleaseNeed, ReleaseSource, ServiceSpec } from "./objects.ts";
 
 export interface CreateReleaseRequest {
   stack: string;
@@ -18,6 +18,26 @@ export interface CreateReleaseRequest {
   allowDowntime: boolean;
   /** If true, the timeouts of the `pre_start` steps are added to `timeout_ms`. */
   addsStepTimeouts: boolean;
+  /** The files from which a deployment was computed. */
+  source: StackSource | undefined;
+}
+
+/** A release's Compose files, with the content of its secret. */
+export interface StackSource {
+  files: ReleaseSource | undefined;
+  variables: { [key: string]: string };
+  /** The text of each env file by its name. */
+  envFiles: { [key: string]: string };
+}
+
+export interface StackSource_VariablesEntry {
+  key: string;
+  value: string;
+}
+
+export interface StackSource_EnvFilesEntry {
+  key: string;
+  value: string;
 }
 
 export interface Deployment {
@@ -61,6 +81,8 @@ export interface ListReleasesRequest {
   /** Selects one release. 0 selects all. */
   number: number;
   withSpecs: boolean;
+  /** Requests the dependencies, and the source. Only a caller who can change the whole stack receives the source. */
+  withSource: boolean;
 }
 
 export interface ListReleasesResponse {
@@ -79,6 +101,7 @@ export interface ReleaseStatus {
   specs: { [key: string]: ServiceSpec };
   /** The services that a release in progress waits for. */
   waiting: ServiceProgress[];
+  source: StackSource | undefined;
 }
 
 export interface ReleaseStatus_SpecsEntry {
@@ -127,7 +150,15 @@ export interface RemoveReleasesResponse {
 }
 
 function createBaseCreateReleaseRequest(): CreateReleaseRequest {
-  return { stack: "", note: "", timeoutMs: 0, plan: undefined, allowDowntime: false, addsStepTimeouts: false };
+  return {
+    stack: "",
+    note: "",
+    timeoutMs: 0,
+    plan: undefined,
+    allowDowntime: false,
+    addsStepTimeouts: false,
+    source: undefined,
+  };
 }
 
 export const CreateReleaseRequest: MessageFns<CreateReleaseRequest> = {
@@ -154,6 +185,9 @@ export const CreateReleaseRequest: MessageFns<CreateReleaseRequest> = {
     }
     if (message.addsStepTimeouts !== false) {
       writer.uint32(56).bool(message.addsStepTimeouts);
+    }
+    if (message.source !== undefined) {
+      StackSource.encode(message.source, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -227,6 +261,14 @@ export const CreateReleaseRequest: MessageFns<CreateReleaseRequest> = {
             message.addsStepTimeouts = reader.bool();
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.source = StackSource.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -263,6 +305,246 @@ export const CreateReleaseRequest: MessageFns<CreateReleaseRequest> = {
     }
     message.allowDowntime = object.allowDowntime ?? false;
     message.addsStepTimeouts = object.addsStepTimeouts ?? false;
+    message.source = (object.source !== undefined && object.source !== null)
+      ? StackSource.fromPartial(object.source)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseStackSource(): StackSource {
+  return { files: undefined, variables: {}, envFiles: {} };
+}
+
+export const StackSource: MessageFns<StackSource> = {
+  encode(message: StackSource, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.files !== undefined) {
+      ReleaseSource.encode(message.files, writer.uint32(10).fork()).join();
+    }
+    globalThis.Object.entries(message.variables).forEach(([key, value]: [string, string]) => {
+      StackSource_VariablesEntry.encode({ key: key as any, value }, writer.uint32(18).fork()).join();
+    });
+    globalThis.Object.entries(message.envFiles).forEach(([key, value]: [string, string]) => {
+      StackSource_EnvFilesEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StackSource {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStackSource();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.files = ReleaseSource.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            const entry2 = StackSource_VariablesEntry.decode(reader, reader.uint32());
+            if (entry2.value !== undefined) {
+              message.variables[entry2.key] = entry2.value;
+            }
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            const entry3 = StackSource_EnvFilesEntry.decode(reader, reader.uint32());
+            if (entry3.value !== undefined) {
+              message.envFiles[entry3.key] = entry3.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StackSource>): StackSource {
+    return StackSource.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StackSource>): StackSource {
+    const message = createBaseStackSource();
+    message.files = (object.files !== undefined && object.files !== null)
+      ? ReleaseSource.fromPartial(object.files)
+      : undefined;
+    message.variables = (globalThis.Object.entries(object.variables ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.envFiles = (globalThis.Object.entries(object.envFiles ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseStackSource_VariablesEntry(): StackSource_VariablesEntry {
+  return { key: "", value: "" };
+}
+
+export const StackSource_VariablesEntry: MessageFns<StackSource_VariablesEntry> = {
+  encode(message: StackSource_VariablesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StackSource_VariablesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStackSource_VariablesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StackSource_VariablesEntry>): StackSource_VariablesEntry {
+    return StackSource_VariablesEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StackSource_VariablesEntry>): StackSource_VariablesEntry {
+    const message = createBaseStackSource_VariablesEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseStackSource_EnvFilesEntry(): StackSource_EnvFilesEntry {
+  return { key: "", value: "" };
+}
+
+export const StackSource_EnvFilesEntry: MessageFns<StackSource_EnvFilesEntry> = {
+  encode(message: StackSource_EnvFilesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StackSource_EnvFilesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStackSource_EnvFilesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StackSource_EnvFilesEntry>): StackSource_EnvFilesEntry {
+    return StackSource_EnvFilesEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StackSource_EnvFilesEntry>): StackSource_EnvFilesEntry {
+    const message = createBaseStackSource_EnvFilesEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };
@@ -588,7 +870,7 @@ export const CreateReleaseResponse: MessageFns<CreateReleaseResponse> = {
 };
 
 function createBaseListReleasesRequest(): ListReleasesRequest {
-  return { stack: "", number: 0, withSpecs: false };
+  return { stack: "", number: 0, withSpecs: false, withSource: false };
 }
 
 export const ListReleasesRequest: MessageFns<ListReleasesRequest> = {
@@ -601,6 +883,9 @@ export const ListReleasesRequest: MessageFns<ListReleasesRequest> = {
     }
     if (message.withSpecs !== false) {
       writer.uint32(24).bool(message.withSpecs);
+    }
+    if (message.withSource !== false) {
+      writer.uint32(32).bool(message.withSource);
     }
     return writer;
   },
@@ -642,6 +927,14 @@ export const ListReleasesRequest: MessageFns<ListReleasesRequest> = {
             message.withSpecs = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.withSource = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -662,6 +955,7 @@ export const ListReleasesRequest: MessageFns<ListReleasesRequest> = {
     message.stack = object.stack ?? "";
     message.number = object.number ?? 0;
     message.withSpecs = object.withSpecs ?? false;
+    message.withSource = object.withSource ?? false;
     return message;
   },
 };
@@ -722,7 +1016,7 @@ export const ListReleasesResponse: MessageFns<ListReleasesResponse> = {
 };
 
 function createBaseReleaseStatus(): ReleaseStatus {
-  return { release: undefined, modified: [], specs: {}, waiting: [] };
+  return { release: undefined, modified: [], specs: {}, waiting: [], source: undefined };
 }
 
 export const ReleaseStatus: MessageFns<ReleaseStatus> = {
@@ -738,6 +1032,9 @@ export const ReleaseStatus: MessageFns<ReleaseStatus> = {
     });
     for (const v of message.waiting) {
       ServiceProgress.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.source !== undefined) {
+      StackSource.encode(message.source, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -790,6 +1087,14 @@ export const ReleaseStatus: MessageFns<ReleaseStatus> = {
             message.waiting.push(ServiceProgress.decode(reader, reader.uint32()));
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.source = StackSource.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -821,6 +1126,9 @@ export const ReleaseStatus: MessageFns<ReleaseStatus> = {
       {},
     );
     message.waiting = object.waiting?.map((e) => ServiceProgress.fromPartial(e)) || [];
+    message.source = (object.source !== undefined && object.source !== null)
+      ? StackSource.fromPartial(object.source)
+      : undefined;
     return message;
   },
 };

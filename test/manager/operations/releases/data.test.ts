@@ -60,7 +60,8 @@ const taskOf = (world: StackFixture, key: string) => world.ready(key)[0];
 const sourceOf = (world: StackFixture, key: string) =>
   taskOf(world, key)?.spec?.container?.mounts[0]?.source;
 const waiting = async (world: StackFixture) =>
-  (await world.api().list({ stack: STACK, number: 0, withSpecs: false })).releases[0]?.waiting;
+  (await world.api().list({ stack: STACK, number: 0, withSpecs: false, withSource: false }))
+    .releases[0]?.waiting;
 
 for (const source of ['data', '/srv/data']) {
   for (const atomic of [false, true]) {

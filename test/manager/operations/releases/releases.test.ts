@@ -65,7 +65,8 @@ const mounting = (version: number | string, secret: string, config?: string) =>
   });
 const containerOf = (world: StackFixture) => world.service('web')?.spec?.task?.container;
 const list = async (world: StackFixture, caller?: Caller) =>
-  (await world.api(caller).list({ stack: STACK, number: 0, withSpecs: true })).releases;
+  (await world.api(caller).list({ stack: STACK, number: 0, withSpecs: true, withSource: false }))
+    .releases;
 
 test('an unchanged stack records no release, and a repeated request joins the one in progress', async (t) => {
   const world = t.context;
@@ -546,6 +547,7 @@ test('the default timeout leaves time for the pre_start steps', async (t) => {
   const steps = [{ args: ['migrate'] }, { args: ['seed'], timeoutNs: 60e9 }];
   const release = await t.context.submit([web(1, { preStart: { steps } })], {
     addsStepTimeouts: true,
+    source: undefined,
   });
   t.is(release?.timeoutMs, (15 + 30 + 1) * 60_000);
 });

@@ -1,0 +1,50 @@
+// Finds the variables that the files of a project refer to, without interpolating them.
+import { childOf, entriesOf, isList, isMapping, type Node } from '../compose/node.ts';
+
+const REFERENCE = /\$\$|\$\{?([a-z_]\w*)/gi;
+const BARE_NAME = /^[ \t]*(?:export[ \t]+)?([a-z_]\w*)[ \t]*\r?$/gim;
+
+const referencesIn = (text: string): string[] =>
+  [...text.matchAll(REFERENCE)].flatMap(([, name]) => name ?? []);
+
+/** Returns the variables that a Compose file interpolates or passes to containers. */
+export function composeReferences(node: Node, key = ''): string[] {
+  const { value } = node;
+  if (typeof value === 'string')
+    return [...referencesIn(value), ...(usesHome(value, key) ? ['HOME', 'USERPROFILE'] : [])];
+  if (isList(value)) {
+    const passed = key === 'environment' ? value.map((each) => String(each.value)) : [];
+    return [...passed.filter(isName), ...value.flatMap((each) => composeReferences(each, key))];
+  }
+  if (!isMapping(value)) return [];
+  return [...value].flatMap(([name, each]) =>
+    // With the Swarm meaning, an empty value is also filled in.
+    key === 'environment' && (each.value === null || each.value === '') && isName(name)
+      ? [name]
+      : composeReferences(each, name),
+  );
+}
+
+/** Returns the variables that an env file interpolates, or names without a value. */
+export function envFileReferences(text: string): string[] {
+  return [
+    ...referencesIn(text),
+    ...[...text.matchAll(BARE_NAME)].flatMap(([, name]) => name ?? []),
+  ];
+}
+
+/** Returns the variables from which the secrets and configs of a file take their content. */
+export function contentVariables(file: Node): string[] {
+  return ['secrets', 'configs']
+    .flatMap((part) => entriesOf(childOf(file, part)))
+    .map(([, each]) => String(childOf(each, 'environment')?.value ?? ''))
+    .filter(isName);
+}
+
+const isName = (text: string) => /^[a-z_]\w*$/i.test(text);
+
+const PATH_KEYS = ['volumes', 'source', 'device', 'file', 'env_file', 'label_file', 'path'];
+
+function usesHome(value: string, key: string): boolean {
+  return PATH_KEYS.includes(key) && /(^|-)~([/\\:}]|$)/.test(value);
+}

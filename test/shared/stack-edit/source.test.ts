@@ -1,0 +1,101 @@
+import test from 'ava';
+import { ALL_COMPOSE } from '../../../shared/compose/meaning.ts';
+import { mergedEdit } from '../../../shared/stack-edit/merge-edit.ts';
+import { readSource } from '../../../shared/stack-edit/read-source.ts';
+import { rebased } from '../../../shared/stack-edit/rebase.ts';
+import { type Source, sourceWith, variablesOf } from '../../../shared/stack-edit/source.ts';
+import { variableRows, withVariable } from '../../../shared/stack-edit/variables.ts';
+
+const withEnv = (text: string, env: string): Source => ({
+  ...sourceWith(text),
+  EnvFiles: { '.env': env },
+});
+const errorsOf = (source: Source) =>
+  readSource(source, { stack: 'shop', meaningOf: ALL_COMPOSE }).errors;
+
+test('readSource() reports the errors of all stages, without those that follow from them', (t) => {
+  const text = `services:
+  web:
+    image: \${IMAGE:?}
+    enviroment: {A: b}
+    ports:
+      - 80:x
+      - 81:y
+    depends_on: [db]
+  db:
+    image: \${DB:?}
+    env_file: db.env
+    volumes: [undeclared:/data]
+  cache: {image: cache, ports: [80:z]}
+  fine:
+    image: fine
+    depends_on: [cache]`;
+  const lines = errorsOf(withEnv(text, 'not valid\n')).map(
+    (error) => /(?:yaml:|line )\d+/.exec(error)?.[0],
+  );
+  t.deepEqual(lines, ['line 1', ...[3, 4, 6, 7, 10, 11, 12, 13].map((line) => `yaml:${line}`)]);
+});
+
+test('readSource() ends with one error if nothing can be read', (t) => {
+  for (const text of ['', 'services: [', 'services: {}', 'text', 'services: {web: {}}'])
+    t.is(errorsOf(sourceWith(text)).length, 1, text);
+});
+
+test('the form lists the variables that are set or used, but not comments, escapes and build arguments', (t) => {
+  const text = `# $COMMENT
+services:
+  web: {build: {args: {A: $BUILD}}, command: "$$ESCAPED \${TAG:-$INNER} $PWD", environment: [PASSED, B=1]}
+secrets: {key: {environment: KEY}}`;
+  t.deepEqual(
+    variableRows(withEnv(text, 'TAG=2\nSPARE=$OUTER')).map(({ name, value }) => `${name}=${value}`),
+    ['INNER=undefined', 'KEY=undefined', 'OUTER=undefined', 'PASSED=undefined', 'SPARE=', 'TAG=2'],
+  );
+});
+
+test('withVariable() changes one definition of the variables file, and keeps any value exact', (t) => {
+  const source = withEnv('', '# A=0\nB="one\nA=two"\nexport A=1 # why\r\nC=3');
+  const textAfter = (name: string, value?: string) =>
+    withVariable(source, name, value).EnvFiles['.env'];
+  t.is(textAfter('A', '5'), '# A=0\nB="one\nA=two"\nexport A=5 # why\r\nC=3');
+  t.is(textAfter('B'), '# A=0\nexport A=1 # why\r\nC=3');
+  t.is(textAfter('D', ''), `${source.EnvFiles['.env']}\nD=\n`);
+  for (const value of ['', ' a #b ', '$A $$ $& $1', 'a\\n"\'\\', 'one\r\ntwo', 'ü\t']) {
+    const twice = withVariable(withVariable(source, 'A', value), 'A', value);
+    t.deepEqual(variablesOf(twice), { A: value, B: 'one\nA=two', C: '3' });
+  }
+});
+
+test('mergedEdit() keeps the items and fields that the edit does not touch', (t) => {
+  const live = {
+    Env: ['A=1', 'B=own', 'X=own'],
+    Labels: { a: '1', own: '1' },
+    Args: ['own'],
+    Mode: { Replicated: { Replicas: 5 } },
+  };
+  const before = {
+    Env: ['A=1', 'B=1', 'C=1'],
+    Labels: { a: '1' },
+    Args: ['a'],
+    Mode: { Replicated: {} },
+  };
+  t.deepEqual(
+    mergedEdit(live, before, { Env: ['B=1', 'C=1', 'D=1'], Args: ['b'], Mode: { Global: {} } }),
+    {
+      Env: ['B=own', 'D=1', 'X=own'],
+      Labels: { own: '1' },
+      Args: ['b'],
+      Mode: { Global: {} },
+    },
+  );
+  t.deepEqual(mergedEdit({ Env: ['A=1'] }, { Env: ['A=1'] }, {}), {});
+});
+
+test("rebased() keeps another user's changes, and names those that the draft would revert", (t) => {
+  const base = { ...withEnv('one', 'A=1'), Variables: { B: '1' } };
+  const mine = { ...base, Files: { 'compose.yaml': 'mine' }, Variables: { B: '2' } };
+  const theirs = { ...withEnv('theirs', 'A=2'), Variables: { B: '1', C: '1' } };
+  t.deepEqual(rebased(base, mine, theirs), {
+    source: { ...withEnv('mine', 'A=2'), Variables: { B: '2', C: '1' } },
+    conflicts: ['compose.yaml'],
+  });
+});

@@ -1,0 +1,52 @@
+// Deploys and edits stacks as the dashboard does, without a browser.
+import type { Engine } from '../../cli/engine/io/engine.ts';
+import { contentVersion } from '../../cli/stack/io/content-version.ts';
+import type { ReleaseJson } from '../../shared/docker/api/release.ts';
+import { pack } from '../../shared/shipped/io/package.ts';
+import { applyEdit } from '../../shared/stack-edit/apply-edit.ts';
+import { generatedSource, readDeployed } from '../../shared/stack-edit/deployed.ts';
+import { type EditPlan, EditPlanner } from '../../shared/stack-edit/planner.ts';
+import { type Source, sourceWith } from '../../shared/stack-edit/source.ts';
+import { until } from './until.ts';
+
+/** A service key that shortens the time for which a release monitors new tasks. */
+export const FAST = 'deploy: {update_config: {monitor: 1ms}, rollback_config: {monitor: 1ms}}';
+
+/** Plans a change of a stack's source. A new stack starts from an empty file. */
+export async function planEdit(engine: Engine, stack: string, change: (base: Source) => Source) {
+  const deployed = await readDeployed(engine, stack);
+  const base =
+    deployed.live.length === 0 ? undefined : (deployed.stored ?? generatedSource(deployed));
+  const planner = new EditPlanner(engine, { pack, contentVersion }, deployed, base);
+  return planner.plan(change(base ?? sourceWith('')));
+}
+
+/** Applies a change of a stack's source, and waits until its release has ended. */
+export async function editStack(
+  engine: Engine,
+  stack: string,
+  change: (base: Source) => Source,
+): Promise<EditPlan> {
+  const { plan, errors } = await planEdit(engine, stack, change);
+  if (plan === undefined) throw new Error(errors.join('\n'));
+  await applyEdit(engine, plan);
+  await untilReleased(engine, stack);
+  return plan;
+}
+
+export async function untilReleased(engine: Engine, stack: string): Promise<void> {
+  await until(`the end of the release of ${stack}`, async () => {
+    const [newest] = await engine.get<ReleaseJson[]>(`/stacks/${stack}/releases`);
+    return newest?.State !== 'deploying';
+  });
+}
+
+/** Returns a change that replaces a string in all files. */
+export const replacing =
+  (old: string, next: string) =>
+  (source: Source): Source => ({
+    ...source,
+    Files: Object.fromEntries(
+      Object.entries(source.Files).map(([name, text]) => [name, text.replaceAll(old, next)]),
+    ),
+  });

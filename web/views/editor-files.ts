@@ -1,0 +1,113 @@
+import { h } from 'preact';
+import { useRef } from 'preact/hooks';
+import { type Source, textOf } from '../../shared/stack-edit/source.ts';
+import { decodeText } from '../../shared/text/text.ts';
+import { messageOf } from '../io/feeds.ts';
+
+type Props = Readonly<{
+  draft: Source;
+  /** The name of the visible file. */
+  shown: string;
+  /** The files that do not exist yet, but have a tab. Undefined if there can be only one file. */
+  offered: readonly string[] | undefined;
+  isReadOnly: boolean;
+  show: (name: string) => void;
+  change: (draft: Source) => void;
+  /** Replaces the files with one that is generated from the running services, if that is possible. */
+  generate: (() => void) | undefined;
+}>;
+
+/** Returns the source with the text of a file replaced. A new file counts as secret until it is read as a Compose file. */
+export function withText(source: Source, name: string, text: string): Source {
+  const part = Object.hasOwn(source.Files, name) ? 'Files' : 'EnvFiles';
+  return { ...source, [part]: { ...source[part], [name]: text } };
+}
+
+function withoutFile(source: Source, name: string): Source {
+  const { [name]: _file, ...Files } = source.Files;
+  const { [name]: _envFile, ...EnvFiles } = source.EnvFiles;
+  return { ...source, Files, EnvFiles };
+}
+
+/** The text of one file of a draft, with a tab for each of its files. */
+export function EditorFiles({ draft, shown, offered, isReadOnly, show, change, generate }: Props) {
+  const { Roots, Files, EnvFiles } = draft;
+  const names = new Set([
+    ...Roots,
+    ...Object.keys(Files).sort(),
+    ...Object.keys(EnvFiles).sort(),
+    ...(offered ?? []),
+    shown,
+  ]);
+  const text = textOf(draft, shown);
+  const remove = () => {
+    if (text === '' || confirm(`Remove ${shown}?`)) change(withoutFile(draft, shown));
+  };
+  const tab = (name: string) =>
+    h(
+      'button',
+      { key: name, type: 'button', 'aria-pressed': name === shown, onClick: () => show(name) },
+      textOf(draft, name) === undefined ? `Add ${name}` : name,
+    );
+  return h(
+    'div',
+    { class: 'files' },
+    offered &&
+      h(
+        'nav',
+        { class: 'tabs', 'aria-label': 'Files' },
+        [...names].map(tab),
+        generate &&
+          Roots.includes(shown) &&
+          h(
+            'button',
+            { type: 'button', class: 'last', disabled: isReadOnly, onClick: generate },
+            'Use the running services',
+          ),
+        text !== undefined &&
+          !Roots.includes(shown) &&
+          h(
+            'button',
+            { type: 'button', class: 'last', disabled: isReadOnly, onClick: remove },
+            'Remove file',
+          ),
+      ),
+    h('textarea', {
+      // Each file has its own undo history.
+      key: shown,
+      class: 'source',
+      'aria-label': shown === Roots[0] ? 'Compose file' : shown,
+      spellcheck: false,
+      autocomplete: 'off',
+      readOnly: isReadOnly,
+      placeholder: `Paste the content of ${shown}`,
+      value: text ?? '',
+      onInput: (event: Event) =>
+        change(withText(draft, shown, (event.currentTarget as HTMLTextAreaElement).value)),
+    }),
+  );
+}
+
+/** A button that loads a local file. It accepts any line endings, byte order mark and code page. */
+export function FileButton({
+  take,
+  fail,
+}: Readonly<{ take: (text: string) => void; fail: (problem: string) => void }>) {
+  const input = useRef<HTMLInputElement>(null);
+  const onChange = async () => {
+    const file = input.current?.files?.[0];
+    if (file === undefined) return;
+    try {
+      take(decodeText(new Uint8Array(await file.arrayBuffer())).text);
+      fail('');
+    } catch (error) {
+      fail(`${file.name}: ${messageOf(error)}`);
+    }
+    // Otherwise the browser reports no change if the user chooses the same file again.
+    if (input.current) input.current.value = '';
+  };
+  return [
+    h('input', { ref: input, type: 'file', hidden: true, onChange }),
+    h('button', { type: 'button', onClick: () => input.current?.click() }, 'Open a file…'),
+  ];
+}

@@ -1,0 +1,65 @@
+import { h } from 'preact';
+import { useMemo, useState } from 'preact/hooks';
+import type { Source } from '../../shared/stack-edit/source.ts';
+import { type VariableRow, variableRows, withVariable } from '../../shared/stack-edit/variables.ts';
+
+type Props = Readonly<{
+  draft: Source;
+  base: Source | undefined;
+  isReadOnly: boolean;
+  change: (draft: Source) => void;
+}>;
+
+/** A form with the variables that a draft sets or refers to. Their values are masked until the user shows them. */
+export function EditorVariables({ draft, base, isReadOnly, change }: Props) {
+  const [isShown, setShown] = useState(false);
+  const rows = useMemo(() => variableRows(draft), [draft]);
+  const earlier = useMemo(
+    () => new Map((base ? variableRows(base) : []).map((row) => [row.name, row])),
+    [base],
+  );
+  if (rows.length === 0) return null;
+  const field = ({ name, value, isContent }: VariableRow) => {
+    const before = earlier.get(name);
+    const onInput = (event: Event) => {
+      const text = (event.currentTarget as HTMLInputElement).value;
+      // Clearing a field restores the default of a variable that was not set.
+      change(
+        withVariable(draft, name, text === '' && before?.value === undefined ? undefined : text),
+      );
+    };
+    const isDeployed = isContent && before?.isContent && before.value === undefined;
+    const placeholder = value !== undefined ? 'empty' : isDeployed ? 'unchanged' : 'not set';
+    return h(
+      'label',
+      { key: name, class: 'variable' },
+      h('span', null, name),
+      // An input would remove the line breaks.
+      h(value?.includes('\n') ? 'textarea' : 'input', {
+        'aria-label': name,
+        class: isShown || !value ? '' : 'masked',
+        autocomplete: 'off',
+        spellcheck: false,
+        readOnly: isReadOnly,
+        placeholder,
+        value: value ?? '',
+        onInput,
+      }),
+    );
+  };
+  return h(
+    'section',
+    { class: 'variables', 'aria-label': 'Variables' },
+    h(
+      'div',
+      { class: 'variable' },
+      h('h3', null, 'Variables'),
+      h(
+        'button',
+        { type: 'button', onClick: () => setShown(!isShown) },
+        isShown ? 'Hide values' : 'Show values',
+      ),
+    ),
+    rows.map(field),
+  );
+}

@@ -1,0 +1,40 @@
+import { h } from 'preact';
+import type { Step } from '../../shared/compose/plan.ts';
+import type { Changes } from '../io/edit-session.ts';
+
+export const VERBS = {
+  'create-network': { will: 'Create network', now: 'Creating network' },
+  'create-secret': { will: 'Create secret', now: 'Creating secret' },
+  'create-config': { will: 'Create config', now: 'Creating config' },
+  'create-volume': { will: 'Create volume', now: 'Creating volume' },
+  'expand-volume': { will: 'Expand volume', now: 'Expanding volume' },
+  create: { will: 'Create', now: 'Creating' },
+  update: { will: 'Update', now: 'Updating' },
+  remove: { will: 'Remove', now: 'Removing' },
+} as const;
+
+export function Steps({ plan, doing }: Readonly<{ plan: Changes; doing: Step | undefined }>) {
+  return h(
+    'ul',
+    { class: 'steps' },
+    plan.steps.length === 0 && h('li', { class: 'quiet' }, 'No changes.'),
+    plan.steps.map((step) =>
+      h(
+        'li',
+        {
+          key: `${step.kind}-${step.name}`,
+          class:
+            step.kind === doing?.kind && step.name === doing.name
+              ? `${step.kind} doing`
+              : step.kind,
+        },
+        h('strong', null, VERBS[step.kind].will),
+        ` ${step.name}`,
+        step.kind === 'update' &&
+          h('small', null, step.replaces ? 'replaces its tasks' : 'its tasks keep running'),
+      ),
+    ),
+    plan.summary?.map((line) => h('li', { key: line, class: 'quiet' }, line)),
+    plan.notes.map((note) => h('li', { key: note, class: 'note' }, note)),
+  );
+}
