@@ -37,25 +37,25 @@ export const CLUSTER_JOBS: readonly Job[] = [
   {
     title: 'roll back a stack after a preview',
     async run({ t, engine, openOverview }) {
-      t.teardown(() => engine.remove('/stacks/blog/releases'));
+      t.teardown(() => engine.remove('/stacks/press/releases'));
       const page = await openOverview();
       for (const [index, Image] of ['web:1', 'web:2'].entries()) {
         await deploy(engine, index === 0 ? 'create' : 'update', Image);
         await until('the release', async () => {
           const { State } = await engine.get<{ State: string }>(
-            `/stacks/blog/releases/${index + 1}`,
+            `/stacks/press/releases/${index + 1}`,
           );
           return State === 'deployed';
         });
       }
       await page.getByRole('link', { name: 'Stacks' }).click();
-      await row(page, 'stacks', 'blog').click();
+      await row(page, 'stacks', 'press').click();
       await page.getByRole('button', { name: 'Roll back…' }).click();
-      const preview = opened(page, 'Roll back blog to release 1');
+      const preview = opened(page, 'Roll back press to release 1');
       await preview.locator('.removed').getByText('web:2').waitFor();
       await preview.getByRole('button', { name: 'Roll back' }).click();
-      await opened(page, 'Stack blog').getByText('release 3 (deployed)').waitFor();
-      const { Spec } = await engine.get<ServiceJson>('/services/blog_site');
+      await opened(page, 'Stack press').getByText('release 3 (deployed)').waitFor();
+      const { Spec } = await engine.get<ServiceJson>('/services/press_site');
       t.regex(Spec.TaskTemplate.ContainerSpec?.Image ?? '', /^web:1@/);
     },
   },
@@ -232,9 +232,9 @@ export const CLUSTER_JOBS: readonly Job[] = [
 
 function deploy(engine: Engine, Action: string, Image: string): Promise<unknown> {
   const Spec = {
-    Name: 'blog_site',
-    Labels: { [STACK_LABEL]: 'blog' },
+    Name: 'press_site',
+    Labels: { [STACK_LABEL]: 'press' },
     TaskTemplate: { ContainerSpec: { Image } },
   };
-  return engine.post('/stacks/blog/releases', { Changes: [{ Action, Name: Spec.Name, Spec }] });
+  return engine.post('/stacks/press/releases', { Changes: [{ Action, Name: Spec.Name, Spec }] });
 }
