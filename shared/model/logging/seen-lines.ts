@@ -20,9 +20,10 @@ export class SeenLines {
   isNew({ TaskID, Time, Offset }: Line): boolean {
     const seen = this.#replay.get(TaskID);
     if (seen !== undefined) {
-      if (Time < seen.Time || (Time === seen.Time && Offset < seen.Offset)) return false;
-      this.#replay.delete(TaskID);
-      if (Time === seen.Time && Offset === seen.Offset) return false;
+      // Offsets have no order, because the log can be rotated between two lines with the same time.
+      if (Time > seen.Time || (Time === seen.Time && Offset === seen.Offset))
+        this.#replay.delete(TaskID);
+      if (Time <= seen.Time) return false;
     }
     this.#last.set(TaskID, { Time, Offset });
     if (this.#last.size > MAX_TASKS) this.#last.delete(this.#last.keys().next().value ?? '');

@@ -201,9 +201,9 @@ test('a follower gets each line once, across rotations, new tasks and a lost con
   await sees('a');
   first.write('b');
   await sees('b');
-  first.write('c');
-  first.rotate();
   const atMs = Date.now();
+  first.write('c', { atMs });
+  first.rotate();
   first.write('d', { atMs });
   await sees('d');
   connection.abort(new Error('reset'));
