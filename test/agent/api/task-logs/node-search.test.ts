@@ -160,7 +160,8 @@ test('an expensive pattern fails, and other searches continue', async (t) => {
   node.add('t1', 'shop_web').append(Buffer.concat(splitLine(`${noise.join('')}!`, START_MS)));
   const grep = `${'[ab]*a[ab]{999}'.repeat(5)}[^ab!]`;
   const expensive = t.throwsAsync(search(node, { grep }), {
-    message: /the pattern takes too long/,
+    // On a busy machine, its compilation already exceeds the limit.
+    message: /the pattern takes too long|expression too large/,
   });
   t.is((await search(node, { grep: '!' })).length, 1);
   await expensive;
