@@ -117,9 +117,9 @@ test.after.always(async () => {
 test.serial('one command brings the site back on new hosts, and changes no backup', async (t) => {
   const before = await fingerprints();
   const [h4, h5] = await Promise.all([addHost('h4'), addHost('h5')]);
-  await runStep(/swarm init/);
+  await runStep(/cluster create/);
   await cluster.ok(h4, 'swarm update --dispatcher-heartbeat 5s');
-  await runStep(/swarm join/);
+  await runStep(/node join/);
   await cluster.ready(h4, 2);
 
   const plan = await runStep(/--plan/);
