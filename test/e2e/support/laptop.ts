@@ -8,7 +8,7 @@ import { type SshdOptions, SshFixture } from '../../support/sshd.ts';
 import type { Host, Output, TestCluster } from './cluster.ts';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
-const NOBODY = 65_534;
+export const NOBODY = 65_534;
 
 /** Hides the hosts' files and sockets. The checkout can be in a directory that only root can enter. */
 const ISOLATE = `mount --bind "$0" /mnt
