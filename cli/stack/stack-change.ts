@@ -27,6 +27,7 @@ import { defaultImageName, staleImageNotes } from '../../shared/stack/built-imag
 import type { Project } from '../../shared/stack/client.ts';
 import { StackConverter } from '../../shared/stack/converter.ts';
 import { desiredFiles, namesOfFiles, withFileVersions } from '../../shared/stack/desired-files.ts';
+import { existingNetworkNotes } from '../../shared/stack/existing-networks.ts';
 import { type DesiredFile, fileVersion } from '../../shared/stack/file-version.ts';
 import { withLiveSettings } from '../../shared/stack/live-settings.ts';
 import { publishedServices, withoutBuilds } from '../../shared/stack/published-images.ts';
@@ -192,6 +193,7 @@ export async function stackChange(
       ...storage.notes,
       ...socketNotes(wanted.services).map(printable),
       ...volumes.notes,
+      ...existingNetworkNotes(after.networks, networks),
       ...warnings,
       ...wanted.services.flatMap(({ Name, Labels, TaskTemplate }) =>
         labelWarnings(Labels ?? {}, TaskTemplate.ContainerSpec?.Labels ?? {}).map(
