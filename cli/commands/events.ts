@@ -1,9 +1,6 @@
-import { createInterface } from 'node:readline';
-import type { EventJson } from '../../shared/docker/api/engine.ts';
-import { printable } from '../../shared/text/text.ts';
 import { filtersOf, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
-import { printBatch } from '../output/io/output.ts';
+import { printEvents } from '../output/io/print-events.ts';
 
 export const events = command({
   name: 'events',
@@ -26,16 +23,7 @@ export const events = command({
       throw new UsageError(`invalid --format "${format}": expected table or json`);
     const filters = filtersOf(filter, 'KEY=VALUE, such as type=node');
     const range = new URLSearchParams({ since, until });
-    const input = await engine.stream(`/events?${range}&filters=${filters}`);
-    for await (const line of createInterface({ input }))
-      await printBatch([printable(format === 'json' ? line : eventLine(JSON.parse(line)))]);
+    await printEvents(await engine.stream(`/events?${range}&filters=${filters}`), format);
     if (until === '') throw new Error('the daemon has closed the stream of events');
   },
 });
-
-function eventLine({ Type, Action, Actor, timeNano }: EventJson): string {
-  const { name = Actor.ID, ...others } = Actor.Attributes ?? {};
-  const attributes = Object.entries(others).map(([key, value]) => `${key}=${value}`);
-  const time = new Date(timeNano / 1e6).toISOString();
-  return `${time} ${Type} ${Action} ${name}${attributes.length > 0 ? ` (${attributes.join(', ')})` : ''}`;
-}
