@@ -1,22 +1,30 @@
 // The short forms of stack and service commands, for the project in the working directory.
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
+import type { Engine } from '../engine/io/engine.ts';
 import { requireStack, resolveServices } from '../project/io/project.ts';
 import { PROJECT_FLAGS } from '../project/project-flags.ts';
 import { scalePair } from '../service/service-spec.ts';
+import type { ProjectFiles } from '../stack/io/compose-files.ts';
+import { servicesIn } from '../stack/stack-name.ts';
 import { scale as serviceScale } from './service.ts';
-import { deploy as stackDeploy, rollback as stackRollback } from './stack.ts';
+import { DEPLOY_FLAGS, deployStack, rollback as stackRollback } from './stack.ts';
 
 export const deploy = command({
   name: 'deploy',
   about: 'Build and deploy the project in the current directory',
   takes: '[STACK]',
-  flags: { ...stackDeploy.flags, stack: PROJECT_FLAGS.stack },
+  flags: { ...DEPLOY_FLAGS, stack: PROJECT_FLAGS.stack },
   waits: true,
   examples: ['shoal deploy', 'shoal deploy --atomic --prune', 'shoal deploy shop-staging'],
   run({ engine, flags, rest }) {
     const stack = namedStack(flags.stack, rest);
-    return stackDeploy.run({ engine, flags, rest: stack === undefined ? [] : [stack] });
+    return deployStack(
+      { engine, flags, rest: stack === undefined ? [] : [stack] },
+      async (project, name) => {
+        if (rest.length > 0) await rejectServiceName(engine, project, name);
+      },
+    );
   },
 });
 
@@ -57,4 +65,20 @@ function namedStack(flag: string | undefined, rest: readonly string[]): string |
   if (rest.length === 0) return flag;
   if (flag !== undefined) throw new UsageError('--stack cannot be combined with an argument');
   return oneArgument(rest, 'a stack name');
+}
+
+/**
+ * Throws if the argument of `deploy` is a service of the project, as in `docker compose up web`. The command would
+ * otherwise create a second stack with empty volumes.
+ */
+async function rejectServiceName(
+  engine: Engine,
+  project: ProjectFiles,
+  stack: string,
+): Promise<void> {
+  if (stack === project.name || (await servicesIn(engine)(stack)).length > 0) return;
+  if (!Object.hasOwn(project.load(undefined, stack).tree.services ?? {}, stack)) return;
+  throw new UsageError(
+    `"${stack}" is a service, but the argument of "deploy" is a stack: run "shoal deploy", which updates only the services that have changed. To create a stack with this name, use --stack ${stack}`,
+  );
 }

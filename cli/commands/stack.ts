@@ -8,7 +8,13 @@ import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
 import { BUILD_ON_FLAG, parseBuildPlace } from '../build/build-options.ts';
 import { serviceBuilder } from '../build/io/service-builder.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
-import { command, type Flags, type Group, type Values } from '../command-line/command.ts';
+import {
+  type Call,
+  command,
+  type Flags,
+  type Group,
+  type Values,
+} from '../command-line/command.ts';
 import { parseTimeoutMs, TIMEOUT_FLAG } from '../command-line/timeout-flag.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { interruptible } from '../follow/io/interruptible.ts';
@@ -20,7 +26,7 @@ import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
 import { buildRefusals, builtImages } from '../stack/compose-build.ts';
 import { printRelease } from '../stack/deployment-result.ts';
 import { followRelease } from '../stack/follow-release.ts';
-import { readProject } from '../stack/io/compose-files.ts';
+import { type ProjectFiles, readProject } from '../stack/io/compose-files.ts';
 import { type ChangeOptions, type StackChange, stackChange } from '../stack/stack-change.ts';
 import { changeText } from '../stack/stack-change-text.ts';
 import { deploy as deployChange, refusalsOf } from '../stack/stack-deploy.ts';
@@ -67,11 +73,17 @@ const FILES = {
   },
 } as const satisfies Flags;
 
+/** Throws if a project must not be deployed under a name. */
+type NameCheck = (project: ProjectFiles, stack: string) => Promise<void>;
+
 async function changeOf(
   engine: Engine,
   flags: Values<typeof FILES>,
   rest: readonly string[],
-  build?: ChangeOptions['build'],
+  {
+    build,
+    checkName,
+  }: Pick<ChangeOptions, 'build'> & Readonly<{ checkName?: NameCheck | undefined }> = {},
 ): Promise<StackChange> {
   if (flags['with-registry-auth']) engine.useLogins(await registryLogins());
   const project = await readProject(
@@ -86,6 +98,7 @@ async function changeOf(
   if (!/^[a-zA-Z0-9][a-zA-Z0-9_-]*$/.test(stack)) {
     throw new UsageError(`invalid stack name "${stack}": use only letters, digits, "-" and "_"`);
   }
+  await checkName?.(project, stack);
   const resolve = flags['resolve-image'] ?? 'always';
   if (!isResolve(resolve)) {
     throw new UsageError(`invalid --resolve-image "${resolve}": expected always, changed or never`);
@@ -136,48 +149,57 @@ function parseRelease(flag: string, text: string): number {
   throw new UsageError(`invalid ${flag} "${text}": expected a number from "shoal stack history"`);
 }
 
-export const deploy = command({
+export const DEPLOY_FLAGS = {
+  ...FILES,
+  ...BUILD_ON_FLAG,
+  ...RELEASE_FLAGS,
+  ...DETACH,
+  atomic: { about: 'Roll back all services if one of them fails' },
+  ...NOTE,
+  expires: {
+    value: 'DURATION',
+    about: 'Remove a new stack after this time, such as 72h. "never" makes such a stack permanent',
+  },
+} as const satisfies Flags;
+
+export async function deployStack(
+  { engine, flags, rest }: Call<typeof DEPLOY_FLAGS>,
+  checkName?: NameCheck,
+): Promise<void> {
+  const options = {
+    detach: flags.detach ?? false,
+    withinMs: parseTimeoutMs(flags.timeout),
+    timeoutMs: releaseTimeoutMs(flags.timeout),
+    atomic: flags.atomic,
+    allowDowntime: flags['allow-downtime'],
+    note: flags.note && noteOf(flags.note),
+    expiresInMs: parseExpiryMs(flags.expires),
+  };
+  await interruptible(engine, async (signal) => {
+    const place = parseBuildPlace(flags['build-on']);
+    const builder = serviceBuilder(engine, place, { isDisposable: true });
+    const change = await changeOf(engine, flags, rest, {
+      build: (all) => builtImages(builder, all, place),
+      checkName,
+    });
+    for (const note of change.notes) warn(note);
+    await deployChange(engine, change, { ...options, signal });
+  });
+}
+
+const deploy = command({
   name: 'deploy',
   about: 'Deploy a new stack or update an existing stack from Compose files',
   takes: '[STACK]',
   waits: true,
-  flags: {
-    ...FILES,
-    ...BUILD_ON_FLAG,
-    ...RELEASE_FLAGS,
-    ...DETACH,
-    atomic: { about: 'Roll back all services if one of them fails' },
-    ...NOTE,
-    expires: {
-      value: 'DURATION',
-      about:
-        'Remove a new stack after this time, such as 72h. "never" makes such a stack permanent',
-    },
-  },
+  flags: DEPLOY_FLAGS,
   examples: [
     'shoal stack deploy -c compose.yaml shop',
     'shoal stack deploy --atomic --note "$(git rev-parse --short HEAD)" shop',
     'shoal stack deploy --expires 72h shop-pr-12',
     'shoal stack deploy -c compose.yaml -c production.yaml --prune shop',
   ],
-  async run({ engine, flags, rest }) {
-    const options = {
-      detach: flags.detach ?? false,
-      withinMs: parseTimeoutMs(flags.timeout),
-      timeoutMs: releaseTimeoutMs(flags.timeout),
-      atomic: flags.atomic,
-      allowDowntime: flags['allow-downtime'],
-      note: flags.note && noteOf(flags.note),
-      expiresInMs: parseExpiryMs(flags.expires),
-    };
-    await interruptible(engine, async (signal) => {
-      const place = parseBuildPlace(flags['build-on']);
-      const builder = serviceBuilder(engine, place, { isDisposable: true });
-      const change = await changeOf(engine, flags, rest, (all) => builtImages(builder, all, place));
-      for (const note of change.notes) warn(note);
-      await deployChange(engine, change, { ...options, signal });
-    });
-  },
+  run: deployStack,
 });
 
 const diff = command({

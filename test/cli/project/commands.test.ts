@@ -58,6 +58,18 @@ test.serial(
   },
 );
 
+test.serial('deploy does not mistake the name of a service for that of a new stack', async (t) => {
+  const { host } = t.context;
+  await mkdir(join(host.folder, 'blog'));
+  await writeFile(join(host.folder, 'blog/compose.yaml'), 'services: {db: {image: "db:1"}}');
+  const deploy = (words: string) => shoal(host, 'blog', `deploy -d --resolve-image never ${words}`);
+  const mistaken = await deploy('db');
+  t.is(mistaken.code, 2);
+  t.regex(mistaken.stderr, /"db" is a service.*--stack db/);
+  t.is(host.store.byName('service', 'db_db'), undefined);
+  t.like(await deploy('--stack db'), { code: 0 });
+});
+
 test.serial('an exact service name wins, and a broken project does not disturb exec', async (t) => {
   const { host } = t.context;
   await new Engine(`unix://${host.socketPath}`).post('/services/create', {
