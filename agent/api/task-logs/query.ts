@@ -1,5 +1,6 @@
 import { isInScope } from '../../../shared/access/scope.ts';
 import { flag, list, maybe, struct, text, texts } from '../../../shared/json/codec.ts';
+import { ONE_OFF_STEP, stepName } from '../../../shared/model/service/one-off.ts';
 import type { TaskLog } from '../../containers/task-logs/types.ts';
 import { HttpError, isTrue } from '../http/http.ts';
 import { type LogRange, parseRange, RANGE_FIELDS } from '../log-search/range.ts';
@@ -109,11 +110,16 @@ export function logFilter({
       isInScope(access.limits, { name, labels })
     );
   };
+  // The output of a one-off task belongs to its client, and can be as large as a database dump.
+  const isSelectedTask = ({ taskId, slot }: TaskLog) =>
+    tasks.length === 0
+      ? slot !== stepName(ONE_OFF_STEP)
+      : tasks.some((prefix) => taskId.startsWith(prefix));
   return (log) =>
     (stack === '' || log.stack === stack) &&
     (services.length === 0 ||
       services.includes(log.serviceName) ||
       services.includes(log.serviceId)) &&
-    (tasks.length === 0 || tasks.some((prefix) => log.taskId.startsWith(prefix))) &&
+    isSelectedTask(log) &&
     isAllowed(log);
 }

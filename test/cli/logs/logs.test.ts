@@ -92,7 +92,8 @@ test('logs prints what it can read, and fails if a node is missing', async (t) =
 });
 
 test('parameters select lines, and invalid ones are rejected', async (t) => {
-  const { host, select, create } = await twoNodes(t);
+  const { host, own, select, create } = await twoNodes(t);
+  own.add('oneoff', 'shop_web', { slot: 'run' }).write('dump', { atMs: START_MS });
   for (const [query, expected] of [
     ['stack=shop&tail=2', 'bc'],
     ['stack=shop&tail=0', ''],
@@ -103,6 +104,7 @@ test('parameters select lines, and invalid ones are rejected', async (t) => {
     ['stack=blog&service=shop_web', ''],
     ['service=shop_old&service=shop_web', 'abc'],
     ['task=task2', 'b'],
+    ['task=oneoff', 'd'],
     ['', 400],
     ['task=', 400],
     ['stack=shop&grep=(', 400],
