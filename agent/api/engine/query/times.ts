@@ -14,7 +14,7 @@ export function parseTime(name: string, raw: string | null, nowMs: number): numb
   if (Number.isNaN(at)) {
     throw new HttpError(
       400,
-      `invalid value for "${name}": "${raw}" is not a Unix time, RFC 3339 time or duration`,
+      `invalid value for "${name}": "${raw}" is not a Unix time, RFC 3339 time or duration such as 90m or 48h`,
     );
   }
   return at;
