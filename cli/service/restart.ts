@@ -3,6 +3,8 @@ import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
 
+const UNFINISHED = ['updating', 'paused', 'rollback_started', 'rollback_paused'];
+
 function isJobService({ Spec }: ServiceJson): boolean {
   return (Spec.Mode.ReplicatedJob ?? Spec.Mode.GlobalJob) !== undefined;
 }
@@ -23,11 +25,14 @@ export function restartRefusal(service: ServiceJson): string | undefined {
   const { Spec, PreviousSpec, UpdateStatus, PreStartStatus } = service;
   const { Name, Mode } = Spec;
   if (Mode.Replicated?.Replicas === 0) return `it has no replicas`;
-  const state = UpdateStatus?.State;
-  if (isJobService(service) || (state !== 'updating' && state !== 'paused')) return undefined;
+  const state = UpdateStatus?.State ?? '';
+  if (isJobService(service) || !UNFINISHED.includes(state)) return undefined;
   // A forced update would give all replicas the new version, repeat a failed step, and replace the rollback target.
   if (PreStartStatus === undefined && PreviousSpec && tasksOf(PreviousSpec) === tasksOf(Spec))
     return undefined;
+  if (state === 'rollback_started') return 'it is being rolled back: wait for the rollback';
+  if (state === 'rollback_paused')
+    return `its rollback is paused: continue it with "shoal rollout resume ${Name}", or deploy a version that works`;
   return state === 'paused'
     ? `its update is paused: continue it with "shoal rollout resume ${Name}", or undo it with "shoal rollout abort ${Name}"`
     : `it is being updated: wait for the update, or undo it with "shoal rollout abort ${Name}"`;

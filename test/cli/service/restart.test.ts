@@ -16,6 +16,8 @@ test('a restart does not complete an unfinished update, but can follow a failed 
   const restart = { PreviousSpec: specOf('web:2') };
   t.regex(refusalOf('paused', update) ?? '', /its update is paused/);
   t.regex(refusalOf('updating', update) ?? '', /it is being updated/);
+  t.regex(refusalOf('rollback_started', update) ?? '', /it is being rolled back/);
+  t.regex(refusalOf('rollback_paused', update) ?? '', /its rollback is paused/);
   t.truthy(refusalOf('paused', { ...restart, PreStartStatus: { Failed: true } }));
   t.is(refusalOf('paused', restart), undefined);
   t.is(refusalOf('completed', update), undefined);
