@@ -1,13 +1,13 @@
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { parseTimeoutMs } from '../command-line/timeout-flag.ts';
-import { exitWith, printLine } from '../output/io/output.ts';
+import { exitWith, printLine, warn } from '../output/io/output.ts';
 import { hasClearedEntrypoint } from '../project/io/cleared-entrypoint.ts';
 import { resolveService } from '../project/io/project.ts';
 import { PROJECT_FLAGS } from '../project/project-flags.ts';
 import { stopOneOffTask } from '../task/io/one-off-task.ts';
 import { runOneOff } from '../task/io/run-one-off.ts';
-import { commandOf, variablesOf } from '../task/one-off-request.ts';
+import { commandOf, updateWarning, variablesOf } from '../task/one-off-request.ts';
 import { requireTerminal } from '../terminal/io/terminal.ts';
 
 export const run = command({
@@ -40,7 +40,7 @@ export const run = command({
   examples: [
     'shoal run web python manage.py createsuperuser',
     'shoal run -e RAILS_LOG_LEVEL=debug web bin/rails console',
-    'shoal run db pg_dump -h db -U postgres > dump.sql',
+    'shoal run db psql -h db -U postgres < seed.sql',
   ],
   async run({ engine, flags, rest }) {
     const [name, ...words] = rest;
@@ -56,6 +56,8 @@ export const run = command({
     if (flags.tty) requireTerminal();
     const withinMs = parseTimeoutMs(flags.timeout);
     const service = await resolveService(engine, flags, name);
+    const warning = updateWarning(service);
+    if (warning !== undefined) warn(warning);
     const mayBeCleared = flags.entrypoint === undefined && words.length > 0;
     const isCleared = mayBeCleared && (await hasClearedEntrypoint(service, flags));
     const request = {

@@ -1,5 +1,6 @@
 // Converts the arguments of `shoal run` as `docker compose run` does.
 import { splitCommand } from '../../shared/compose/command-words.ts';
+import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { UsageError } from '../command-line/arguments.ts';
 
 type Words = readonly string[];
@@ -30,4 +31,11 @@ export function variablesOf(
     if (entry.includes('=')) return entry;
     return Object.hasOwn(environment, entry) ? `${entry}=${environment[entry]}` : [];
   });
+}
+
+/** Returns a warning if a one-off task would have another version than the replicas of its service can have. */
+export function updateWarning({ Spec, UpdateStatus }: ServiceJson): string | undefined {
+  const state = UpdateStatus?.State;
+  if (state !== 'updating' && state !== 'paused') return undefined;
+  return `the update of ${Spec.Name} is ${state === 'paused' ? state : 'in progress'}: the one-off task has the new version, but replicas can still have the old one`;
 }

@@ -1,5 +1,4 @@
 // Connects the client to a one-off task, from the task's creation to its removal.
-import { constants } from 'node:os';
 import { text } from 'node:stream/consumers';
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
@@ -7,9 +6,9 @@ import type { Engine } from '../../engine/io/engine.ts';
 import { warn } from '../../output/io/output.ts';
 import { attachStreams, terminalSize } from '../../terminal/io/terminal.ts';
 import type { OneOffResult } from '../one-off-result.ts';
+import { Interruption } from './interruption.ts';
 import { type OneOffRequest, OneOffTask } from './one-off-task.ts';
 
-const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
 /** How long a command with a terminal can outlive its connection. A shell would wait for input forever. */
 const TERMINAL_LOSS_MS = 15_000;
 
@@ -24,7 +23,7 @@ export async function runOneOff(
   withinMs: number,
 ): Promise<number> {
   const task = new OneOffTask(engine, service);
-  const interruption = new Interruption(task);
+  const interruption = new Interruption(() => void remove(task), [process.stdout, process.stderr]);
   const { signal } = interruption;
   const endMs = performance.now() + withinMs;
   try {
@@ -94,7 +93,7 @@ async function attached(session: Session, endMs: number): Promise<OneOffResult> 
     if (typeof outcome !== 'boolean') return outcome;
     const result = await task.result(tty ? TERMINAL_LOSS_MS : undefined);
     if (result.kind === 'failed' || (outcome && (await sawExit))) return result;
-    const reason = `its command has exited with ${result.exitCode}, but the connection was lost before, so its input and output may be incomplete`;
+    const reason = `its command has exited with ${result.exitCode}, but the connection was lost before, so its input and output may be incomplete: see "shoal logs --task ${task.id}"`;
     return { kind: 'failed', reason };
   } finally {
     closed.abort();
@@ -107,36 +106,4 @@ async function remove(task: OneOffTask): Promise<void> {
       `cannot remove task ${task.id}, so the managers do that after a minute: ${messageOf(error)}`,
     );
   });
-}
-
-/** Stops a task at the first signal. A second signal terminates the client. */
-class Interruption {
-  /** The exit code for the first signal, if there was one. */
-  exitCode: number | undefined;
-  readonly #task: OneOffTask;
-  readonly #stop = new AbortController();
-  readonly signal = this.#stop.signal;
-
-  constructor(task: OneOffTask) {
-    this.#task = task;
-    this.listen();
-  }
-
-  /** Installs the signal handlers. `attachStreams` removes all of them when it ends. */
-  listen(): void {
-    if (this.exitCode === undefined) for (const name of SIGNALS) process.once(name, this.#onSignal);
-  }
-
-  close(): void {
-    for (const name of SIGNALS) process.off(name, this.#onSignal);
-  }
-
-  readonly #onSignal = (name: NodeJS.Signals): void => {
-    this.close();
-    this.exitCode = 128 + constants.signals[name];
-    this.#stop.abort();
-    void remove(this.#task);
-    // After SIGHUP, a write to the terminal can fail.
-    if (name !== 'SIGHUP') warn('stopping the task');
-  };
 }

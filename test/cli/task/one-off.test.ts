@@ -1,8 +1,10 @@
+import { EventEmitter } from 'node:events';
 import test from 'ava';
 import { UsageError } from '../../../cli/command-line/arguments.ts';
-import { commandOf, variablesOf } from '../../../cli/task/one-off-request.ts';
+import { Interruption } from '../../../cli/task/io/interruption.ts';
+import { commandOf, updateWarning, variablesOf } from '../../../cli/task/one-off-request.ts';
 import { oneOffResult } from '../../../cli/task/one-off-result.ts';
-import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
+import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 
 const resultOf = (DesiredState: string, State: string, Err = '') =>
   oneOffResult({ DesiredState, Status: { State, Err, Message: State } } as TaskJson);
@@ -32,4 +34,23 @@ test('oneOffResult() has an exit code only for a command that ran to its end', (
   t.like(resultOf('running', 'failed', 'no such file'), { kind: 'failed', reason: 'no such file' });
   t.like(resultOf('shutdown', 'running', 'its node is down'), { reason: 'its node is down' });
   t.like(oneOffResult(undefined), { kind: 'failed' });
+});
+
+test('updateWarning() reports an update that has not finished', (t) => {
+  const warningFor = (State: string) =>
+    updateWarning({ Spec: { Name: 'web' }, UpdateStatus: { State } } as ServiceJson);
+  t.regex(warningFor('paused') ?? '', /update of web is paused: .* has the new version/);
+  t.regex(warningFor('updating') ?? '', /is in progress/);
+  t.is(warningFor('completed'), undefined);
+});
+
+test('a closed pipe stops the task once, instead of leaving it to its lease', (t) => {
+  const output = new EventEmitter();
+  let stops = 0;
+  const interruption = new Interruption(() => void stops++, [output]);
+  t.teardown(() => interruption.close());
+  const error = Object.assign(new Error('write EPIPE'), { code: 'EPIPE' });
+  output.emit('error', error);
+  output.emit('error', error);
+  t.deepEqual([stops, interruption.exitCode, interruption.signal.aborted], [1, 141, true]);
 });
