@@ -1,6 +1,10 @@
 import { filtersOf, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
+import { ConnectionLostError } from '../engine/io/connection.ts';
 import { printEvents } from '../output/io/print-events.ts';
+
+const STREAM_CLOSED =
+  'the connection to the daemon was closed, so later events are missing: run the command again with --since';
 
 export const events = command({
   name: 'events',
@@ -23,7 +27,10 @@ export const events = command({
       throw new UsageError(`invalid --format "${format}": expected table or json`);
     const filters = filtersOf(filter, 'KEY=VALUE, such as type=node');
     const range = new URLSearchParams({ since, until });
-    await printEvents(await engine.stream(`/events?${range}&filters=${filters}`), format);
-    if (until === '') throw new Error('the daemon has closed the stream of events');
+    const input = await engine.stream(`/events?${range}&filters=${filters}`);
+    await printEvents(input, format).catch((cause: unknown) => {
+      throw cause instanceof ConnectionLostError ? new Error(STREAM_CLOSED, { cause }) : cause;
+    });
+    if (until === '') throw new Error(STREAM_CLOSED);
   },
 });

@@ -1,6 +1,7 @@
 // Runs the commands for secrets, configs, nodes, events and registry logins against the real control plane.
 import { execFile } from 'node:child_process';
 import { readFile, stat, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import anyTest, { type TestFn } from 'ava';
@@ -86,6 +87,22 @@ test("a node's labels and availability change, and the events show it", async (t
     await shoal(host, 'events --since 1h --until 0s --filter type=node'),
     /^\d{4}-\S+Z node update h2 \(availability.new=pause, availability.old=active\)$/m,
   );
+});
+
+test('events reports a lost connection as missing events', async (t) => {
+  const { host } = t.context;
+  const path = join(host.folder, 'dying.sock');
+  const server = createServer((request, response) => {
+    if (request.url?.includes('/events'))
+      response.write('{"Actor":{},"timeNano":0}\n', () => response.socket?.end());
+    else response.end('{}');
+  });
+  await new Promise<void>((resolve) => server.listen(path, resolve));
+  t.teardown(() => void server.close());
+  await t.throwsAsync(shoal(host, `events --host unix://${path}`), {
+    code: 1,
+    message: /later events are missing/,
+  });
 });
 
 test("login stores credentials as Docker does, and keeps the file's other settings", async (t) => {
