@@ -168,6 +168,11 @@ test.serial('an admin manages users, tokens and secrets, and is warned of a lock
   const identify = () => access.identify({ kind: 'token', secret });
   const scope = [{ prefixes: ['shop_'], labels: [] }];
   t.like(await identify(), { name: BEN, role: 'viewer', scope });
+  const shown = opened(page, 'Token deploy');
+  for (const leave of [() => page.keyboard.press('Escape'), () => page.mouse.click(1, 1)]) {
+    await leave();
+    await shown.getByText(secret).click();
+  }
   await click('Token deploy', 'Done');
   await opened(page, 'Token deploy').waitFor({ state: 'detached' });
   const token = row(page, 'tokens', 'deploy');

@@ -178,7 +178,8 @@ export function ShownOnce({
     );
   return h(
     Dialog,
-    { label: title, kind: 'confirm form', close },
+    // Only the button closes this dialog, because an accidental Escape or click would lose the credential.
+    { label: title, kind: 'confirm form', close, canClose: () => false },
     h(
       'form',
       null,
