@@ -1,9 +1,11 @@
 import type { StringMap } from '../docker/api/common.ts';
+import { mergedText } from './io/merge-text.ts';
 import type { Source } from './source.ts';
+import { withoutOverrides } from './variables.ts';
 
 export type Rebased = Readonly<{
   source: Source;
-  /** The files and variables that both sides have changed. `source` has the user's version of them. */
+  /** The variables that both sides have changed, and the files with such lines. `source` has the user's version of them. */
   conflicts: readonly string[];
 }>;
 
@@ -17,6 +19,11 @@ export function rebased(base: Source, edited: Source, current: Source): Rebased 
     const names = new Set([base, edited, current].flatMap((each) => Object.keys(each[part])));
     const entries = [...names].flatMap((name) => {
       const [old, own, other] = [was, mine, theirs].map((each) => each?.get(name));
+      if (part !== 'Variables' && old !== undefined && own !== undefined && other !== undefined) {
+        const { text, hasConflict } = mergedText(old, own, other);
+        if (hasConflict) conflicts.push(name);
+        return [[name, text] as const];
+      }
       if (own !== old && other !== old && own !== other) conflicts.push(name);
       const value = own === old ? other : own;
       return value === undefined ? [] : [[name, value] as const];
@@ -29,5 +36,5 @@ export function rebased(base: Source, edited: Source, current: Source): Rebased 
     EnvFiles: merge('EnvFiles'),
     Variables: merge('Variables'),
   };
-  return { source, conflicts };
+  return { source: withoutOverrides(source, base, edited), conflicts };
 }

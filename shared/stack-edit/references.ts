@@ -1,8 +1,9 @@
 // Finds the variables that the files of a project refer to, without interpolating them.
 import { childOf, entriesOf, isList, isMapping, type Node } from '../compose/node.ts';
+import { DEFINITION, definitionsIn } from './definitions.ts';
 
 const REFERENCE = /\$\$|\$\{?([a-z_]\w*)/gi;
-const BARE_NAME = /^[ \t]*(?:export[ \t]+)?([a-z_]\w*)[ \t]*\r?$/gim;
+const BARE_NAME = /^[ \t]*(?:export[ \t]+)?([a-z_]\w*)[ \t]*(?:#.*)?\r?$/gim;
 
 const referencesIn = (text: string): string[] =>
   [...text.matchAll(REFERENCE)].flatMap(([, name]) => name ?? []);
@@ -28,17 +29,21 @@ export function composeReferences(node: Node, key = ''): string[] {
 /** Returns the variables that an env file interpolates, or names without a value. */
 export function envFileReferences(text: string): string[] {
   return [
-    ...referencesIn(text),
-    ...[...text.matchAll(BARE_NAME)].flatMap(([, name]) => name ?? []),
+    ...definitionsIn(text).flatMap(([, value]) =>
+      value.startsWith("'") ? [] : referencesIn(value.replace(/^".*/s, withoutEscapes)),
+    ),
+    ...[...text.replace(DEFINITION, '\n').matchAll(BARE_NAME)].flatMap(([, name]) => name ?? []),
   ];
 }
 
-/** Returns the variables from which the secrets and configs of a file take their content. */
-export function contentVariables(file: Node): string[] {
+const withoutEscapes = (value: string) => value.replace(/\\[\\$]/g, ' ');
+
+/** Returns the variables or the files from which the secrets and configs of a file take their content. */
+export function contentSources(file: Node, kind: 'environment' | 'file'): string[] {
   return ['secrets', 'configs']
     .flatMap((part) => entriesOf(childOf(file, part)))
-    .map(([, each]) => String(childOf(each, 'environment')?.value ?? ''))
-    .filter(isName);
+    .map(([, each]) => String(childOf(each, kind)?.value ?? ''))
+    .filter(kind === 'file' ? Boolean : isName);
 }
 
 const isName = (text: string) => /^[a-z_]\w*$/i.test(text);

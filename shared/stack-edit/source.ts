@@ -23,7 +23,7 @@ import { SINGLE_NODE_KEY } from '../compose/single-node.ts';
 import type { StackSourceJson } from '../docker/api/release.ts';
 import { isShoalError, ShoalError } from '../errors.ts';
 import type { Project } from '../stack/client.ts';
-import { composeReferences, contentVariables, envFileReferences } from './references.ts';
+import { composeReferences, contentSources, envFileReferences } from './references.ts';
 
 export type Source = StackSourceJson;
 
@@ -128,6 +128,8 @@ export type References = Readonly<{
   interpolated: ReadonlySet<string>;
   /** The variables that are the content of a secret or config. */
   contents: ReadonlySet<string>;
+  /** The paths of the files that are the content of a secret or config, as they are written. */
+  contentFiles: readonly string[];
 }>;
 
 /** Returns the variables that a source refers to. A Compose file that cannot be parsed is searched as plain text. */
@@ -145,7 +147,8 @@ export function referencesOf({ Files, EnvFiles }: Pick<Source, 'Files' | 'EnvFil
       ...files.flatMap((file) => composeReferences(file)),
       ...Object.values(EnvFiles).flatMap(envFileReferences),
     ]),
-    contents: new Set(files.flatMap(contentVariables)),
+    contents: new Set(files.flatMap((file) => contentSources(file, 'environment'))),
+    contentFiles: files.flatMap((file) => contentSources(file, 'file')),
   };
 }
 

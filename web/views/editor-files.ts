@@ -1,6 +1,7 @@
 import { h } from 'preact';
 import { useRef } from 'preact/hooks';
 import { type Source, textOf } from '../../shared/stack-edit/source.ts';
+import { withoutOverrides } from '../../shared/stack-edit/variables.ts';
 import { decodeText } from '../../shared/text/text.ts';
 import { messageOf } from '../io/feeds.ts';
 
@@ -20,7 +21,8 @@ type Props = Readonly<{
 /** Returns the source with the text of a file replaced. A new file counts as secret until it is read as a Compose file. */
 export function withText(source: Source, name: string, text: string): Source {
   const part = Object.hasOwn(source.Files, name) ? 'Files' : 'EnvFiles';
-  return { ...source, [part]: { ...source[part], [name]: text } };
+  const edited = { ...source, [part]: { ...source[part], [name]: text } };
+  return withoutOverrides(edited, source, edited);
 }
 
 function withoutFile(source: Source, name: string): Source {

@@ -21,12 +21,19 @@ export function EditorVariables({ draft, base, isReadOnly, change }: Props) {
   if (rows.length === 0) return null;
   const field = ({ name, value, isContent }: VariableRow) => {
     const before = earlier.get(name);
-    const onInput = (event: Event) => {
-      const text = (event.currentTarget as HTMLInputElement).value;
-      // Clearing a field restores the default of a variable that was not set.
+    // Clearing a field restores the default of a variable that was not set.
+    const set = (text: string) =>
       change(
         withVariable(draft, name, text === '' && before?.value === undefined ? undefined : text),
       );
+    const onInput = (event: Event) => set((event.currentTarget as HTMLInputElement).value);
+    // An input would join the lines of a pasted key or certificate.
+    const onPaste = (event: ClipboardEvent) => {
+      const pasted = event.clipboardData?.getData('text').replaceAll('\r\n', '\n') ?? '';
+      if (isReadOnly || !pasted.trim().includes('\n')) return;
+      event.preventDefault();
+      const { value: text, selectionStart, selectionEnd } = event.currentTarget as HTMLInputElement;
+      set(text.slice(0, selectionStart ?? 0) + pasted + text.slice(selectionEnd ?? 0));
     };
     const isDeployed = isContent && before?.isContent && before.value === undefined;
     const placeholder = value !== undefined ? 'empty' : isDeployed ? 'unchanged' : 'not set';
@@ -44,6 +51,7 @@ export function EditorVariables({ draft, base, isReadOnly, change }: Props) {
         placeholder,
         value: value ?? '',
         onInput,
+        onPaste: value?.includes('\n') ? undefined : onPaste,
       }),
     );
   };

@@ -4,7 +4,11 @@ import { mergedEdit } from '../../../shared/stack-edit/merge-edit.ts';
 import { readSource } from '../../../shared/stack-edit/read-source.ts';
 import { rebased } from '../../../shared/stack-edit/rebase.ts';
 import { type Source, sourceWith, variablesOf } from '../../../shared/stack-edit/source.ts';
-import { variableRows, withVariable } from '../../../shared/stack-edit/variables.ts';
+import {
+  variableRows,
+  withoutOverrides,
+  withVariable,
+} from '../../../shared/stack-edit/variables.ts';
 
 const withEnv = (text: string, env: string): Source => ({
   ...sourceWith(text),
@@ -98,4 +102,47 @@ test("rebased() keeps another user's changes, and names those that the draft wou
     source: { ...withEnv('mine', 'A=2'), Variables: { B: '2', C: '1' } },
     conflicts: ['compose.yaml'],
   });
+});
+
+test('rebased() merges the edits of different lines of a file', (t) => {
+  const merged = (mine: string, theirs: string) => {
+    const { source, conflicts } = rebased(
+      withEnv('', 'A=1\nB=1\nC=1\n'),
+      withEnv('', mine),
+      withEnv('', theirs),
+    );
+    return [source.EnvFiles['.env'], ...conflicts];
+  };
+  t.deepEqual(merged('A=22\nB=1\nC=1\n', 'A=1\nB=3\nC=1\nD=3\n'), ['A=22\nB=3\nC=1\nD=3\n']);
+  t.deepEqual(merged('A=2\nB=1\nC=1\n', 'A=2\nB=1\n'), ['A=2\nB=1\n']);
+  t.deepEqual(merged('A=2\nB=1\nC=1\n', 'A=3\nB=1\nC=3\n'), ['A=2\nB=1\nC=3\n', '.env']);
+});
+
+test('an edited definition in .env replaces the value that the CLI has stored', (t) => {
+  const stored = { ...withEnv('', 'A=1\nB=1\n'), Variables: { A: 'cli', B: 'cli', C: 'cli' } };
+  const edited = { ...stored, EnvFiles: { '.env': 'A=1 # the same\nB=2\nC=2\n' } };
+  t.deepEqual(variablesOf(withoutOverrides(edited, stored, edited)), { A: 'cli', B: '2', C: '2' });
+
+  const theirs = { ...sourceWith(''), Variables: { A: 'cli', B: 'cli' } };
+  const { source } = rebased(withEnv('', 'A=1\nB=1\n'), withEnv('', 'A=1\nB=2\n'), theirs);
+  t.deepEqual(variablesOf(source), { A: 'cli', B: '2' });
+});
+
+test('the comments and literal values of env files, and the content of secrets, name no variables', (t) => {
+  const EnvFiles = {
+    'app.env': `# TOKEN=$COMMENTED
+HASH='$2a$12$literal'
+KEY="one
+base64
+\\$ESCAPED $QUOTED"
+URL=$BARE # $TRAILING
+PASSED # from the shell
+`,
+    'secrets/password': 'hunter2\n',
+  };
+  const source = { ...sourceWith('secrets: {password: {file: ./secrets/password}}'), EnvFiles };
+  t.deepEqual(
+    variableRows(source).map(({ name }) => name),
+    ['BARE', 'PASSED', 'QUOTED'],
+  );
 });

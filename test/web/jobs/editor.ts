@@ -29,10 +29,17 @@ export const EDITOR_JOBS: readonly Job[] = [
       await page.keyboard.press('End');
       await page.keyboard.type(' $you');
       await editor.getByLabel('Difference').getByText('you').waitFor();
+      await editor.getByLabel('MODE').selectText();
+      await page.evaluate(`{
+        const clipboardData = new DataTransfer();
+        clipboardData.setData('text', 'two\\r\\nlines');
+        document.activeElement.dispatchEvent(new ClipboardEvent('paste', { clipboardData }));
+      }`);
+      await editor.getByLabel('Difference').getByText('lines').waitFor();
       await editor.getByRole('button', { name: 'Apply' }).click();
       await opened(page, 'Stack blog').getByText('release 2 (deployed)').waitFor();
       const { env } = host.store.byName('service', 'blog_app')?.spec?.task?.container ?? {};
-      t.deepEqual(env, ['GREETING=hello $you', 'MODE=fast']);
+      t.deepEqual(env, ['GREETING=hello $you', 'MODE=two\nlines']);
       await removeStack(engine, 'blog');
     },
   },
