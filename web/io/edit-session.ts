@@ -42,9 +42,15 @@ export type EditSession = Readonly<{
   generate?: () => EditSession;
   preview: (draft: Source) => Promise<Preview>;
   /** Reads the cluster again. `warning` is not empty if somebody else has deployed other files in the meantime. */
-  reopen: (
-    draft: Source,
-  ) => Promise<Readonly<{ session: EditSession; draft: Source; warning: string }>>;
+  reopen: (draft: Source) => Promise<Reopened>;
+}>;
+
+type Reopened = Readonly<{
+  session: EditSession;
+  draft: Source;
+  warning: string;
+  /** Whether a release already has the draft, as it does after a request whose response was lost. */
+  isRecorded?: boolean;
 }>;
 
 export async function openStack(stack: string, isNew: boolean): Promise<EditSession> {
@@ -78,7 +84,7 @@ function stackSession(deployed: Deployed, base: Source | undefined, hashes: Hash
     };
     return { ...result, errors, changes: plan, ...(errors.length === 0 && hasEffect && { apply }) };
   };
-  const reopen = async (draft: Source) => {
+  const reopen = async (draft: Source): Promise<Reopened> => {
     const now = await readDeployed(cluster, stack);
     if (base === undefined || sameValue(now.stored, stored))
       return {
@@ -86,6 +92,10 @@ function stackSession(deployed: Deployed, base: Source | undefined, hashes: Hash
         draft,
         warning: '',
       };
+    if (sameValue(now.stored, draft)) {
+      const warning = `Release ${now.release?.Number} already has your changes.`;
+      return { session: stackSession(now, now.stored, hashes), draft, warning, isRecorded: true };
+    }
     const changed = `Somebody has deployed ${stack} from other files in the meantime.`;
     if (!isStored || now.stored === undefined) {
       const warning = `${changed} Only your edits are applied, but your files replace theirs in the editor.`;
@@ -95,7 +105,7 @@ function stackSession(deployed: Deployed, base: Source | undefined, hashes: Hash
     const warning =
       conflicts.length === 0
         ? `${changed} Your draft now includes those changes.`
-        : `${changed} Your version of ${conflicts.join(', ')} would revert their changes to it.`;
+        : `${changed} Your draft keeps your version of what you both changed in ${conflicts.join(', ')}.`;
     return { session: stackSession(now, now.stored, hashes), draft: source, warning };
   };
   const notices = !isStored

@@ -102,6 +102,10 @@ export function Editor(props: Props) {
     setProgress('checking');
     try {
       const next = await reopen(session);
+      if (next.isRecorded) {
+        releaseDraft();
+        return showReleases(name);
+      }
       const fresh = await next.session.preview(next.draft);
       if (next.warning !== '' || fresh.apply === undefined || effectOf(fresh) !== effectOf(preview))
         throw new Error(
