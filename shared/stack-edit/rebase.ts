@@ -1,4 +1,5 @@
 import type { StringMap } from '../docker/api/common.ts';
+import { definitionsIn } from './definitions.ts';
 import { mergedText } from './io/merge-text.ts';
 import type { Source } from './source.ts';
 import { withoutOverrides } from './variables.ts';
@@ -25,6 +26,9 @@ export function rebased(base: Source, edited: Source, current: Source): Rebased 
         return [[name, text] as const];
       }
       if (own !== old && other !== old && own !== other) conflicts.push(name);
+      // The CLI stores variables without their file. The unedited definitions would restore old values of secrets.
+      if (name === base.VariablesFile && old && own && own !== old && other === undefined)
+        return [[name, editedDefinitions(old, own)] as const];
       const value = own === old ? other : own;
       return value === undefined ? [] : [[name, value] as const];
     });
@@ -37,4 +41,12 @@ export function rebased(base: Source, edited: Source, current: Source): Rebased 
     Variables: merge('Variables'),
   };
   return { source: withoutOverrides(source, base, edited), conflicts };
+}
+
+function editedDefinitions(before: string, after: string): string {
+  const old = new Map(definitionsIn(before));
+  return definitionsIn(after)
+    .filter(([name, value]) => old.get(name) !== value)
+    .map(([name, value]) => `${name}=${value}\n`)
+    .join('');
 }

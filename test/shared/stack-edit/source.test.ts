@@ -124,7 +124,11 @@ test('an edited definition in .env replaces the value that the CLI has stored', 
   t.deepEqual(variablesOf(withoutOverrides(edited, stored, edited)), { A: 'cli', B: '2', C: '2' });
 
   const theirs = { ...sourceWith(''), Variables: { A: 'cli', B: 'cli' } };
-  const { source } = rebased(withEnv('', 'A=1\nB=1\n'), withEnv('', 'A=1\nB=2\n'), theirs);
+  const { source } = rebased(
+    withEnv('', 'A=1\nB=1\nKEY=old'),
+    withEnv('', 'A=1\nB=2\nKEY=old'),
+    theirs,
+  );
   t.deepEqual(variablesOf(source), { A: 'cli', B: '2' });
 });
 
