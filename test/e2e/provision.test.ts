@@ -139,28 +139,25 @@ test.serial('node add does not promote a worker behind NAT', async (t) => {
   t.is(await cluster.ok(cluster.host(1), 'node inspect -f {{.Spec.Role}} h5'), 'worker');
 });
 
-test.serial(
-  "deploy serves the README's file over HTTPS from tasks on every node",
-  async (t) => {
-    t.log(await laptop.ok(DEPLOY));
-    const tasks = await cluster.running(cluster.host(1), 'shop_web', 5);
-    t.deepEqual(spread(tasks), [1, 1, 1, 1, 1]);
-    const get = (node: number, path: string) =>
-      laptop.ok(
-        `curl -fsS -m 10 --cacert ../issuer.pem --resolve shop.example.com:443:203.0.113.${node} 'https://shop.example.com${path}'`,
-      );
-    t.is(await until('a certificate', () => get(1, '/built.html')), 'built from the laptop');
-    for (const node of [1, 2, 3]) {
-      const answers = new Set<string>();
-      await until(`all tasks to answer through h${node}`, async () => {
-        for (const name of (await get(node, `${PAGE}?[1-10]`)).match(/Hello from \S+/g) ?? [])
-          answers.add(name);
-        return answers.size >= tasks.length;
-      });
-    }
-    t.regex((await laptop.run(STATUS)).stdout, /https:\/\/shop\.example\.com/);
-  },
-);
+test.serial("deploy serves the README's file over HTTPS from tasks on every node", async (t) => {
+  t.log(await laptop.ok(DEPLOY));
+  const tasks = await cluster.running(cluster.host(1), 'shop_web', 5);
+  t.deepEqual(spread(tasks), [1, 1, 1, 1, 1]);
+  const get = (node: number, path: string) =>
+    laptop.ok(
+      `curl -fsS -m 10 --cacert ../issuer.pem --resolve shop.example.com:443:203.0.113.${node} 'https://shop.example.com${path}'`,
+    );
+  t.is(await until('a certificate', () => get(1, '/built.html')), 'built from the laptop');
+  for (const node of [1, 2, 3]) {
+    const answers = new Set<string>();
+    await until(`all tasks to answer through h${node}`, async () => {
+      for (const name of (await get(node, `${PAGE}?[1-10]`)).match(/Hello from \S+/g) ?? [])
+        answers.add(name);
+      return answers.size >= tasks.length;
+    });
+  }
+  t.regex((await laptop.run(STATUS)).stdout, /https:\/\/shop\.example\.com/);
+});
 
 test.serial('node remove moves the data off the manager that the client uses', async (t) => {
   const [first, second] = [cluster.host(1), cluster.host(2)];
