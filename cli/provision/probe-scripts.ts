@@ -2,6 +2,7 @@
 // which every Debian and Ubuntu system has, and they write no file.
 
 import { quote } from '../../shared/maintenance/shell.ts';
+import { PROBE_UDP_LENGTH } from '../../shared/model/network/overlay-probe.ts';
 import type { Port } from './firewall.ts';
 
 /** The name of a listener in the process list and in the output of `ss`. */
@@ -15,6 +16,17 @@ const MAGIC = 'shoa';
 
 /** `id` distinguishes the probes of one test. */
 export type Destination = Readonly<{ id: number; address: string; port: Port }>;
+
+/** Omits the bytes 0 and 255, which the managers' own probes and IPsec's keepalives use. */
+const byteOf = (id: number): number => 1 + (id % 254);
+
+/**
+ * Returns what `collectScript` prints for the short form of a UDP probe. A node drops all other datagrams to its data path
+ * port unless they come from a node.
+ */
+export function shortProbeName({ id, port }: Destination): string {
+  return `short:${port.port}:${byteOf(id)}`;
+}
 
 const perl = (program: string, args: readonly (string | number)[]) =>
   `perl -e ${quote(program)} ${args.map((arg) => quote(String(arg))).join(' ')}`;
@@ -42,10 +54,10 @@ my @listeners = map {
     && bind($tcp, pack_sockaddr_in($_, INADDR_ANY)) && listen($tcp, 1024) && print("tcp $_\n") ? $tcp : ();
 } @ARGV;
 my ($SO_ATTACH_FILTER, $SO_RCVBUFFORCE) = (26, 33);
-# This BPF program accepts the datagrams whose payload starts with the magic bytes.
-my $filter = pack '(SCCL)*', 0xb1, 0, 0, 0, 0x40, 0, 0, 8, 0x15, 0, 1, unpack('N', '${MAGIC}'), 6, 0, 0, 256, 6, 0, 0, 0;
+# This BPF program accepts short probes, and the datagrams whose payload starts with the magic bytes.
+my $filter = pack '(SCCL)*', 0xb1, 0, 0, 0, 0x48, 0, 0, 4, 0x15, 2, 0, ${PROBE_UDP_LENGTH}, 0x40, 0, 0, 8, 0x15, 0, 1, unpack('N', '${MAGIC}'), 6, 0, 0, 256, 6, 0, 0, 0;
 my $raw;
-my $hasRaw = socket($raw, AF_INET, SOCK_RAW, 17) && setsockopt($raw, SOL_SOCKET, $SO_ATTACH_FILTER, pack('S x![P] P', 5, $filter));
+my $hasRaw = socket($raw, AF_INET, SOCK_RAW, 17) && setsockopt($raw, SOL_SOCKET, $SO_ATTACH_FILTER, pack('S x![P] P', 7, $filter));
 if ($hasRaw) { setsockopt($raw, SOL_SOCKET, $SO_RCVBUFFORCE, 1 << 22); print "udp\n" }
 exit if fork // die "fork: $!\n";
 open STDIN, '<', '/dev/null'; open STDOUT, '>', '/dev/null'; open STDERR, '>', '/dev/null';
@@ -53,8 +65,12 @@ alarm ${LISTENER_SECONDS};
 accept(my $client, $control) or exit;
 close $control;
 my $data;
-sub note { print $client "$1 ", inet_ntoa((unpack_sockaddr_in($_[0]))[1]), "\n" if $data =~ /${MAGIC}(\w+:\d+)\n/ }
-while ($hasRaw and my $from = recv($raw, $data, 256, MSG_DONTWAIT)) { note($from) }
+sub report { print $client "$_[1] ", inet_ntoa((unpack_sockaddr_in($_[0]))[1]), "\n" }
+sub note { report($_[0], $1) if $data =~ /${MAGIC}(\w+:\d+)\n/ }
+while ($hasRaw and my $from = recv($raw, $data, 256, MSG_DONTWAIT)) {
+  my ($port, $length, $byte) = unpack 'x2 n n x2 C', substr($data, (ord($data) & 15) * 4);
+  $length == ${PROBE_UDP_LENGTH} ? report($from, "short:$port:$byte") : note($from);
+}
 for my $tcp (@listeners) {
   while (my $from = accept(my $peer, $tcp)) { note($from) if defined recv($peer, $data, 256, MSG_DONTWAIT) }
   close $tcp;
@@ -70,10 +86,10 @@ $SIG{PIPE} = 'IGNORE';
 my $nonce = shift;
 my (@datagrams, %connecting, @connected);
 for (@ARGV) {
-  my ($id, $protocol, $address, $port) = split / /;
+  my ($id, $protocol, $address, $port, $byte) = split / /;
   my ($to, $text) = (pack_sockaddr_in($port, inet_aton($address)), "${MAGIC}$nonce:$id\n");
   socket(my $socket, AF_INET, ($protocol eq 'udp' ? SOCK_DGRAM : SOCK_STREAM) | Socket::SOCK_NONBLOCK, 0) or die "socket: $!\n";
-  if ($protocol eq 'udp') { push @datagrams, [$socket, $text, $to] }
+  if ($protocol eq 'udp') { push @datagrams, [$socket, $text, $to], [$socket, chr $byte, $to] }
   else { connect($socket, $to); $connecting{$id} = [$socket, $text] }
 }
 # The first five rounds repeat the datagrams, because a link can lose some.
@@ -90,7 +106,7 @@ for (my $round = 0; $round < 5 || %connecting && $round < ${CONNECT_SECONDS * 10
 # With this option, closing a socket waits until the receiver has acknowledged the probe.
 for (@connected) { setsockopt($_, SOL_SOCKET, SO_LINGER, pack('ii', 1, ${CONNECT_SECONDS})); close $_ }`;
   const words = destinations.map(
-    ({ id, address, port }) => `${id} ${port.protocol} ${address} ${port.port}`,
+    ({ id, address, port }) => `${id} ${port.protocol} ${address} ${port.port} ${byteOf(id)}`,
   );
   return perl(program, [nonce, ...words]);
 }

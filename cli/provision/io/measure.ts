@@ -1,7 +1,13 @@
 import { randomBytes } from 'node:crypto';
 import { parseIp } from '../../../shared/model/network/cidr.ts';
 import type { Machine, Outcome, Probe } from '../paths.ts';
-import { collectScript, LISTENER_NAME, listenScript, sendScript } from '../probe-scripts.ts';
+import {
+  collectScript,
+  LISTENER_NAME,
+  listenScript,
+  sendScript,
+  shortProbeName,
+} from '../probe-scripts.ts';
 import type { Shell } from './shell.ts';
 
 /**
@@ -52,7 +58,11 @@ export async function measure(
     const listener = port.protocol === 'udp' ? 'udp' : `tcp ${port.port}`;
     const lines = listening.get(to)?.includes(listener) ? received.get(to) : undefined;
     if (lines !== undefined) {
-      const source = lines.find((line) => line.startsWith(`${nonce}:${id} `))?.split(' ')[1];
+      const sourceOf = (name: string) =>
+        lines.find((line) => line.startsWith(`${name} `))?.split(' ')[1];
+      const source =
+        sourceOf(`${nonce}:${id}`) ??
+        (port.protocol === 'udp' ? sourceOf(shortProbeName(probe)) : undefined);
       return { ...result, state: source === undefined ? 'blocked' : 'open', source };
     }
     if (port.protocol === 'udp') return { ...result, state: 'untested' };

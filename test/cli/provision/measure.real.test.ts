@@ -6,6 +6,7 @@ import { Shell } from '../../../cli/provision/io/shell.ts';
 import type { Machine } from '../../../cli/provision/paths.ts';
 import { nodePorts } from '../../../cli/provision/ports.ts';
 import { listenScript } from '../../../cli/provision/probe-scripts.ts';
+import { PROBE_UDP_LENGTH } from '../../../shared/model/network/overlay-probe.ts';
 import { EMPTY_SERVER } from './facts.ts';
 
 const machine = (name: string, address: string): Machine => ({
@@ -65,6 +66,14 @@ test('measure() finds the ports that a firewall blocks, and accepts no answer of
     ],
   );
   t.is(await second.run('ss -Hltn'), '');
+
+  // A node with an overlay network has this rule for the senders that have not joined yet.
+  await first.run(
+    `/usr/sbin/nft 'table ip own { chain in { type filter hook input priority 0; udp length != ${PROBE_UDP_LENGTH} drop; }; }'`,
+  );
+  t.like(await measure(probes.slice(5, 6), (one) => (one === a ? first : second)), [
+    { state: 'open', source: b.address },
+  ]);
 
   const [unobserved] = await measure(probes.slice(4, 5), (one) => (one === a ? first : undefined));
   t.is(unobserved?.state, 'untested');
