@@ -1,95 +1,100 @@
 /**
- * Usage: npm run bench:compare -- swarm|COMMIT [--runs 3] [--only SCENARIO,...]
- * Measures this checkout and either Docker Swarm or an earlier commit alternately, each on a new cluster of three
- * managers, and prints the medians and their ratios. Requires root.
+ * Measures this checkout beside Docker Swarm and earlier commits. Each system runs as a cluster of three managers, and
+ * the systems take turns in short rounds. Prints medians, ratios and their ranges. Requires root.
  */
 import { parseArgs } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
-import { median } from '../scale/measure.ts';
-import { FAILURE_SCENARIOS, SCENARIOS, type Scenario } from './scenarios.ts';
-import { type System, start, systemsOf, THIS_CHECKOUT } from './systems.ts';
+import { loadDuring, settle } from './machine.ts';
+import type { Scenario } from './scenario.ts';
+import { SCENARIOS } from './scenarios.ts';
+import type { Session } from './session.ts';
+import { isMeasured, start, systemsOf } from './systems.ts';
+import { isDiscarded, type Round, type Turn, tableOf } from './table.ts';
 
-const USAGE = `usage: npm run bench:compare -- swarm|COMMIT [--runs 3] [--only ${Object.keys(SCENARIOS).join(',')}]`;
+const USAGE = `usage: npm run bench:compare -- [swarm] [COMMIT...] [--clusters 3] [--no-mesh] [--only ${Object.keys(SCENARIOS).join(',')}]`;
 /** `churn` takes several minutes, so it runs only on request. */
 const DEFAULT_SCENARIOS = Object.keys(SCENARIOS).filter((name) => name !== 'churn');
-
-type Column = Readonly<{ system: System; figures: Map<string, number[]> }>;
 
 function readArguments() {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
     options: {
-      runs: { type: 'string', default: '3' },
+      clusters: { type: 'string', default: '3' },
+      'no-mesh': { type: 'boolean', default: false },
       only: { type: 'string', default: DEFAULT_SCENARIOS.join(',') },
     },
   });
-  const [baseline, ...rest] = positionals;
-  const runs = Number(values.runs);
+  const clusters = Number(values.clusters);
   const names = values.only.split(',');
   const isValid =
-    rest.length === 0 &&
-    Number.isInteger(runs) &&
-    runs > 0 &&
+    Number.isInteger(clusters) &&
+    clusters > 0 &&
     names.every((name) => Object.hasOwn(SCENARIOS, name));
-  if (baseline === undefined || !isValid) throw new Error(USAGE);
+  if (!isValid) throw new Error(USAGE);
   const scenarios = Object.entries(SCENARIOS).filter(([name]) => names.includes(name));
-  return { baseline, runs, scenarios };
+  return { baselines: positionals, clusters, hasMesh: !values['no-mesh'], scenarios };
 }
 
-async function measure(
-  { system, figures }: Column,
-  scenarios: readonly [string, Scenario][],
-): Promise<void> {
-  const selected = scenarios.filter(
-    ([name]) => system.heartbeat === undefined || Object.hasOwn(FAILURE_SCENARIOS, name),
+async function takeTurn(scenario: Scenario, session: Session): Promise<[string, Turn]> {
+  const { name } = session.system;
+  const figures = new Map<string, number>();
+  const { stolen } = await loadDuring(() =>
+    scenario.round(session, (title, value) => {
+      console.error(`${name}: ${title}: ${value.toFixed(2)}`);
+      figures.set(title, value);
+    }),
   );
-  if (selected.length === 0) return;
-  const session = await start(system);
-  for (const [, scenario] of selected) {
-    await scenario(session, (title, value) => {
-      console.error(`${system.name}: ${title}: ${value.toFixed(2)}`);
-      figures.set(title, [...(figures.get(title) ?? []), value]);
-    });
-  }
+  return [name, { figures, stolenShare: stolen }];
 }
 
-function printTable(current: Column, others: readonly Column[]): void {
-  const printRow = (cells: readonly string[]) => console.log(`| ${cells.join(' | ')} |`);
-  const text = (value: number) => value.toFixed(value < 10 ? 2 : 0);
-  const names = others.flatMap(({ system }) => [system.name, 'ratio']);
-  const header = ['lower is better', current.system.name, ...names];
-  printRow(header);
-  printRow(header.map(() => '---'));
-  for (const [title, values] of current.figures) {
-    const own = median(values);
-    const cells = others.flatMap(({ figures }) => {
-      const other = figures.get(title);
-      return other ? [text(median(other)), (own / median(other)).toFixed(2)] : ['', ''];
-    });
-    printRow([title, text(own), ...cells]);
+async function playRound(scenario: Scenario, sessions: readonly Session[]): Promise<Round> {
+  if (scenario.simultaneous) {
+    return new Map(await Promise.all(sessions.map((session) => takeTurn(scenario, session))));
   }
+  const turns = [];
+  for (const session of sessions) {
+    if (!(await settle())) console.error('warning: the machine is busy with other work');
+    turns.push(await takeTurn(scenario, session));
+  }
+  return new Map(turns);
+}
+
+/** Yields a scenario's rounds on one cluster of each system. */
+async function* roundsOf(scenario: Scenario, all: readonly Session[]): AsyncGenerator<Round> {
+  const sessions = all.filter(({ system }) => isMeasured(system, scenario));
+  for (const session of sessions) await scenario.setUp?.(session);
+  for (let index = 0; index < (scenario.rounds ?? 1); index++) {
+    const round = await playRound(scenario, index % 2 === 0 ? sessions : sessions.toReversed());
+    if (isDiscarded(round)) console.error('discarded this round for its steal time');
+    yield round;
+  }
+  for (const session of sessions) await scenario.tearDown?.(session);
 }
 
 async function main(): Promise<void> {
-  const { baseline, runs, scenarios } = readArguments();
-  const columnOf = (system: System): Column => ({ system, figures: new Map() });
-  const current = columnOf(THIS_CHECKOUT);
-  const others = systemsOf(baseline).map(columnOf);
-  const columns = [current, ...others];
-  // All systems use the same cluster name, so this removes whichever one is running.
-  const down = () => THIS_CHECKOUT.cluster.down();
+  const { baselines, clusters, hasMesh, scenarios } = readArguments();
+  const systems = systemsOf(baselines);
+  const [own = '', ...others] = systems.map(({ name }) => name);
+  const rounds: Round[] = [];
+  const down = () => Promise.all(systems.map(({ cluster }) => cluster.down()));
   process.once('SIGINT', () => void down().finally(() => process.exit(130)));
   try {
-    for (let run = 0; run < runs; run++) {
-      // Alternate the order, so that a drift in the machine's speed affects all systems.
-      for (const column of run % 2 === 0 ? columns : columns.toReversed()) {
-        await measure(column, scenarios);
+    for (let index = 0; index < clusters; index++) {
+      const sessions: Session[] = [];
+      // The order alternates here and in the rounds, so that no system always runs first.
+      for (const system of index % 2 === 0 ? systems : systems.toReversed()) {
+        sessions.push(await start(system, hasMesh));
       }
+      for (const [name, scenario] of scenarios) {
+        console.error(`== ${name}, on cluster ${index + 1} of ${clusters}`);
+        for await (const round of roundsOf(scenario, sessions)) rounds.push(round);
+      }
+      await down();
     }
   } finally {
+    if (rounds.length > 0) console.log(tableOf(rounds, own, others).join('\n'));
     await down();
   }
-  printTable(current, others);
 }
 
 await main().catch((error) => {

@@ -1,18 +1,46 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Host, TestCluster } from '../../e2e/support/cluster.ts';
-import { pssMiB, sum } from '../scale/measure.ts';
+import { cgroupCpuSeconds, readProc, sum } from '../scale/measure.ts';
+import { heldMiB } from './memory.ts';
 
 const POLL_MS = 20;
-const TIMEOUT_MS = 120_000;
+/** A long wait polls less often, so that listing tasks adds little to the measured CPU time. */
+const POLL_SHARE = 0.04;
+const MAX_POLL_MS = 200;
+const TIMEOUT_MS = 300_000;
 const WRITE_INTERVAL_MS = 100;
 const WRITE_TIMEOUT_MS = 2_000;
 
+/** A cluster system that is measured. */
+export type System = Readonly<{
+  name: string;
+  kind: 'this checkout' | 'commit' | 'swarm';
+  /** The directory with the system's `deploy/`, with a final slash. */
+  checkout: string;
+  cluster: TestCluster;
+}>;
+
+/** The CPU time is that of the hosts, including their containers. It excludes the client. */
+export type Cost = Readonly<{ elapsedMs: number; cpuMs: number }>;
+
+/** Records the elapsed time and the CPU time, divided by `count`. */
+export function recordCost(
+  record: (title: string, value: number) => void,
+  title: string,
+  { elapsedMs, cpuMs }: Cost,
+  count = 1,
+): void {
+  record(`${title}, ms`, elapsedMs / count);
+  record(`${title}, ms of CPU time`, cpuMs / count);
+}
+
 /** Polls more often than the tests' `until`, because the interval is part of the measured time. */
 export async function poll(what: string, isDone: () => Promise<boolean>): Promise<void> {
-  const endMs = performance.now() + TIMEOUT_MS;
+  const startMs = performance.now();
   while (!(await isDone())) {
-    if (performance.now() > endMs) throw new Error(`timed out waiting for ${what}`);
-    await sleep(POLL_MS);
+    const waitedMs = performance.now() - startMs;
+    if (waitedMs > TIMEOUT_MS) throw new Error(`timed out waiting for ${what}`);
+    await sleep(Math.min(MAX_POLL_MS, Math.max(POLL_MS, waitedMs * POLL_SHARE)));
   }
 }
 
@@ -22,32 +50,34 @@ export async function elapsedMs(work: () => Promise<unknown>): Promise<number> {
   return performance.now() - startMs;
 }
 
-/** Runs `count` calls with `clients` at a time, and returns the duration of each call. */
+/** Runs `count` calls with `clients` at a time. */
 export async function repeat(
   count: number,
   clients: number,
   call: (index: number) => Promise<unknown>,
-): Promise<number[]> {
-  const durationsMs: number[] = [];
+): Promise<void> {
   let next = 0;
   const client = async () => {
-    while (next < count) durationsMs.push(await elapsedMs(() => call(next++)));
+    while (next < count) await call(next++);
   };
   await Promise.all(Array.from({ length: clients }, client));
-  return durationsMs;
 }
 
 /** The Engine API of one cluster that is being measured. */
 export class Session {
+  readonly system: System;
   readonly cluster: TestCluster;
+  readonly checkout: string;
   /** The `--root` option of the cluster's hosts. */
   readonly root: string;
   /** The ID of an image that every host has. With a tag, the engines would query a registry. */
   readonly image: string;
   #names = 0;
 
-  constructor(cluster: TestCluster, root: string, image: string) {
-    this.cluster = cluster;
+  constructor(system: System, root: string, image: string) {
+    this.system = system;
+    this.cluster = system.cluster;
+    this.checkout = system.checkout;
     this.root = root;
     this.image = image;
   }
@@ -125,11 +155,12 @@ export class Session {
         .catch(() => undefined);
       if (answer?.status === 201) acceptedAtMs.push(performance.now());
     };
-    await poll('a write to succeed', async () => {
-      for (const host of hosts) void attempt(host);
-      await sleep(WRITE_INTERVAL_MS - POLL_MS);
-      return acceptedAtMs.length > 0;
-    });
+    const timer = setInterval(() => hosts.forEach(attempt), WRITE_INTERVAL_MS);
+    try {
+      await poll('a write to succeed', async () => acceptedAtMs.length > 0);
+    } finally {
+      clearInterval(timer);
+    }
     return Math.min(...acceptedAtMs);
   }
 
@@ -150,10 +181,11 @@ export class Session {
     await this.cluster.ready(this.manager, this.cluster.hosts.length);
   }
 
-  /** Returns the CPU time that all hosts have used, including their containers. */
-  async cpuSeconds(): Promise<number> {
-    const read = async ({ name }: Host) => Number(await this.cluster.local('cpu', '--host', name));
-    return sum(await Promise.all(this.cluster.hosts.map(read)));
+  async cost(work: () => Promise<unknown>, hosts = this.cluster.hosts): Promise<Cost> {
+    const usedMs = () =>
+      sum(hosts.map(({ name }) => cgroupCpuSeconds(`shoal-${this.cluster.name}/${name}`))) * 1000;
+    const beforeMs = usedMs();
+    return { elapsedMs: await elapsedMs(work), cpuMs: usedMs() - beforeMs };
   }
 
   /** Removes a service, and waits until no host has a container. */
@@ -169,11 +201,10 @@ export class Session {
     }
   }
 
-  /** Returns the proportional set size of the processes of a host whose kind matches. */
+  /** Returns the memory that a host holds for the processes whose kind matches. */
   async memoryMiB(host: Host, kinds: RegExp): Promise<number> {
     const rows = (await this.cluster.local('pids', '--host', host.name)).trim().split('\n');
-    return sum(
-      rows.filter((row) => kinds.test(row)).map((row) => pssMiB(Number(row.split(' ').at(-1)))),
-    );
+    const pids = rows.filter((row) => kinds.test(row)).map((row) => row.split(' ').at(-1));
+    return heldMiB(pids.map((pid) => readProc(`/proc/${pid}/smaps`)));
   }
 }

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 const TICKS_PER_SECOND = 100;
 
 /** Reads a file of /proc. Returns an empty string if the process has exited. */
-function read(path: string): string {
+export function readProc(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {
@@ -23,13 +23,21 @@ function threadsOf(pid: number): string[] {
 /** Returns the CPU time of the process's current threads. */
 export function cpuSeconds(pid: number): number {
   const ns = (thread: string) =>
-    Number(read(`/proc/${pid}/task/${thread}/schedstat`).split(' ')[0]);
+    Number(readProc(`/proc/${pid}/task/${thread}/schedstat`).split(' ')[0]);
   return sum(threadsOf(pid).map(ns)) / 1e9;
+}
+
+/** Returns the CPU time of a cgroup and its descendants, with either version of cgroups. */
+export function cgroupCpuSeconds(path: string): number {
+  const ns = readProc(`/sys/fs/cgroup/cpuacct/${path}/cpuacct.usage`);
+  if (ns !== '') return Number(ns) / 1e9;
+  const stat = readFileSync(`/sys/fs/cgroup/${path}/cpu.stat`, 'utf8');
+  return Number(/^usage_usec (\d+)/m.exec(stat)?.[1]) / 1e6;
 }
 
 export function descendantsOf(pid: number): number[] {
   const children = threadsOf(pid)
-    .flatMap((thread) => read(`/proc/${pid}/task/${thread}/children`).split(' '))
+    .flatMap((thread) => readProc(`/proc/${pid}/task/${thread}/children`).split(' '))
     .filter((text) => text !== '')
     .map(Number);
   return children.flatMap((child) => [child, ...descendantsOf(child)]);
@@ -38,7 +46,7 @@ export function descendantsOf(pid: number): number[] {
 /** Returns the CPU time of a process's descendants, including those that have exited. */
 export function toolsCpuSeconds(pid: number): number {
   const ended = (parent: number) => {
-    const fields = read(`/proc/${parent}/stat`).split(') ')[1]?.split(' ') ?? [];
+    const fields = readProc(`/proc/${parent}/stat`).split(') ')[1]?.split(' ') ?? [];
     return sum(fields.slice(13, 15).map(Number)) / TICKS_PER_SECOND;
   };
   const running = descendantsOf(pid);
@@ -47,17 +55,17 @@ export function toolsCpuSeconds(pid: number): number {
 
 /** Returns the current (`VmRSS`) or peak (`VmHWM`) resident memory. */
 export function memoryMiB(pid: number, key: 'VmRSS' | 'VmHWM' = 'VmRSS'): number {
-  return fieldMiB(read(`/proc/${pid}/status`), key);
+  return fieldMiB(readProc(`/proc/${pid}/status`), key);
 }
 
 /** Returns the proportional set size, which divides shared pages among the processes that use them. */
 export function pssMiB(pid: number): number {
-  return fieldMiB(read(`/proc/${pid}/smaps_rollup`), 'Pss');
+  return fieldMiB(readProc(`/proc/${pid}/smaps_rollup`), 'Pss');
 }
 
 /** Returns the memory of kernel objects on the whole machine. */
 export function kernelMiB(): number {
-  const text = read('/proc/meminfo');
+  const text = readProc('/proc/meminfo');
   return sum(['SUnreclaim', 'Percpu', 'VmallocUsed'].map((key) => fieldMiB(text, key)));
 }
 
@@ -75,7 +83,8 @@ export function sum(values: readonly number[]): number {
 }
 
 export function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[values.length >> 1] ?? 0;
+  const sorted = values.toSorted((a, b) => a - b);
+  return ((sorted[(values.length - 1) >> 1] ?? 0) + (sorted[values.length >> 1] ?? 0)) / 2;
 }
 
 export function bytesText(bytes: number): string {
