@@ -1,5 +1,6 @@
 import type { Caller } from '../shared/access/caller.ts';
 import { can, denialReason } from '../shared/access/can.ts';
+import { WHOLE_CLUSTER } from '../shared/access/scope.ts';
 import { STACK_LABEL } from '../shared/labels/names.ts';
 
 export type OtherManager = Readonly<{ nodeId: string; url: string }>;
@@ -27,6 +28,14 @@ export function changeDeniedReason(
   object: Owned,
 ): string | undefined {
   return denialReason(caller, 'change', { kind, name: object.name, labels: labelsOf(object) });
+}
+
+/**
+ * Like `changeDeniedReason`, for a service that the managers have listed. They list only the services in the user's
+ * scope, which can match a label that the page does not have, so only the role is checked.
+ */
+export function serviceDeniedReason(caller: Caller, name: string): string | undefined {
+  return changeDeniedReason({ ...caller, scope: WHOLE_CLUSTER }, 'service', { name });
 }
 
 /**

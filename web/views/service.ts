@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { sortedTasks, type TaskRow } from '../../shared/dashboard/tasks.ts';
 import { removeService, restart, scale } from '../io/actions.ts';
 import { delaysOf, isUnplaced, type ServiceRow } from '../model.ts';
-import { changeDeniedReason } from '../permissions.ts';
+import { serviceDeniedReason } from '../permissions.ts';
 import { Details } from './details.ts';
 import { Failures } from './failures.ts';
 import { lazy } from './lazy.ts';
@@ -33,7 +33,7 @@ export function Service({ service, shared, tab, show, close }: Props) {
   const tasks = useTasks('service', id);
   const [isRollingBack, setRollingBack] = useState(false);
   const isScaled = scaledIds.has(id);
-  const deniedReason = changeDeniedReason(session.caller, 'service', service);
+  const deniedReason = serviceDeniedReason(session.caller, name);
   const button = (label: string, action: Parameters<typeof confirm>[0]) =>
     h(ActionButton, { label, deniedReason, onClick: () => confirm(action) });
   return h(Details, {

@@ -6,7 +6,7 @@ import { removeStackAction } from '../io/actions.ts';
 import { cluster } from '../io/api.ts';
 import { watchValue } from '../io/feeds.ts';
 import type { ServiceRow } from '../model.ts';
-import { changeDeniedReason } from '../permissions.ts';
+import { changeDeniedReason, serviceDeniedReason } from '../permissions.ts';
 import { stateText } from '../releases.ts';
 import type { StackRow } from '../stacks.ts';
 import { Details } from './details.ts';
@@ -65,7 +65,8 @@ export function Stack({ stack, shared, tab, show, close }: Props) {
       isRollingBack && h(StackRollback, { stack: name, to: 0, close: closeRollback }),
       h(ActionButton, {
         label: 'Edit…',
-        deniedReason,
+        // The editor shows only the services in the user's scope, so a part of the stack is enough.
+        deniedReason: serviceDeniedReason(session.caller, services[0]?.name ?? ''),
         onClick: () => navigate({ kind: 'edit-stack', id: name, tab: '' }),
       }),
       h(ActionButton, {
