@@ -4,6 +4,7 @@ import { churn, density, idle } from './idle.ts';
 import { join } from './join.ts';
 import { logs } from './logs.ts';
 import type { Scenario } from './scenario.ts';
+import { starved } from './starved.ts';
 import { first, rolling, run, tasks } from './tasks.ts';
 
 /** The scenarios in the order in which they run. `join` is last, because its hosts stay in the cluster. */
@@ -21,5 +22,6 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   failover,
   heartbeat: equalHeartbeats,
   election,
+  starved,
   join,
 };
