@@ -32,6 +32,8 @@ export interface MeshDevice {
   /** Sets the peers by public key. With `keepalive`, the device starts handshakes and keeps NAT mappings open. */
   setPeers(peers: ReadonlyMap<string, Peer>, keepalive: boolean): Promise<void>;
   exists(): boolean;
+  /** Returns the public keys of the peers that have completed a handshake. */
+  connectedPeers(): Promise<ReadonlySet<string>>;
   /** Reports whether the kernel of a peer answers over the direct path within the timeout. */
   probe(from: number, to: number, timeoutMs: number): Promise<boolean>;
   /** Sends a packet of the given size over the direct path, which the peer's shoald answers. */
@@ -142,6 +144,9 @@ export class MeshNode implements Mesh {
   }
 
   applied(): void {
+    this.#probeManagers().catch((error: unknown) =>
+      this.#deps.log.debug('failed to probe the managers', { error: messageOf(error) }),
+    );
     const phase = this.#own?.phase ?? MeshPhase.OFF;
     if (phase === this.#appliedPhase) return;
     this.#appliedPhase = phase;
@@ -214,6 +219,27 @@ export class MeshNode implements Mesh {
       this.#isKeySpread = true;
       this.#deps.requestApply();
     });
+  }
+
+  /**
+   * Probes the managers between the rounds, because the admission of a new node waits for these paths. A manager that has
+   * completed a handshake already has this node's key. Lost probes count only in the rounds, which measure the timeout.
+   */
+  async #probeManagers(): Promise<void> {
+    const { device } = this.#deps;
+    const own = this.#own;
+    if (!own?.isJoining || this.#fault !== undefined) return;
+    const unknown = this.#relays().filter(
+      ({ number, isDown }) => !isDown && this.#monitor.stateOf(number) === 'unknown',
+    );
+    if (unknown.length === 0) return;
+    const connected = this.#isKeySpread ? undefined : await device.connectedPeers();
+    const due = unknown.filter(({ key }) => connected?.has(key) ?? true);
+    const probes = due.map(async ({ number }) => {
+      const isAnswered = await device.probe(own.number, number, PROBE_INTERVAL_MS);
+      if (isAnswered && this.#monitor.record(number, true)) this.#pathChanged(number);
+    });
+    await Promise.all(probes);
   }
 
   async #probeForever(): Promise<void> {

@@ -1,6 +1,7 @@
 // Goal: the mesh connects every pair of nodes that can be connected, by the best path and at a bounded cost, and a
 // switch loses no packet. Method: seeded topologies and faults in `world.ts`. Planted bugs show that the checks work.
 import assert from 'node:assert/strict';
+import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { MeshNode } from '../../../agent/network/mesh/mesh.ts';
 import { planMesh } from '../../../manager/nodes/mesh/plan.ts';
@@ -156,6 +157,24 @@ test.serial('new nodes without a path to the manager do not make it isolated', a
   world.cuts.clear();
   await world.runFor(REPAIR_MS);
   t.is(a.mesh?.joinProblem('unknown'), undefined);
+});
+
+test.serial('a new node finds its path without waiting for a round of probes', async (t) => {
+  const world = new World({ MeshNode, planMesh }, new SeededRandom(1));
+  world.setEnabled(true);
+  const manager = world.join(0, true);
+  await world.runFor(REPAIR_MS);
+  const worker = world.join(0);
+  world.change(worker, { description: { joinProblem: 'checking' } });
+  const afterReconciliation = async () => {
+    worker.mesh?.applied();
+    await setImmediate();
+    return worker.mesh?.joinProblem('unknown');
+  };
+  while (worker.mesh === undefined) await world.runFor(1);
+  t.is(await afterReconciliation(), 'unknown');
+  while (!manager.peers.has(worker.key)) await world.runFor(1);
+  t.is(await afterReconciliation(), undefined);
 });
 
 test.serial('nodes in one private network use it until their path fails', async (t) => {

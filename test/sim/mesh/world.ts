@@ -224,6 +224,10 @@ export class World {
         machine.peers = peers;
       },
       exists: () => machine.key !== '',
+      connectedPeers: async () => {
+        const numbers = [...this.#nodes.values()].flatMap(({ mesh }) => mesh?.number ?? []);
+        return new Set(numbers.flatMap((number) => reached(number)?.key ?? []));
+      },
       probe: async (_from, to) => reached(to) !== undefined,
       probeSize: async (to, sizeBytes) => {
         const peer = reached(to);

@@ -72,6 +72,11 @@ class LinuxMeshDevice implements MeshDevice {
     return hasLink(MESH_LINK);
   }
 
+  async connectedPeers(): Promise<Set<string>> {
+    const { peers } = await readDevice();
+    return new Set(peers.flatMap(({ key, handshakeAtMs }) => (handshakeAtMs ? key : [])));
+  }
+
   async prepare(settings: DeviceSettings, verify: boolean): Promise<string> {
     if (!verify && sameValue(settings, this.#settings)) return this.#publicKey;
     const { listener, subnet, clock, log } = this.#options;
