@@ -17,7 +17,7 @@ export type InboundDeps = Readonly<{
   ask: (own: InboundCheck, signal: AbortSignal) => Promise<boolean | undefined>;
   /** Reports whether the managers' probes arrive at the data path port. Resolves to undefined if none were sent. */
   probeOverlay: (signal: AbortSignal) => Promise<boolean | undefined>;
-  /** Returns true if a successful connection is also followed by a test of the data path port. */
+  /** Returns true if the data path port is tested even if the connection succeeds. */
   needsOverlayProbe?: () => boolean;
   dataPathPort?: () => number;
   /** True if the node was unreachable when shoald stopped. It then stays unreachable until a check succeeds. */
@@ -150,11 +150,17 @@ export class InboundMonitor {
     };
     const [problem, reach] = [this.#problem, this.#underlayReach];
     const wasEnforced = this.#isMeshEnforced;
-    const isReachable = !wasEnforced && (await ask(own, signal).catch(onError));
+    const probe = () => probeOverlay(signal).catch(onError);
+    // A new node needs both results, so its tests run concurrently.
+    const isNew = this.#deps.needsOverlayProbe?.() ?? false;
+    const [isReachable, firstProbe] = await Promise.all([
+      !wasEnforced && ask(own, signal).catch(onError),
+      isNew ? probe() : undefined,
+    ]);
     if (isReachable === undefined) return;
     const isBlocked = !isReachable;
-    const isProbed = isBlocked || this.#overlayFailures > 0 || this.#deps.needsOverlayProbe?.();
-    const hasArrived = isProbed ? await probeOverlay(signal).catch(onError) : undefined;
+    const isProbedNext = !isNew && (isBlocked || this.#overlayFailures > 0);
+    const hasArrived = isProbedNext ? await probe() : firstProbe;
     const hasOverlay = isBlocked ? hasArrived : (hasArrived ?? true);
     if (hasOverlay === false) this.#overlayFailures += 1;
     else if (hasOverlay === true || reach === OverlayReach.SUSPECT) this.#overlayFailures = 0;

@@ -167,3 +167,25 @@ test('a new node with a closed data path port is outward only until a probe arri
   await clock.advance(3_000);
   t.deepEqual([monitor.overlayReach, monitor.problem], [undefined, undefined]);
 });
+
+test("a new node's ports are tested concurrently, and each only once", async (t) => {
+  const connection = Promise.withResolvers<boolean>();
+  let probes = 0;
+  const monitor = new InboundMonitor({
+    own: { address: '10.0.5.3', port: 7947 },
+    ask: () => connection.promise,
+    probeOverlay: async () => {
+      probes += 1;
+      connection.resolve(false);
+      return false;
+    },
+    needsOverlayProbe: () => true,
+    wasUnreachable: false,
+    onChange: () => undefined,
+    clock: new ManualClock(),
+    log: silentLog,
+  });
+  await monitor.check(new AbortController().signal);
+  t.deepEqual([probes, monitor.overlayReach], [1, SUSPECT]);
+  t.regex(monitor.problem ?? '', /not reachable at 10\.0\.5\.3:7947/);
+});
