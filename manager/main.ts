@@ -17,10 +17,13 @@ import { openReplica } from './server/startup/open.ts';
 const IDLE_MAX_SESSIONS = 100;
 
 async function main(): Promise<void> {
+  // shoald starts a joining manager early, and sends the input once the node's paths work. It can exit before that.
+  const input = await text(process.stdin);
+  if (input === '') return;
+  const start = JSON.parse(input) as ManagerStart;
   const stop = new AbortController();
   for (const name of ['SIGTERM', 'SIGINT'] as const)
     process.once(name, () => stop.abort(new Error(name)));
-  const start = JSON.parse(await text(process.stdin)) as ManagerStart;
   const log = consoleLog('info', { program: 'manager', node: start.nodeId });
 
   await using replica = await openReplica({ start, log, stop, fatal: die });

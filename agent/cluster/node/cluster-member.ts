@@ -35,6 +35,8 @@ import { followUnlockKey } from './unlock-key.ts';
 
 /** The manager process on a manager node. */
 export interface LocalManager {
+  /** Starts the process, which loads its code and then waits for `start`. It uses no port and no data until then. */
+  preload(): void;
   start(): void;
   /** Reports whether the process accepts connections. */
   isListening(): Promise<boolean>;
@@ -139,6 +141,8 @@ export class ClusterMember implements Member {
   readonly #reboot: RebootReadiness;
   #record: NodeRecord;
   #manager: LocalManager | undefined;
+  /** The process of a joining manager while the node checks its paths. */
+  #preloaded: LocalManager | undefined;
   #saving: Promise<void> = Promise.resolve();
   #managerStarted: Promise<void> | undefined;
   #hasSession = false;
@@ -396,6 +400,7 @@ export class ClusterMember implements Member {
     this.#deps.guests.leave(true);
     await dataPlane.removeAll();
     await dataPlane.close();
+    await this.#takePreloaded()?.stop();
     await this.#manager?.stop();
     await this.#saving;
   }
@@ -412,6 +417,7 @@ export class ClusterMember implements Member {
     await this.#deps.volumes.close();
     this.#deps.guests.leave(false);
     await dataPlane.close();
+    await this.#takePreloaded()?.stop();
     await this.#manager?.stop();
     await this.#saving;
   }
@@ -441,14 +447,19 @@ export class ClusterMember implements Member {
 
   /** Monitors whether other nodes reach this one, and admits a new node. */
   async #checkPaths(signal: AbortSignal): Promise<void> {
-    const { admission, inbound, session } = this.#deps;
+    const { admission, inbound, session, identity, createManager } = this.#deps;
     if (admission === undefined) return inbound.run(signal);
+    if (this.#manager === undefined && identity.current().holder.role === 'manager') {
+      this.#preloaded = createManager();
+      this.#preloaded.preload();
+    }
     const hasSettings = Promise.withResolvers<void>();
     const steps = {
       startChecks: () => hasSettings.resolve(),
       takeRole: (update: SessionUpdate) => this.#roles.update(update),
       isVoter: (until: AbortSignal) => this.#isVoter(until),
       save: async () => {
+        await this.#takePreloaded()?.stop(); // The node can have been demoted.
         await this.#remember({ isJoining: undefined });
         if (this.#manager !== undefined) session.moveToLocal();
       },
@@ -477,9 +488,15 @@ export class ClusterMember implements Member {
 
   #runManager(): void {
     const { createManager, managers, localTarget } = this.#deps;
-    this.#manager = createManager();
+    this.#manager = this.#takePreloaded() ?? createManager();
     this.#manager.start();
     managers.setLocal(localTarget);
+  }
+
+  #takePreloaded(): LocalManager | undefined {
+    const preloaded = this.#preloaded;
+    this.#preloaded = undefined;
+    return preloaded;
   }
 
   /** Starts the manager after a promotion. The role is saved first, so that the manager also starts after a crash. */

@@ -444,7 +444,7 @@ export class NodeMembership implements Membership {
       ...where,
       nodeId: enrolment.nodeId,
       clusterId: enrolment.clusterId,
-      // A new manager starts its manager process only once its paths work.
+      // A new manager joins the Raft group only once its paths work.
       role: 'worker',
       isJoining: true,
       dataPathPort: DATA_PATH_PORT,

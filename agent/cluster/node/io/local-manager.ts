@@ -1,5 +1,5 @@
 import { type Clock, sleep } from '../../../../shared/clock.ts';
-import { isShoalError } from '../../../../shared/errors.ts';
+import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import {
   ControlService,
   GetRequest,
@@ -46,12 +46,14 @@ export function localManager(options: {
 }): LocalManager {
   const { start, mode, identity, clock, log } = options;
   const channel = openChannel(`unix://${start.socketPath}`, localCredentials());
+  const started = Promise.withResolvers<void>();
   const supervisor = new Supervisor(
     {
       name: 'shoal-manager',
       argv: options.argv,
       pidFile: options.pidFile,
-      input: (starts) => {
+      input: async (starts) => {
+        await started.promise;
         const later: ManagerMode = { kind: 'run', remotes: options.remotes() };
         const key = options.unlockKey();
         const message: ManagerStart = {
@@ -66,7 +68,11 @@ export function localManager(options: {
     log,
   );
   return {
-    start: () => supervisor.start(),
+    preload: () => supervisor.start(),
+    start() {
+      started.resolve();
+      supervisor.start();
+    },
     isListening: () => acceptsConnections(start.socketPath),
     ended: () => supervisor.lastExit,
     demandMs: () => cpuDemandMs(supervisor.pid),
@@ -78,8 +84,12 @@ export function localManager(options: {
       await supervisor.release();
       channel.close();
     },
-    followUnlockKey: (signal) =>
-      serverStream(channel, ControlService.followUnlockKey, {}, { signal }),
+    async *followUnlockKey(signal) {
+      // A failed connection would make the channel back off, which delays all other calls.
+      if (!(await acceptsConnections(start.socketPath)))
+        throw new ShoalError('unavailable', 'the manager does not accept connections yet');
+      yield* serverStream(channel, ControlService.followUnlockKey, {}, { signal });
+    },
     clusterInfo: (signal) =>
       unary(channel, ControlService.getCluster, {}, { signal, deadlineMs: CALL_TIMEOUT_MS }),
     async quorum(signal) {

@@ -16,8 +16,8 @@ export type ProcessSpec = Readonly<{
   pidFile: string;
   /** File for the daemon's output. Defaults to this process's output. */
   logFile?: string;
-  /** Returns the data for the daemon's stdin, which is then closed. `start` is the number of earlier starts. */
-  input?: (start: number) => string;
+  /** Resolves to the data for the daemon's stdin, which is then closed. `start` is the number of earlier starts. */
+  input?: (start: number) => Promise<string>;
   /** Throws if the daemon must not be started yet. The check is retried later. */
   check?: () => Promise<void>;
 }>;
@@ -177,7 +177,7 @@ export class Supervisor {
       child.stdin?.on('error', (error) =>
         this.#log.warn('failed to write to the process stdin', { error: error.message }),
       );
-      child.stdin?.end(input?.(this.#starts));
+      void input?.(this.#starts).then((text) => child.stdin?.end(text));
     }
     this.#starts++;
     child.unref();

@@ -1,4 +1,5 @@
 import test from 'ava';
+import type { AdmissionSteps } from '../../../../agent/cluster/node/admission.ts';
 import {
   ClusterMember,
   type ClusterMemberDeps,
@@ -7,10 +8,12 @@ import {
 import { ManagerDirectory } from '../../../../agent/cluster/session/managers.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { SessionUpdate } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
+import { NodeRole } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { IdentityHolder } from '../../../../shared/pki/identity.ts';
 import { partialFake } from '../../../support/partial-fake.ts';
+import { until } from '../../../support/until.ts';
 
 const LOCAL = 'unix:///run/shoal/manager.sock';
 type Role = 'manager' | 'worker';
@@ -19,7 +22,7 @@ type Role = 'manager' | 'worker';
  * Creates the cluster side of a host whose stored record and certificate have these roles. `done` lists its actions in
  * order.
  */
-function sideOf(written: Role, certificate: Role) {
+function sideOf(written: Role, certificate: Role, admission?: ClusterMemberDeps['admission']) {
   const done: string[] = [];
   const note = (what: string) => async () => {
     done.push(what);
@@ -35,6 +38,7 @@ function sideOf(written: Role, certificate: Role) {
       return false;
     },
     clusterInfo: () => Promise.reject(new ShoalError('unavailable', 'nothing listens there')),
+    preload: () => done.push('preload manager'),
     start: () => done.push('start manager'),
     stop: note('stop manager'),
     followUnlockKey: () =>
@@ -81,6 +85,7 @@ function sideOf(written: Role, certificate: Role) {
         done.push(`session by ${managers.targets()[0]}`);
         session.resolve();
       },
+      moveToLocal: () => undefined,
       close: async () => undefined,
     }),
     managers,
@@ -99,7 +104,7 @@ function sideOf(written: Role, certificate: Role) {
     }),
     serviceImages: partialFake({ run: async () => undefined, disconnected: () => undefined }),
     followHost: async () => undefined,
-    admission: undefined,
+    admission,
     inbound: partialFake({ run: async () => undefined }),
     guests: { setAttachments: () => undefined, leave: () => undefined },
     volumes: {
@@ -151,6 +156,45 @@ test('a manager that exits during startup is reported immediately', async (t) =>
   const message = /exited during startup \(code=1 signal=\): see the shoald log/;
   await t.throwsAsync(member.ready(new AbortController().signal), { message });
   await member.close();
+});
+
+/** Starts a new node whose certificate has this role. The test performs the steps of its admission. */
+async function joining(certificate: Role) {
+  const given = Promise.withResolvers<AdmissionSteps>();
+  const run = async (steps: AdmissionSteps) => {
+    steps.startChecks();
+    given.resolve(steps);
+  };
+  const { member, done } = sideOf('worker', certificate, partialFake({ run }));
+  await member.start();
+  const managerActions = () => done.filter((action) => action.endsWith(' manager'));
+  return { member, managerActions, steps: await given.promise };
+}
+
+test("a joining manager's process is loaded early, and started once the paths work", async (t) => {
+  const { member, managerActions, steps } = await joining('manager');
+  t.deepEqual(managerActions(), ['preload manager']);
+  steps.takeRole(SessionUpdate.fromPartial({ node: { spec: { role: NodeRole.MANAGER } } }));
+  await until('the manager to start', async () => managerActions().includes('start manager'));
+  await steps.save();
+  t.is(managerActions().at(-1), 'remember manager');
+  await member.close();
+  t.is(managerActions().filter((action) => action === 'stop manager').length, 1);
+});
+
+test('a preloaded manager is stopped at shutdown, and if the node is admitted as a worker', async (t) => {
+  const [blocked, demoted] = [await joining('manager'), await joining('manager')];
+  await blocked.member.close();
+  await demoted.steps.save();
+  for (const { managerActions } of [blocked, demoted])
+    t.deepEqual(managerActions(), ['preload manager', 'stop manager']);
+  await demoted.member.close();
+});
+
+test('a joining worker loads no manager', async (t) => {
+  const { member, managerActions } = await joining('worker');
+  await member.close();
+  t.deepEqual(managerActions(), []);
 });
 
 test('running tasks are adopted with the saved data path port', async (t) => {
