@@ -28,7 +28,7 @@ export const LONG = [
 
 /** Files that saturate the CPU, measure CPU usage, or count requests that time out. Only one of them runs at a time. */
 export const ALONE =
-  'test/e2e/{autoscale,chaos,drain,failures,http-routes,load,maintenance,releases,starved,trust}.test.ts';
+  'test/e2e/{autoscale,chaos,drain,failures,http-routes,load,maintenance,releases,starved,trust,upgrade-plan}.test.ts';
 
 /** Files that start first, in this order, so that a suite does not end with one slow file running alone. */
 export const SLOWEST = [

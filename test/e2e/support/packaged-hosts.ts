@@ -29,7 +29,13 @@ export class PackagedHosts {
   }
 
   /** Starts the cluster with a package that runs the checkout `root`. */
-  async up(hosts: number, managers: number, root: string, version: string): Promise<void> {
+  async up(
+    hosts: number,
+    managers: number,
+    root: string,
+    version: string,
+    ...flags: string[]
+  ): Promise<void> {
     for (let i = 1; i <= hosts; i++) {
       mkdirSync(join(this.directory, `h${i}`));
       writeFileSync(join(this.directory, `h${i}/root`), root);
@@ -52,7 +58,7 @@ echo $$ >${SYSTEM}/pid.new && mv ${SYSTEM}/pid.new ${SYSTEM}/pid
 PATH=${this.#programs}:$PATH exec bash "$(cat ${SYSTEM}/root)/deploy/shoald" "$@"
 `,
     );
-    await this.#cluster.up(hosts, managers, '--root', this.directory);
+    await this.#cluster.up(hosts, managers, '--root', this.directory, ...flags);
   }
 
   /** A script that restores the fakes after sshd has put an overlay on /usr, and gives the host its own /var/cache. */
@@ -79,6 +85,20 @@ sed -i "s/SHOAL_VERSION = '.*'/SHOAL_VERSION = '${version}'/" ${copy}/shared/ver
 ${copy}/deploy/shoald --version`;
     await promisify(execFile)('bash', ['-ec', script], { cwd: ROOT });
     return copy;
+  }
+
+  /** Runs the client of the checkout `root` in `directory`, and returns its exit code and all of its output. */
+  shoal(args: readonly string[], env: Readonly<Record<string, string>> = {}, root = ROOT) {
+    const DOCKER_HOST = `unix://${this.#cluster.host(1).socket}`;
+    const options = {
+      cwd: this.directory,
+      env: { ...process.env, DOCKER_HOST, SHOAL_PASSPHRASE: 'secret', ...env },
+    };
+    return new Promise<{ code: unknown; text: string }>((done) => {
+      execFile(`${root}/deploy/shoal`, args, options, (error, stdout, stderr) =>
+        done({ code: error?.code ?? 0, text: stderr + stdout }),
+      );
+    });
   }
 
   pathOf({ name }: Host, file: string): string {
