@@ -3,6 +3,8 @@ import type { KeptLog } from './record.ts';
 export const RETENTION_MS = 7 * 24 * 3_600_000;
 /** A task that ends sooner than this after its creation counts as part of a crash loop. */
 const SHORT_TASK_MS = 60_000;
+/** Share of a limit that an eviction leaves free. Ordering 10,000 logs takes 10 ms, which is too much for every removed task. */
+const HEADROOM_RATIO = 0.005;
 
 export type Resource = 'sizeBytes' | 'inodes';
 export type Limits = Readonly<Record<Resource, number>>;
@@ -14,6 +16,7 @@ export function logsToDelete(logs: readonly KeptLog[], limits: Limits, nowMs: nu
     const left = logs.filter((log) => !deleted.has(log));
     let excess = left.reduce((sum, log) => sum + log[resource], 0) - limits[resource];
     if (excess <= 0) continue;
+    excess += Math.floor(limits[resource] * HEADROOM_RATIO);
     for (const log of evictionOrder(left, resource)) {
       if (excess <= 0) break;
       deleted.add(log);

@@ -51,6 +51,15 @@ test('a stack with many small services does not evict the logs of another stack'
   t.deepEqual(idsOf(deleted), idsOf(many.slice(0, 40)));
 });
 
+test('a full store needs no eviction for the next logs after it has had one', (t) => {
+  const limits = { ...UNLIMITED, inodes: 3 * 10_000 };
+  const logs = times(10_001, 0).map((atMs) => log('web', atMs));
+  const deleted = logsToDelete(logs, limits, 0);
+  t.deepEqual(idsOf(deleted), idsOf(logs.slice(0, 51)));
+  const next = times(50, 20_000).map((atMs) => log('web', atMs));
+  t.deepEqual(logsToDelete([...logs.slice(51), ...next], limits, 0), []);
+});
+
 test('the remaining logs fit in both limits, and nothing is evicted if all logs fit', (t) => {
   const one = fc.tuple(fc.nat(3), fc.nat(1), fc.nat(1000), fc.integer({ min: 3, max: 9 }));
   const limits = fc.record({ sizeBytes: fc.nat(5000), inodes: fc.nat(80) });
