@@ -20,6 +20,7 @@ import {
 import { settle } from '../../support/manual-clock.ts';
 import {
   clusterFixture,
+  configFixture,
   nodeFixture,
   secretFixture,
   serviceFixture,
@@ -459,4 +460,16 @@ test('an entry that was already applied, or that this version does not support, 
   t.throws(() => applyDirect(store, [], { index: 1 }), { instanceOf: RangeError });
   const unknown = StoreTransaction.encode({ id: 'x', atMs: 0, actions: [{ action: undefined }] });
   t.throws(() => store.apply(2, unknown.finish()), { instanceOf: TypeError });
+});
+
+test('the data of a stored secret or config keeps no other memory alive', (t) => {
+  const store = new Store();
+  const spec = { name: 'small', data: Buffer.from('content') };
+  const [secret, config] = [secretFixture({ spec }), configFixture({ spec })];
+  const actions = [createAction('secret', secret), createAction('config', config)];
+  store.apply(1, StoreTransaction.encode(StoreTransaction.fromPartial({ actions })).finish());
+  for (const stored of [store.get('secret', secret.id), store.get('config', config.id)]) {
+    t.deepEqual(stored?.spec?.data, spec.data);
+    t.is(stored?.spec?.data.buffer.byteLength, spec.data.length);
+  }
 });

@@ -1,4 +1,5 @@
 import type { Meta } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { unpooled } from '../../../../shared/unpooled.ts';
 
 import type { Head } from './list-chunk.ts';
 
@@ -29,7 +30,7 @@ export class JsonCache<T extends Versioned> {
   text({ id, version }: Head, object: () => T): Buffer {
     const known = this.#entries.get(id);
     if (known?.version === version) return known.text;
-    const text = Buffer.from(JSON.stringify(this.#render(object())));
+    const text = unpooled(JSON.stringify(this.#render(object())));
     this.#evict(id);
     this.#entries.set(id, { version, text });
     this.#bytes += text.length;

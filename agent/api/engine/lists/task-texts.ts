@@ -1,5 +1,6 @@
 import type { Network, NetworkAttachment, Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { lacksSubnetOf } from '../../../../shared/model/network/subnets.ts';
+import { unpooled } from '../../../../shared/unpooled.ts';
 import { taskJson } from '../json/task.ts';
 import { elementsText, joinElements } from './json-list.ts';
 import { headOf, type ListPart } from './list-chunk.ts';
@@ -73,7 +74,7 @@ export class TaskTexts {
   }
 
   #render(task: Task, networkOf: (id: string) => Network | undefined): Buffer {
-    const text = Buffer.from(JSON.stringify(taskJson(task, networkOf)));
+    const text = unpooled(JSON.stringify(taskJson(task, networkOf)));
     // Replaced texts count too, so the cache is also emptied when tasks change, and removed tasks do not stay in it.
     if (this.#bytes + text.length > MAX_CACHED_BYTES) {
       this.#entries.clear();

@@ -12,7 +12,8 @@ const MAX_ENTRY_BYTES = 16 * 1024;
  */
 export class EncodedObjects {
   readonly #maxBytes: number;
-  readonly #entries = new Map<string, Readonly<{ stored: object; bytes: Uint8Array }>>();
+  /** The references are weak, because the entry of a removed object stays until it is evicted. */
+  readonly #entries = new Map<string, Readonly<{ stored: WeakRef<object>; bytes: Uint8Array }>>();
   #bytes = 0;
 
   constructor(keptBytes = CACHE_BYTES) {
@@ -22,11 +23,11 @@ export class EncodedObjects {
   /** Returns the encoded entry for an object. `shown` returns the redacted object and must depend only on `stored`. */
   entryOf(stored: { readonly id: string }, shown: () => StoreObject): Uint8Array {
     const known = this.#entries.get(stored.id);
-    if (known?.stored === stored) return known.bytes;
+    if (known?.stored.deref() === stored) return known.bytes;
     this.#evict(stored.id);
     const bytes = encodeEntry(shown());
     if (bytes.length > MAX_ENTRY_BYTES) return bytes;
-    this.#entries.set(stored.id, { stored, bytes });
+    this.#entries.set(stored.id, { stored: new WeakRef(stored), bytes });
     this.#bytes += bytes.length;
     for (const id of this.#entries.keys()) {
       if (this.#bytes <= this.#maxBytes) break;

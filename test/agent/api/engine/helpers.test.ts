@@ -358,3 +358,9 @@ test('the render cache renders each version once and evicts the oldest when it i
   rendered.serialize(at(2, 'no room'));
   t.is(renderings, 8); // it was pushed out
 });
+
+test('a cached JSON text keeps no other memory alive', (t) => {
+  const text = new JsonCache(() => 'größe').serialize(serviceFixture());
+  t.is(text.toString(), '"größe"');
+  t.is(text.buffer.byteLength, text.length);
+});

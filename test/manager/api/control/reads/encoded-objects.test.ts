@@ -1,3 +1,5 @@
+import { setImmediate } from 'node:timers/promises';
+import { queryObjects } from 'node:v8';
 import test from 'ava';
 import { EncodedObjects } from '../../../../../manager/api/control/reads/encoded-objects.ts';
 import { toStoreObject } from '../../../../../manager/store/tables.ts';
@@ -42,4 +44,17 @@ test('the cache stays within its size limit and skips large objects', (t) => {
   entryOf(large);
   entryOf(a);
   t.is(made(), 5);
+});
+
+test('the cache does not keep a removed object alive', async (t) => {
+  class Removed {
+    readonly id = 'a';
+  }
+  const encoded = new EncodedObjects();
+  const shown = () => toStoreObject('config', configOf('a'));
+  const entry = encoded.entryOf(new Removed(), shown);
+  // The target of a new WeakRef stays alive until the current job has ended.
+  await setImmediate();
+  t.is(queryObjects(Removed, { format: 'count' }), 0);
+  t.deepEqual(encoded.entryOf(new Removed(), shown), entry);
 });
