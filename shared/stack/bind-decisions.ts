@@ -129,7 +129,7 @@ function decide(
 }
 
 /** Reports whether a node has the volume of a source. A volume outlives its stack, and the records do not. */
-const hasVolume = ({ stack, nodes }: BindFacts, source: string) =>
+export const hasVolume = ({ stack, nodes }: BindFacts, source: string) =>
   idsWith(nodes, bindVolumeName(stack, source), 'present', 'written').length > 0;
 
 /** Throws unless the source can be treated as missing on all nodes. */

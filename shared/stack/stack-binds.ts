@@ -14,6 +14,7 @@ import {
   type BindSource,
   decideBinds,
   enclosingSources,
+  hasVolume,
   isOfProject,
 } from './bind-decisions.ts';
 import { volumesBelow, withBinds } from './bind-plan.ts';
@@ -212,7 +213,8 @@ function once<T>(cache: Map<string, T>, input: unknown, compute: () => T): T {
   return result;
 }
 
-function summaryOf(bind: BindSource, decision: BindDecision, { stack, nodes }: BindFacts): string {
+function summaryOf(bind: BindSource, decision: BindDecision, facts: BindFacts): string {
+  const { stack, nodes, records } = facts;
   if (decision.kind === 'host') {
     const names = decision.nodes?.map((id) => nodes?.find(({ ID }) => ID === id)?.Hostname ?? id);
     const created = decision.creates ? ', created if it is missing' : '';
@@ -221,11 +223,17 @@ function summaryOf(bind: BindSource, decision: BindDecision, { stack, nodes }: B
   const hasFiles = isOfProject(bind) && bind.existsLocally;
   if (decision.kind === 'shipped')
     return hasFiles ? 'shipped from the project, read-only' : 'an empty read-only directory';
-  const volume = `volume ${bindVolumeName(stack, decision.source)}`;
+  const name = bindVolumeName(stack, decision.source);
+  const volume = `volume ${name}`;
   if (decision.source !== bind.source) return `part of ${volume}, which holds ${decision.source}`;
-  return hasFiles
-    ? `${volume}, which starts with the project's files`
-    : `${volume}, which starts empty`;
+  const isDeployed = records.some(
+    ({ source, kind }) => source === bind.source && kind === 'volume',
+  );
+  if (isDeployed || hasVolume(facts, bind.source)) return `${volume}, which keeps its data`;
+  const start = `${volume}, which starts ${hasFiles ? "with the project's files" : 'empty'}`;
+  // The volume can remain from a removed stack, on a node whose volumes are unknown.
+  const isNew = nodes?.every(({ Sources }) => Sources[name] === 'missing') ?? false;
+  return isNew ? start : `${start} if it is new`;
 }
 
 /** Warns about the new decisions that the user may not expect. */

@@ -147,6 +147,24 @@ test('each kind of source gets its decision', async (t) => {
   t.deepEqual(constraints, [['node.id==n1|n3']]);
 });
 
+test('the summary says that a volume starts empty only if the volume is new', async (t) => {
+  const { resolve } = project(t);
+  const services = mounting('./data:/data');
+  const { live } = await resolve(services);
+  const cases: readonly (readonly [Cluster, string])[] = [
+    [{}, 'starts empty'],
+    [{ live }, 'keeps its data'],
+    [{ live, usesHosts: false }, 'keeps its data'],
+    [{ sources: { [DATA]: ['missing', 'written'] } }, 'keeps its data'],
+    [{ sources: { [DATA]: ['missing', 'unknown'] } }, 'starts empty if it is new'],
+    [{ usesHosts: false }, 'starts empty if it is new'],
+  ];
+  for (const [cluster, expected] of cases) {
+    const { summary } = await resolve(services, cluster);
+    t.deepEqual(summary, [`bind ./data: volume ${DATA}, which ${expected}`]);
+  }
+});
+
 test("a remote client's path that a node also has is shipped, or reported if it can hold data", async (t) => {
   const { resolve, shell } = project(t, 'mkdir conf data own; touch conf/a');
   const present = ['present', 'missing', 'missing'] as const;
