@@ -7815,7 +7815,7 @@ components:
           description: Set in a warning if a node is too old to search its logs.
           type: boolean
         NotFound:
-          description: Set in a warning if a service or the stack does not exist now.
+          description: Set in a warning if a service, stack or task does not exist now.
           type: boolean
     Route:
       type: object

@@ -36,13 +36,15 @@ export async function* searchLogs(
     tail: String(tail ?? ''),
     follow: follows ? '1' : '',
   });
+  const selectsTask = taskId !== '' || source.kind === 'task';
   for await (const entries of readEntries(`logs?${query}`, signal)) {
     const lines: LogLine[] = [];
     const warnings: string[] = [];
     for (const entry of entries) {
       if ('Warning' in entry) {
         if (entry.Outdated) throw new NoSearchError(entry.Warning);
-        warnings.push(entry.Warning);
+        // The page offers only tasks that have existed, including those that have left the task history.
+        if (!(entry.NotFound && selectsTask)) warnings.push(entry.Warning);
         continue;
       }
       const { Time: at, TaskID: id, Node: node, Service, Slot, Stream, Text } = entry;

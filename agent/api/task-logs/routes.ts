@@ -50,9 +50,8 @@ async function logs(deps: Deps, call: Call): Promise<Reply> {
     async check() {
       const problem = query.grep && (await deps.taskLogs.patternProblem(query.grep, call.signal));
       if (problem !== undefined) throw new HttpError(400, `invalid value for "grep": ${problem}`);
-      return query.services.length > 0
-        ? checkServices(deps, call, query)
-        : checkStack(deps, call, query);
+      const checkOwners = query.services.length > 0 ? checkServices : checkStack;
+      return [...(await checkOwners(deps, call, query)), ...(await checkTasks(deps, call, query))];
     },
     hasHeartbeats: true,
   });
@@ -82,6 +81,18 @@ async function checkStack(
   const { objects } = await access.control(call.caller).list('service', request, call.signal);
   if (objects.length > 0) return objects.flatMap(checkDriver);
   return [{ Warning: `stack ${stack} not found: ${ONLY_KEPT}`, NotFound: true }];
+}
+
+async function checkTasks(
+  { access }: Deps,
+  call: Call,
+  { tasks }: TaskLogQuery,
+): Promise<LogWarningJson[]> {
+  if (tasks.length === 0) return [];
+  const { objects } = await access.control(call.caller).list('task', { ids: tasks }, call.signal);
+  return tasks
+    .filter((prefix) => !objects.some(({ id }) => id.startsWith(prefix)))
+    .map((prefix) => ({ Warning: `task ${prefix} not found: ${ONLY_KEPT}`, NotFound: true }));
 }
 
 function checkDriver({ spec }: Service): LogWarningJson[] {

@@ -21,7 +21,7 @@ export const TASK_LOGS: Section = {
         'Warning?': string('Set instead of the fields above.'),
         'Incomplete?': boolean('Set in a warning if the result lacks lines.'),
         'Outdated?': boolean('Set in a warning if a node is too old to search its logs.'),
-        'NotFound?': boolean('Set in a warning if a service or the stack does not exist now.'),
+        'NotFound?': boolean('Set in a warning if a service, stack or task does not exist now.'),
       },
       'A line or a warning.',
     ),

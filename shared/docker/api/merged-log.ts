@@ -5,7 +5,7 @@ export type LogWarningJson = Readonly<{
   Incomplete?: true;
   /** The node that could not be read runs a version without this log. */
   Outdated?: true;
-  /** The request names a service or a stack that does not exist now. */
+  /** The request names a service, a stack or a task that does not exist now. */
   NotFound?: true;
 }>;
 

@@ -16,6 +16,7 @@ import { violations } from '../../docs/generate/openapi/violations.ts';
 import { CLI } from '../../support/cli.ts';
 import { EngineHost } from '../../support/engine-host.ts';
 import { http } from '../../support/engine-http.ts';
+import { until } from '../../support/until.ts';
 
 const START_MS = Date.parse('2026-01-02T03:04:05Z');
 
@@ -80,6 +81,19 @@ test('logs fails for a name that has neither a service nor lines', async (t) => 
   const { shoal } = await twoNodes(t);
   await t.throwsAsync(shoal('logs wbe'), { code: 1, message: /service shop_wbe not found/ });
   t.regex((await shoal('logs old')).stdout, /\| b\n$/);
+});
+
+test('logs fails for an ID that has neither a task nor lines', async (t) => {
+  const { host, engine, shoal } = await twoNodes(t);
+  for (const line of ['logs --task wrong', 'logs web --task wrong'])
+    await t.throwsAsync(shoal(line), { code: 1, message: /task wrong not found/ });
+  t.regex((await shoal('logs --task task2')).stdout, /\| b\n$/);
+
+  const TaskTemplate = { ContainerSpec: { Image: 'web:1' } };
+  await engine.post('/services/create', { Name: 'silent', TaskTemplate });
+  const { id } = await until('a task', async () => [...host.store.all('task')][0]);
+  const { stdout, stderr } = await shoal(`logs --task ${id.slice(0, 6)}`);
+  t.deepEqual([stdout, stderr], ['', '']);
 });
 
 test('logs prints what it can read, and fails if a node is missing', async (t) => {
