@@ -145,7 +145,8 @@ async function createCluster(server: Server, { hasMesh, ranges }: InitOptions): 
   await checkNewRanges(ranges, () => callManager<ClusterJson>(server, '/swarm'));
 }
 
-async function enableAcme(server: Server, request: AcmeRequest): Promise<void> {
+/** Enables ACME, unless it is already enabled. */
+export async function enableAcme(server: Server, request: AcmeRequest): Promise<void> {
   const { Directory, Email } = await callManager<AcmeRequest>(server, ACME_PATH);
   if (Directory !== '') {
     report(
