@@ -1,4 +1,4 @@
-import { readFile } from 'node:fs/promises';
+import { open } from 'node:fs/promises';
 import type { Clock } from '../../../../shared/clock.ts';
 import { socketCounts } from '../../../../shared/io/listening-ports.ts';
 import { openPorts, type PendingInput, pendingInputOf, type ReadPorts } from '../listening.ts';
@@ -7,6 +7,9 @@ const TCP_TABLES = ['tcp', 'tcp6'] as const;
 const TABLES = [...TCP_TABLES, 'udp', 'udp6'] as const;
 /** A table is also read again after this time, because closing one socket and opening another keeps its count. */
 const MAX_AGE_MS = 250;
+const READ_BYTES = 16_384;
+/** Each read returns as many lines as fit in a page, so a result below half of the smallest page ends the table. */
+const LAST_READ_BYTES = 2_048;
 
 type Table = (typeof TABLES)[number];
 type Listing = Readonly<{
@@ -41,11 +44,25 @@ export function portReader(pid: number, clock: Pick<Clock, 'monotonicMs'>): Read
 }
 
 export async function pendingInput(pid: number, proxyAddress: string): Promise<PendingInput> {
-  const tables = await Promise.all(TCP_TABLES.map((table) => read(pid, table)));
+  const counts = socketCounts(pid);
+  const used = TCP_TABLES.filter((table) => counts.get(table) !== 0);
+  const tables = await Promise.all(used.map((table) => read(pid, table)));
   return pendingInputOf(tables.join('\n'), proxyAddress);
 }
 
 /** Reads a socket table. Returns '' if the process has exited or if the table is missing because IPv6 is disabled. */
 function read(pid: number, table: Table): Promise<string> {
-  return readFile(`/proc/${pid}/net/${table}`, 'latin1').catch(() => '');
+  return readTable(`/proc/${pid}/net/${table}`).catch(() => '');
+}
+
+/** Unlike `readFile`, this avoids the final empty read, for which the kernel scans its hash table again. */
+async function readTable(path: string): Promise<string> {
+  await using file = await open(path);
+  const buffer = Buffer.allocUnsafe(READ_BYTES);
+  let text = '';
+  for (;;) {
+    const { bytesRead } = await file.read(buffer);
+    text += buffer.toString('latin1', 0, bytesRead);
+    if (bytesRead < LAST_READ_BYTES) return text;
+  }
 }

@@ -236,6 +236,17 @@ for (const [socket, bind, expected] of [
   });
 }
 
+test('portReader() reads a table of several pages completely', async (t) => {
+  const ports = Array.from({ length: 300 }, (_, index) => index + 1);
+  const code = `const listen = (port) => new Promise((ready) => require('net').createServer().listen(port, '0.0.0.0', ready));
+    Promise.all([${ports}].map(listen)).then(() => console.log('ready'));`;
+  const child = spawn('unshare', ['--net', process.execPath, '-e', code]);
+  t.teardown(() => child.kill('SIGKILL'));
+  await once(child.stdout, 'data');
+  const open = await portReader(child.pid ?? 0, new ManualClock())();
+  t.deepEqual([...open].sort(), ports.map((port) => `${port}/tcp`).sort());
+});
+
 test('portReader() sees a new socket at once, and a replaced socket after 250 ms', async (t) => {
   // For each line, the process closes its last listener if the port is negative, and then opens another.
   const code = `let server;
