@@ -260,9 +260,12 @@ export class NetworkPlan implements Plan<NetworkInputs> {
     const backends = backendsOf(slice, vip.serviceId, family);
     const isHeld = slice.held.has(vip.serviceId);
     const address = addressIn(family, vip);
+    // Nothing can connect to the ingress VIP of a service that only has routes. Without slots, removing a backend needs no
+    // search for its UDP flows, for which every host would scan its conntrack table.
+    const isProxiedOnly = vip.http !== undefined && vip.ports.length === 0;
     if (address !== '') {
       if (backends.length === 0) part.element(family, 'empty', address);
-      else this.#writeSlots(part, family, 'vip', address, backends);
+      else if (!isProxiedOnly) this.#writeSlots(part, family, 'vip', address, backends);
       if (isHeld) part.element(family, WAKEUP_SET, address);
     }
     if (!slice.isIngress) return;

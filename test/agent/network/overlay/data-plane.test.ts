@@ -126,6 +126,29 @@ test('applying a view creates its namespaces and reports its revision', async (t
   );
 });
 
+test('the ingress VIP of a service with routes has backends only while it publishes a port', async (t) => {
+  const { plane, kernel, run } = await make();
+  const apply = async (revision: number, ports: [number, number, 'udp'][], taskCount: number) => {
+    const base = plain(revision);
+    const networks = base.networks.map((network) => ({ ...network, ingress: true }));
+    const services = base.services.map(({ tasks, ...service }) => ({
+      ...service,
+      httpPorts: [80],
+      ports,
+      tasks: tasks.slice(0, taskCount),
+    }));
+    kernel.calls.length = 0;
+    plane.setView(view({ ...base, networks, services }));
+    await run();
+    const cuts = kernel.calls.filter((call) => call.startsWith('cut 10.0.1.2 '));
+    return { hasBackends: kernel.space(NS).sets?.get('svc')?.has('10.0.1.2') === true, cuts };
+  };
+  t.deepEqual(await apply(1, [], 2), { hasBackends: false, cuts: [] });
+  t.deepEqual(await apply(2, [], 1), { hasBackends: false, cuts: [] });
+  t.deepEqual(await apply(3, [[5353, 53, 'udp']], 1), { hasBackends: true, cuts: [] });
+  t.deepEqual(await apply(4, [], 1), { hasBackends: false, cuts: ['cut 10.0.1.2 10.0.1.11'] });
+});
+
 const isolated = (taskId: string): LocalTask => ({ ...task(taskId, ''), attachments: [] });
 
 test("a task without a network avoids the host's routes, or at least its DNS servers", async (t) => {
