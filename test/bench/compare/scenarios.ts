@@ -3,6 +3,7 @@ import { election, equalHeartbeats, failover } from './failures.ts';
 import { churn, density, idle } from './idle.ts';
 import { join } from './join.ts';
 import { logs } from './logs.ts';
+import { routed, routedIdle } from './routed.ts';
 import type { Scenario } from './scenario.ts';
 import { starved } from './starved.ts';
 import { first, rolling, run, tasks } from './tasks.ts';
@@ -16,6 +17,8 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   tasks,
   run,
   rested: idle('after activity'),
+  routed,
+  'routed-idle': routedIdle,
   logs,
   churn,
   api,
