@@ -1,4 +1,5 @@
 import { UnknownWordError, UsageError } from './command-line/arguments.ts';
+import { LOADERS } from './commands/by-name.ts';
 import { errorText } from './files/io/file-error.ts';
 import { printText, warn } from './output/io/output.ts';
 import { InterruptedError } from './terminal/interrupted-error.ts';
@@ -10,11 +11,13 @@ async function run(args: readonly string[]): Promise<void> {
   // The relay is not for users, so the help does not list it.
   if (args[0] === 'relay') return (await import('./engine/io/relay.ts')).runRelay(args.slice(1));
   // Imported lazily, because every remote command waits for the relay to start.
-  const { readCommandLine } = await import('./command-line/io/command-line.ts');
-  const { COMMANDS } = await import('./commands/all.ts');
-  if (args[0] === '__complete')
-    return (await import('./completion/io/complete.ts')).runCompletion(args.slice(1), COMMANDS);
-  const request = readCommandLine(args, COMMANDS);
+  const { loadCommandLine } = await import('./command-line/io/command-line.ts');
+  const loadAll = async () => (await import('./commands/all.ts')).COMMANDS;
+  if (args[0] === '__complete') {
+    const { runCompletion } = await import('./completion/io/complete.ts');
+    return runCompletion(args.slice(1), await loadAll());
+  }
+  const request = await loadCommandLine(args, LOADERS, loadAll);
   if (request.kind === 'print') {
     printText(request.text);
     return;

@@ -26,6 +26,26 @@ export type Request =
     }>
   | Readonly<{ kind: 'print'; text: string }>;
 
+/** Like `readCommandLine`, but imports only the entry that the first word names if that entry accepts the arguments. */
+export async function loadCommandLine(
+  args: readonly string[],
+  loaders: Readonly<Record<string, () => Promise<Entry>>>,
+  loadAll: () => Promise<readonly Entry[]>,
+): Promise<Request> {
+  const first = tokensOf(args, GLOBAL_FLAGS).find(
+    (token) => token.kind !== 'option' || !Object.hasOwn(GLOBAL_FLAGS, token.name),
+  );
+  const isNamed = first?.kind === 'positional' && Object.hasOwn(loaders, first.value);
+  const entry = isNamed ? await loaders[first.value]?.() : undefined;
+  try {
+    if (entry !== undefined) return readCommandLine(args, [entry]);
+  } catch (error) {
+    // An alias and the advice in a usage error can refer to other entries.
+    if (!(error instanceof UsageError)) throw error;
+  }
+  return readCommandLine(args, await loadAll());
+}
+
 /**
  * Parses the arguments of `shoal`. Throws a UsageError that names the invalid command or flag.
  *

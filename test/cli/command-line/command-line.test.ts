@@ -1,9 +1,11 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { readCommandLine } from '../../../cli/command-line/io/command-line.ts';
+import { ALIASES } from '../../../cli/command-line/aliases.ts';
+import { loadCommandLine, readCommandLine } from '../../../cli/command-line/io/command-line.ts';
 import { lookUp, namedCommands } from '../../../cli/command-line/lookup.ts';
 import { COMMANDS } from '../../../cli/commands/all.ts';
+import { LOADERS } from '../../../cli/commands/by-name.ts';
 import { CLI } from '../../support/cli.ts';
 
 const NAMED = namedCommands(COMMANDS);
@@ -310,5 +312,33 @@ test("no command's flag hides the short form of another command's flag", (t) => 
         t.true(request.kind === 'run' && long in request.flags, args.join(' '));
       }
     }
+  }
+});
+
+test('loadCommandLine() imports only the entry that the first word names', async (t) => {
+  const loadAll = () => t.fail('all entries were imported');
+  for (const { path, command } of NAMED) {
+    const args = ['-H', 'service', '--tls', ...path.split(' ')];
+    const request = await loadCommandLine(args, LOADERS, loadAll);
+    t.is(request.kind === 'run' && request.command, command, path);
+  }
+});
+
+test('loadCommandLine() has the same result or error as readCommandLine() with all entries', async (t) => {
+  const lines = [
+    ...Object.keys(ALIASES),
+    ...COMMANDS.map(({ name }) => `${name} --help`),
+    ...LINES.trim().replaceAll('| ', '').split('\n'),
+    ...['service', 'service lst', 'service ls --autolock', 'constructor', 'help service ls'],
+    ...['--stale service ls', '--name node service create web:1', 'service --name ls create web:1'],
+  ];
+  const outcome = (read: () => unknown) => Promise.resolve().then(read).catch(String);
+  for (const line of lines) {
+    const args = line.split(' ');
+    t.deepEqual(
+      await outcome(() => loadCommandLine(args, LOADERS, async () => COMMANDS)),
+      await outcome(() => readCommandLine(args, COMMANDS)),
+      line,
+    );
   }
 });
