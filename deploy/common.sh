@@ -1,6 +1,7 @@
 # Locates the files of this installation. Sourced by shoal, shoald and setup.sh, which set $program first.
 # A checkout has sources and node_modules. An installed package has compiled code in dist/ and can be read-only.
-root=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/.." && pwd)
+root=$(readlink -f "${BASH_SOURCE[0]}")
+root=${root%/deploy/common.sh}
 state_lib=/var/lib/shoal/lib
 export PATH="$PATH:/usr/sbin:/sbin"
 

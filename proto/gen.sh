@@ -13,9 +13,11 @@ protoc --plugin=protoc-gen-ts_proto=node_modules/.bin/protoc-gen-ts_proto --ts_p
   --ts_proto_opt=annotateFilesWithVersion=false,exportCommonSymbols=false,useExactTypes=false,outputJsonMethods=false,outputTypeRegistry=false \
   -I proto $(cd proto && find . -name '*.proto' | sed 's|^\./||' | sort)
 # Use the faster writer in shared/protobuf, and convert 64-bit values to numbers without formatting them as strings.
+# Mark the creation of each client as pure, so that a bundle omits the unused services and their messages.
 for file in $(cd "$out" && find . -name '*.ts'); do
   shared=$(dirname "$file" | sed 's|[^/][^/]*|..|g')
   sed -i -e "s|\"@bufbuild/protobuf/wire\"|\"$shared/protobuf/io/wire.ts\"|" \
+    -e 's|= makeGenericClientConstructor(|= /* @__PURE__ */ makeGenericClientConstructor(|' \
     -e 's|globalThis.Number(int64.toString())|globalThis.Number(int64)|' "$out/$file"
 done
 if [ "${1:-}" = --check ]; then

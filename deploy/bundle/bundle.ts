@@ -23,6 +23,17 @@ const COMMON = {
 /** Matches the reference to a worker's or a child process's entry file. */
 const PROGRAM_URL = /'([^'\n]+)\.ts', import\.meta\.url/g;
 
+/** The generated code imports gRPC for its clients. A program that uses only the messages does not need that package. */
+const OMIT_UNUSED_GRPC: Plugin = {
+  name: 'omit-unused-grpc',
+  setup(bundler) {
+    bundler.onResolve({ filter: /^@grpc\/grpc-js$/ }, ({ path }) => ({
+      path: fileURLToPath(import.meta.resolve(path)),
+      sideEffects: false,
+    }));
+  },
+};
+
 /**
  * Bundles a program and every program that it starts. For `agent/main.ts`, it writes `agent/main.bundle` and the
  * launcher `agent/main.js` to `directory`. The code caches are valid only for the V8 flags of the calling process.
@@ -65,7 +76,7 @@ async function bundleProgram(
     legalComments: 'none',
     banner: { js: "(function (require, __programUrl) {'use strict';" },
     footer: { js: '})' },
-    plugins: [moduleUrls(root, program, onProgram)],
+    plugins: [moduleUrls(root, program, onProgram), OMIT_UNUSED_GRPC],
   });
   const output = (suffix: string) =>
     outputFiles.find(({ path }) => path.endsWith(suffix))?.text ?? '';

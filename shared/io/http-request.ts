@@ -96,7 +96,13 @@ export function sendRequest(request: HttpRequest): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
     signal?.throwIfAborted();
     const { continueWithinMs, ...given } = rest;
-    const options = { ...tls, ...given, ...(signal && { signal }) };
+    // Only TLS needs a server name. To derive one, Node compiles a large regular expression for IPv6 addresses.
+    const options = {
+      ...(!secure && { servername: '' }),
+      ...tls,
+      ...given,
+      ...(signal && { signal }),
+    };
     if (continueWithinMs !== undefined)
       options.headers = { ...options.headers, expect: '100-continue' };
     const http = httpModule(secure);

@@ -96,6 +96,15 @@ void main();`,
   t.like(run(), { stdout: 'true\n', stderr: '' });
 });
 
+test('a program that uses only the messages of a generated service is bundled without gRPC', async (t) => {
+  const control = join(import.meta.dirname, '../../shared/gen/shoal/v1/control.ts');
+  const { out, run } = await bundled(t, {
+    'agent/main.ts': `import { BackupMessage } from '${control}';\nconsole.log(typeof BackupMessage.decode);`,
+  });
+  t.is(run().stdout, 'function\n');
+  t.false(readFileSync(join(out, 'agent/main.bundle'), 'latin1').includes('@grpc/grpc-js'));
+});
+
 test('V8 accepts the code cache in a bundle', async (t) => {
   const { out } = await bundled(t, { 'agent/main.ts': 'console.log(1);' });
   const file = readFileSync(join(out, 'agent/main.bundle'));

@@ -2309,7 +2309,7 @@ export interface LLBBridgeClient extends Client {
   ): ClientUnaryCall;
 }
 
-export const LLBBridgeClient = makeGenericClientConstructor(
+export const LLBBridgeClient = /* @__PURE__ */ makeGenericClientConstructor(
   LLBBridgeService,
   "moby.buildkit.v1.frontend.LLBBridge",
 ) as unknown as {

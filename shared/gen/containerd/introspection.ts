@@ -339,7 +339,7 @@ export interface IntrospectionClient extends Client {
   ): ClientUnaryCall;
 }
 
-export const IntrospectionClient = makeGenericClientConstructor(
+export const IntrospectionClient = /* @__PURE__ */ makeGenericClientConstructor(
   IntrospectionService,
   "containerd.services.introspection.v1.Introspection",
 ) as unknown as {

@@ -4425,7 +4425,7 @@ export interface IdentityClient extends Client {
   ): ClientUnaryCall;
 }
 
-export const IdentityClient = makeGenericClientConstructor(IdentityService, "csi.v1.Identity") as unknown as {
+export const IdentityClient = /* @__PURE__ */ makeGenericClientConstructor(IdentityService, "csi.v1.Identity") as unknown as {
   new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): IdentityClient;
   service: typeof IdentityService;
   serviceName: string;
@@ -4649,7 +4649,7 @@ export interface ControllerClient extends Client {
   ): ClientUnaryCall;
 }
 
-export const ControllerClient = makeGenericClientConstructor(ControllerService, "csi.v1.Controller") as unknown as {
+export const ControllerClient = /* @__PURE__ */ makeGenericClientConstructor(ControllerService, "csi.v1.Controller") as unknown as {
   new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): ControllerClient;
   service: typeof ControllerService;
   serviceName: string;
@@ -4862,7 +4862,7 @@ export interface NodeClient extends Client {
   ): ClientUnaryCall;
 }
 
-export const NodeClient = makeGenericClientConstructor(NodeService, "csi.v1.Node") as unknown as {
+export const NodeClient = /* @__PURE__ */ makeGenericClientConstructor(NodeService, "csi.v1.Node") as unknown as {
   new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): NodeClient;
   service: typeof NodeService;
   serviceName: string;

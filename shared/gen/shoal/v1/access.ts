@@ -2374,7 +2374,7 @@ export interface AccessClient extends Client {
   ): ClientUnaryCall;
 }
 
-export const AccessClient = makeGenericClientConstructor(AccessService, "shoal.v1.Access") as unknown as {
+export const AccessClient = /* @__PURE__ */ makeGenericClientConstructor(AccessService, "shoal.v1.Access") as unknown as {
   new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): AccessClient;
   service: typeof AccessService;
   serviceName: string;

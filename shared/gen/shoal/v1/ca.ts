@@ -767,7 +767,7 @@ export interface CertificateAuthorityClient extends Client {
   ): ClientUnaryCall;
 }
 
-export const CertificateAuthorityClient = makeGenericClientConstructor(
+export const CertificateAuthorityClient = /* @__PURE__ */ makeGenericClientConstructor(
   CertificateAuthorityService,
   "shoal.v1.CertificateAuthority",
 ) as unknown as {

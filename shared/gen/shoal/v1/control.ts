@@ -7221,7 +7221,7 @@ export interface ControlClient extends Client {
   ): ClientUnaryCall;
 }
 
-export const ControlClient = makeGenericClientConstructor(ControlService, "shoal.v1.Control") as unknown as {
+export const ControlClient = /* @__PURE__ */ makeGenericClientConstructor(ControlService, "shoal.v1.Control") as unknown as {
   new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): ControlClient;
   service: typeof ControlService;
   serviceName: string;

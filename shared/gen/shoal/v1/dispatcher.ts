@@ -6189,7 +6189,7 @@ export interface DispatcherClient extends Client {
   ): ClientUnaryCall;
 }
 
-export const DispatcherClient = makeGenericClientConstructor(DispatcherService, "shoal.v1.Dispatcher") as unknown as {
+export const DispatcherClient = /* @__PURE__ */ makeGenericClientConstructor(DispatcherService, "shoal.v1.Dispatcher") as unknown as {
   new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): DispatcherClient;
   service: typeof DispatcherService;
   serviceName: string;

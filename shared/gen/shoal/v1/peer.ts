@@ -1841,7 +1841,7 @@ export interface PeerClient extends Client {
   ): ClientUnaryCall;
 }
 
-export const PeerClient = makeGenericClientConstructor(PeerService, "shoal.v1.Peer") as unknown as {
+export const PeerClient = /* @__PURE__ */ makeGenericClientConstructor(PeerService, "shoal.v1.Peer") as unknown as {
   new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): PeerClient;
   service: typeof PeerService;
   serviceName: string;
