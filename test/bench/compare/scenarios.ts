@@ -1,4 +1,5 @@
 import { api } from './api.ts';
+import { cli } from './cli.ts';
 import { election, equalHeartbeats, failover } from './failures.ts';
 import { churn, density, idle } from './idle.ts';
 import { join } from './join.ts';
@@ -7,6 +8,7 @@ import { routed, routedIdle } from './routed.ts';
 import type { Scenario } from './scenario.ts';
 import { starved } from './starved.ts';
 import { first, rolling, run, tasks } from './tasks.ts';
+import { volumeMove } from './volume-move.ts';
 
 /** The scenarios in the order in which they run. `join` is last, because its hosts stay in the cluster. */
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
@@ -22,6 +24,8 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   logs,
   churn,
   api,
+  cli,
+  'volume-move': volumeMove,
   failover,
   heartbeat: equalHeartbeats,
   election,
