@@ -15,9 +15,14 @@ export const MAX_BACKUP_MESSAGE_BYTES = 16 << 20;
 const LENGTH_BYTES = 4;
 
 export function backupFrame(message: Uint8Array): Uint8Array {
-  const bytes = new Uint8Array(LENGTH_BYTES + message.length);
-  new DataView(bytes.buffer).setUint32(0, message.length);
-  bytes.set(message, LENGTH_BYTES);
+  return frameStart(message, 0);
+}
+
+/** Returns a frame whose message starts with `start`. The caller sends the other `restBytes` bytes after it. */
+export function frameStart(start: Uint8Array, restBytes: number): Uint8Array {
+  const bytes = new Uint8Array(LENGTH_BYTES + start.length);
+  new DataView(bytes.buffer).setUint32(0, start.length + restBytes);
+  bytes.set(start, LENGTH_BYTES);
   return bytes;
 }
 
@@ -28,11 +33,13 @@ export async function* backupFrames(chunks: AsyncIterable<Uint8Array>): AsyncGen
   let parts: Uint8Array[] = [];
   let waiting = 0;
   let wanted: number | undefined;
+  // Bytes are taken as soon as they have arrived, so the remaining ones are all in the last part.
   const take = (length: number): Uint8Array => {
-    const all = parts.length === 1 && parts[0] !== undefined ? parts[0] : Buffer.concat(parts);
-    parts = [all.subarray(length)];
+    const last = parts.at(-1) ?? new Uint8Array();
+    const taken = parts.length > 1 ? Buffer.concat(parts, length) : last.subarray(0, length);
     waiting -= length;
-    return all.subarray(0, length);
+    parts = waiting > 0 ? [last.subarray(-waiting)] : [];
+    return taken;
   };
   for await (const chunk of chunks) {
     parts.push(chunk);

@@ -1,7 +1,7 @@
 // The archive of a volume travels from its node to the leader in frames (see ../backups/wire.ts). The first byte of each
 // frame gives its kind. The last frame reports either success, with the warnings as JSON, or the node's error. The
 // archives of volumes that were copied in the same pause follow each other in one stream.
-import { backupFrame, backupFrames } from '../backups/wire.ts';
+import { backupFrame, backupFrames, frameStart } from '../backups/wire.ts';
 import { messageOf } from '../errors.ts';
 import { texts } from '../json/codec.ts';
 
@@ -15,6 +15,8 @@ export const BACKUP_LEASE_MS = 10_000;
 const DATA = 0;
 const END = 1;
 const FAILURE = 2;
+/** A larger chunk is not copied into its frame, because allocating large buffers causes full garbage collections. */
+const MAX_COPIED_BYTES = 16 << 10;
 
 const frame = (kind: number, data: Uint8Array = new Uint8Array()) =>
   backupFrame(Buffer.concat([Uint8Array.of(kind), data]));
@@ -25,7 +27,10 @@ export async function* framedArchive(
   warnings: readonly string[] = [],
 ): AsyncGenerator<Uint8Array, boolean> {
   try {
-    for await (const chunk of archive) yield frame(DATA, chunk);
+    for await (const chunk of archive) {
+      if (chunk.length <= MAX_COPIED_BYTES) yield frame(DATA, chunk);
+      else yield* [frameStart(Uint8Array.of(DATA), chunk.length), chunk];
+    }
     yield frame(END, warnings.length > 0 ? Buffer.from(JSON.stringify(warnings)) : undefined);
     return true;
   } catch (error) {

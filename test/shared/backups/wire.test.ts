@@ -1,6 +1,7 @@
 import test from 'ava';
 import { backupFrame, backupFrames } from '../../../shared/backups/wire.ts';
 import { isShoalError } from '../../../shared/errors.ts';
+import { framedArchive, unframedArchive } from '../../../shared/volumes/backup-stream.ts';
 import fc from '../../support/properties.ts';
 
 async function collect(chunks: readonly Uint8Array[]): Promise<number[][]> {
@@ -45,4 +46,19 @@ test('a backup stream with a truncated or oversized frame is rejected', async (t
     const error = await t.throwsAsync(collect(chunks));
     t.true(isShoalError(error, 'invalid-argument'));
   }
+});
+
+test('the small and large chunks of an archive keep their content and their boundaries', async (t) => {
+  const chunks = [0, 1, 65_536, 16_384, 16_385, 0].map((length, index) =>
+    Buffer.alloc(length, index),
+  );
+  async function* archive(): AsyncGenerator<Uint8Array> {
+    yield* chunks;
+  }
+  const received: Uint8Array[] = [];
+  for await (const chunk of unframedArchive(framedArchive(archive()))) received.push(chunk);
+  t.deepEqual(
+    received.map((chunk) => Buffer.from(chunk).toString('hex')),
+    chunks.map((chunk) => chunk.toString('hex')),
+  );
 });
