@@ -1,5 +1,6 @@
 import { api } from './api.ts';
 import { cli } from './cli.ts';
+import { dataPath } from './data-path.ts';
 import { election, equalHeartbeats, failover } from './failures.ts';
 import { churn, density, idle } from './idle.ts';
 import { join } from './join.ts';
@@ -26,6 +27,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   api,
   cli,
   'volume-move': volumeMove,
+  'data-path': dataPath,
   failover,
   heartbeat: equalHeartbeats,
   election,

@@ -36,8 +36,8 @@ export class Underlay {
     await sh('ip', 'netns', 'add', ul);
     await sh('ip', '-n', ul, 'link', 'add', 'br0', 'type', 'bridge');
     await sh('ip', '-n', ul, 'link', 'set', 'br0', 'up');
-    for (let i = 1; i <= count; i++) await this.#plug(`h${i}`, `${UNDERLAY}.${i}`);
-    await this.#plug('cl', `${UNDERLAY}.100`);
+    for (let i = 1; i <= count; i++) await this.plug(`h${i}`, `${UNDERLAY}.${i}`);
+    await this.plug('cl', `${UNDERLAY}.100`);
     for (let i = 1; i <= count; i++) {
       const host = new TestHost(this, `node${i}`, `${this.prefix}-h${i}`, `${UNDERLAY}.${i}`);
       this.hosts.push(host);
@@ -86,7 +86,8 @@ export class Underlay {
     return child;
   }
 
-  async #plug(name: string, address: string): Promise<void> {
+  /** Connects a new namespace `PREFIX-NAME` to the switch. */
+  async plug(name: string, address: string): Promise<void> {
     const ul = `${this.prefix}-ul`;
     const ns = `${this.prefix}-${name}`;
     await sh('ip', 'netns', 'add', ns);
