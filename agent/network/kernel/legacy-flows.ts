@@ -79,23 +79,28 @@ export function legacySets({ addressType }: Family): string[] {
   ];
 }
 
-/** Returns the chains of the host's table that mark the packets of connections opened before the upgrade. */
-export function legacyChains({ ip }: Family) {
-  const marking = ['original', 'reply'].map(
+/** Returns the rules for the host's prerouting hook that mark the packets of connections opened before the upgrade. */
+export function markLegacyFlows(family: Family): string[] {
+  return [
+    // Also mark flows that still arrive with a task's address. The network's namespace does not translate a flow that
+    // it began to track before the upgrade.
+    `ct state new iifname "${NETWORK_LINK_PREFIX}*" ${family.ip} saddr @legacy ct mark set ct mark | ${LEGACY_FLOW_BIT}`,
+    ...markPackets(family),
+  ];
+}
+
+/** Returns the chain that marks the host's own packets of those connections. */
+export function legacyOutputChain(family: Family) {
+  return {
+    name: 'legacyout',
+    hook: 'type route hook output priority -140',
+    rules: markPackets(family),
+  };
+}
+
+function markPackets({ ip }: Family): string[] {
+  return ['original', 'reply'].map(
     (direction) =>
       `ct mark & ${LEGACY_FLOW_BIT} != 0 ct ${direction} ${ip} saddr @legacy meta mark set ${PACKET_MARK}`,
   );
-  return [
-    {
-      name: 'legacyin',
-      hook: 'type filter hook prerouting priority -140',
-      rules: [
-        // Also mark flows that still arrive with a task's address. The network's namespace does not translate a flow
-        // that it began to track before the upgrade.
-        `iifname "${NETWORK_LINK_PREFIX}*" ct state new ${ip} saddr @legacy ct mark set ct mark | ${LEGACY_FLOW_BIT}`,
-        ...marking,
-      ],
-    },
-    { name: 'legacyout', hook: 'type route hook output priority -140', rules: marking },
-  ];
 }

@@ -11,6 +11,9 @@ import type { NetworkSlice } from '../model/slice.ts';
 /** Names of the sets that the policy chain uses. */
 export const POLICY_SETS = ['guarded', 'allowed', 'peers'] as const;
 
+/** Name of the chain that enforces the policies. It returns to its caller if a packet is allowed. */
+export const POLICY_CHAIN = 'judge';
+
 export function policySets({ addressType }: Family): string[] {
   return [
     `map guarded { type ${addressType} : mark; }`,
@@ -26,16 +29,15 @@ export function policySets({ addressType }: Family): string[] {
  */
 export function policyChain({ ip }: Family, refuse: string) {
   return {
-    name: 'judge',
-    hook: 'type filter hook forward priority 5',
+    name: POLICY_CHAIN,
     rules: [
-      `iifname "${GATEWAY_LINK}" accept`,
-      `oifname != "${CONTAINER_LINK_PREFIX}*" accept`,
-      'ct direction reply accept',
+      `iifname "${GATEWAY_LINK}" return`,
+      `oifname != "${CONTAINER_LINK_PREFIX}*" return`,
+      'ct direction reply return',
       'meta mark set 0',
       `meta mark set ${ip} daddr map @guarded`,
-      'meta mark 0 accept',
-      `meta mark . ${ip} saddr @allowed accept`,
+      'meta mark 0 return',
+      `meta mark . ${ip} saddr @allowed return`,
       `${ip} saddr @peers goto ${refuse}`,
       'drop',
     ],

@@ -14,13 +14,13 @@ import {
   PROXY_TASK_ID,
   VXLAN_LINK,
 } from '../model/names.ts';
-import { legacyChains, legacySets } from './legacy-flows.ts';
-import { policyChain, policySets } from './policies.ts';
+import { legacyOutputChain, legacySets, markLegacyFlows } from './legacy-flows.ts';
+import { POLICY_CHAIN, policyChain, policySets } from './policies.ts';
 import { hashRanges, slotModuli } from './slots.ts';
 import type { TableState } from './state.ts';
 import {
-  countChain,
   countedSets,
+  countWrites,
   HELD_PORTS_SETS,
   heldAddressesSets,
   holdPorts,
@@ -117,7 +117,7 @@ export function networkTable(kind: {
   const service = family.version === 4 ? 'ip daddr' : 'th dport';
   const slot = `${ip} daddr . jhash ${ip} saddr . th sport . ${service}`;
   const published = `${FROM_HOST} fib daddr type local`;
-  const markReplies = `ct direction reply ct mark != { 0, ${OUTBOUND_MARK} } meta mark set ct mark`;
+  const markReplies = `ct mark != 0 ct direction reply ct mark != ${OUTBOUND_MARK} meta mark set ct mark accept`;
   return shape(
     NETWORK_TABLE,
     [
@@ -153,9 +153,12 @@ export function networkTable(kind: {
         rules: [
           // Prevent source address spoofing. IPv6 has no rp_filter sysctl that would do this.
           ...(family.version === 6 ? [`${FROM_TASK} fib saddr . iif oif missing drop`] : []),
-          `${FROM_HOST} ct direction original ct mark set ${HOST_MARK}`,
           markReplies,
-          ...(ingress ? ingressGuards(family, published) : []),
+          `${FROM_HOST} ct direction original ct mark set ${HOST_MARK}`,
+          ...(ingress ? INGRESS_MARKS : []),
+          // The remaining rules apply only to new connections.
+          'ct state established accept',
+          ...(ingress ? [dropHeldPorts(family, published)] : []),
           ...rejectOrHold('refuse', family),
         ],
       },
@@ -191,16 +194,17 @@ export function networkTable(kind: {
           `${ip} saddr . ${ip} daddr @hairpin snat to ct original ${ip} daddr`,
         ],
       },
-      countChain(family),
       ...(guarded ? [policyChain(family, 'refuse')] : []),
       {
         name: 'transit',
         hook: 'type filter hook forward priority 0',
         rules: [
           // Invalid packets are not translated, and would reach the host with a task's address.
-          `${TO_HOST} ct state invalid drop`,
+          `ct state invalid ${TO_HOST} drop`,
           ...(ingress ? [rejectWithoutTask(family)] : []),
-          ...(kind.internal ? [`${TO_HOST} ct state new drop`] : []),
+          ...(kind.internal ? [`ct state new ${TO_HOST} drop`] : []),
+          ...(guarded ? [`jump ${POLICY_CHAIN}`] : []),
+          ...countWrites(family),
         ],
       },
     ],
@@ -250,18 +254,21 @@ function ingressChains(family: Family, ranges: readonly number[]): TableShape['c
   ];
 }
 
-function ingressGuards({ protocol }: Family, published: string): string[] {
-  return [
-    // Record the peer host that sent the packet in the conntrack mark. Do that for every packet, because a client's
-    // next flow from the same port may arrive through another host.
-    `iifname "${VXLAN_LINK}" ct direction original ct mark set ether saddr map @vtep`,
-    `${FROM_TASK} ct state new jump outside`,
-    `ct mark ${OUTBOUND_MARK} ct direction original meta mark set ${HOST_MARK} accept`,
-    // New connections to a published port in the set `held` must wait, because its service has no task. The host's
-    // nftables table makes them wait, but it is updated after this network's table. Drop the packets in the meantime,
-    // so that clients retransmit them.
-    `ct state new ${protocol} . th dport @held ${published} drop`,
-  ];
+/** The rules that set the marks of the ingress network. */
+const INGRESS_MARKS = [
+  // Record the peer host that sent the packet in the conntrack mark. Do that for every packet, because a client's
+  // next flow from the same port may arrive through another host.
+  `iifname "${VXLAN_LINK}" ct direction original ct mark set ether saddr map @vtep`,
+  `ct state new ${FROM_TASK} jump outside`,
+  `ct mark ${OUTBOUND_MARK} ct direction original meta mark set ${HOST_MARK} accept`,
+];
+
+/**
+ * Returns the rule that drops new connections to a published port whose service has no task, so that clients
+ * retransmit. The host's nftables table holds these connections, but it is updated after this network's table.
+ */
+function dropHeldPorts({ protocol }: Family, published: string): string {
+  return `ct state new ${protocol} . th dport @held ${published} drop`;
 }
 
 /**
@@ -329,7 +336,7 @@ export function hostTable(kind: {
       ...legacySets(family),
     ],
     [
-      ...legacyChains(family),
+      legacyOutputChain(family),
       // Tunneled packets are tracked in the network's namespace. Tracking the outer packets would cost each flow an
       // entry on both hosts.
       ...(isUnderlay
@@ -340,7 +347,7 @@ export function hostTable(kind: {
               rules: [
                 // Drop packets with a loopback source address. The kernel does not do that on Shoal's links, because
                 // they have route_localnet set.
-                `iifname ${ours} ip saddr ${loopback} drop`,
+                `ip saddr ${loopback} iifname ${ours} drop`,
                 `udp dport ${kind.dataPathPort} notrack`,
               ],
             },
@@ -350,12 +357,15 @@ export function hostTable(kind: {
         name: 'rawout',
         hook: 'type filter hook output priority -300',
         rules: [
-          ...(isUnderlay ? [`udp dport ${kind.dataPathPort} notrack`] : []),
+          ...(isUnderlay ? [`udp dport ${kind.dataPathPort} notrack accept`] : []),
           ...leaveHeldUntracked(family),
         ],
       },
-      holdPorts(family),
-      countChain(family),
+      {
+        name: 'guard',
+        hook: 'type filter hook prerouting priority -140',
+        rules: [...holdPorts(family), ...markLegacyFlows(family)],
+      },
       {
         name: 'published',
         rules: [
@@ -401,13 +411,14 @@ export function hostTable(kind: {
         name: 'transit',
         hook: 'type filter hook forward priority 0',
         rules: [
-          `iifname ${ours} ct state invalid drop`,
-          `oifname ${ours} ct state invalid,untracked drop`,
-          `oifname ${ours} ct state new ct status ! dnat drop`,
+          `ct state invalid iifname ${ours} drop`,
+          `ct state invalid,untracked oifname ${ours} drop`,
+          `ct state new oifname ${ours} ct status ! dnat drop`,
           ...(kind.blocksEgress
             ? [`iifname ${ours} oifname != ${ours} ct direction original reject`]
             : []),
           `iifname ${ours} oifname != ${ours} ${ip} saddr != @egress drop`,
+          ...countWrites(family),
         ],
       },
       {
@@ -420,8 +431,8 @@ export function hostTable(kind: {
                 `udp dport ${kind.dataPathPort} udp length != ${PROBE_UDP_LENGTH} ip saddr != @nodes drop`,
               ]
             : []),
-          `iifname ${ours} ct direction original ${ip} daddr ${loopback} drop`,
-          `iifname != ${ours} iifname != "lo" ${ip} daddr ${hostInner} drop`,
+          `${ip} daddr ${loopback} iifname ${ours} ct direction original drop`,
+          `${ip} daddr ${hostInner} iifname != ${ours} iifname != "lo" drop`,
         ],
       },
     ],

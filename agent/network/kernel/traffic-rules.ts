@@ -35,19 +35,15 @@ export function newConnection({ ip }: Family): string {
 }
 
 /**
- * Returns the chain that counts requests and replies. Each write ends with a PSH packet, so these packets approximate
- * the messages of a request-response protocol. The chain runs after DNAT on the backend's host, so each packet is
- * counted once on any path.
+ * Returns the rules that count requests and replies, for the end of a forward chain. Each write ends with a PSH packet,
+ * so these packets approximate the messages of a request-response protocol. The rules run after DNAT on the backend's
+ * host, so each packet is counted once on any path.
  */
-export function countChain({ ip }: Family) {
-  return {
-    name: 'count',
-    hook: 'type filter hook forward priority 10',
-    rules: [
-      `${TCP_PUSH} ct direction original ${ip} daddr @requests`,
-      `${TCP_PUSH} ct direction reply ${ip} saddr @replies`,
-    ],
-  };
+export function countWrites({ ip }: Family): string[] {
+  return [
+    `ct direction original ${TCP_PUSH} ${ip} daddr @requests`,
+    `ct direction reply ${TCP_PUSH} ${ip} saddr @replies`,
+  ];
 }
 
 /**
@@ -68,18 +64,10 @@ function toHeldPort({ protocol, toThisHost }: Family): string {
   return `${protocol} . th dport @held ${toThisHost}`;
 }
 
-/** Returns the chain that holds connections to published ports, like `rejectOrHold` does for VIPs. */
-export function holdPorts(family: Family) {
-  const { protocol } = family;
-  const held = `${toHeldPort(family)} ct state new,untracked`;
-  return {
-    name: 'hold',
-    hook: 'type filter hook prerouting priority -150',
-    rules: [
-      `${held} ${TCP_SYN} ${protocol} . th dport @${WAKEUP_SET} drop`,
-      `${held} meta l4proto udp ${protocol} . th dport @${WAKEUP_SET} drop`,
-    ],
-  };
+/** Returns the rules that hold connections to published ports, like `rejectOrHold` does for VIPs. */
+export function holdPorts(family: Family): string[] {
+  const hold = `${toHeldPort(family)} ${family.protocol} . th dport @${WAKEUP_SET} drop`;
+  return [TCP_SYN, 'meta l4proto udp'].map((match) => `ct state new,untracked ${match} ${hold}`);
 }
 
 /**

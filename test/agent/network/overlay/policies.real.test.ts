@@ -1,4 +1,5 @@
 import test from 'ava';
+import type { TaskTraffic } from '../../../../agent/network/model/types.ts';
 import { ask, serve } from '../support/clients.ts';
 import { UNDERLAY, Underlay } from '../support/underlay.ts';
 import type { PlainView } from '../support/views.ts';
@@ -79,6 +80,15 @@ test.serial(
     t.regex(await tries(11, VIP), /^db /, 'its own tasks may');
   },
 );
+
+test.serial('the traffic that a policy allows is counted', async (t) => {
+  const [host, db] = [underlay.host(1), idOf('db', 11)];
+  await host.call('count', [db]);
+  await underlay.setView(view(['api']));
+  t.regex(await tries(22, VIP), /^db /);
+  const traffic = await host.call<Record<string, TaskTraffic>>('traffic');
+  t.true(Number(traffic[db]?.replies) > 0);
+});
 
 test.serial(
   'a client that the host has not learned about yet connects on its next attempt',
