@@ -77,7 +77,11 @@ async function main(): Promise<void> {
   const [own = '', ...others] = systems.map(({ name }) => name);
   const rounds: Round[] = [];
   const down = () => Promise.all(systems.map(({ cluster }) => cluster.down()));
-  process.once('SIGINT', () => void down().finally(() => process.exit(130)));
+  const finish = () => {
+    if (rounds.length > 0) console.log(tableOf(rounds.splice(0), own, others).join('\n'));
+    return down();
+  };
+  process.once('SIGINT', () => void finish().finally(() => process.exit(130)));
   try {
     for (let index = 0; index < clusters; index++) {
       const sessions: Session[] = [];
@@ -92,8 +96,7 @@ async function main(): Promise<void> {
       await down();
     }
   } finally {
-    if (rounds.length > 0) console.log(tableOf(rounds, own, others).join('\n'));
-    await down();
+    await finish();
   }
 }
 
