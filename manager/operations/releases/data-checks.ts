@@ -1,7 +1,9 @@
-// Checks that a deployment gives no service data that belongs to another one.
+// Checks that a deployment gives no service data that belongs to another one, and takes no data away by accident.
 import { foreignVolumeText } from '../../../shared/deploy/limits.ts';
 import type { Mount, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
+import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { sourcesOf, undeclaredSharing, unreachableWriter } from '../../safety/writers.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Entry, type Refusal, refusalOf, transitionsOf } from './plan.ts';
@@ -28,6 +30,25 @@ export function writerRefusals(
       ? `it would write to ${sharing.data} at the same time as ${sharing.from}, which is not in the Compose files: deploy with --prune to replace ${sharing.from}, or deploy both services together to share the data`
       : taker && unreachableWriter(view, taker, transitions);
     return reason === undefined ? [] : [refusalOf(entry, reason)];
+  });
+}
+
+/**
+ * Refuses the changes with which a client of 0.3.0 would unmount the volume for an image's `VOLUME`. That client knows
+ * neither these volumes nor the life cycle label, while newer clients never remove the label.
+ */
+export function oldClientRefusals(entries: readonly Entry[]): Refusal[] {
+  return entries.flatMap((entry) => {
+    const { live, spec } = entry;
+    if (!spec || hasComposeLifecycle(spec.labels) || !hasComposeLifecycle(live?.spec?.labels))
+      return [];
+    const kept = new Set(spec.task?.container?.mounts.map(({ source }) => source));
+    const lost = live?.spec?.task?.container?.mounts.find(
+      ({ source }) => isAnonymousVolumeName(source) && !kept.has(source),
+    );
+    if (lost === undefined) return [];
+    const reason = `it would restart without its data in ${lost.target}, because this client is older than 0.4.0: upgrade the client, and deploy again`;
+    return [refusalOf(entry, reason)];
   });
 }
 

@@ -9,7 +9,12 @@ import { invalid, notFound, precondition } from '../../model/errors.ts';
 import { isRecreation, isRunning, stateOf } from '../../model/releases.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { Actor, Draft } from './changes.ts';
-import { foreignVolumeWarnings, previewRefusals, writerRefusals } from './data-checks.ts';
+import {
+  foreignVolumeWarnings,
+  oldClientRefusals,
+  previewRefusals,
+  writerRefusals,
+} from './data-checks.ts';
 import { declaredSpec, isEquivalent, isUpdating, servicesOf, specOf } from './history.ts';
 import { withRunnableUndo } from './pending-steps.ts';
 import {
@@ -54,7 +59,7 @@ export async function planDeployment(
   return { kind: 'deploy', entries: undoable, needs, atomic, warnings };
 }
 
-/** Returns the changes that would give a service the data of another one. */
+/** Returns the changes that would give a service the data of another one, or take its own data away. */
 export function dataRefusals(
   view: ReadView,
   entries: readonly Entry[],
@@ -63,6 +68,7 @@ export function dataRefusals(
 ): Refusal[] {
   return [
     ...writerRefusals(view, entries, watched),
+    ...oldClientRefusals(entries),
     ...(isTemporary ? previewRefusals(view, stack, entries) : []),
   ];
 }
