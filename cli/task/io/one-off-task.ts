@@ -39,9 +39,10 @@ export class OneOffTask {
     const body = { ...request, ID: this.id };
     const send = () => this.#engine.post(`/services/${this.#service.ID}/run`, body);
     await repeat(send, { signal }).catch((error: unknown) => {
-      if (!isNotFound(error) || error.message !== 'page not found') throw error;
+      const lacksRoute = isNotFound(error) && error.message === 'page not found';
+      if (!lacksRoute && !isUnknownToLeader(error)) throw error;
       throw new Error(
-        'this manager cannot run one-off tasks, because its version is older than 0.4.0: upgrade it with "shoal cluster upgrade"',
+        'the managers cannot run one-off tasks, because one is older than 0.4.0: upgrade them with "shoal cluster upgrade"',
       );
     });
   }
@@ -88,7 +89,9 @@ export class OneOffTask {
 
   /** Requests that the task is stopped and removed. */
   async remove(): Promise<void> {
-    await this.#engine.remove(`/tasks/${this.id}`).catch(ignoreNotFound);
+    await this.#engine.remove(`/tasks/${this.id}`).catch((error: unknown) => {
+      if (!isUnknownToLeader(error)) ignoreNotFound(error);
+    });
   }
 
   failureText(reason: string): string {
@@ -131,6 +134,11 @@ function readTask(engine: Engine, id: string): Promise<TaskJson | undefined> {
 
 function isNotFound(error: unknown): error is EngineError {
   return error instanceof EngineError && error.status === 404;
+}
+
+/** Reports whether the manager has forwarded the request to a leader that has no one-off tasks. */
+function isUnknownToLeader(error: unknown): boolean {
+  return error instanceof EngineError && error.message.startsWith('unknown RPC method');
 }
 
 function ignoreNotFound(error: unknown): undefined {

@@ -1,10 +1,13 @@
 import { EventEmitter } from 'node:events';
 import test from 'ava';
 import { UsageError } from '../../../cli/command-line/arguments.ts';
+import { type Engine, EngineError } from '../../../cli/engine/io/engine.ts';
 import { Interruption } from '../../../cli/task/io/interruption.ts';
+import { OneOffTask } from '../../../cli/task/io/one-off-task.ts';
 import { commandOf, updateWarning, variablesOf } from '../../../cli/task/one-off-request.ts';
 import { oneOffResult } from '../../../cli/task/one-off-result.ts';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
+import { partialFake } from '../../support/partial-fake.ts';
 
 const resultOf = (DesiredState: string, State: string, Err = '') =>
   oneOffResult({ DesiredState, Status: { State, Err, Message: State } } as TaskJson);
@@ -54,3 +57,18 @@ test('a closed pipe stops the task once, instead of leaving it to its lease', (t
   output.emit('error', error);
   t.deepEqual([stops, interruption.exitCode, interruption.signal.aborted], [1, 141, true]);
 });
+
+for (const [old, status, message] of [
+  ['manager', 404, 'page not found'],
+  ['leader', 501, 'unknown RPC method /shoal.v1.Control/ChangeOneOffTask'],
+] as const) {
+  test(`a one-off task names the required upgrade if the ${old} is older`, async (t) => {
+    const reject = () => Promise.reject(new EngineError(status, message));
+    const engine = partialFake<Engine>({ post: reject, remove: reject });
+    const task = new OneOffTask(engine, partialFake<ServiceJson>({ ID: 'web' }));
+    await t.throwsAsync(task.create({}, new AbortController().signal), {
+      message: /older than 0\.4\.0: upgrade them/,
+    });
+    await t.notThrowsAsync(task.remove());
+  });
+}
