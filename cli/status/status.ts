@@ -54,7 +54,7 @@ export type NodeStatus = Readonly<{
   Role: string;
   State: string;
   Address: string;
-  Version: string;
+  EngineVersion: string;
   Health: Health;
 }>;
 
@@ -105,7 +105,7 @@ export function statusOf(facts: StatusFacts, project?: string): Status {
         Role: isCurrent && node.ManagerStatus?.Leader ? 'leader' : node.Spec.Role,
         State: nodeState(node, draining?.includes(node.ID)),
         Address: node.Status.Addr ?? '',
-        Version: node.Description.Engine?.EngineVersion ?? '',
+        EngineVersion: node.Description.Engine?.EngineVersion ?? '',
         Health: healthOf(({ Type, ID }) => Type === 'node' && ID === node.ID),
       }))
       .sort((a, b) => compareNames(a.Hostname, b.Hostname)),
