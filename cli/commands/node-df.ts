@@ -1,6 +1,6 @@
 import { DISK_USAGE_PATH, type DiskUsageJson } from '../../shared/docker/api/disk-usage.ts';
 import { command } from '../command-line/command.ts';
-import { EngineError } from '../engine/io/engine.ts';
+import { isUnknownRoute } from '../engine/io/engine.ts';
 import { diskUsageText } from '../output/disk-usage.ts';
 import { printOutput, warn } from '../output/io/output.ts';
 
@@ -14,7 +14,7 @@ export const nodeDf = command({
     const { Nodes, Warnings } = await engine
       .get<DiskUsageJson>(`${DISK_USAGE_PATH}?${query}`)
       .catch((cause: unknown) => {
-        if (!(cause instanceof EngineError && cause.message === 'page not found')) throw cause;
+        if (!isUnknownRoute(cause)) throw cause;
         throw new Error(
           'this daemon cannot report disk usage: upgrade it, or use "docker system df"',
           { cause },

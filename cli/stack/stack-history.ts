@@ -6,7 +6,7 @@ import { changesText, stackPath } from '../../shared/compose/release.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { humanDuration } from '../../shared/docker/duration.ts';
 import { printable } from '../../shared/text/text.ts';
-import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { type Engine, EngineError, isUnknownRoute } from '../engine/io/engine.ts';
 import { table } from '../terminal/table.ts';
 import { differenceText } from './stack-change-text.ts';
 import { STEP_LABELS } from './step-labels.ts';
@@ -53,7 +53,7 @@ export function pruneReleases(
 function ifOutdated(message: string): (error: unknown) => never {
   return (error) => {
     const isOutdated =
-      error instanceof EngineError && (error.status === 501 || error.message === 'page not found');
+      isUnknownRoute(error) || (error instanceof EngineError && error.status === 501);
     throw isOutdated ? new Error(message, { cause: error }) : error;
   };
 }

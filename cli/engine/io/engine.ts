@@ -63,6 +63,11 @@ export class EngineError extends Error {
   }
 }
 
+/** Reports whether the daemon has no route for the request, which means that its version is older than the client's. */
+export function isUnknownRoute(error: unknown): boolean {
+  return error instanceof EngineError && error.status === 404 && error.message === 'page not found';
+}
+
 /** The daemon is not a manager, and the command has no other one to use. */
 export class NotManagerError extends EngineError {}
 

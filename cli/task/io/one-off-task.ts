@@ -2,7 +2,7 @@ import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts'
 import { newId } from '../../../shared/ids.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
 import { ONE_OFF_LEASE_MS } from '../../../shared/model/service/one-off.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { type Engine, EngineError, isUnknownRoute } from '../../engine/io/engine.ts';
 import { follow, type Operation, type Poll } from '../../follow/io/follow.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { reasonPrinter } from '../../output/io/output.ts';
@@ -39,8 +39,7 @@ export class OneOffTask {
     const body = { ...request, ID: this.id };
     const send = () => this.#engine.post(`/services/${this.#service.ID}/run`, body);
     await repeat(send, { signal }).catch((error: unknown) => {
-      const lacksRoute = isNotFound(error) && error.message === 'page not found';
-      if (!lacksRoute && !isUnknownToLeader(error)) throw error;
+      if (!isUnknownRoute(error) && !isUnknownToLeader(error)) throw error;
       throw new Error(
         'the managers cannot run one-off tasks, because one is older than 0.4.0: upgrade them with "shoal cluster upgrade"',
       );
