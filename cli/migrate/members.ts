@@ -6,6 +6,7 @@ import {
   MIGRATE_STOPPED_LABEL,
   SERVICE_NAME_LABEL,
 } from '../../shared/labels/names.ts';
+import { isDataPath } from '../../shared/model/volume/bind-paths.ts';
 import { hostnameOf } from '../output/hostname.ts';
 import { canonical } from './canonical.ts';
 import {
@@ -16,6 +17,7 @@ import {
   nameOf,
   volumesOf,
 } from './convert-container.ts';
+import { cleanTarget } from './convert-mounts.ts';
 import { convertNetwork } from './convert-network.ts';
 import { type ConvertedService, convertService, localVolumes } from './convert-service.ts';
 import type { Sharing } from './groups.ts';
@@ -36,8 +38,8 @@ type Common = Sharing &
     volumes: readonly string[];
     images: readonly string[];
     networks: readonly string[];
-    /** Descriptions of the host ports that the service or container publishes, such as `port 80/tcp`. */
-    ports: readonly string[];
+    /** Descriptions of the host resources that the original and its replacement cannot share, such as `port 80/tcp`. */
+    exclusive: readonly string[];
     notes: readonly string[];
     problems: readonly string[];
   }>;
@@ -48,8 +50,10 @@ export type ServiceMember = Common &
     old: ServiceJson;
     converted: ConvertedService;
     digest: string;
-    /** The hosts on which the service has tasks, or had them before it was stopped. */
+    /** The hosts on which the service has tasks, or had them before it was stopped, or else the host that it is pinned to. */
     hosts: readonly string[];
+    /** Whether the service has local volumes that could be on any of several hosts. */
+    hasUnknownHosts: boolean;
   }>;
 export type ContainerMember = Common &
   Readonly<{
@@ -78,7 +82,8 @@ export function serviceMember(
 ): ServiceMember {
   const { Spec } = old;
   const spec = restartedSpec(Spec);
-  const hosts = previousStateOf(Spec)?.hosts ?? snapshot.hostsOf.get(old.ID) ?? [];
+  const taskHosts = previousStateOf(Spec)?.hosts ?? snapshot.hostsOf.get(old.ID) ?? [];
+  const hosts = taskHosts.length > 0 ? taskHosts : pinnedHosts(old, snapshot);
   const volumes = localVolumes(
     spec,
     snapshot.volumes.map(({ Name }) => Name),
@@ -109,7 +114,10 @@ export function serviceMember(
     volumes,
     images: [spec.TaskTemplate.ContainerSpec?.Image ?? ''],
     networks: networks.filter((name) => name !== 'host'),
-    ports: networks.includes('host') ? [ALL_PORTS] : ports,
+    exclusive: [
+      ...(networks.includes('host') ? [ALL_PORTS] : ports),
+      ...dataBinds(spec.TaskTemplate.ContainerSpec?.Mounts?.filter(({ ReadOnly }) => !ReadOnly)),
+    ],
     notes: [...converted.notes, ...(changesLogDriver ? [logNote] : [])],
     problems:
       (ReplicatedJob ?? GlobalJob) && !isRequested
@@ -119,7 +127,27 @@ export function serviceMember(
     converted,
     digest,
     hosts,
+    hasUnknownHosts: volumeHosts?.length === 0,
   };
+}
+
+/** Returns the hosts that the service's constraints require by hostname or node ID. */
+function pinnedHosts({ Spec }: ServiceJson, { nodes }: DockerSnapshot): string[] {
+  const normalized = (text: string) => text.replaceAll(/\s/g, '').toLowerCase();
+  const constraints = (Spec.TaskTemplate.Placement?.Constraints ?? []).map(normalized);
+  const has = (constraint: string) => constraints.includes(normalized(constraint));
+  return nodes
+    .filter((node) => has(`node.id==${node.ID}`) || has(`node.hostname==${hostnameOf(node)}`))
+    .map(hostnameOf);
+}
+
+/** Describes the binds among the writable mounts that can hold data. */
+function dataBinds(
+  writable: readonly Readonly<{ Type?: string; Source?: string }>[] = [],
+): string[] {
+  return writable
+    .filter(({ Type, Source }) => Type === 'bind' && isDataPath(cleanTarget(Source)))
+    .map(({ Source }) => `the writable bind ${Source}`);
 }
 
 export function containerMember(
@@ -173,7 +201,10 @@ export function containerMember(
     volumes,
     images: [old.Image],
     networks: Object.keys(old.NetworkSettings.Networks ?? {}),
-    ports: NetworkMode === 'host' ? [ALL_PORTS] : bound,
+    exclusive: [
+      ...(NetworkMode === 'host' ? [ALL_PORTS] : bound),
+      ...dataBinds(old.Mounts?.filter(({ RW = true }) => RW)),
+    ],
     notes: converted.notes,
     problems: [
       ...converted.problems,
@@ -195,7 +226,7 @@ export function wasStoppedForCopy(
   );
 }
 
-/** Returns the keys of the services and containers that have a Docker volume mounted in a running container. */
+/** Returns the keys of the services and containers that have a volume mounted in a running container. */
 export function usersOf(volume: string, containers: readonly ContainerInspectJson[]): string[] {
   return containers
     .filter((one) => one.State.Running && volumesOf(one).includes(volume))

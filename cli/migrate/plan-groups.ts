@@ -2,7 +2,13 @@ import { keepingVolumePolicy, withVolumePolicy } from '../../shared/compose/volu
 import { ANONYMOUS_VOLUME_LABEL, MIGRATE_STARTS_LABEL } from '../../shared/labels/names.ts';
 import { groupsOf } from './groups.ts';
 import { type ContainerMember, type Member, type ServiceMember, targetState } from './members.ts';
-import type { ContainerJob, Group, Item, ServiceJob } from './plan-types.ts';
+import {
+  acceptsVolumes,
+  type ContainerJob,
+  type Group,
+  type Item,
+  type ServiceJob,
+} from './plan-types.ts';
 import { type Block, blockedVolumes, type Context, planVolume } from './plan-volumes.ts';
 
 export type MemberContext = Context &
@@ -16,16 +22,12 @@ export type MemberContext = Context &
 /**
  * Plans the migration of volumes and of the services and containers that use them, in groups that must move together.
  */
-export function planGroups(
-  members: readonly Member[],
-  isAll: boolean,
-  shared: Omit<MemberContext, 'stopping'>,
-): Group[] {
-  const { old, options, now } = shared;
+export function planGroups(isAll: boolean, shared: Omit<MemberContext, 'stopping'>): Group[] {
+  const { old, options, now, members } = shared;
   let stopping: ReadonlySet<string> = new Set(
     members
       .filter((one) => options.stopOld && one.runs && one.problems.length === 0)
-      .filter((one) => targetState(one, now) !== 'foreign')
+      .filter((one) => targetState(one, now) !== 'foreign' && !waitsForHosts(one, shared))
       .map(({ name }) => name),
   );
   // A service or container that keeps running in Docker still uses its volumes, which can block the migration of
@@ -45,7 +47,7 @@ export function planGroups(
       const isAnonymous = /^[0-9a-f]{64}$/.test(Name) || Labels?.[ANONYMOUS_VOLUME_LABEL] === '';
       return (isAll && !isAnonymous) || members.some((one) => one.volumes.includes(Name));
     })
-    .map((volume) => planVolume(volume, context, members, blocked.get(volume.Name)));
+    .map((volume) => planVolume(volume, context, blocked.get(volume.Name)));
   const groups = groupsOf(members).map((group): Group => {
     const names = new Set(group.flatMap((one) => one.volumes));
     const own = volumes.filter(({ name }) => names.has(name));
@@ -67,6 +69,19 @@ export function planGroups(
   return [...others.map((one) => ({ volumes: [one], services: [], containers: [] })), ...groups];
 }
 
+/** Reports whether a service must wait because it could later start on a host without its data. */
+function waitsForHosts(
+  member: Member,
+  { now, options }: Pick<Context, 'now' | 'options'>,
+): boolean {
+  return (
+    member.kind === 'service' &&
+    member.hasUnknownHosts &&
+    targetState(member, now) !== 'same' &&
+    !acceptsVolumes(options)
+  );
+}
+
 /** Returns the reasons why a service or container that could otherwise be migrated must wait for a later run. */
 function deferralReasons(
   member: Member,
@@ -75,10 +90,15 @@ function deferralReasons(
   context: MemberContext,
 ) {
   const { options } = context;
-  const ports = sharesHost && member.runs && !options.stopOld ? member.ports : [];
+  const conflicts = sharesHost && member.runs && !options.stopOld ? member.exclusive : [];
   return [
-    ...(ports.length > 0
-      ? [`uses ${ports.join(', ')} in Docker: use --stop-old to stop the Docker original first`]
+    ...(conflicts.length > 0
+      ? [`uses ${conflicts.join(', ')} in Docker: use --stop-old to stop the Docker original first`]
+      : []),
+    ...(waitsForHosts(member, context)
+      ? [
+          `has no tasks, so the host of its volumes is unknown: add the constraint node.hostname==HOST in Docker, or run this command on every host and then use --service ${member.title} --volumes-copied`,
+        ]
       : []),
     ...member.volumes
       .filter((name) => waiting.has(name))
@@ -132,6 +152,9 @@ function planService(
   const make = { body, update: existing?.ID };
   const notes = [
     ...member.notes,
+    ...(member.hasUnknownHosts
+      ? ['can start with empty volumes unless a constraint pins it to the hosts with its data']
+      : []),
     ...(stops === undefined ? [] : ['will be stopped in Docker first']),
     ...(stops === undefined && member.runs ? ['also keeps running in Docker'] : []),
   ];

@@ -18,6 +18,13 @@ export type Options = Readonly<{
   digest: (text: string) => string;
 }>;
 
+/**
+ * Reports whether the user takes responsibility for the volumes of the named workloads. `volumesCopied` alone does not
+ * suffice, because it is a regular step in the migration of a swarm.
+ */
+export const acceptsVolumes = ({ volumesCopied, only }: Options) =>
+  volumesCopied && only.length > 0;
+
 export type Kind =
   | 'node'
   | 'image'
@@ -38,7 +45,7 @@ export type Kind =
  */
 export type Verdict = 'make' | 'stop' | 'there' | 'wait' | 'no';
 
-/** One object in a plan. `job` is set for the verdicts `make` and `stop`. */
+/** One object in a plan. `job` is set for the verdicts `make` and `stop`, and for a volume whose copy is checked. */
 export type Item<Job = unknown> = Readonly<{
   kind: Kind;
   name: string;
@@ -60,6 +67,8 @@ export type VolumeJob = Readonly<{
   /** Whether Shoal has an earlier copy of the volume that must be removed first. */
   replaces: boolean;
 }>;
+/** Checks that Docker's volume has not changed since an earlier run copied it. */
+export type CheckJob = Readonly<{ copiedAt: string }>;
 export type ServiceJob = Readonly<{
   /**
    * The spec to apply, or undefined if the new service already exists or is waiting for its volumes. `update` is the ID
@@ -81,7 +90,7 @@ export type ContainerJob = Readonly<{
 
 /** Services and containers that share volumes or depend on each other, and so must be stopped and migrated together. */
 export type Group = Readonly<{
-  volumes: readonly Item<VolumeJob>[];
+  volumes: readonly Item<VolumeJob | CheckJob>[];
   services: readonly Item<ServiceJob>[];
   containers: readonly Item<ContainerJob>[];
 }>;

@@ -2,23 +2,33 @@ import type { ContainerInspectJson } from '../../shared/docker/api/container.ts'
 import type { VolumeJson } from '../../shared/docker/api/engine.ts';
 import { MIGRATE_COPY_LABEL, MIGRATE_STOPPED_LABEL } from '../../shared/labels/names.ts';
 import { volumesOf } from './convert-container.ts';
-import { type Member, usersOf } from './members.ts';
-import type { Item, Options, VolumeJob } from './plan-types.ts';
+import { type Member, targetState, usersOf } from './members.ts';
+import {
+  acceptsVolumes,
+  type CheckJob,
+  type Item,
+  type Options,
+  type VolumeJob,
+} from './plan-types.ts';
 import type { DockerSnapshot, ShoalSnapshot, ShoalVolume } from './snapshots.ts';
 
 export type Context = Readonly<{
   old: DockerSnapshot;
   now: ShoalSnapshot;
   options: Options;
+  members: readonly Member[];
   /** Keys of the services and containers that are stopped before their volumes are copied. */
   stopping: ReadonlySet<string>;
 }>;
 
 /**
  * The reason why a volume cannot be copied now. `busy` means that a Docker container may be writing to it. `used-here`
- * means that Shoal containers are using an outdated copy.
+ * means that Shoal containers are using an outdated copy. `foreign` means that Shoal has a volume with this name that
+ * no migration created.
  */
-export type Block = 'busy' | 'used-here';
+export type Block = 'busy' | 'used-here' | 'foreign';
+
+const FOREIGN = 'already exists in Shoal and was not created by a migration';
 
 /**
  * Returns the volumes that cannot be copied now, by name. They block the migration of the services and containers that
@@ -28,7 +38,9 @@ export function blockedVolumes(context: Context): Map<string, Block> {
   return new Map(
     context.old.volumes.flatMap((volume) => {
       const state = stateOf(volume, context);
-      return state === 'busy' || state === 'used-here' ? [[volume.Name, state] as const] : [];
+      return state === 'busy' || state === 'used-here' || state === 'foreign'
+        ? [[volume.Name, state] as const]
+        : [];
     }),
   );
 }
@@ -36,17 +48,29 @@ export function blockedVolumes(context: Context): Map<string, Block> {
 export function planVolume(
   volume: VolumeJson,
   context: Context,
-  members: readonly Member[],
   block: Block | undefined,
-): Item<VolumeJob> {
+): Item<VolumeJob | CheckJob> {
   const { Name, Driver, Labels, Options: driverOptions } = volume;
-  const { old, now, stopping } = context;
+  const { old, now, members, stopping } = context;
   const item = { kind: 'volume', name: Name } as const;
   const copies = isPlainDirectory(volume);
   const busy = busyUsers(volume, context).join(', ');
   switch (block ?? stateOf(volume, context)) {
     case 'there':
       return { ...item, verdict: 'there', notes: [] };
+    case 'accepted':
+      return { ...item, verdict: 'there', notes: [`${FOREIGN}: Docker's files are not copied`] };
+    case 'foreign': {
+      const notes = [
+        `${FOREIGN}: remove it from Shoal to copy Docker's files, or use it as it is with --service NAME --volumes-copied`,
+      ];
+      return { ...item, verdict: 'wait', notes };
+    }
+    case 'check': {
+      const notes = ['will be checked for changes in Docker since it was copied'];
+      const job = { copiedAt: now.volumes.get(Name)?.createdAt ?? '' };
+      return { ...item, verdict: 'there', notes, job };
+    }
     case 'busy': {
       const hint =
         old.role === 'worker' ? 'stop the service on a Docker manager' : 'use --stop-old';
@@ -97,18 +121,29 @@ export function planVolume(
   }
 }
 
-function stateOf(volume: VolumeJson, context: Context): Block | 'make' | 'there' {
+function stateOf(
+  volume: VolumeJson,
+  context: Context,
+): Block | 'make' | 'there' | 'accepted' | 'check' {
   const { old, now, options } = context;
   const here = now.volumes.get(volume.Name);
   if (!isPlainDirectory(volume)) return here === undefined ? 'make' : 'there';
   const isBusy = busyUsers(volume, context).length > 0;
+  const copy = here?.labels[MIGRATE_COPY_LABEL];
+  const users = context.members.filter(({ volumes }) => volumes.includes(volume.Name));
+  const isMigrated = users.length > 0 && users.every((one) => targetState(one, now) === 'same');
+  if (here !== undefined && copy === undefined && (here.isUsed || !here.isEmpty)) {
+    return isMigrated || acceptsVolumes(options) ? 'accepted' : 'foreign';
+  }
   if (here !== undefined && !here.isEmpty) {
-    const copy = here.labels[MIGRATE_COPY_LABEL];
     const isOutdated = copy === 'in-use' || wasUsedSince(volume, here, old.containers);
     // A rollback left a complete copy of the volume in Shoal. A migrated container must not start with that copy while
     // the Docker volume has newer files.
     if (copy === 'whole' && isBusy && !here.isUsed) return options.live ? 'make' : 'busy';
-    if (copy === undefined || isBusy || !isOutdated) return 'there';
+    if (isBusy) return 'there';
+    // Swarm removes the containers of a stopped service, so only the files show whether it has written to the volume.
+    if (!isOutdated)
+      return isMigrated || usersOf(volume.Name, now.containers).length > 0 ? 'there' : 'check';
     return here.isUsed ? 'used-here' : 'make';
   }
   if (here?.isUsed) return 'there';

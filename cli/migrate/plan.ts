@@ -39,11 +39,14 @@ export function plan(old: DockerSnapshot, now: ShoalSnapshot, options: Options):
     networks,
     configs,
     secrets,
-    groups: planGroups(
-      members.map((one) => withCauses(one, refused)),
-      isAll,
-      { old, now, options, sharesHost, sharesAnyHost },
-    ),
+    groups: planGroups(isAll, {
+      members: members.map((one) => withCauses(one, refused)),
+      old,
+      now,
+      options,
+      sharesHost,
+      sharesAnyHost,
+    }),
   };
 }
 
@@ -81,7 +84,7 @@ function withLans(member: Member, { networks }: DockerSnapshot): Member {
   return {
     ...member,
     shares: [...member.shares, ...lans],
-    ports: [...member.ports, ...lans.map((lan) => `addresses on ${lan}`)],
+    exclusive: [...member.exclusive, ...lans.map((lan) => `addresses on ${lan}`)],
     notes: [
       ...member.notes,
       ...lans.map((lan) => `migrate everything on ${lan} together to avoid address conflicts`),

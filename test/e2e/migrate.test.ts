@@ -225,4 +225,22 @@ test.serial('a three-host Swarm migrates, including a volume on a worker', async
   await until('the new service to answer', () =>
     cluster.fetchFrom(here, `http://${ours.address}:8083${PAGE}`),
   );
+
+  const store = ['--service', 'store', '--yes'];
+  await migrate(...store, '--rollback');
+  await cluster.ok(theirs, `exec ${await container(docker)} sh -c`, 'echo newer >/far/file');
+  await migrate(...store, '--stop-old');
+  for (const host of [ours, theirs]) {
+    await until(
+      'the containers to be removed',
+      async () => (await cluster.ok(host, 'ps -aq --filter volume=far')) === '',
+    );
+  }
+  const onWorker = (...args: string[]) => run(SHOAL, ['--host', `unix://${ours.socket}`, ...args]);
+  const copy = () => onWorker('migrate', '--from', `unix://${theirs.socket}`, '--yes');
+  await t.throwsAsync(copy, { message: /volume far: changed in Docker since it was copied/ });
+  await onWorker('volume', 'rm', 'far');
+  await copy();
+  await migrate(...store, '--volumes-copied');
+  t.is(await cluster.ok(ours, `exec ${await container(here)} cat /far/file`), 'newer');
 });

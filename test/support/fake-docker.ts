@@ -27,6 +27,8 @@ export class FakeDocker {
   readonly changes: string[] = [];
   /** Called when a volume's archive is requested. Returning false drops the connection. */
   onArchive: () => boolean = () => true;
+  /** Modification time of all files in volumes. */
+  modifiedAt = new Date(1_000);
   /** Number of helper images that the command created and has not removed. */
   helperImages = 0;
   readonly #folder: string;
@@ -193,8 +195,10 @@ export class FakeDocker {
     };
     const files = this.volumes.get(HostConfig.Mounts[0]?.Source ?? '') ?? {};
     const tar = pack();
-    tar.entry({ name: 'data/', type: 'directory' });
-    for (const [name, text] of Object.entries(files)) tar.entry({ name: `data/${name}` }, text);
+    const mtime = this.modifiedAt;
+    tar.entry({ name: 'data/', type: 'directory', mtime });
+    for (const [name, text] of Object.entries(files))
+      tar.entry({ name: `data/${name}`, mtime }, text);
     if (!this.onArchive()) {
       response.destroy();
       return;

@@ -6,12 +6,16 @@ import { extract } from 'tar-stream';
 export type ArchiveIndex = ReadonlyMap<string, string>;
 
 /** Indexes a tar archive whose only top-level entry is the volume's directory. */
-export async function indexArchive(tar: AsyncIterable<Uint8Array>): Promise<ArchiveIndex> {
+export async function indexArchive(
+  tar: AsyncIterable<Uint8Array>,
+  onModifiedAt?: (timeMs: number) => void,
+): Promise<ArchiveIndex> {
   const index = new Map<string, string>();
   const entries = extract();
   const read = async () => {
     for await (const entry of entries) {
       const { name, type, mode = 0, uid, gid, linkname, devmajor, devminor } = entry.header;
+      onModifiedAt?.(entry.header.mtime?.getTime() ?? 0);
       const hash = createHash('sha256');
       const detail =
         type === 'symlink' ? linkname : /device/.test(type ?? '') && [devmajor, devminor];

@@ -9,6 +9,7 @@ import { converge } from '../../service/io/converge.ts';
 import type { ContainerBody } from '../differences.ts';
 import { parkedSpec } from '../labels.ts';
 import type {
+  CheckJob,
   FileJob,
   Group,
   ImageJob,
@@ -33,7 +34,7 @@ import { importHelperImage } from './helper-image.ts';
 import { removeHelpers } from './helpers.ts';
 import { readSecrets } from './secrets.ts';
 import { verifyContainer, verifyService, verifyStarted } from './verify.ts';
-import { copyVolume } from './volumes.ts';
+import { checkCopy, copyVolume } from './volumes.ts';
 
 /** The clients for Docker (`from`) and Shoal (`engine`). */
 export type Engines = Readonly<{ from: Engine; engine: Engine }>;
@@ -168,7 +169,12 @@ export class Migration {
   async #migrateGroup(group: Group): Promise<void> {
     const services = todo(group.services);
     const containers = todo(group.containers);
-    const volumes = todo(group.volumes);
+    const volumes = todo(group.volumes).filter(
+      (item): item is Todo<VolumeJob> => 'spec' in item.job,
+    );
+    const checks = todo(group.volumes).filter(
+      (item): item is Todo<CheckJob> => 'copiedAt' in item.job,
+    );
     const restarts = new Map<Item, () => Promise<void>>();
     const created = new Map<Item, string>();
     let current: Item | undefined;
@@ -184,6 +190,11 @@ export class Migration {
         if (item.job.body) created.set(item, await this.#createContainer(item.name, item.job.body));
       });
     try {
+      await each(checks, async ({ name, job }) => {
+        const image = await this.#helper();
+        await checkCopy(this.#from, this.#engine, image, name, job.copiedAt, this.#signal);
+        printLine(`volume ${name}: unchanged in Docker`);
+      });
       await each(services, async (item) => {
         const { make } = item.job;
         if (make === undefined) return;

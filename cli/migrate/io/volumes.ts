@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { addAbortSignal, PassThrough } from 'node:stream';
+import { addAbortSignal, PassThrough, type Readable } from 'node:stream';
 import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { transfer } from '../../follow/io/transfer.ts';
@@ -12,10 +12,8 @@ import { MismatchError } from './verify.ts';
 const DATA_DIRECTORY = '/data';
 
 /**
- * Copies the files of a Docker volume into an empty Shoal volume. Docker has no archive API for volumes, so the volume
- * is mounted in a container that is never started and is read through that container's archive API. The copy is then
- * read back and compared with what Docker sent. If it cannot be verified, it is removed, so that a later run does not
- * use it.
+ * Copies the files of a Docker volume into an empty Shoal volume. The copy is then read back and compared with what
+ * Docker sent. If it cannot be verified, it is removed, so that a later run does not use it.
  */
 export async function copyVolume(
   from: Engine,
@@ -25,26 +23,7 @@ export async function copyVolume(
   progress: (bytes: number) => void,
   signal: AbortSignal,
 ): Promise<number> {
-  const { Id } = await from.post<{ Id: string }>('/containers/create', {
-    Image: image,
-    Cmd: [SLEEP, '0'],
-    Labels: { [MIGRATE_HELPER_LABEL]: 'volume' },
-    HostConfig: {
-      NetworkMode: 'none',
-      Mounts: [
-        {
-          Type: 'volume',
-          Source: name,
-          Target: DATA_DIRECTORY,
-          ReadOnly: true,
-          VolumeOptions: { NoCopy: true },
-        },
-      ],
-    },
-  });
-  try {
-    const read = async () =>
-      addAbortSignal(signal, await from.stream(`/containers/${Id}/archive?path=${DATA_DIRECTORY}`));
+  return await withArchive(from, image, name, signal, async (read) => {
     const path = `/volumes/${encodeURIComponent(name)}`;
     const subject = `the copy of volume ${name}`;
     let sent: ArchiveIndex | undefined;
@@ -79,6 +58,71 @@ export async function copyVolume(
       throw error;
     }
     return bytes;
+  });
+}
+
+/**
+ * Throws if a Docker volume was modified after `copiedAt` and differs from its copy. The copy is kept, because it can
+ * have data that was written in Shoal.
+ */
+export async function checkCopy(
+  from: Engine,
+  engine: Engine,
+  image: string,
+  name: string,
+  copiedAt: string,
+  signal: AbortSignal,
+): Promise<void> {
+  let modifiedAtMs = 0;
+  const original = await withArchive(from, image, name, signal, async (read) =>
+    indexArchive(await read(), (timeMs) => {
+      modifiedAtMs = Math.max(modifiedAtMs, timeMs);
+    }),
+  );
+  // An archive has times in whole seconds.
+  if (modifiedAtMs + 1_000 <= Date.parse(copiedAt)) return;
+  const compare = async () => {
+    const copy = addAbortSignal(signal, await engine.stream(volumePath(name)));
+    if (changedPaths(original, await indexArchive(copy)).length === 0) return;
+    throw new Error(
+      `changed in Docker since it was copied: to copy it again, save any data that you need from Shoal's copy, and run "shoal volume rm ${name}" on this host`,
+    );
+  };
+  await transfer({ subject: `the copy of volume ${name}`, send: compare, signal });
+}
+
+/**
+ * Calls `work` with a function that reads a Docker volume as a tar archive. Docker has no archive API for volumes, so
+ * the volume is mounted in a container that is never started and is read through that container's archive API.
+ */
+async function withArchive<T>(
+  from: Engine,
+  image: string,
+  name: string,
+  signal: AbortSignal,
+  work: (read: () => Promise<Readable>) => Promise<T>,
+): Promise<T> {
+  const { Id } = await from.post<{ Id: string }>('/containers/create', {
+    Image: image,
+    Cmd: [SLEEP, '0'],
+    Labels: { [MIGRATE_HELPER_LABEL]: 'volume' },
+    HostConfig: {
+      NetworkMode: 'none',
+      Mounts: [
+        {
+          Type: 'volume',
+          Source: name,
+          Target: DATA_DIRECTORY,
+          ReadOnly: true,
+          VolumeOptions: { NoCopy: true },
+        },
+      ],
+    },
+  });
+  try {
+    const read = async () =>
+      addAbortSignal(signal, await from.stream(`/containers/${Id}/archive?path=${DATA_DIRECTORY}`));
+    return await work(read);
   } finally {
     await from.remove(`/containers/${Id}?force=1`);
   }

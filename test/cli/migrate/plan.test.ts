@@ -178,6 +178,7 @@ for (const [title, old, now, options, expected] of [
     'an existing copy of an unused volume is kept',
     { volumes: [volume('data')] },
     {
+      containers: [task('db', 'data')],
       volumes: new Map([
         ['data', { labels: { [MIGRATE_COPY_LABEL]: 'whole' }, isEmpty: false, isUsed: true }],
       ]),
@@ -271,13 +272,6 @@ for (const [title, old, now, options, expected] of [
       'volume data make: replaces an earlier copy',
       'container app make: will not be started, because it is not running in Docker',
     ],
-  ],
-  [
-    'a non-empty Shoal volume that was not created by a migration is skipped',
-    { volumes: [volume('data')] },
-    { volumes: new Map([['data', { labels: {}, isEmpty: false, isUsed: false }]]) },
-    {},
-    ['volume data there'],
   ],
   [
     'a service is stopped so that its volumes can be copied on other hosts',
@@ -463,4 +457,59 @@ test('macvlan services migrate together, after their config network and after th
     { job: { body: { ConfigOnly: true } } },
     { job: { body: { Scope: 'swarm', ConfigFrom: { Network: 'range' } } } },
   ]);
+});
+
+for (const [title, state] of [
+  ['has files', { isEmpty: false, isUsed: false }],
+  ['is in use', { isEmpty: true, isUsed: true }],
+] as const) {
+  test(`a Shoal volume that is not a copy and ${title} is used only on request`, (t) => {
+    const now = { volumes: new Map([['data', { labels: {}, ...state }]]) };
+    for (const options of [STOP, { live: true }, { ...STOP, volumesCopied: true }]) {
+      t.regex(planned(dbWorld, now, options).join(), /^volume data wait: .*,service db wait/);
+    }
+    const confirmed = { ...STOP, volumesCopied: true, only: ['db'] };
+    t.regex(planned(dbWorld, now, confirmed).join(), /data there: .*not copied,service db make/);
+    t.regex(planned(dbWorld, { ...now, services: [taken(db)] }, STOP).join(), /service db stop/);
+  });
+}
+
+test('a workload that writes to a bind does not run in both Docker and Shoal', (t) => {
+  const verdicts = (Source: string, RW: boolean, now = {}, options = {}) => {
+    const bind = { Type: 'bind', Source };
+    const old = {
+      images: [WEB],
+      services: [service('db', { Mounts: [{ ...bind, Target: '/d', ReadOnly: !RW }] })],
+      containers: [container('app', { Mounts: [{ ...bind, Destination: '/d', RW }] })],
+    };
+    return planned(old, now, options)
+      .slice(1)
+      .map((line) => line.split(':')[0]);
+  };
+  const migrated = ['service db make', 'container app make'];
+  t.deepEqual(verdicts('/srv/db', true), ['service db wait', 'container app wait']);
+  t.deepEqual(verdicts('/srv/db', true, {}, STOP), migrated);
+  t.deepEqual(verdicts('/srv/db', true, elsewhere), migrated);
+  t.deepEqual(verdicts('/srv/db', false), migrated);
+  t.deepEqual(verdicts('/var/run/docker.sock', true), migrated);
+});
+
+test('a service without tasks waits until the host of its volume is known', (t) => {
+  const nodes = [node('n1', 'h1'), node('n2', 'h2')];
+  const idle = (Constraints: string[], options: Partial<Options> = {}, old = { nodes }) => {
+    const spec = {
+      Mode: { Replicated: { Replicas: 0 } },
+      TaskTemplate: { Placement: { Constraints } },
+    };
+    const services = [service('db', volumeMount('data'), spec)];
+    return planned({ ...old, services }, { nodes }, options).at(-1) ?? '';
+  };
+  t.regex(idle([]), /db wait: has no tasks/);
+  t.regex(idle([], { volumesCopied: true }), /db wait: has no tasks/);
+  t.regex(idle([], { volumesCopied: true, only: ['db'] }), /db make: .*constraint/);
+  t.regex(idle(['node.hostname == H2']), /db wait: run this command on h2/);
+  t.regex(idle(['node.id==n2']), /db wait: run this command on h2/);
+  t.is(idle(['node.id==n2'], { volumesCopied: true }), 'service db make');
+  t.is(idle(['node.hostname==h1']), 'service db make');
+  t.is(idle([], {}, { nodes: nodes.slice(0, 1) }), 'service db make');
 });

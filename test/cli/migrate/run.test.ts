@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
 import { Engine } from '../../../cli/engine/io/engine.ts';
@@ -81,6 +81,36 @@ test('a service migrates with its volume and secret, and can be rolled back', as
   await again.runRollback(again.rollback([]));
   t.deepEqual(modeOf(docker), RUNS);
   t.deepEqual(await engine.get('/services'), []);
+});
+
+test('an outdated copy is neither used nor replaced if Docker has no container of the volume', async (t) => {
+  const { host, docker, engine, open } = await setUp(t);
+  const rows = join(host.folder, 'volumes/data/_data/rows');
+  const migrate = async () => {
+    const migration = await open();
+    await migration.run(migration.plan(STOP));
+  };
+  const migrateAndRollBack = async () => {
+    await migrate();
+    const migration = await open();
+    await migration.runRollback(migration.rollback([]));
+  };
+  await migrateAndRollBack();
+  await writeFile(rows, 'from Shoal');
+  await t.notThrowsAsync(migrateAndRollBack, 'only the copy has changed');
+
+  docker.volumes.set('data', { rows: 'from Docker' });
+  docker.modifiedAt = new Date(Date.now() + 3_600_000);
+  await t.throwsAsync(migrate, { message: /^failed to migrate 1 object/ });
+  t.is(await readFile(rows, 'utf8'), 'from Shoal');
+  t.deepEqual(await engine.get('/services'), []);
+  t.deepEqual(modeOf(docker), RUNS);
+
+  for (const { config } of await host.runtime.list()) await host.runtime.remove(config.id);
+  await engine.remove('/volumes/data');
+  await migrateAndRollBack();
+  t.is(await readFile(rows, 'utf8'), 'from Docker');
+  await t.notThrowsAsync(migrate, 'the files are equal');
 });
 
 test('a service that Shoal rejects is not stopped in Docker', async (t) => {
