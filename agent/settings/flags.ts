@@ -115,6 +115,20 @@ export function agentFlags(
 }
 
 /**
+ * Returns the command-line flags that override a different value of the same flag in the configuration file. For the
+ * paths that the systemd unit sets, Docker's keys count too.
+ */
+export function overridingFlags(given: RawFlags, { flags, settings }: HostConfig) {
+  const { stateDir, runDir, socket } = settings;
+  const ofFile = { 'state-dir': stateDir, 'run-dir': runDir, socket, ...flags };
+  const text = (value: unknown) => String(value).replace(/(?<=.)\/+$/, '');
+  return Object.entries(ofFile)
+    .filter(([name, value]) => value !== undefined && given[name] !== undefined)
+    .map(([name, value]) => ({ flag: `--${name}`, used: text(given[name]), ignored: text(value) }))
+    .filter(({ used, ignored }) => used !== ignored);
+}
+
+/**
  * Validates the flags. Each flag replaces the matching key in daemon.json. Lists are not merged, so that the effective
  * value is visible in one place. Throws `invalid-argument` with the name of the flag.
  */

@@ -10,7 +10,7 @@ import { withLogLimit } from '../containers/common/task-defaults.ts';
 import { diskSpace } from '../host/disk/io/disk-space.ts';
 import { limitBytes } from '../host/disk/limits.ts';
 import { Lifetime } from '../host/process/lifetime.ts';
-import { type AgentFlags, agentFlags } from './flags.ts';
+import { type AgentFlags, agentFlags, overridingFlags } from './flags.ts';
 import { lockDirectories } from './io/directory-locks.ts';
 import { readHostConfig } from './io/host-config-file.ts';
 import { preflight } from './io/preflight.ts';
@@ -47,6 +47,9 @@ export async function openSettings(values: RawFlags): Promise<DaemonContext> {
   if (config.ignored.length > 0) {
     const keys = config.ignored.join(', ');
     log.warn('ignoring configuration keys that have no effect in Shoal', { path, keys });
+  }
+  for (const override of overridingFlags(values, config)) {
+    log.warn('a command-line flag overrides the configuration file', { path, ...override });
   }
   const logBytes = limitBytes('container-log', diskSpace(flags.stateDir).totalBytes);
   const taskDefaults = withLogLimit(flags.taskDefaults, logBytes);

@@ -2,8 +2,9 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { agentFlags } from '../../../agent/settings/flags.ts';
+import { agentFlags, overridingFlags } from '../../../agent/settings/flags.ts';
 import { readHostConfig } from '../../../agent/settings/io/host-config-file.ts';
+import { yamlHostConfig } from '../../../agent/settings/yaml-config.ts';
 import { NO_PROXIES } from '../../../shared/model/network/http-proxy.ts';
 
 const DEFAULTS = {
@@ -69,4 +70,18 @@ test('shoald.yaml accepts either name of advertise-addr, but not both', async (t
   for (const text of [earlier, current]) t.is((await flagsOf(text)).advertiseAddress, '10.0.0.1');
   t.is((await flagsOf(earlier, { 'advertise-addr': '10.0.0.2' })).advertiseAddress, '10.0.0.2');
   await t.throwsAsync(flagsOf(earlier + current), { message: /line 2: .* already set on line 1/ });
+});
+
+test('flags that override a different value of the file are reported', (t) => {
+  const given = { 'state-dir': '/var/lib/shoal', 'run-dir': '/run/shoal', socket: '/run/s.sock' };
+  const reported = (file: object) =>
+    overridingFlags(
+      given,
+      yamlHostConfig(file, '', () => 1),
+    );
+  t.deepEqual(reported({ 'data-root': '/data' }), [
+    { flag: '--state-dir', used: '/var/lib/shoal', ignored: '/data' },
+  ]);
+  t.is(reported({ 'state-dir': '/a', 'run-dir': '/b', socket: '/c' }).length, 3);
+  t.deepEqual(reported({ 'state-dir': '/var/lib/shoal/', hostname: 'h1' }), []);
 });
