@@ -17,9 +17,14 @@ export function hasDataOnNode(service: Service, spec: TaskSpec | undefined): boo
   return (
     (hasLocalVolume(spec) && !isCache()) ||
     placementGroupOf(service) !== undefined ||
-    (spec?.container?.mounts ?? []).some(
-      ({ type, readOnly, source }) => type === 'bind' && !readOnly && isDataPath(source),
-    )
+    hasDataBind(spec)
+  );
+}
+
+/** Reports whether a task has a writable bind of a host path that can hold data. */
+export function hasDataBind(spec: TaskSpec | undefined): boolean {
+  return (spec?.container?.mounts ?? []).some(
+    ({ type, readOnly, source }) => type === 'bind' && !readOnly && isDataPath(source),
   );
 }
 

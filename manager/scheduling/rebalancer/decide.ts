@@ -8,7 +8,7 @@ import { isDown, takesNewTasks } from '../../model/node-state.ts';
 import { placementOf } from '../../model/placement-labels.ts';
 import type { RebalancePolicy } from '../../model/rebalance-labels.ts';
 import { replicaTasks } from '../../model/replica-tasks.ts';
-import { hasWrittenData } from '../../model/task-data.ts';
+import { hasDataBind, hasWrittenData } from '../../model/task-data.ts';
 import { volumesOfSource } from '../../model/volumes.ts';
 import type { ReadView } from '../../store/types.ts';
 import { nextTask } from '../orchestrator/next-task.ts';
@@ -48,6 +48,9 @@ function hasOnlyShippedFiles(store: ReadView, service: Service): boolean {
 export function immovableReason(store: ReadView, service: Service): string | undefined {
   const { spec } = service;
   if (spec?.mode?.$case !== 'replicated') return 'only tasks of replicated services can be moved';
+  if (hasDataBind(spec.task)) {
+    return 'tasks have a writable bind, whose files would stay behind: make the bind read-only, or drain the node to move tasks without their data';
+  }
   const rules = placementOf(spec.labels);
   if (
     (rules?.volume ?? 'prefer') !== 'ignore' &&

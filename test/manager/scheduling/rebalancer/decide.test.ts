@@ -1,5 +1,8 @@
 import test from 'ava';
-import { decideRebalance } from '../../../../manager/scheduling/rebalancer/decide.ts';
+import {
+  decideRebalance,
+  immovableReason,
+} from '../../../../manager/scheduling/rebalancer/decide.ts';
 import { Mirror } from '../../../../manager/scheduling/scheduler/mirror.ts';
 import { NodeState, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { nodeFixture, serviceFixture, taskOf } from '../../../support/objects.ts';
@@ -49,3 +52,15 @@ for (const [title, given, expected] of [
     t.regex(await verdictOf(given), expected);
   });
 }
+
+test('a writable bind of a data path prevents rebalancing', async (t) => {
+  const { store } = await storeFixture({});
+  const reason = (source: string, readOnly: boolean) => {
+    const task = { container: { mounts: [{ type: 'bind', source, target: '/d', readOnly }] } };
+    const mode = { $case: 'replicated', value: { replicas: 2 } } as const;
+    return immovableReason(store, serviceFixture({ spec: { mode, task } }));
+  };
+  t.regex(reason('/srv/db', false) ?? '', /writable bind/);
+  t.is(reason('/srv/db', true), undefined);
+  t.is(reason('/var/run/docker.sock', false), undefined);
+});
