@@ -62,7 +62,7 @@ export async function refusalsOf(
 /** Adds the remedy to the managers' error for a missing external object, whose wording is Docker's. */
 function withCreationHint(message: string): string {
   const [, kind, name] = /^(secret|config) not found: (\S+)$/.exec(message) ?? [];
-  return kind ? `${message}: create it with "docker ${kind} create ${name} FILE"` : message;
+  return kind ? `${message}: create it with "shoal ${kind} create ${name} FILE"` : message;
 }
 
 /**

@@ -237,7 +237,7 @@ export const MISTAKES: readonly Mistake[] = [
     project: { secrets: { key: { external: true } } },
     code: 1,
     cause: /secret not found: key/,
-    fix: /docker secret create key FILE/,
+    fix: /shoal secret create key FILE/,
   },
   {
     title: 'COPY of a missing file',
