@@ -20,6 +20,9 @@ for file in $(cd "$out" && find . -name '*.ts'); do
     -e 's|= makeGenericClientConstructor(|= /* @__PURE__ */ makeGenericClientConstructor(|' \
     -e 's|globalThis.Number(int64.toString())|globalThis.Number(int64)|' "$out/$file"
 done
+# Stored objects stay in memory for long, so their bytes fields must not share a block with other buffers.
+sed -i -e 's|Buffer.from(reader.bytes())|unpooled(reader.bytes())|' \
+  -e '/^import { BinaryReader/a import { unpooled } from "../../../unpooled.ts";' "$out/shoal/v1/objects.ts"
 if [ "${1:-}" = --check ]; then
   diff -r "$out" shared/gen >/dev/null || { echo "shared/gen is not what proto/ gives: run npm run gen and commit it" >&2; exit 1; }
   exit 0

@@ -1,7 +1,6 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { Cluster, Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { StoreTransaction } from '../../shared/gen/shoal/v1/store.ts';
-import { unpooled } from '../../shared/unpooled.ts';
 import type { StateMachine } from '../raft/client/consensus.ts';
 import { History, type Reader } from './history.ts';
 import { difference, snapshotChunks, tablesFromChunks } from './snapshot.ts';
@@ -168,7 +167,7 @@ export class Store implements WatchableStore, StateMachine {
         `cannot apply entry ${index}: the store is already at index ${this.#index}`,
       );
     }
-    const transaction = decodeTransaction(data);
+    const transaction = StoreTransaction.decode(data);
     const result = evaluate(this.#tables, transaction, index);
     this.#index = index;
     if (result.kind === 'accepted' && result.changes.length > 0) {
@@ -251,17 +250,4 @@ export class Store implements WatchableStore, StateMachine {
       this.#sleepers.add(wake);
     });
   }
-}
-
-/** Decodes a Raft entry. The data of a secret or config gets its own memory, because it stays in the tables and the history. */
-function decodeTransaction(data: Uint8Array): StoreTransaction {
-  const transaction = StoreTransaction.decode(data);
-  for (const { action } of transaction.actions) {
-    if (action?.$case !== 'create' && action?.$case !== 'update') continue;
-    const { kind } = action.value;
-    if (kind?.$case !== 'secret' && kind?.$case !== 'config') continue;
-    const { spec } = kind.value;
-    if (spec !== undefined) spec.data = unpooled(spec.data);
-  }
-  return transaction;
 }

@@ -11,7 +11,12 @@ import {
 import type { ChangeBatch } from '../../../manager/store/types.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { ScaleRecord } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { ServiceSpec, TaskState, TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  ReleaseSpec,
+  ServiceSpec,
+  TaskState,
+  TaskStatus,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import {
   ScaleDecision,
   StoreSnapshotChunk,
@@ -466,10 +471,19 @@ test('the data of a stored secret or config keeps no other memory alive', (t) =>
   const store = new Store();
   const spec = { name: 'small', data: Buffer.from('content') };
   const [secret, config] = [secretFixture({ spec }), configFixture({ spec })];
-  const actions = [createAction('secret', secret), createAction('config', config)];
+  const copy = ReleaseSpec.fromPartial({ id: 'shop/small', stack: 'shop', config: spec });
+  const actions = [
+    createAction('secret', secret),
+    createAction('config', config),
+    createAction('releaseSpec', copy),
+  ];
   store.apply(1, StoreTransaction.encode(StoreTransaction.fromPartial({ actions })).finish());
-  for (const stored of [store.get('secret', secret.id), store.get('config', config.id)]) {
-    t.deepEqual(stored?.spec?.data, spec.data);
-    t.is(stored?.spec?.data.buffer.byteLength, spec.data.length);
+  for (const stored of [
+    store.get('secret', secret.id)?.spec,
+    store.get('config', config.id)?.spec,
+    store.get('releaseSpec', copy.id)?.config,
+  ]) {
+    t.deepEqual(stored?.data, spec.data);
+    t.is(stored?.data.buffer.byteLength, spec.data.length);
   }
 });

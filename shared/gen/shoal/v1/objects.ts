@@ -3,6 +3,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
+import { unpooled } from "../../../unpooled.ts";
 import { AutoscaleSpec, LoadModel, ScaleMemory, ScaleRecord } from "./autoscale.ts";
 import { AcmeOrder, AcmeSettings, CertificateFailure, IssuedCertificate, OrderAttempt } from "./certificates.ts";
 import { HttpIngressSettings } from "./ingress.ts";
@@ -4086,7 +4087,7 @@ export const Privileges: MessageFns<Privileges> = {
               break;
             }
 
-            message.seccompProfile = Buffer.from(reader.bytes());
+            message.seccompProfile = unpooled(reader.bytes());
             continue;
           }
           case 4: {
@@ -11178,7 +11179,7 @@ export const SecretSpec: MessageFns<SecretSpec> = {
               break;
             }
 
-            message.data = Buffer.from(reader.bytes());
+            message.data = unpooled(reader.bytes());
             continue;
           }
           case 4: {
@@ -11584,7 +11585,7 @@ export const ConfigSpec: MessageFns<ConfigSpec> = {
               break;
             }
 
-            message.data = Buffer.from(reader.bytes());
+            message.data = unpooled(reader.bytes());
             continue;
           }
           case 4: {
@@ -15497,7 +15498,7 @@ export const Cluster: MessageFns<Cluster> = {
               break;
             }
 
-            message.unlockKey = Buffer.from(reader.bytes());
+            message.unlockKey = unpooled(reader.bytes());
             continue;
           }
           case 9: {
@@ -17397,7 +17398,7 @@ export const Credential: MessageFns<Credential> = {
               break;
             }
 
-            message.digest = Buffer.from(reader.bytes());
+            message.digest = unpooled(reader.bytes());
             continue;
           }
           case 7: {
