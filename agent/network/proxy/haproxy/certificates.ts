@@ -155,6 +155,7 @@ export class Certificates {
     if (worker.certificates.has(path)) {
       await run([`del ssl crt-list ${layout.certificateList} ${path}`, `del ssl cert ${path}`]);
       worker.certificates.delete(path);
+      worker.removed.certificates += 1;
     }
     files.remove(path);
   }

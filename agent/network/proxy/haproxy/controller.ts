@@ -61,6 +61,11 @@ type Reload = Readonly<{
 const SAVE_DELAY_MS = 1000;
 /** A reload frees the entries of unused allow lists when they exceed the used ones by this number. */
 const MAX_UNUSED_ENTRIES = 100_000;
+/**
+ * HAProxy 2.6 leaks about 45 KiB for each certificate that is removed at run time. A reload frees
+ * that memory when the removed certificates exceed the used ones by this number.
+ */
+const MAX_REMOVED_CERTIFICATES = 100;
 
 /**
  * Keeps an HAProxy process in the desired state. Updates, samples and short steps of slow work take turns in one queue. A
@@ -312,6 +317,7 @@ export class HaproxyController implements Haproxy {
       loaded.has(ACCESS_LOG_KEY) !== tables.of('settings').has(ACCESS_LOG_KEY) ||
       demand.backends > backends ||
       demand.users.some(([, realm]) => !hasRealm(realm)) ||
+      worker.removed.certificates > worker.certificates.size + MAX_REMOVED_CERTIFICATES ||
       worker.tables.of('allowed').size > 2 * tables.of('allowed').size + MAX_UNUSED_ENTRIES
     );
   }

@@ -34,6 +34,8 @@ export type WorkerState = Readonly<{
   loaded: ReadonlyMap<string, string>;
   /** Paths of the certificates in use. */
   certificates: Set<string>;
+  /** Counts what has been removed from the worker since its state was read. */
+  removed: { certificates: number };
 }>;
 
 /** `known` has the tables that a new worker has loaded. Its maps are then not read, which takes long if they are large. */
@@ -62,7 +64,13 @@ export async function readWorker(
     else disabled.add(key);
   }
   const paths = rowsOf(certificates).map(([path = '']) => path);
-  return { tables, disabled, loaded: parseMap(loaded), certificates: new Set(paths) };
+  return {
+    tables,
+    disabled,
+    loaded: parseMap(loaded),
+    certificates: new Set(paths),
+    removed: { certificates: 0 },
+  };
 }
 
 /** Applies changes in an order in which every request finds a consistent route and a server. */

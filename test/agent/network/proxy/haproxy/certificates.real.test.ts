@@ -215,3 +215,23 @@ test.serial(
     }
   },
 );
+
+test.serial('one reload frees the memory of many removed certificates', async (t) => {
+  const { real } = await fixture(t);
+  const kept = withEcdsa('kept.test');
+  const addAndRemove = async (count: number) => {
+    const hosts = Array.from({ length: count }, (_, index) => `preview-${index}.test`);
+    await real.proxy.apply(updateOf({}, { certificates: byHost(...hosts.map(withEcdsa)) }));
+    const certificates = new Map(hosts.map((host) => [host, undefined]));
+    await real.proxy.apply(updateOf({}, { certificates }));
+    return (await real.processes()).reloads;
+  };
+  await real.proxy.apply(updateOf({}, { complete: true, certificates: byHost(kept) }));
+  t.is(await addAndRemove(90), 0);
+  // The reload begins while some of these certificates still wait for their removal.
+  t.is(await addAndRemove(40), 1);
+  t.is(await addAndRemove(10), 1);
+  t.is(await served(real, kept.host), serialOf(kept));
+  t.is(await served(real, 'preview-0.test'), 'refused');
+  t.deepEqual(real.warnings, []);
+});

@@ -40,6 +40,7 @@ function model() {
     disabled: new Set<string>(),
     loaded: new Map(),
     certificates: new Set<string>(),
+    removed: { certificates: 0 },
   };
   const apply = async (update: ProxyUpdate) => {
     const sent: string[] = [];
