@@ -168,7 +168,7 @@ function volumeSettings(
     }
     return undefined;
   }
-  const MaxPauseMs = maxPause === undefined ? 0 : Math.ceil((parseDuration(maxPause) ?? 0) / 1e6);
+  const MaxPauseMs = maxPause === undefined ? 0 : Math.ceil(parseDuration(maxPause) ?? 0);
   if (maxPause !== undefined && MaxPauseMs <= 0)
     throw new UsageError(
       `invalid --max-pause "${maxPause}": expected a duration such as 30s or 5m`,

@@ -369,3 +369,20 @@ test.serial(
     await shoal('backup', 'off');
   },
 );
+
+test.serial('a backup schedule stores --max-pause in milliseconds', async (t) => {
+  await writeFile(join(folder, 'pause-key'), 'a long passphrase');
+  await docker('secret', 'create', 'pause-key', 'pause-key');
+  const target = ['--to', folder, '--passphrase-secret', 'pause-key'];
+  await shoal(
+    'backup',
+    'schedule',
+    '0 3 1 1 *',
+    ...target,
+    '--labeled-volumes',
+    '--max-pause',
+    '1m30s',
+  );
+  t.regex(await shoal('backup', 'status', '--format', 'json'), /"MaxPauseMs": ?90000\b/);
+  await shoal('backup', 'off');
+});
