@@ -1,7 +1,7 @@
 # Settings of this host. The keys are shoald's flags without the leading dashes (see man shoald) and the keys of Docker's
 # daemon.json. Command-line flags take precedence. After a change, run `systemctl restart shoald`. Containers keep running.
-# The systemd unit sets state-dir (data-root), run-dir and socket with flags, so these keys have no effect here.
 
+# state-dir: /var/lib/shoal
 # hostname: NAME
 # advertise-address: ADDRESS       # the address that other nodes connect to, if this host has several
 # label: [rack=1]                  # for constraints: engine.labels.rack
