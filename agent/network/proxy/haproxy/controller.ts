@@ -294,7 +294,7 @@ export class HaproxyController implements Haproxy {
       return hasWorked;
     try {
       const target = await this.#installedTarget();
-      if (this.#needsReload(worker, desired, target)) {
+      if (this.#needsReload(worker, desired, target) || (await this.#shouldFreeMemory(worker))) {
         await this.#beginReload(desired, target);
         return true;
       }
@@ -317,9 +317,14 @@ export class HaproxyController implements Haproxy {
       loaded.has(ACCESS_LOG_KEY) !== tables.of('settings').has(ACCESS_LOG_KEY) ||
       demand.backends > backends ||
       demand.users.some(([, realm]) => !hasRealm(realm)) ||
-      worker.removed.certificates > worker.certificates.size + MAX_REMOVED_CERTIFICATES ||
       worker.tables.of('allowed').size > 2 * tables.of('allowed').size + MAX_UNUSED_ENTRIES
     );
+  }
+
+  /** This reload is optional, so it waits while an old worker has streams. Too many old workers would lose them. */
+  async #shouldFreeMemory({ removed, certificates }: WorkerState): Promise<boolean> {
+    if (removed.certificates <= certificates.size + MAX_REMOVED_CERTIFICATES) return false;
+    return !(await this.#master.hasOldWorkers());
   }
 
   /** Writes the files, which then stay unchanged until `#finishReload`, and starts to load them. */

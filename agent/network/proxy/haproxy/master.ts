@@ -75,6 +75,11 @@ export class Master {
     throw new ShoalError('unavailable', 'HAProxy did not reload: see its log for the reason');
   }
 
+  /** Reports whether an earlier worker still runs. Also true if the master does not respond. */
+  async hasOldWorkers(): Promise<boolean> {
+    return (await this.#processes())?.oldWorkers.length !== 0;
+  }
+
   /** Closes the streams of the oldest workers if there are too many, so that they exit. */
   async evictOldWorkers(): Promise<void> {
     for (const pid of (await this.#processes())?.oldWorkers.slice(0, -MAX_OLD_WORKERS) ?? []) {

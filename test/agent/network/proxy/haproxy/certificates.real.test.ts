@@ -10,7 +10,8 @@ import {
 import { issueRouteCertificate } from '../../../../../shared/pki/io/ingress-ca.ts';
 import { keyToPem } from '../../../../../shared/pki/io/x509.ts';
 import { rsaCertificateOf } from '../../../../support/certificates.ts';
-import { echoOf, fixture } from './fixture.ts';
+import { until } from '../../../../support/until.ts';
+import { echoes, echoOf, fixture, openWebSocket } from './fixture.ts';
 import type { RealProxy } from './real-proxy.ts';
 import { routeOf, serviceOf, updateOf } from './updates.ts';
 
@@ -216,8 +217,8 @@ test.serial(
   },
 );
 
-test.serial('one reload frees the memory of many removed certificates', async (t) => {
-  const { real } = await fixture(t);
+test.serial('many removed certificates cause a reload, unless an old worker runs', async (t) => {
+  const { real, port } = await fixture(t);
   const kept = withEcdsa('kept.test');
   const addAndRemove = async (count: number) => {
     const hosts = Array.from({ length: count }, (_, index) => `preview-${index}.test`);
@@ -226,11 +227,16 @@ test.serial('one reload frees the memory of many removed certificates', async (t
     await real.proxy.apply(updateOf({}, { certificates }));
     return (await real.processes()).reloads;
   };
-  await real.proxy.apply(updateOf({}, { complete: true, certificates: byHost(kept) }));
+  const chat = serviceOf([routeOf('chat.test', port)]);
+  await real.proxy.apply(updateOf({ chat }, { complete: true, certificates: byHost(kept) }));
+  const stream = await openWebSocket(real, 'chat.test');
   t.is(await addAndRemove(90), 0);
   // The reload begins while some of these certificates still wait for their removal.
   t.is(await addAndRemove(40), 1);
-  t.is(await addAndRemove(10), 1);
+  t.is(await addAndRemove(110), 1);
+  t.true(await echoes(stream));
+  stream.terminate();
+  await until('the postponed reload', async () => (await addAndRemove(1)) === 2);
   t.is(await served(real, kept.host), serialOf(kept));
   t.is(await served(real, 'preview-0.test'), 'refused');
   t.deepEqual(real.warnings, []);
