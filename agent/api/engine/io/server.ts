@@ -4,7 +4,7 @@ import { createServer as createNetServer, type Socket } from 'node:net';
 import { dirname } from 'node:path';
 import type { Duplex as NodeDuplex } from 'node:stream';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
-import type { Clock } from '../../../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { drained } from '../../../../shared/io/drained.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
@@ -71,6 +71,8 @@ const KEEP_ALIVE_MS = 300_000; // SDKs keep idle connections for minutes.
 const HEADERS_TIMEOUT_MS = 30_000;
 /** How long a client can keep sending after its response is complete, before the connection is closed. */
 const UNREAD_BODY_MS = 10_000;
+/** Interval at which a hijacked connection is checked for a client that has disconnected. */
+const DISCONNECT_CHECK_MS = 30_000;
 
 /** Shared instance, because every request ends with this error and creating an error is expensive. */
 const CLIENT_GONE = new Error('the client disconnected');
@@ -448,6 +450,7 @@ export class EngineServer {
       framed ??
       `Content-Type: ${reply.contentType}\r\nConnection: Upgrade\r\nUpgrade: tcp\r\nApi-Version: ${API_VERSION}\r\n`;
     socket.write(`HTTP/1.1 101 UPGRADED\r\n${headers}\r\n`);
+    void this.#detectDisconnect(socket, gone.signal);
     const duplex: Duplex = {
       input: () => after(body, input),
       write: async (data) => {
@@ -467,6 +470,18 @@ export class EngineServer {
         const late = setTimeout(() => socket.destroy(), UNREAD_BODY_MS);
         socket.once('close', () => clearTimeout(late));
       });
+    }
+  }
+
+  /**
+   * Closes a hijacked connection whose client has exited, even if there is no output. A read cannot tell that from a
+   * client that has only ended its input, but an empty write to a closed Unix socket fails.
+   */
+  async #detectDisconnect(socket: NodeDuplex, closed: AbortSignal): Promise<void> {
+    const { clock = systemClock } = this.#options;
+    while (!closed.aborted) {
+      await sleepOrAbort(clock, DISCONNECT_CHECK_MS, closed);
+      if (socket.writable && socket.writableLength === 0) socket.write(new Uint8Array());
     }
   }
 

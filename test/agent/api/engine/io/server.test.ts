@@ -10,6 +10,8 @@ import {
   EngineServer,
   type EngineServerOptions,
 } from '../../../../../agent/api/engine/io/server.ts';
+import type { Reply } from '../../../../../agent/api/http/http.ts';
+import { aborted } from '../../../../../shared/async/abort.ts';
 import { silentLog } from '../../../../../shared/log.ts';
 import { rawExchange } from '../../../../support/engine-http.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
@@ -18,7 +20,7 @@ import { until } from '../../../../support/until.ts';
 /** Starts a server that records the order in which requests start. */
 async function serve(
   t: ExecutionContext,
-  answer: (request: RawRequest) => Promise<string> | string,
+  answer: (request: RawRequest) => Promise<string> | string | Reply,
   bounds: Partial<EngineServerOptions> = {},
 ) {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-server-'));
@@ -27,6 +29,7 @@ async function serve(
   const dispatch: Dispatch = async (raw) => {
     began.push(`${raw.method} ${raw.target}`);
     const body = await answer(raw);
+    if (typeof body !== 'string') return { reply: body };
     return { reply: { kind: 'text', status: 200, contentType: 'text/plain', body } };
   };
   const server = new EngineServer(dispatch, { socketPath, log: silentLog, ...bounds });
@@ -250,4 +253,34 @@ test('a client with "Connection: close" can also finish sending before it reads 
   socket.write(head('POST', '/load', `Connection: close\r\nContent-Length: ${body.length}\r\n`));
   t.falsy(await new Promise((resolve) => socket.write(body, resolve)));
   t.deepEqual(await answers(socket, 1), ['refused']);
+});
+
+test('a silent hijacked connection survives a half-close, and ends after its client exits', async (t) => {
+  const clock = new ManualClock();
+  const session = Promise.withResolvers<{
+    signal: AbortSignal;
+    write(data: Buffer): Promise<void>;
+  }>();
+  const hijack = ({ signal }: RawRequest): Reply => ({
+    kind: 'hijack',
+    contentType: 'application/vnd.docker.raw-stream',
+    async run({ input, write }) {
+      await Array.fromAsync(input());
+      session.resolve({ signal, write });
+      await aborted(signal);
+    },
+  });
+  const client = await connected((await serve(t, hijack, { clock })).socketPath);
+  client.write(head('POST', '/attach', 'Connection: Upgrade\r\nUpgrade: tcp\r\n'));
+  await once(client, 'data');
+  client.end();
+  const { signal, write } = await session.promise;
+  await clock.advance(90_000);
+  const [[output]] = await Promise.all([once(client, 'data'), write(Buffer.from('output'))]);
+  t.is(String(output), 'output');
+
+  await once(client.destroy(), 'close');
+  t.false(signal.aborted);
+  await clock.advance(30_000);
+  await until('the end of the request', async () => signal.aborted);
 });
