@@ -188,14 +188,22 @@ export const expand = command({
     const stored = await repeat(() =>
       engine.post<VolumeJson>(`${volumePath(name)}/expand`, { RequiredBytes }),
     );
+    let awaitsMount = false;
     const isDone = await wait(clusterPartOf(stored).ID, {
       subject: `the expansion of volume ${name}`,
-      isDone: (volume) => volume !== undefined && !volume.Expanding,
+      isDone(volume) {
+        if (!volume?.Expanding) return volume !== undefined;
+        // Only a node that mounts the volume can expand its file system.
+        awaitsMount =
+          !volume.PublishStatus?.length && (volume.Info?.CapacityBytes ?? 0) >= RequiredBytes;
+        return awaitsMount;
+      },
       problemOf: ({ PublishStatus }) => PublishStatus?.find(({ Problem }) => Problem)?.Problem,
     });
     printLine(
       `${isDone ? 'expanded' : 'expanding'} volume ${name} to ${formatExactSize(RequiredBytes)}`,
     );
+    if (awaitsMount) printLine('its file system will grow when a task mounts the volume');
   },
 });
 

@@ -52,6 +52,20 @@ test('the volume commands wait for the driver, and report its problems', async (
   });
 });
 
+test('expanding an unmounted volume does not wait for its file system', async (t) => {
+  const { host } = t.context;
+  await shoal(host, 'volume create --driver disk --required-bytes 1G --detach data');
+  await provision(host, 'data');
+  const expanded = shoal(host, 'volume expand data 2G');
+  await until(
+    'the request',
+    async () => storedVolume(host, 'data').spec?.requiredBytes === 2 * GIB,
+  );
+  const info = { volumeId: 'disk-1', capacityBytes: 2 * GIB, nodeExpansionBytes: 2 * GIB };
+  await provision(host, 'data', { info });
+  t.regex(await expanded, /^expanded volume data to 2GiB\nits file system will grow when a task/);
+});
+
 test('a stack creates and expands its volume, and leaves it and its secret behind', async (t) => {
   const { host } = t.context;
   const write = (size: string) =>
