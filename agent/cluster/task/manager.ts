@@ -94,7 +94,14 @@ export class TaskManager {
     this.#unreachable = new UnreachableEndpoints(deps.host.nodeId);
     this.#saver = new AssignmentSaver(this.#set, deps);
     this.#driverSecrets = new DriverSecrets(deps.fetchSecret ?? WITHOUT_MANAGERS);
-    this.#statuses = new ProgressDelay(deps.clock, deps.report);
+    this.#statuses = new ProgressDelay(
+      deps.clock,
+      deps.report,
+      (serviceId) =>
+        [...this.#runners.values()].filter(
+          (one) => one.isStarting && one.task.serviceId === serviceId,
+        ).length,
+    );
     this.#loadBalancerSync = new LoadBalancerSync(deps.proxy ?? deps.dataPlane, deps.clock);
     const tasks = () => [...this.#runners.values()].map(({ task }) => task);
     this.#guard = new PartitionGuard(deps.clock, tasks, (task, afterMs) => {

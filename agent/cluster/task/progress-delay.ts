@@ -3,6 +3,11 @@ import { type Task, TaskState, type TaskStatus } from '../../../shared/gen/shoal
 
 /** Maximum time for which the status of a starting task is held back. Most tasks are running by then. */
 const DELAY_MS = 500;
+/**
+ * While at least this many more tasks of its service are starting on this node, a task's status RUNNING waits for up to
+ * `delayMs`, so that several tasks share a Raft entry. The last tasks of such a burst are reported immediately.
+ */
+const BURST = { minTasks: 3, delayMs: 250 };
 
 type Report = (taskId: string, status: TaskStatus) => void;
 
@@ -16,8 +21,14 @@ export class ProgressDelay {
   /** The latest status of each starting task, unless it has been sent. */
   readonly #held = new Map<string, TaskStatus>();
   #timer: Timer | undefined;
+  readonly #startingTasks: (serviceId: string) => number;
+  /** The statuses RUNNING that wait for more tasks of a burst. */
+  readonly #running = new Map<string, TaskStatus>();
+  #runningTimer: Timer | undefined;
 
-  constructor(clock: Clock, send: Report) {
+  /** `startingTasks` returns the number of a service's tasks whose containers are being created or started. */
+  constructor(clock: Clock, send: Report, startingTasks: (serviceId: string) => number) {
+    this.#startingTasks = startingTasks;
     this.#clock = clock;
     this.#send = send;
   }
@@ -34,10 +45,30 @@ export class ProgressDelay {
       this.#timer?.cancel();
       this.#timer = undefined;
     }
+    if (this.#isInBurst(task, status)) {
+      this.#running.set(taskId, status);
+      this.#runningTimer ??= this.#clock.after(BURST.delayMs, () => this.#flushRunning());
+      return;
+    }
+    this.#flushRunning();
     this.#send(taskId, status);
   }
 
+  #isInBurst({ serviceId }: Task, { state, healthy }: TaskStatus): boolean {
+    return (
+      state === TaskState.RUNNING && healthy && this.#startingTasks(serviceId) >= BURST.minTasks
+    );
+  }
+
+  #flushRunning(): void {
+    this.#runningTimer?.cancel();
+    this.#runningTimer = undefined;
+    for (const [taskId, status] of this.#running) this.#send(taskId, status);
+    this.#running.clear();
+  }
+
   #flush(): void {
+    this.#flushRunning();
     const held = [...this.#held];
     this.#held.clear();
     this.#timer = undefined;

@@ -85,6 +85,11 @@ export class TaskRunner {
     return this.#container.id;
   }
 
+  /** Whether the task's container is being created or started. */
+  get isStarting(): boolean {
+    return this.#state.phase === 'preparing' || this.#state.phase === 'starting';
+  }
+
   /** Whether the task's process has started and is not being stopped. */
   get isStarted(): boolean {
     return this.#state.phase === 'running';

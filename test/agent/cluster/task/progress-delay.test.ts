@@ -6,12 +6,16 @@ import { ManualClock } from '../../../support/manual-clock.ts';
 const { ACCEPTED, PREPARING, READY, STARTING, RUNNING, REJECTED, SHUTDOWN } = TaskState;
 const WEB = Task.fromPartial({ id: 'web' });
 
-function setUp() {
+function setUp(startingTasks = () => 0) {
   const clock = new ManualClock();
   const sent: [string, TaskState][] = [];
-  const delay = new ProgressDelay(clock, (id, { state }) => sent.push([id, state]));
+  const delay = new ProgressDelay(clock, (id, { state }) => sent.push([id, state]), startingTasks);
   const report = (task: Task, states: TaskState[], err = '') => {
-    for (const state of states) delay.report(task, TaskStatus.fromPartial({ state, err }));
+    for (const state of states)
+      delay.report(
+        task,
+        TaskStatus.fromPartial({ state, err, healthy: state === RUNNING && err === '' }),
+      );
   };
   return { clock, sent, report };
 }
@@ -55,5 +59,37 @@ test('STARTING is reported immediately for a job and for a task with a volume', 
     const { sent, report } = setUp();
     report(task, [ACCEPTED, PREPARING, READY, STARTING]);
     t.deepEqual(sent, [[task.id, STARTING]]);
+  }
+});
+
+test('the tasks of a burst are reported together, and the last ones immediately', async (t) => {
+  let starting = 6;
+  const { clock, sent, report } = setUp(() => --starting);
+  const start = (id: string) => report(Task.fromPartial({ id }), [STARTING, RUNNING]);
+  const takeSent = () => sent.splice(0).map(([id]) => id);
+  start('a');
+  await clock.advance(249);
+  start('b');
+  t.deepEqual(takeSent(), []);
+  await clock.advance(1);
+  t.deepEqual(takeSent(), ['a', 'b']);
+  start('c');
+  start('d');
+  t.deepEqual(takeSent(), ['c', 'd']);
+  await clock.advance(10_000);
+  t.deepEqual(takeSent(), []);
+});
+
+test('a burst delays no failure, and keeps the order of the statuses', async (t) => {
+  for (const last of [RUNNING, TaskState.FAILED]) {
+    const { clock, sent, report } = setUp(() => 10);
+    report(WEB, [RUNNING]);
+    report(WEB, [last], 'unhealthy');
+    t.deepEqual(sent, [
+      ['web', RUNNING],
+      ['web', last],
+    ]);
+    await clock.advance(10_000);
+    t.is(sent.length, 2);
   }
 });
