@@ -228,6 +228,8 @@ test.serial(
   'a terminal opens in a task on any host, and closing it terminates the shell',
   async (t) => {
     const { host, page, visitor, complaints } = t.context;
+    // An earlier test has restarted this service. Until that update has finished, it can replace the opened task.
+    await row(page, 'services', 'web').locator('.mark.ok').waitFor();
     const open = async (by: Page, node: string) => {
       await by
         .getByRole('listbox', { name: 'tasks' })
