@@ -105,9 +105,11 @@ test.serial(
     t.is(again, 'kept\n');
     await cluster.ok(host, 'stack rm shop');
     await until('the volumes to be unmounted', async () => (await mounted()) === null);
-    await until('the volumes to be removed', async () => {
-      return (await cluster.docker(host, 'volume rm shop_memory shop_folder')).code === 0;
-    });
+    for (const name of ['shop_memory', 'shop_folder']) {
+      await until(`volume ${name} to be removed`, async () => {
+        return (await cluster.docker(host, 'volume rm', name)).code === 0;
+      });
+    }
     t.deepEqual(await readdir(join(folder, 'device')), ['file']);
   },
 );
