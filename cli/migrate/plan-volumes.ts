@@ -103,7 +103,9 @@ export function planVolume(
         ...(busy === ''
           ? []
           : [`may be inconsistent, because ${busy} can write to it during the copy`]),
-        ...(here === undefined || here.isEmpty ? [] : ['replaces an earlier copy']),
+        ...(here === undefined || here.isEmpty
+          ? []
+          : ['replaces an earlier copy, or fails if that copy was modified']),
       ];
       const spec = {
         Name,

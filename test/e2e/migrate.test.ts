@@ -58,6 +58,33 @@ test.serial(
   },
 );
 
+test.serial('a copy is replaced only if it was not modified in Shoal', async (t) => {
+  // Like a database, the original writes while it stops. Only the original has the file /original.
+  const script =
+    'trap "[ -e /original ] && sleep 1 && date >>/data/stops; exit" TERM; sleep 999 & wait';
+  await cluster.ok(docker, 'run -d --name rows -v rows:/data', IMAGE, 'sh', '-c', script);
+  await cluster.ok(docker, 'exec rows touch /original');
+  const move = () => migrate('--service', 'rows', '--stop-old', '--yes');
+  const rollBack = () => migrate('--service', 'rows', '--rollback', '--yes');
+  await move();
+  await rollBack();
+  t.regex(await move(), /replaces an earlier copy/);
+
+  await cluster.ok(here, 'exec rows sh -c', 'echo kept >/data/new');
+  await rollBack();
+  await t.throwsAsync(move, { message: /volume rows: .*modified.*"shoal volume rm rows"/ });
+  t.is(await cluster.ok(here, 'run --rm -v rows:/data', IMAGE, 'cat', '/data/new'), 'kept');
+  t.is(await cluster.ok(docker, 'inspect -f {{.State.Status}} rows'), 'running');
+
+  await shoal('volume', 'rm', 'rows');
+  await move();
+  t.is(await cluster.ok(here, 'exec rows ls /data'), 'stops');
+  for (const host of [here, docker]) {
+    await cluster.ok(host, 'rm -f rows');
+    await cluster.ok(host, 'volume rm rows');
+  }
+});
+
 test.serial('a stopped container migrates with its flags', async (t) => {
   const flags =
     '--init --memory 64m --cpus 0.5 --cap-add NET_ADMIN --cap-drop CHOWN --ulimit nofile=100 --tmpfs /scratch --log-opt max-size=1m --health-cmd true --add-host a:192.0.2.1 --hostname store --user 1000 --workdir /tmp --env A=b --label c=d --restart on-failure:3 --sysctl net.ipv4.ip_unprivileged_port_start=0 --shm-size 32m --security-opt no-new-privileges --stop-timeout 3 -v /anonymous -p 8082:80 --pull never';

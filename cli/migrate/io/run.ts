@@ -1,4 +1,5 @@
 import { addAbortSignal } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { OutageError } from '../../follow/io/follow.ts';
@@ -34,7 +35,7 @@ import { importHelperImage } from './helper-image.ts';
 import { removeHelpers } from './helpers.ts';
 import { readSecrets } from './secrets.ts';
 import { verifyContainer, verifyService, verifyStarted } from './verify.ts';
-import { checkCopy, copyVolume } from './volumes.ts';
+import { checkCopy, checkReplaceable, copyVolume } from './volumes.ts';
 
 /** The clients for Docker (`from`) and Shoal (`engine`). */
 export type Engines = Readonly<{ from: Engine; engine: Engine }>;
@@ -195,6 +196,9 @@ export class Migration {
         await checkCopy(this.#from, this.#engine, image, name, job.copiedAt, this.#signal);
         printLine(`volume ${name}: unchanged in Docker`);
       });
+      await each(volumes, async ({ name, job }) => {
+        if (job.replaces) await checkReplaceable(this.#engine, name, this.#signal);
+      });
       await each(services, async (item) => {
         const { make } = item.job;
         if (make === undefined) return;
@@ -229,8 +233,18 @@ export class Migration {
         });
         await stopContainer(this.#from, stops);
       });
+      // An original can write while it stops. Recreate the empty volumes, so that `checkReplaceable` finds no copied
+      // file that is newer than its volume.
+      await each(volumes, async ({ job }) => {
+        if (job.copies && restarts.size > 0) await this.#createVolume({ ...job, replaces: true });
+      });
+      const nextSecondMs = performance.now() + 1_000 - (Date.now() % 1_000);
       await each(volumes, (item) => this.#fillVolume(item));
-      if (volumes.length > 0) await createContainers();
+      if (volumes.length > 0 && services.length + containers.length > 0) {
+        await createContainers();
+        // An archive has times in whole seconds, so a write in the second of the volume's creation would be missed.
+        await sleep(Math.max(0, nextSecondMs - performance.now()));
+      }
       await each(services, (item) => this.#startService(item, created.get(item)));
       await each(containers, async ({ name, job }) => {
         if (job.starts) await startContainer(this.#engine, name);

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { addAbortSignal, PassThrough, type Readable } from 'node:stream';
+import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
 import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { transfer } from '../../follow/io/transfer.ts';
@@ -89,6 +90,31 @@ export async function checkCopy(
     );
   };
   await transfer({ subject: `the copy of volume ${name}`, send: compare, signal });
+}
+
+/**
+ * Throws if replacing a Shoal volume could delete data that was written in Shoal. Copied files keep their modification
+ * times, so they are older than the volume.
+ */
+export async function checkReplaceable(
+  engine: Engine,
+  name: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const { CreatedAt = '' } = await engine.get<VolumeJson>(`/volumes/${encodeURIComponent(name)}`);
+  const check = async () => {
+    let modifiedAtMs = 0;
+    const copy = addAbortSignal(signal, await engine.stream(volumePath(name)));
+    const index = await indexArchive(copy, (timeMs) => {
+      modifiedAtMs = Math.max(modifiedAtMs, timeMs);
+    });
+    // The archive of an empty volume has only its directory.
+    if (index.size === 1 || modifiedAtMs <= Date.parse(CreatedAt)) return;
+    throw new Error(
+      `cannot replace the copy in Shoal, because it has files that were modified after it was created: save any data that you need with "shoal backup create volume ${name} FILE", and run "shoal volume rm ${name}" on this host`,
+    );
+  };
+  await transfer({ subject: `the copy of volume ${name}`, send: check, signal });
 }
 
 /**

@@ -221,7 +221,7 @@ for (const [title, old, now, options, expected] of [
     },
     STOP,
     [
-      'volume data make: replaces an earlier copy',
+      'volume data make: replaces an earlier copy, or fails if that copy was modified',
       'service db make: will be stopped in Docker first',
     ],
   ],
@@ -269,7 +269,7 @@ for (const [title, old, now, options, expected] of [
     {},
     [
       'image web:1 there',
-      'volume data make: replaces an earlier copy',
+      'volume data make: replaces an earlier copy, or fails if that copy was modified',
       'container app make: will not be started, because it is not running in Docker',
     ],
   ],
