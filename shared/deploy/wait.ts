@@ -62,12 +62,21 @@ export function checkWait(
     open.length > 0 && open.every((state) => !isOpen({ ...state, isStable: true }));
   if (nowMs - times.sinceMs <= withinMs + (isMonitoring ? MAX_MONITOR_MS : 0))
     return { kind: 'open', times: { ...times, wrongPortSinceMs } };
-  const why = open.map(
-    ({ name, text, lastError }) => `${name}: ${text}${lastError ? `: ${lastError}` : ''}`,
+  const why = open.map((state) =>
+    [state.name, state.text, pendingReason(state)].filter(Boolean).join(': '),
   );
   const message = `services not ready after ${withinMs / 1000} s:\n${why.join('\n')}`;
   const cause = open.find(({ failedTask }) => failedTask) ?? open[0];
   return { kind: 'failed', service: cause?.name ?? '', message, task: cause?.failedTask };
+}
+
+/** Returns why a service is not ready, if its number of running tasks may not explain that. */
+function pendingReason(state: ServiceState): string | undefined {
+  const { lastError, running, isListening, isUpdating, reached, monitorMs } = state;
+  if (lastError || running.length === 0) return lastError;
+  if (!isListening) return 'a task is not listening on its routed or published port yet';
+  if (isUpdating) return 'the update is still replacing or monitoring tasks';
+  return reached.healthy ? `a task has not stayed up for ${monitorMs / 1000} s yet` : undefined;
 }
 
 function failure({ name, failedTask }: ServiceState, reason: string): WaitFailure {

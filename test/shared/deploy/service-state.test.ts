@@ -84,6 +84,25 @@ test('a paused update and a timeout report the task that has exited', (t) => {
   t.like(waitFor(['failed', 'preparing']), { kind: 'failed', task: undefined });
 });
 
+test('a timeout states what is pending for a service whose tasks are all running', (t) => {
+  const running = (State: string) =>
+    stateOf(REPLICATED, ['running', 'running'], { UpdateStatus: { State, Message: '' } });
+  for (const [state, pending] of [
+    [running('updating'), 'the update is still replacing or monitoring tasks'],
+    [running('rollback_started'), 'the update is still replacing or monitoring tasks'],
+    [
+      { ...running('completed'), isListening: false },
+      'a task is not listening on its routed or published port yet',
+    ],
+    [{ ...running('completed'), isStable: false }, 'a task has not stayed up for 5 s yet'],
+  ] as const) {
+    const rules = { withinMs: 2000, updated: new Set<string>() };
+    t.like(checkWait(new Map([['web', state]]), false, rules, beginWait(0), 100_000), {
+      message: `services not ready after 2 s:\nweb: 2/2 tasks running: ${pending}`,
+    });
+  }
+});
+
 test('a slow pull is not reported as a failure', (t) => {
   t.is(stateOf(REPLICATED, ['preparing']).notice, 'a task is waiting: pulling image web');
   t.is(stateOf(REPLICATED, ['failed']).notice, 'a task failed: exit 1');
