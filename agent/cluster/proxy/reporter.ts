@@ -54,8 +54,6 @@ export class ProxyReporter {
         if (!isRunning()) throw new ShoalError('unavailable', 'the process has exited');
         send({ samples: [], knocks: [], proxy: await proxy.sample() });
         failures = 0;
-        // The proxy's notification of a held request can be lost.
-        this.reportHeld();
       } catch (error) {
         failures += 1;
         if (failures % MAX_FAILURES === 0) onBroken(error);

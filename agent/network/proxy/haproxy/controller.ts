@@ -86,6 +86,8 @@ export class HaproxyController implements Haproxy {
   #desired: Desired | undefined;
   /** Undefined while the worker's state is unknown. */
   #worker: WorkerState | undefined;
+  /** The connection to `#worker`. Opening one for each sample would cost more than the sample. */
+  #session: Session | undefined;
   #reload: Reload | undefined;
   /** After a failed reload, the time of the next attempt. */
   #reloadAtMs = 0;
@@ -108,10 +110,12 @@ export class HaproxyController implements Haproxy {
     );
     this.#run = async (commands) => {
       if (commands.length === 0) return [];
-      return (
-        this.#reload?.session.run(commands) ??
-        options.sockets.run(options.layout.workerSocket, commands)
-      );
+      const session = this.#reload?.session ?? this.#session;
+      if (session === undefined) return options.sockets.run(options.layout.workerSocket, commands);
+      return session.run(commands).catch((error: unknown) => {
+        this.#closeSession();
+        throw error;
+      });
     };
   }
 
@@ -137,6 +141,8 @@ export class HaproxyController implements Haproxy {
       const worker = this.#worker;
       if (worker !== undefined) {
         await this.#meter.read(this.#run);
+        // The worker's notification of a held request can be lost.
+        if (this.#meter.hasHeld) this.#options.onHeld();
         await deleteIdleServers(this.#run, worker);
       }
       return this.#meter.takeSample();
@@ -406,6 +412,7 @@ export class HaproxyController implements Haproxy {
     const worker = await readWorker(this.#run, layout, state.tables, known);
     state.tables.touchAll(worker.tables);
     this.#worker = worker;
+    this.#session = sockets.open(layout.workerSocket);
     this.#isGateClosed = worker.loaded.has(GATE_KEY);
     // The ring's earlier lines count too, because the worker can hold a request before it has read this command.
     this.#unfollow = sockets.follow(layout.workerSocket, 'show events holds -w', onHeld, () => {
@@ -422,6 +429,12 @@ export class HaproxyController implements Haproxy {
     this.#unfollow?.();
     this.#unfollow = undefined;
     this.#worker = undefined;
+    this.#closeSession();
+  }
+
+  #closeSession(): void {
+    this.#session?.close();
+    this.#session = undefined;
   }
 
   #recoverLater(): void {

@@ -31,6 +31,7 @@ export class Meter {
   readonly #spareFaults = new Map<string, number>();
   #unreported = new Map<string, RouteSample>();
   #held = new Map<string, { seen: number; total: number; atMs: number }>();
+  #heldRows = 0;
   #sampledAtMs: number;
 
   constructor(
@@ -42,6 +43,11 @@ export class Meter {
     this.#clock = clock;
     this.#useOf = useOf;
     this.#sampledAtMs = clock.monotonicMs();
+  }
+
+  /** Whether the last reading found held requests, or `heldRequests` has totals that it must expire. */
+  get hasHeld(): boolean {
+    return this.#heldRows > 0 || this.#held.size > 0;
   }
 
   /** Continues with a worker whose counters start at zero. */
@@ -70,6 +76,7 @@ export class Meter {
     ]);
     const activity = parseStickTable(activityOutput);
     const held = parseStickTable(heldOutput);
+    this.#heldRows = held.size;
     const active = new Set(
       [...activity.keys(), ...held.keys(), ...this.#inProgress.keys()].filter((key) =>
         /^b\d+$/.test(key),

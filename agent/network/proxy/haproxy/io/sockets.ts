@@ -15,12 +15,15 @@ export const unixSockets: Sockets = {
 
   open(path) {
     let output = '';
+    let recent = '';
     let onEvent = (): void => undefined;
     const socket = connect(path).setEncoding('latin1');
     socket.on('data', (text: string) => {
       output += text;
       if (output.length > MAX_OUTPUT_LENGTH) socket.destroy();
-      onEvent();
+      // Searching a long output again for each chunk would take quadratic time.
+      recent = recent.slice(1 - PROMPT.length) + text;
+      if (recent.includes(PROMPT)) onEvent();
     });
     socket.on('error', () => socket.destroy()).on('timeout', () => socket.destroy());
     socket.on('close', () => onEvent());

@@ -6,6 +6,7 @@ import { replacedLibraries } from '../../../../../agent/host/process/io/outdated
 import { unixSockets } from '../../../../../agent/network/proxy/haproxy/io/sockets.ts';
 import { layoutOf } from '../../../../../agent/network/proxy/haproxy/layout.ts';
 import { Master } from '../../../../../agent/network/proxy/haproxy/master.ts';
+import type { Session } from '../../../../../agent/network/proxy/haproxy/runtime-api.ts';
 import { childrenOf } from '../../../../../agent/network/proxy/io/process-tree.ts';
 import { systemClock } from '../../../../../shared/io/system.ts';
 import { silentLog } from '../../../../../shared/log.ts';
@@ -260,4 +261,28 @@ test.serial('allow lists and certificates do not delay tasks or a newer certific
   t.is(await taskOf(real, 'r19.test'), 1);
   await real.proxy.apply(updateOf({ lists: undefined }));
   t.is((await real.send('r19.test')).status, 404);
+});
+
+test.serial('uses one connection for its commands, and continues if that closes', async (t) => {
+  const { open, run } = unixSockets;
+  t.teardown(() => void Object.assign(unixSockets, { open, run }));
+  const sessions: Session[] = [];
+  unixSockets.open = (path) => {
+    const session = open(path);
+    sessions.push(session);
+    return session;
+  };
+  const { real, port } = await fixture(t);
+  const site = (task: number) => updateOf({ site: serviceOf([routeOf('a.test', port)], [task]) });
+  await real.proxy.apply({ ...site(1), complete: true });
+  unixSockets.run = () => Promise.reject(new Error('opened another connection'));
+  await real.proxy.apply(site(2));
+  t.is(await taskOf(real), 2);
+  await real.proxy.sample();
+
+  unixSockets.run = run;
+  for (const session of sessions) session.close();
+  await t.throwsAsync(real.proxy.sample(), { message: /closed the connection/ });
+  await real.proxy.apply(site(3));
+  t.is(await taskOf(real), 3);
 });

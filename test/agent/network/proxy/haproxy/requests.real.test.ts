@@ -467,6 +467,8 @@ test.serial('holds requests until a task is ready or their time is over', async 
   const brief = serviceOf([routeOf('brief.test', port, { timeoutMs: 50 })], [], { hold: true });
   await real.proxy.apply(updateOf({ site: site([]), brief }, { complete: true }));
   t.deepEqual(await real.proxy.heldRequests(), []);
+  await real.proxy.sample();
+  t.is(real.heldSignals, 0);
   const replies = ['x', 'y'.repeat(100_000)].map((body) =>
     real.send('a.test', '/', { method: 'POST', body }),
   );
@@ -474,6 +476,9 @@ test.serial('holds requests until a task is ready or their time is over', async 
   await until('both requests', async () => (await real.proxy.sample()).routes[0]?.concurrent === 2);
   const [held] = await real.proxy.heldRequests();
   t.like(held, { key: 'http/site/default', serviceId: 'site', total: 2 });
+  const signals = real.heldSignals;
+  await real.proxy.sample();
+  t.true(real.heldSignals > signals, 'a sample repeats the signal, in case that was lost');
   t.is((await real.send('brief.test')).status, 503);
 
   const basicAuth = { secret: 'users', hashes: { ann: SECRET_HASH } };
