@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import type { SessionUpdate } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { MeshPhase, NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -44,6 +44,7 @@ export class Admission {
   #hasPaths = false;
   #isInboundChecked = false;
   #startMs = 0;
+  #change = new AbortController();
 
   constructor(deps: AdmissionDeps) {
     this.#deps = deps;
@@ -75,6 +76,18 @@ export class Admission {
 
   update(update: SessionUpdate): void {
     this.#update = update;
+    this.#notify();
+  }
+
+  /** Waits for the next update or result of a check, but at most `timeoutMs`. */
+  async changed(timeoutMs: number, signal: AbortSignal): Promise<void> {
+    await sleepOrAbort(this.#deps.clock, timeoutMs, AbortSignal.any([signal, this.#change.signal]));
+    signal.throwIfAborted();
+  }
+
+  #notify(): void {
+    this.#change.abort();
+    this.#change = new AbortController();
   }
 
   /** Resolves when the node is admitted. Throws if the signal aborts first. */
@@ -84,6 +97,7 @@ export class Admission {
     steps.startChecks();
     void this.#deps.inbound.checked.then(() => {
       this.#isInboundChecked = true;
+      this.#notify();
     });
     await this.#untilSolved(() => this.#pathProblem(), signal);
     this.#hasPaths = true;
@@ -120,7 +134,7 @@ export class Admission {
     for (let problem = await problemNow(); problem !== undefined; problem = await problemNow()) {
       this.#report(problem);
       const isEarly = clock.monotonicMs() - this.#startMs < FAST_POLLS_MS;
-      await sleep(clock, isEarly ? FAST_POLL_MS : SLOW_POLL_MS, signal);
+      await this.changed(isEarly ? FAST_POLL_MS : SLOW_POLL_MS, signal);
     }
   }
 

@@ -273,10 +273,10 @@ export class ClusterMember implements Member {
   }
 
   async admitted(signal: AbortSignal): Promise<void> {
-    const { admission, clock } = this.#deps;
+    const { admission } = this.#deps;
     while (admission?.isPending) {
       this.#throwIfExited(undefined);
-      await sleep(clock, POLL_MS, signal);
+      await admission.changed(POLL_MS, signal);
     }
   }
 

@@ -1,9 +1,11 @@
+import { sleep } from '../../../../shared/clock.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import {
   DispatcherService,
   type InboundCheck,
   type InboundResult,
 } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
+import { systemClock } from '../../../../shared/io/system.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { clusterCredentials, openChannel, unary } from '../../../../shared/rpc/io/client.ts';
 import { countProbes } from '../../../network/kernel/io/count-probes.ts';
@@ -12,6 +14,8 @@ import { countProbes } from '../../../network/kernel/io/count-probes.ts';
 const DEADLINE_MS = 8_000;
 const MAX_MANAGERS = 2;
 const MAX_PROBING_MANAGERS = 3;
+/** The first manager's probes usually arrive within this time, which saves the connections to the others. */
+const OTHER_MANAGERS_DELAY_MS = 250;
 
 /**
  * Asks the managers in turn to connect to this node. Resolves to undefined if the managers' version does not support the
@@ -48,17 +52,20 @@ export async function checkOverlay(
   signal: AbortSignal,
 ): Promise<boolean | undefined> {
   let isProbed = false;
+  const counted = new AbortController();
+  const until = AbortSignal.any([signal, counted.signal]);
   const arrived = await countProbes(port, async () => {
     const request = { address, port, probeOverlay: true };
     const results = await Promise.allSettled(
-      managers
-        .slice(0, MAX_PROBING_MANAGERS)
-        .map((target) => ask(target, identity, request, signal)),
+      managers.slice(0, MAX_PROBING_MANAGERS).map(async (target, index) => {
+        if (index > 0) await sleep(systemClock, OTHER_MANAGERS_DELAY_MS, until);
+        return ask(target, identity, request, signal);
+      }),
     );
     isProbed = results.some(
       (each) => each.status === 'fulfilled' && each.value.probedPort === port,
     );
-  });
+  }).finally(() => counted.abort());
   return arrived > 0 || (isProbed ? false : undefined);
 }
 

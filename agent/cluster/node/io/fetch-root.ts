@@ -24,7 +24,8 @@ export type FetchRootOptions = Readonly<{
 export async function fetchRootCertificate(options: FetchRootOptions): Promise<string> {
   const wanted = parseJoinToken(options.token).rootDigest;
   const untrusting = credentials.createFromSecureContext(
-    createSecureContext({ minVersion: 'TLSv1.3' }),
+    // Without `ca`, Node would load all of the system's root certificates.
+    createSecureContext({ ca: [], minVersion: 'TLSv1.3' }),
     { rejectUnauthorized: false, checkServerIdentity: () => undefined },
   );
   const channel = openChannel(options.target, untrusting);

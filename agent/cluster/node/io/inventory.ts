@@ -1,4 +1,4 @@
-import { readdirSync, statSync } from 'node:fs';
+import { type Dirent, readdirSync, statSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import type { HostInventory, Resources } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../../shared/log.ts';
@@ -52,16 +52,16 @@ function devicesIn(directory: string): string[] {
       const path = `${directory}/${entry.name}`;
       if (!isListedDevice(path)) return [];
       if (entry.isDirectory()) return devicesIn(path);
-      return isDevice(path) ? [path] : [];
+      return isDevice(entry, path) ? [path] : [];
     });
   } catch {
     return []; // The directory was removed together with its last device.
   }
 }
 
-function isDevice(path: string): boolean {
+function isDevice(entry: Dirent, path: string): boolean {
   try {
-    const stat = statSync(path);
+    const stat = entry.isSymbolicLink() ? statSync(path) : entry;
     return stat.isCharacterDevice() || stat.isBlockDevice();
   } catch {
     return false; // The device was unplugged, or the path is a broken link.

@@ -101,6 +101,8 @@ export async function startMember(
   const identity = new IdentityHolder(tls);
   const directory = new ManagerDirectory(record.nodeId, record.managers, systemRandom);
   const clock = systemClock;
+  const haproxy = new InstalledHaproxy();
+  const haproxyCheck = haproxy.problem();
   await enableTcpMtuProbing(log);
 
   const advertised = splitHostPort(record.advertiseAddress, CONTROL_PORT);
@@ -224,9 +226,8 @@ export async function startMember(
   const ranges = nodeRanges(flags, record.addressRanges);
   let routes = await hostRoutes();
   let collisions = hostCollisions(ranges, [], routes);
-  const haproxy = new InstalledHaproxy();
-  let haproxyProblem = await haproxy.problem();
   let inventory = readInventory(log);
+  let haproxyProblem = await haproxyCheck;
   const inbound = new InboundMonitor({
     own: sharing.port === undefined ? undefined : { address: advertised.host, port: sharing.port },
     ask: (own, signal) => checkInbound(remotes(), identity, own, signal),

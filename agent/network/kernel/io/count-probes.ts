@@ -5,7 +5,7 @@ import { PROBE_UDP_LENGTH } from '../../../../shared/model/network/overlay-probe
 import { run } from './run.ts';
 
 const TABLE = 'inet swprobe';
-const FIRST_READ_MS = 40;
+const FIRST_READ_MS = 20;
 
 /**
  * Returns the number of probes that arrive at the data path port while `during` runs. The kernel owns that port, so

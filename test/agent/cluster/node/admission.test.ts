@@ -8,7 +8,7 @@ import {
   OverlayReach,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
-import { ManualClock } from '../../../support/manual-clock.ts';
+import { ManualClock, settle } from '../../../support/manual-clock.ts';
 
 /** Starts the admission of a new node. The test changes `host`, and `done` lists the steps. */
 function joining(role: NodeRole, hasMesh: boolean) {
@@ -103,3 +103,15 @@ for (const [role, expected] of [
     t.is(admission.problem, expected);
   });
 }
+
+test('a worker is admitted as soon as its check ends, without waiting for a timer', async (t) => {
+  const { admission, host, update } = joining(NodeRole.WORKER, false);
+  await settle();
+  host.finishCheck();
+  await settle();
+  t.is(admission.problem, undefined);
+  const changed = admission.changed(1_000, new AbortController().signal);
+  update(false);
+  await changed;
+  t.false(admission.isPending);
+});
