@@ -73,7 +73,7 @@ const routedSpec = (session: Session, env?: string) =>
 /** Replaces the tasks of a service with a route and a health check, and those of the same service without either. */
 export const routed: Scenario = {
   rounds: 2,
-  only: 'this checkout',
+  only: 'shoal',
   async setUp(session) {
     for (const spec of [plainSpec(session), routedSpec(session)]) {
       await session.call('POST', '/services/create', spec);

@@ -1,3 +1,5 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import type { Host, Output } from '../../e2e/support/cluster.ts';
 import { cpuMsOf, timed } from './bash-time.ts';
 import type { Scenario } from './scenario.ts';
@@ -15,7 +17,7 @@ const TAR = 'mkdir "$1.tar"; tar -c -C "$1" . | tar -x -C "$1.tar"';
 /** Compares the CPU time of all hosts during a volume move, including the task's restart, with that of `tar | tar`. */
 export const volumeMove: Scenario = {
   rounds: 2,
-  only: 'this checkout',
+  only: 'shoal',
   async setUp(session) {
     const spec = session.serviceSpec(NAME, 1);
     const Mounts = [{ Type: 'volume', Source: NAME, Target: '/data' }];
@@ -30,8 +32,13 @@ export const volumeMove: Scenario = {
     const tarMs = cpuMsOf((await runOn(session, host, ...timed(TAR, path))).stderr);
     await runOn(session, host, 'rm', '-r', `${path}.tar`);
     const to = cluster.host(host === cluster.host(2) ? 3 : 2);
+    const move = ['volume', 'move', NAME, '--to', to.name, '--remove-source'];
     const { cpuMs } = await session.cost(() =>
-      cluster.shoal(manager, 'volume', 'move', NAME, '--to', to.name, '--remove-source'),
+      promisify(execFile)(`${session.checkout}deploy/shoal`, [
+        '-H',
+        `unix://${manager.socket}`,
+        ...move,
+      ]),
     );
     record('tar piped into tar, ms of CPU time per MiB', tarMs / TOTAL_MIB);
     record('volume move, ms of CPU time per MiB', cpuMs / TOTAL_MIB);
