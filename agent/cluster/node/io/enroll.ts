@@ -1,4 +1,9 @@
-import { messageOf, NodeRemovedError, ShoalError } from '../../../../shared/errors.ts';
+import {
+  isShoalError,
+  messageOf,
+  NodeRemovedError,
+  ShoalError,
+} from '../../../../shared/errors.ts';
 import {
   CertificateAuthorityService,
   type NodeCertificate,
@@ -89,15 +94,18 @@ export async function enroll(
   token: string,
   availability: NodeAvailability,
   signal: AbortSignal,
+  deadlineMs = DEADLINE_MS,
 ): Promise<Enrolled> {
   parseJoinToken(token);
   const failures: string[] = [];
   for (const target of remotes) {
     try {
-      return await enrollAt(target, token, availability, signal);
+      return await enrollAt(target, token, availability, { signal, deadlineMs });
     } catch (error) {
-      if (!(error instanceof ShoalError) || error.code !== 'unavailable') throw error;
-      failures.push(`${target}: ${messageOf(error)}`);
+      if (isShoalError(error, 'deadline-exceeded'))
+        failures.push(`${target}: no response within ${deadlineMs / 1_000} s`);
+      else if (isShoalError(error, 'unavailable')) failures.push(`${target}: ${messageOf(error)}`);
+      else throw error;
     }
   }
   throw new ShoalError('unavailable', `cannot reach any manager: ${failures.join('; ')}`);
@@ -107,9 +115,9 @@ async function enrollAt(
   target: string,
   token: string,
   availability: NodeAvailability,
-  signal: AbortSignal,
+  limits: Readonly<{ signal: AbortSignal; deadlineMs: number }>,
 ): Promise<Enrolled> {
-  const rootsPem = await fetchRootCertificate({ target, token, signal, deadlineMs: DEADLINE_MS });
+  const rootsPem = await fetchRootCertificate({ target, token, ...limits });
   const { keyPem, csrPem } = createKeyAndCsr();
   const channel = openChannel(target, clusterRootCredentials(rootsPem));
   try {
@@ -117,7 +125,7 @@ async function enrollAt(
       channel,
       CertificateAuthorityService.issueNodeCertificate,
       { token, csrPem, availability },
-      { signal, deadlineMs: DEADLINE_MS, mutates: true },
+      { ...limits, mutates: true },
     );
     return {
       nodeId: answer.nodeId,
