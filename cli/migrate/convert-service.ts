@@ -21,8 +21,8 @@ export type ConvertedService = Readonly<{
 
 /**
  * Converts a Swarm service spec for Shoal. References to other objects use names, because IDs differ between the
- * clusters. `hosts` lists the hosts that have the service's local volumes. It is undefined for a single-node cluster,
- * where a task cannot be scheduled away from its volumes.
+ * clusters. `hosts` lists the hosts that have the service's local volumes. It is undefined if the service
+ * cannot be scheduled away from them.
  */
 export function convertService(
   old: ServiceSpecJson,
@@ -48,7 +48,8 @@ export function convertService(
   }));
   const own = (task.Placement?.Constraints ?? []).map((text) => byHostname(text, names.nodes));
   const [home, ...others] = hosts ?? [];
-  const isPinned = own.some((text) => /^node\.(id|hostname|ip|labels\.\S+)\s*==/.test(text.trim()));
+  // A label does not pin a service, because several nodes can have it.
+  const isPinned = own.some((text) => /^node\.(id|hostname|ip)\s*==/.test(text.trim()));
   const hasHome = home !== undefined && others.length === 0 && !isPinned;
   const isHeld = hasHome && names.here.has(home);
   const Constraints = isHeld ? [...own, `node.hostname==${home}`] : own;

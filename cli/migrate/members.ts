@@ -94,7 +94,7 @@ export function serviceMember(
     nodes: new Map(snapshot.nodes.map((node) => [node.ID, hostnameOf(node)])),
     here: new Set(now.nodes.map(hostnameOf)),
   };
-  const volumeHosts = volumes.length > 0 && snapshot.nodes.length > 1 ? hosts : undefined;
+  const volumeHosts = volumes.length > 0 ? hostsOfCopies(spec, hosts, snapshot, now) : undefined;
   const converted = convertService(Spec, names, digest, volumeHosts);
   const networks = (converted.body.TaskTemplate.Networks ?? []).map(({ Target }) => Target);
   const ports = (spec.EndpointSpec?.Ports ?? [])
@@ -129,6 +129,21 @@ export function serviceMember(
     hosts,
     hasUnknownHosts: volumeHosts?.length === 0,
   };
+}
+
+/**
+ * Returns the Shoal hosts that receive the volumes of the Docker hosts `hosts`, or undefined if a task is certain to
+ * run where they are.
+ */
+function hostsOfCopies(
+  { Mode }: ServiceJson['Spec'],
+  hosts: readonly string[],
+  old: DockerSnapshot,
+  now: ShoalSnapshot,
+): string[] | undefined {
+  if (old.nodes.length > 1)
+    return hosts.map((host) => (host === old.hostname ? now.hostname : host));
+  return now.nodes.length > 1 && !(Mode?.Global ?? Mode?.GlobalJob) ? [now.hostname] : undefined;
 }
 
 /** Returns the hosts that the service's constraints require by hostname or node ID. */

@@ -217,13 +217,23 @@ test.serial('a three-host Swarm migrates, including a volume on a worker', async
   const addWorker = async (name: string) => {
     const ours = await cluster.add(name);
     const theirs = await startDocker(cluster, ours);
-    await Promise.all([join(ours, here, 3377), join(theirs, docker, 2377)]);
+    await join(ours, here, 3377);
     return { ours, theirs };
   };
-  await addWorker('h2');
+  const second = await addWorker('h2');
   const { ours, theirs } = await addWorker('h3');
   await cluster.ready(here, 3);
   const flags = '-d --no-resolve-image --stop-signal KILL';
+
+  // Docker still has one node. Without a constraint, Shoal could choose a node that has no copy.
+  await cluster.create(docker, 'near', `${flags} --mount src=near,dst=/near`);
+  const near = async (host: Host) =>
+    (await cluster.running(host, 'near', 1))[0]?.Status.ContainerStatus?.ContainerID;
+  await cluster.ok(docker, `exec ${await near(docker)} sh -c`, 'echo kept >/near/file');
+  t.regex(await migrate('--service', 'near', '--stop-old', '--yes'), /pin the service to h1/);
+  t.is(await cluster.ok(here, `exec ${await near(here)} cat /near/file`), 'kept');
+
+  for (const host of [second.theirs, theirs]) await join(host, docker, 2377);
   await cluster.create(
     docker,
     'all',

@@ -71,9 +71,9 @@ for (const [what, spec, hosts, constraints] of [
   ['the host is not in the new cluster', {}, ['h9'], undefined],
   [
     'its constraints already select a node',
-    { TaskTemplate: { Placement: { Constraints: ['node.labels.db==yes'] } } },
+    { TaskTemplate: { Placement: { Constraints: ['node.hostname == h2'] } } },
     ['h2'],
-    ['node.labels.db==yes'],
+    ['node.hostname == h2'],
   ],
 ] as const) {
   test(`a service is constrained to its volume's node only if necessary: ${what}`, (t) => {

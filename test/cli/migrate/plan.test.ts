@@ -1,6 +1,7 @@
 import test from 'ava';
 import { canonical } from '../../../cli/migrate/canonical.ts';
 import { stoppedSpec } from '../../../cli/migrate/labels.ts';
+import { serviceMember } from '../../../cli/migrate/members.ts';
 import { plan } from '../../../cli/migrate/plan.ts';
 import { itemsOf, type Options, type VolumeJob } from '../../../cli/migrate/plan-types.ts';
 import type { DockerSnapshot, ShoalSnapshot } from '../../../cli/migrate/snapshots.ts';
@@ -511,5 +512,27 @@ test('a service without tasks waits until the host of its volume is known', (t) 
   t.regex(idle(['node.id==n2']), /db wait: run this command on h2/);
   t.is(idle(['node.id==n2'], { volumesCopied: true }), 'service db make');
   t.is(idle(['node.hostname==h1']), 'service db make');
-  t.is(idle([], {}, { nodes: nodes.slice(0, 1) }), 'service db make');
+  t.regex(idle([], {}, { nodes: nodes.slice(0, 1) }), /db make: .*pin the service to h1/);
 });
+
+const nodesOf = (...names: string[]) => names.map((name) => node(name, name));
+const labelled = service('db', volumeMount('data'), {
+  TaskTemplate: { Placement: { Constraints: ['node.labels.disk==ssd'] } },
+});
+const global = service('db', volumeMount('data'), { Mode: { Global: {} } });
+for (const [title, one, docker, shoal, pinnedTo] of [
+  ['from one node to one', db, ['h1'], ['h1'], undefined],
+  ['from one node to several', db, ['h1'], ['h1', 'h2'], 'h1'],
+  ['from one node to other hosts', db, ['h1'], ['x1', 'x2'], 'x1'],
+  ['from several nodes to other hosts', db, ['h1', 'h2'], ['x1', 'x2'], 'x1'],
+  ['to another host of both clusters', db, ['h1', 'h2'], ['h2', 'h1'], 'h2'],
+  ['with a constraint on a label', labelled, ['h1', 'h2'], ['h1', 'h2'], 'h1'],
+  ['in global mode', global, ['h1'], ['h1', 'h2'], undefined],
+] as const) {
+  test(`a service that migrates ${title} runs where its volume is copied to`, (t) => {
+    const old = { ...OLD, ...dbWorld, services: [one], nodes: nodesOf(...docker) };
+    const now = { ...NEW, hostname: shoal[0], nodes: nodesOf(...shoal) };
+    const { Placement } = serviceMember(one, old, now, OPTIONS).converted.body.TaskTemplate;
+    t.is(Placement?.Constraints?.at(-1), pinnedTo && `node.hostname==${pinnedTo}`);
+  });
+}
