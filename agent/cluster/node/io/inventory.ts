@@ -61,7 +61,8 @@ function devicesIn(directory: string): string[] {
 
 function isDevice(entry: Dirent, path: string): boolean {
   try {
-    const stat = entry.isSymbolicLink() ? statSync(path) : entry;
+    // The directory entry of a bind-mounted device is the regular file below the mount.
+    const stat = entry.isSymbolicLink() || entry.isFile() ? statSync(path) : entry;
     return stat.isCharacterDevice() || stat.isBlockDevice();
   } catch {
     return false; // The device was unplugged, or the path is a broken link.
