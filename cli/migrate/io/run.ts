@@ -238,7 +238,7 @@ export class Migration {
       await each(volumes, async ({ job }) => {
         if (job.copies && restarts.size > 0) await this.#createVolume({ ...job, replaces: true });
       });
-      const nextSecondMs = performance.now() + 1_000 - (Date.now() % 1_000);
+      const nextSecondMs = performance.now() + 1_000;
       await each(volumes, (item) => this.#fillVolume(item));
       if (volumes.length > 0 && services.length + containers.length > 0) {
         await createContainers();
