@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import type { Host, Output } from '../../e2e/support/cluster.ts';
+import { BOUNDS, type Host, type Output } from '../../e2e/support/cluster.ts';
 import { cpuMsOf, timed } from './bash-time.ts';
 import type { Scenario } from './scenario.ts';
 import { poll, type Session } from './session.ts';
@@ -34,11 +34,11 @@ export const volumeMove: Scenario = {
     const to = cluster.host(host === cluster.host(2) ? 3 : 2);
     const move = ['volume', 'move', NAME, '--to', to.name, '--remove-source'];
     const { cpuMs } = await session.cost(() =>
-      promisify(execFile)(`${session.checkout}deploy/shoal`, [
-        '-H',
-        `unix://${manager.socket}`,
-        ...move,
-      ]),
+      promisify(execFile)(
+        `${session.checkout}deploy/shoal`,
+        ['-H', `unix://${manager.socket}`, ...move],
+        BOUNDS,
+      ),
     );
     record('tar piped into tar, ms of CPU time per MiB', tarMs / TOTAL_MIB);
     record('volume move, ms of CPU time per MiB', cpuMs / TOTAL_MIB);

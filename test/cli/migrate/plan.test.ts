@@ -512,7 +512,10 @@ test('a service without tasks waits until the host of its volume is known', (t) 
   t.regex(idle(['node.id==n2']), /db wait: run this command on h2/);
   t.is(idle(['node.id==n2'], { volumesCopied: true }), 'service db make');
   t.is(idle(['node.hostname==h1']), 'service db make');
-  t.regex(idle([], {}, { nodes: nodes.slice(0, 1) }), /db make: .*pin the service to h1/);
+  t.is(
+    idle([], {}, { nodes: nodes.slice(0, 1) }),
+    'service db make: a constraint is added to pin the service to h1, which has its volume',
+  );
 });
 
 const nodesOf = (...names: string[]) => names.map((name) => node(name, name));

@@ -17,7 +17,7 @@ export const IMAGE = 'shoal-web:1';
 /** A page in the test image that identifies the responding task. */
 export const PAGE = '/cgi-bin/index.cgi';
 /** Limits for each command. The timeout only stops a broken test and is not a performance assertion. */
-const BOUNDS = { maxBuffer: 1 << 24, timeout: 600_000 };
+export const BOUNDS = { maxBuffer: 1 << 24, timeout: 600_000 };
 /** The error for a CLI update that lost a race with another write. The update had no effect. */
 const OVERTAKEN = /update out of sequence/;
 /**
