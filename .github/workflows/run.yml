@@ -31,11 +31,14 @@ jobs:
       # Without Git, the checkout would be an archive without history.
       - name: Install Git and npm
         run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git kmod npm
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # The upgrade tests extract the earlier releases.
           fetch-depth: 0
           persist-credentials: false
+      # The runner's kernel has AppArmor enabled, but a container's /sys lacks the file system through which profiles are loaded.
+      - name: Mount securityfs
+        run: mountpoint --quiet /sys/kernel/security || mount --types securityfs securityfs /sys/kernel/security
       - name: Run
         env:
           COMMAND: ${{ inputs.command }}
