@@ -4,6 +4,7 @@
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(dirname "$here")
+. "$here/program-path.sh"
 name=scale port=8081
 quiet_s=8 load_s=45 after_s=45
 

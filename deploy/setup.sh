@@ -1,88 +1,103 @@
 #!/usr/bin/env bash
-# Installs Shoal's dependencies on a Debian machine: Debian packages, npm packages and the native code. Prints nothing if
-# everything is up to date. Installing Debian packages requires root.
-#   setup.sh [--demo|--test]   sets up a checkout
+# Provides Shoal's dependencies on Debian and its derivatives: system packages, npm packages and the native code. Prints
+# nothing if everything is up to date. Installing system packages requires root. In a checkout, it enables no service and
+# removes no package, because the programs that would do so are unpacked into the cache.
+#   setup.sh [--demo|--test]   sets up a checkout, for the demo, the autoscaling demo or all tests
+#   setup.sh --unprivileged    sets up a checkout for the tests that need neither root nor namespaces
 #   setup.sh --host            sets up a host and its shoald service, from a checkout or the package (`shoal node setup`)
 set -eu
-program=setup
+[ "$(uname -s)" = Linux ] || exec sh "$(dirname "$0")/check-machine.sh"
+program=setup mode=${1:-}
 . "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/common.sh"
 cd "$root"
-case ${1:-} in
-'' | --demo | --test | --host) ;;
-*) die "unknown argument \"$1\": expected --host, --demo, --test or no argument" ;;
+. deploy/cache.sh
+. deploy/capabilities.sh
+case $mode in
+'' | --demo | --test | --unprivileged | --host) ;;
+*) die "unknown argument \"$1\": expected --host, --demo, --test, --unprivileged or no argument" ;;
 esac
 is_host=''
-if [ "${1:-}" = --host ]; then
+if [ "$mode" = --host ]; then
   [ $# = 1 ] || die "this command accepts no arguments, but got \"$2\""
   [ "$(id -u)" = 0 ] || die "must run as root: use sudo"
   is_host=yes
 fi
 find_lib
-needs_cc=yes
-if is_prebuilt; then needs_cc=''; fi
 
-missing='' commands=''
-need() { # need COMMAND PACKAGE
-  command -v "$1" >/dev/null 2>&1 || { missing="$missing $2"; commands="$commands $1"; }
-}
-need containerd containerd
-need runc runc
-need crun crun
-need ip iproute2
-need nft nftables
-need conntrack conntrack
-need haproxy haproxy
-need nsenter util-linux
-need mount mount
-if [ -n "$is_host" ]; then need groupadd passwd; fi
-need pgrep procps
-need curl curl
-need update-ca-certificates ca-certificates
-if [ -n "$needs_cc" ]; then need cc gcc; fi
-if [ -z "$is_host" ]; then need busybox busybox-static; fi
-need tini tini
-need xz xz-utils
-need bzip2 bzip2
-# Shoal confines containers with AppArmor if the kernel has it enabled.
-if grep -qs Y /sys/module/apparmor/parameters/enabled; then need apparmor_parser apparmor; fi
-if [ -n "$needs_cc" ] && [ ! -e /usr/include/stdio.h ]; then missing="$missing libc6-dev"; fi
-if [ "${1:-}" = --test ]; then
-  need docker-registry docker-registry
-  need ssh-agent openssh-client
-  need redis-server redis-server
-  need nats-server nats-server
-  need aiosmtpd python3-aiosmtpd
-  need iptables iptables
-  need mkfs.ext4 e2fsprogs
-  need dnsmasq dnsmasq-base
-  need musl-gcc musl-tools
-  need wg wireguard-tools
-  need wireguard-go wireguard-go
-  need protoc protobuf-compiler
-  need chromium chromium
-  need rclone rclone
-  need fusermount3 fuse3
-  compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing="$missing postgresql"
-fi
-case ${1:-} in --test | --demo) need wrk wrk ;; esac
-
-if [ -n "$missing" ]; then
-  [ "$(id -u)" = 0 ] || die "must run as root to install the missing packages:$missing"
-  command -v apt-get >/dev/null || die "apt-get is not available: install the packages that provide these commands, then run setup again:${commands:-$missing}"
-  echo "setup: installing$missing" >&2
-  apt-get update -qq -o Acquire::Retries=3 >/dev/null
-  # policy-rc.d stops the packages from starting their daemons. Shoal starts a private containerd.
-  made=''
-  if [ ! -e /usr/sbin/policy-rc.d ]; then
-    printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d
-    chmod +x /usr/sbin/policy-rc.d
-    made=yes
+need() { "${@:2}" || missing="$missing $1"; } # need PACKAGES CHECK...
+find_missing() {
+  missing=''
+  is_prebuilt || need 'gcc libc6-dev' has_compiler
+  need xz-utils runs xz --version
+  need bzip2 runs bzip2 --help
+  need procps runs pgrep --version
+  case $mode in --test | --unprivileged)
+    need git runs git --version
+    need openssh-client runs ssh -V
+    need openssl runs openssl version
+    need perl runs perl -MPOSIX -e 1 ;;
+  esac
+  [ "$mode" != --unprivileged ] || return 0
+  need curl runs curl --version
+  need runc runs runc --version
+  need crun runs crun --version
+  need iproute2 system_runs ip -V
+  need nftables system_runs nft --version
+  need conntrack system_runs conntrack --version
+  need util-linux system_runs nsenter --version
+  need mount system_runs mount --version
+  need ca-certificates has_root_certificates
+  need tini has_init
+  if [ -n "$is_host" ]; then
+    need containerd has_containerd
+    need haproxy has_haproxy
+    need passwd runs groupadd --help
+    need apparmor has_apparmor_parser
+  elif [ "$mode" = --test ]; then
+    # shoald runs these programs only from the system's directories.
+    need iptables system_runs iptables --version
+    need wireguard-tools system_runs wg --version
+    need wireguard-go system_runs wireguard-go --version
   fi
-  trap '[ -z "$made" ] || rm -f /usr/sbin/policy-rc.d' EXIT
+}
+
+# Installs the missing packages without starting their daemons. Shoal starts a private containerd.
+install_missing() (
+  created=()
+  trap 'rm -f "${created[@]}"' EXIT
+  trap 'exit 130' INT TERM HUP
+  create() { [ -e "$1" ] || { created+=("$1"); install -D -m "$2" /dev/stdin "$1"; }; } # create PATH MODE
+  create /usr/sbin/policy-rc.d 755 <<<$'#!/bin/sh\nexit 101'
+  flags=(-y -q -o Acquire::Retries=3 -o DPkg::Lock::Timeout=300 --no-install-recommends)
+  if [ -z "$is_host" ]; then
+    flags+=(--no-remove)
+    # A new package enables its units only if the presets allow it.
+    for kind in system user; do create "/run/systemd/$kind-preset/00-shoal-setup.preset" 644 <<<'disable *'; done
+  fi
+  # One broken source must not stop the installation.
+  update_errors=$(apt-get update -qq -o Acquire::Retries=3 2>&1) || true
   # shellcheck disable=SC2086
-  DEBIAN_FRONTEND=noninteractive apt-get install -y -qq -o Acquire::Retries=3 --no-install-recommends $missing >/dev/null
+  output=$(DEBIAN_FRONTEND=noninteractive apt-get install "${flags[@]}" $missing 2>&1) || {
+    printf '%s\n' "$update_errors" "$output" | sed '/^$/d; s/^/    /' | tail -n 20 >&2
+    die "cannot install$missing: correct apt's error above, and run the command again"
+  }
   case "$missing " in *' haproxy '*) sh deploy/disable-haproxy.sh ;; esac
+)
+
+if [ "$mode" = --unprivileged ] && [ "$(id -u)" != 0 ] && ! has_compiler; then bash test/support/compiler.sh; fi
+find_missing
+if [ -n "$missing" ]; then
+  command -v apt-get >/dev/null || die "apt-get is not available: install the equivalents of these Debian packages, and run the command again:$missing"
+  [ "$(id -u)" = 0 ] || die "must run as root to install the missing packages:$missing"
+  echo "setup: installing$missing" >&2
+  install_missing
+  find_missing
+  [ -z "$missing" ] || die "the programs of these packages are installed but do not run, or another program in PATH hides them:$missing"
 fi
+case $mode in
+'' | --test | --unprivileged) bash deploy/demo-programs.sh ;;
+--demo) bash deploy/demo-programs.sh wrk ;;
+esac
 
 if is_checkout; then
   # Reinstall the npm packages, which include Node 24, if the lock file's packages have changed since the last install.
@@ -92,7 +107,8 @@ if is_checkout; then
     if [ ! -e "$stamp" ] || ! cmp -s <(names package-lock.json) <(names "$stamp"); then
       echo "setup: installing npm packages" >&2
       # The build needs esbuild, which npm would omit with NODE_ENV=production.
-      npm ci --include=dev --include=optional --fetch-retries=5 --no-audit --no-fund --loglevel=error >&2
+      npm ci --include=dev --include=optional --fetch-retries=5 --no-audit --no-fund --loglevel=error >&2 ||
+        die "cannot install the npm packages: correct npm's error above, and run the command again"
     fi
     cp package-lock.json "$stamp"
   fi
@@ -101,29 +117,18 @@ elif ! find_node; then
   case $(uname -m) in x86_64) arch=x64 ;; aarch64) arch=arm64 ;; *) arch=$(uname -m) ;; esac
   version=$(sed -n 's/^ *"node": "\([0-9.]*\)",*$/\1/p' package.json)
   echo "setup: installing Node $version" >&2
-  npm install --prefix "$state_lib" --global=false --fetch-retries=5 --no-audit --no-fund --loglevel=error "node-linux-$arch@$version" >/dev/null
+  npm install --prefix "$state_lib" --global=false --fetch-retries=5 --no-audit --no-fund --loglevel=error "node-linux-$arch@$version" >/dev/null ||
+    die "cannot install Node $version: correct npm's error above, and run the command again"
 fi
-if [ "${1:-}" != --test ]; then
-  is_prebuilt || sh native/build.sh "$lib"
-else
+case $mode in
+--test | --unprivileged)
   # Build the sanitized variant here too, so that no test spends its timeout waiting for the compiler.
   SHOAL_C_BUILD=sanitized sh native/build.sh "$lib-sanitized" &
   SHOAL_C_BUILD=strict sh native/build.sh "$lib"
   wait $!
-  bash test/support/actionlint.sh
-  bash test/support/containerd-versions.sh
-  bash test/support/haproxy-versions.sh
-  bash test/support/docker-clients.sh
-  bash test/support/docker-daemon.sh
-  bash test/support/etcd.sh
-  bash test/support/ntfy.sh
-  bash test/support/openssh.sh
-  bash test/support/pebble.sh
-  bash test/support/prometheus.sh
-  bash test/support/restic.sh
-  bash test/support/uutils.sh
-  printf '%s\n' faa161a b03e9246 2ad154a9 16ae15a1 | xargs -n 1 -P 4 bash test/support/released-version.sh
-fi
+  bash test/support/fetch-all.sh "$mode" ;;
+*) is_prebuilt || sh native/build.sh "$lib" ;;
+esac
 [ -n "$is_host" ] || exit 0
 
 sh deploy/docker-socket.sh

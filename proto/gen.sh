@@ -3,8 +3,9 @@
 # With --check, only verifies that shared/gen is up to date.
 set -eu
 cd "$(dirname "$0")/.."
+. deploy/program-path.sh
 PATH="$PWD/node_modules/.bin:$PATH"
-command -v protoc >/dev/null || { echo "protoc is missing: install Debian's protobuf-compiler" >&2; exit 1; }
+command -v protoc >/dev/null || { echo "protoc is missing: run \"bash deploy/setup.sh --unprivileged\"" >&2; exit 1; }
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
 protoc --plugin=protoc-gen-ts_proto=node_modules/.bin/protoc-gen-ts_proto --ts_proto_out="$out" \

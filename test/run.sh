@@ -9,8 +9,18 @@
 #   --changed              selects the tests that the changes since the branch main can affect
 #   --since COMMIT         does the same for another branch or commit
 #   --shard 2/4            runs the second of four parts. The first part includes the checks
+# On a machine that cannot run a cluster, it omits the tests that need root or namespaces. --all fails there.
 set -uo pipefail
 cd "$(dirname "$0")/.."
+give_up() { echo "$1"; echo '0 passed, 1 failed'; exit 1; }
+setup=--test limits=()
+if ! obstacle=$(sh deploy/check-machine.sh "${TMPDIR:-/tmp}" 2>&1); then
+  [[ $(uname -s) == Linux && " $* " != *' --all '* ]] || give_up "$obstacle"
+  echo "$obstacle"
+  echo 'Only the tests that need neither root nor namespaces will run.'
+  setup=--unprivileged limits=(--unprivileged)
+fi
+. deploy/program-path.sh
 export PATH="$PWD/node_modules/.bin:$PATH"
 out=$(mktemp -d)
 # Some tests run programs as other users, who must reach the temporary files.
@@ -55,20 +65,20 @@ clean_up() {
 trap clean_up EXIT
 trap 'exit 130' INT TERM
 
-bash deploy/setup.sh --test || { echo "set-up failed"; echo "0 passed, 1 failed"; exit 1; }
+bash deploy/setup.sh "$setup" || give_up 'The set-up failed for the reason above, so no test has run.'
 export PATH="$PWD/node_modules/.bin:$PATH:/usr/sbin:/sbin"
-node test/runner/select.ts "$out/selected" "$@" || { echo "0 passed, 1 failed"; exit 1; }
+node test/runner/select.ts "$out/selected" "${limits[@]}" "$@" || give_up 'No test has run.'
 # Most test files run in their own process, which would spend half of its time loading modules without this cache.
 export NODE_COMPILE_CACHE=$out/compiled
 node test/runner/precompile.ts "$out"/selected/* &
 background=$!
 # The tests of the CLI run its bundle.
 SHOAL_TEST_CLI=$(program=test && . deploy/common.sh && need_node && find_build && update_build >&2 && echo "$build/cli/main.js") ||
-  { echo "the build failed"; echo "0 passed, 1 failed"; exit 1; }
+  give_up 'The build failed, so no test has run.'
 export SHOAL_TEST_CLI
 wait "$background"
 
-sed 's/^/skipped: /' "${SHOAL_TEST_CACHE:-/var/cache/shoal}/docker-clients/current/skipped" 2>/dev/null
+sed 's/^/skipped: /' "$cache/docker-clients/current/skipped" 2>/dev/null
 
 is_background=''
 # Sets the nice value of a session leader and its process group. With autogroup scheduling, a process's nice value applies
@@ -180,4 +190,11 @@ echo "The run took $SECONDS s. The slowest files follow, and .cache/test-duratio
 # The duration of a simulation depends mostly on the tests that run at the same time.
 grep -v ' (simulations)$' .cache/test-durations | head -n 10 | sed 's/^/      /'
 echo
+if [ -s "$out/selected/omitted" ]; then
+  cp "$out/selected/omitted" .cache/omitted-tests
+  echo "NOT RUN: $(wc -l <.cache/omitted-tests) test files need root and namespaces. .cache/omitted-tests lists them. By directory:"
+  awk -F/ '{print $1 "/" $2 (NF > 3 ? "/" $3 : "")}' .cache/omitted-tests | sort | uniq -c
+  echo "$obstacle"
+  echo
+fi
 awk '{ passed += $1; failed += $2 } END { print passed + 0 " passed, " failed + 0 " failed"; exit failed > 0 }' "$out/counts"

@@ -1,13 +1,17 @@
 #!/bin/sh
 # build.sh OUT.tar [NAME]
-# Builds a small image in `docker save` format from this machine's static busybox. Does nothing if OUT.tar is newer than
+# Builds a small image in `docker save` format from a static busybox. Does nothing if OUT.tar is newer than
 # this script. The image serves HTTP on port 80: GET / reports the task's name, /cgi-bin/env prints the environment, and
 # /cgi-bin/burn?N consumes CPU time.
 set -eu
 out=$1 name=${2:-shoal-web:1}
 [ "$out" -nt "$0" ] && exit 0
 mkdir -p "$(dirname "$out")"
-busybox=$(command -v busybox)
+. "$(dirname "$0")/../program-path.sh"
+if ! busybox=$(command -v busybox) || ldd "$busybox" >/dev/null 2>&1; then
+  echo 'cannot build the image, because no statically linked busybox was found: run "bash deploy/setup.sh"' >&2
+  exit 1
+fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 rootfs=$work/rootfs

@@ -12,23 +12,13 @@ bash "$here/packages.sh"
 mkdir -p "$out"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-postgres=$(ls /usr/lib/postgresql | sort -n | tail -n 1)
+postgres=15 postgres_files=$cache/postgres/usr redis=$cache/programs/usr/bin
 
-# Copies files and directories of this machine or of the unpacked packages to their usual paths.
-add() {
-  for path; do
-    mkdir -p "$root$(dirname "${path#"$servers"}")"
-    cp -rL "$path" "$root${path#"$servers"}"
-  done
-}
-add_programs() {
-  add "$@"
-  add $(LD_LIBRARY_PATH=$(echo "$servers"/{usr/,}lib/*-linux-gnu* | tr ' ' :) ldd "$@" | grep -o '[[:space:]]/[^ ]*' | sort -u)
-}
+add() { copy_files "$root" "$@"; }
+add_programs() { copy_programs "$root" "$@"; }
 begin() { # begin NAME USER HOME
   name=$1 root=$work/$1
-  install -D "$(command -v busybox)" "$root/bin/busybox"
-  for applet in $(busybox --list); do [ -e "$root/bin/$applet" ] || ln -s busybox "$root/bin/$applet"; done
+  copy_busybox "$root"
   install -d -m 1777 "$root/tmp"
   install -d "$root/etc"
   install -d -o 999 -g 999 "$root$3"
@@ -50,14 +40,14 @@ printf '[mariadbd]\nskip-name-resolve\ninnodb-log-file-size=4M\ninnodb-buffer-po
 finish
 
 begin postgres postgres /var/lib/postgresql/data
-add_programs "/usr/lib/postgresql/$postgres"/{bin/{postgres,initdb,pg_isready},lib/{plpgsql,dict_snowball}.so}
-add "/usr/share/postgresql/$postgres"/{*.*,timezonesets,tsearch_data/*.stop,extension/plpgsql*} /usr/share/zoneinfo/UTC
+add_programs "$postgres_files/lib/postgresql/$postgres"/{bin/{postgres,initdb,pg_isready},lib/{plpgsql,dict_snowball}.so}
+add "$postgres_files/share/postgresql/$postgres"/{*.*,timezonesets,tsearch_data/*.stop,extension/plpgsql*} "$postgres_files/share/zoneinfo/UTC"
 for program in postgres initdb pg_isready; do ln -s "/usr/lib/postgresql/$postgres/bin/$program" "$root/bin/"; done
 install -d -o 999 -g 999 "$root/var/run/postgresql"
 finish
 
 begin redis redis /data
-add_programs /usr/bin/redis-{server,cli}
+add_programs "$redis"/redis-{server,cli}
 finish
 
 begin rabbitmq rabbitmq /var/lib/rabbitmq
@@ -73,6 +63,6 @@ install -d -o 999 -g 999 "$root/var/log/rabbitmq"
 finish
 
 begin notes www /uploads
-add_programs "$servers/usr/bin/mariadb" "/usr/lib/postgresql/$postgres/bin/psql" /usr/bin/redis-cli
+add_programs "$servers/usr/bin/mariadb" "$postgres_files/lib/postgresql/$postgres/bin/psql" "$redis/redis-cli"
 ln -s "/usr/lib/postgresql/$postgres/bin/psql" "$root/bin/"
 finish

@@ -6,12 +6,9 @@ support=$(dirname "$0")/../support
 . "$support/cache.sh"
 
 fetch() {
-  bash "$support/unpack-packages.sh" "$1" bookworm mariadb-{server-core,client-core} \
-    libaio1 libedit2 libbsd0 libncurses6 libnuma1 libpcre2-8-0 liburing2 rabbitmq-server \
+  bash "$support/unpack-packages.sh" --runnable "$1" bookworm mariadb-{server-core,client-core} \
+    rabbitmq-server \
     erlang-{base,asn1,crypto,eldap,inets,mnesia,os-mon,parsetools,public-key,runtime-tools,ssl,syntax-tools,tools,xmerl}
 }
-runs() {
-  LD_LIBRARY_PATH=$(echo "$1"/{usr/,}lib/*-linux-gnu* | tr ' ' :) "$1/usr/sbin/mariadbd" --no-defaults --version &&
-    [ -d "$1/usr/lib/rabbitmq" ]
-}
+runs() { "$1/usr/sbin/mariadbd" --no-defaults --version && [ -d "$1/usr/lib/rabbitmq" ]; }
 cached servers fetch runs

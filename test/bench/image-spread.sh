@@ -19,7 +19,8 @@ traffic() {
 # Nothing listens on this port, so the image's registry is unreachable.
 image=127.0.0.1:9/spread:1
 mkdir -p "$work/root/bin" "$work/archive"
-cp /bin/busybox "$work/root/bin/busybox"; ln -s busybox "$work/root/bin/sleep"
+. "$(dirname "$0")/../../deploy/program-path.sh"
+cp "$(command -v busybox)" "$work/root/bin/busybox"; ln -s busybox "$work/root/bin/sleep"
 tar -C "$work/root" -cf "$work/archive/0.tar" .
 for layer in 1 2 3 4; do
   head -c $((megabytes * 250000)) /dev/urandom >"$work/data$layer"

@@ -1,4 +1,5 @@
 // Runs the scripts that depend on details of coreutils with uutils. test/e2e/provision.test.ts covers the rest of a server.
+
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import {
@@ -25,8 +26,9 @@ import { buildScript, jobScript, uploadScript } from '../../cli/provision/script
 import { DirectoryStore } from '../../manager/operations/backups/io/directory-store.ts';
 import { Mount } from '../../shared/gen/containerd/types.ts';
 import { errorCodeOf } from '../../shared/io/user-paths.ts';
+import { TEST_CACHE } from '../support/programs.ts';
 
-const UUTILS = join(process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal', 'uutils/usr');
+const UUTILS = join(TEST_CACHE, 'uutils/usr');
 const never = new AbortController().signal;
 const root = mkdtempSync(join(tmpdir(), 'shoal-uutils-'));
 

@@ -1,9 +1,10 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, globSync, readFileSync } from 'node:fs';
 import test from 'ava';
+import { TEST_CACHE } from '../support/programs.ts';
 
 /** Installed by test/support/actionlint.sh. */
-const DIRECTORY = `${process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal'}/actionlint`;
+const DIRECTORY = `${TEST_CACHE}/actionlint`;
 const WORKFLOWS = globSync('.github/workflows/*.yml');
 
 (existsSync(DIRECTORY) ? test : test.skip)('actionlint accepts the workflows', (t) => {

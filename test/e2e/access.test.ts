@@ -1,10 +1,11 @@
 // Tests per-user permissions, using the docker CLI with client certificates and the shoal CLI with tokens.
+
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { copyFileSync, mkdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
-import { TEST_CACHE } from '../support/docker-clients.ts';
+import { TEST_CACHE, testProgram } from '../support/programs.ts';
 import { guideBlocks, guideSteps, openRunner } from './support/ci-job.ts';
 import { type Host, IMAGE, type Output, TestCluster, until } from './support/cluster.ts';
 import { startDocker } from './support/docker-daemon.ts';
@@ -173,7 +174,7 @@ let token = '';
 /** Writes a project whose service runs on both hosts. `steps` are added to its Dockerfile. */
 function writeProject(steps = ''): void {
   mkdirSync(PROJECT, { recursive: true });
-  copyFileSync('/bin/busybox', `${PROJECT}/busybox`);
+  copyFileSync(testProgram('busybox'), `${PROJECT}/busybox`);
   writeFileSync(`${PROJECT}/asset`, randomBytes(ASSET_BYTES));
   writeFileSync(`${PROJECT}/page`, 'first\n');
   writeFileSync(

@@ -1,12 +1,14 @@
 // Tests `shoal alert sink` and the messages of a cluster through the loss of its leader. A real ntfy server runs on h3.
+
 import { execFile, spawn } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
+import { TEST_CACHE } from '../support/programs.ts';
 import { type Output, TestCluster, until } from './support/cluster.ts';
 
 const DEPLOY = join(import.meta.dirname, '../../deploy');
-const NTFY = join(process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal', 'ntfy/usr/bin/ntfy');
+const NTFY = join(TEST_CACHE, 'ntfy/usr/bin/ntfy');
 const TOPIC = 'tOpIc0nlyInTheSecret';
 
 const cluster = new TestCluster('e2e-alrt');

@@ -214,7 +214,7 @@ http: {addr: "127.0.0.1:5000"}
     await session(
       t,
       `
-    $ ssh-keygen -q -t ed25519 -N '' -C of-a-test -f key; mkdir tools; cp -L --parents /bin/busybox $(which ssh-add) $(ldd $(which ssh-add) | grep -o '/[^ ]*') tools && ln -s busybox tools/bin/sh
+    $ ssh-keygen -q -t ed25519 -N '' -C of-a-test -f key; install -D $(which busybox) tools/bin/busybox; cp -L --parents $(which ssh-add) $(ldd $(which ssh-add) | grep -o '/[^ ]*') tools && ln -s busybox tools/bin/sh
     $ (timeout 600 ssh-agent -D -a agent >/dev/null 2>&1 & echo $! > agent.pid); until ssh-add -l 2>&1 | grep -q 'no identities'; do export SSH_AUTH_SOCK=$PWD/agent; sleep 0.1; done; ssh-add -q key; ${build} --push flags
     sha256:<id>
     $ docker run --rm ${name} cat /second > before; docker rmi -f ${name} >/dev/null; docker run --rm --network host ${name} sh -c 'cat /keys; test $(cat /net) = $(readlink /proc/self/ns/net) && echo same network'

@@ -1,11 +1,13 @@
 // Checks that an image on one host runs on all hosts without a registry, even if the sending host fails during the
 // transfer.
+
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
+import { testProgram } from '../support/programs.ts';
 import { type Host, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-imgs');
@@ -29,7 +31,7 @@ async function sentBytes(host: Host): Promise<number> {
 function archive(): string {
   const root = join(folder, 'root');
   mkdirSync(join(root, 'bin'), { recursive: true });
-  copyFileSync('/bin/busybox', join(root, 'bin/busybox'));
+  copyFileSync(testProgram('busybox'), join(root, 'bin/busybox'));
   symlinkSync('busybox', join(root, 'bin/sleep'));
   writeFileSync(join(root, 'data'), randomBytes(IMAGE_BYTES));
   const tar = join(folder, 'image.tar');

@@ -1,8 +1,9 @@
 import { join } from 'node:path';
 import { SHOAL_VERSION } from '../../shared/version.ts';
+import { TEST_CACHE } from '../support/programs.ts';
 
 /** The directory into which tools.sh unpacks programs. */
-export const TOOLS = process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal';
+export const TOOLS = TEST_CACHE;
 
 /** The directory of the release that run.sh has built. */
 export const RELEASE = process.env.SHOAL_RELEASE ?? 'dist-release';

@@ -3,7 +3,8 @@
 # Implements `npm run test:portable`. It builds a release, and runs its client on Windows Node and its arm64 programs in an emulator.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-bash deploy/setup.sh --test
+bash test/with-programs.sh true
+. deploy/program-path.sh
 bash test/portable/tools.sh
 export PATH="$PWD/node_modules/.bin:$PATH"
 SHOAL_RELEASE=$(mktemp -d)

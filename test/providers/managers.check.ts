@@ -1,10 +1,12 @@
 // Runs the systemd-networkd and NetworkManager of two Debian releases, each on one node of a cluster with the mesh.
+
 import { join } from 'node:path';
 import test from 'ava';
 import { NETWORK_MANAGER_FILE, NETWORKD_FILE } from '../../agent/network/host-managers/settings.ts';
 import { type Host, IMAGE, PAGE, TestCluster, until } from '../e2e/support/cluster.ts';
+import { TEST_CACHE } from '../support/programs.ts';
 
-const CACHE = process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal';
+const CACHE = TEST_CACHE;
 const RELEASES = ['bookworm', 'trixie'];
 /** Prints the state that the two programs could change. */
 const STATE = `ip -4 -brief address | grep -v ^eth0 | sort; ip -4 route | grep -v 'dev eth0'; ip -4 neigh show nud permanent | sort`;

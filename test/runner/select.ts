@@ -1,7 +1,8 @@
 /**
  * Usage: select.ts DIRECTORY [ARGUMENT...]
  * Selects the test files for the arguments of `run.sh`, and writes one list per suite to DIRECTORY. Also creates the
- * file `checks` there if the run includes the static checks.
+ * file `checks` there if the run includes the static checks. With --unprivileged, the file `omitted` lists the
+ * files that were not selected because they need root.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, globSync, readFileSync, writeFileSync } from 'node:fs';
@@ -9,11 +10,20 @@ import { join, normalize } from 'node:path';
 import { parseArgs } from 'node:util';
 import { unitTestFiles } from '../unit/files.ts';
 import { affectedTests } from './affected.ts';
-import { filesOfShard, isLong, needsCluster, parseShard, SUITES, suitesOf } from './suites.ts';
+import {
+  filesOfShard,
+  isLong,
+  needsCluster,
+  needsRoot,
+  parseShard,
+  SUITES,
+  suitesOf,
+} from './suites.ts';
 
 const OPTIONS = {
   long: { type: 'boolean' },
   all: { type: 'boolean' },
+  unprivileged: { type: 'boolean' },
   quick: { type: 'boolean' },
   changed: { type: 'boolean' },
   since: { type: 'string' },
@@ -41,6 +51,13 @@ function main(): void {
   }
   const shard = parseShard(values.shard);
   files = filesOfShard(files, shard);
+  if (values.unprivileged) {
+    const omitted = files.filter(needsRoot);
+    if (named.length > 0 && omitted.length > 0)
+      throw new Error(`${omitted.join(', ')} can run only as root, with namespaces`);
+    writeFileSync(join(directory, 'omitted'), omitted.map((file) => `${file}\n`).join(''));
+    files = files.filter((file) => !needsRoot(file));
+  }
   console.log(`running ${files.length} of ${everyFile.length} test files`);
 
   const suites = suitesOf(files, new Set(unitTestFiles()));

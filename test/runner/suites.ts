@@ -19,6 +19,11 @@ export function needsCluster(file: string): boolean {
   return /^test\/(e2e\/|differential\/[^/]+$)/.test(file);
 }
 
+/** Reports whether a test file needs root, or creates namespaces. */
+export function needsRoot(file: string): boolean {
+  return needsCluster(file) || file.endsWith('.real.test.ts');
+}
+
 /** Returns the suite of each file. `unitFiles` are the files that can share a process. */
 export function suitesOf(
   files: readonly string[],

@@ -19,6 +19,7 @@ import { systemClock } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
 import { sanitized } from './c-programs.ts';
 import { fakeSpace } from './disk.ts';
+import { testProgram } from './programs.ts';
 
 /** Returns the directory in which `containerd-versions.sh` installed containerd `1.7` or `2`. */
 export function containerdFolder(version: string): string {
@@ -220,7 +221,7 @@ export async function* busyboxRootfs(): AsyncGenerator<Uint8Array> {
   for (const name of ['bin', 'etc', 'tmp', 'proc', 'sys', 'dev', 'home']) {
     tar.entry({ name: `${name}/`, type: 'directory', mode: name === 'tmp' ? 0o1777 : 0o755 });
   }
-  tar.entry({ name: 'bin/busybox', mode: 0o755 }, readFileSync('/bin/busybox'));
+  tar.entry({ name: 'bin/busybox', mode: 0o755 }, readFileSync(testProgram('busybox')));
   const commands =
     `sh cat echo sleep id ls true false env pwd hostname stat mount head tail seq yes dd tr
     wc sort grep kill trap touch mkdir ps date sync stty test usleep`.split(/\s+/);

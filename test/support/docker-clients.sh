@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Unpacks the Docker clients that the tests use below /var/cache/shoal/docker-clients. Nothing is installed.
-#   current/   from conda-forge. Without micromamba, from Debian unstable; the file `skipped` then lists what is not tested.
+#   current/   from conda-forge. Without micromamba, from Debian unstable, in any version. The file `skipped` then lists what is not tested.
 #   oldest/    the oldest supported clients: the CLI of Debian 12, and buildx and compose of Debian 13.
 # Each has bin/docker, plugins/docker-buildx and plugins/docker-compose.
 set -euo pipefail
@@ -9,12 +9,12 @@ here=$(dirname "$0")
 cli=29.5.2 buildx=0.34.1 compose=5.5.1
 
 from_debian() { # from_debian DIRECTORY CLI_RELEASE CLI_PACKAGE PLUGIN_RELEASE
-  bash "$here/unpack-packages.sh" "$1/cli" "$2" "$3"
-  bash "$here/unpack-packages.sh" "$1/cli" "$4" docker-buildx docker-compose
+  bash "$here/unpack-packages.sh" --runnable "$1/cli" "$2" "$3"
+  bash "$here/unpack-packages.sh" --runnable "$1/tools" "$4" docker-buildx docker-compose
   mkdir "$1/bin" "$1/plugins"
   mv "$1/cli/usr/bin/docker" "$1/bin"
-  mv "$1"/cli/usr/libexec/docker/cli-plugins/{docker-buildx,docker-compose} "$1/plugins"
-  rm -rf "$1/cli"
+  mv "$1"/tools/usr/libexec/docker/cli-plugins/{docker-buildx,docker-compose} "$1/plugins"
+  rm -rf "$1"/cli/usr/{bin,sbin}
 }
 
 from_conda() { # from_conda DIRECTORY
@@ -45,5 +45,8 @@ fetch_current() {
 fetch_oldest() { from_debian "$1" bookworm docker.io trixie; }
 works() { "$1/bin/docker" --version && "$1/plugins/docker-buildx" version && "$1/plugins/docker-compose" version; }
 
-cached docker-clients/current fetch_current works
+# Clients from Debian are replaced once micromamba is available.
+current_works() { works "$1" && ! { has_conda && [ -e "$1/skipped" ]; }; }
+
+cached docker-clients/current fetch_current current_works
 cached docker-clients/oldest fetch_oldest works

@@ -1,15 +1,13 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-
-/** Directory of the programs that `deploy/setup.sh --test` fetches. */
-export const TEST_CACHE = process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal';
+import { TEST_CACHE, TEST_PROGRAMS } from './programs.ts';
 
 /** The sets of clients that `docker-clients.sh` fetches. */
 export type ClientSet = 'current' | 'oldest';
 
-/** Returns PATH with the docker CLI of a set in front. */
+/** Returns PATH with the docker CLI of a set and the other fetched programs in front. */
 export function clientPath(set: ClientSet): string {
-  return `${join(TEST_CACHE, 'docker-clients', set, 'bin')}:${process.env.PATH}`;
+  return `${join(TEST_CACHE, 'docker-clients', set, 'bin')}:${TEST_PROGRAMS}:${process.env.PATH}`;
 }
 
 /** Creates a client configuration in `directory`, and returns the variables that select the CLI, buildx and compose of a set. */

@@ -2,20 +2,22 @@
 # Unpacks HAProxy from newer Debian releases for the proxy's tests, to /var/cache/shoal/haproxy/3.0/bin/haproxy and
 # /var/cache/shoal/haproxy/3.2/bin/haproxy. Each is a script that runs the binary with the libraries of its release. The
 # directory `bin` is self-contained, so a test host can mount it on /usr/local/sbin.
+# If Debian testing moves to a later branch, the tests use that one in place of 3.2.
 # Installs no packages, and prints nothing if the binaries already exist.
 set -euo pipefail
 here=$(dirname "$0")
 . "$here/cache.sh"
-packages=(
-  haproxy libc6 libcrypt1 libgcc-s1 libjemalloc2 liblua5.4-0 libopentracing-c-wrapper0t64 libopentracing1 libpcre2-8-0
-  libssl3t64 libstdc++6 libzstd1 zlib1g
-)
 
 runs() { "$1/bin/haproxy" -v; } # runs DIRECTORY
 fetch() { # fetch DIRECTORY
-  bash "$here/unpack-packages.sh" "$1/files" "$release" "${packages[@]}"
+  local libraries loader
+  UNPACK_DEPENDENCIES=yes bash "$here/unpack-packages.sh" "$1/files" "$release" haproxy
+  libraries=$(echo "$1"/files/usr/lib/*-linux-gnu)
+  loader=$(echo "$libraries"/ld-linux-*.so.?)
   mkdir -p "$1/bin/lib"
-  cp -a "$1"/files/usr/lib/*-linux-gnu/*.so* "$1/files/usr/sbin/haproxy" "$1/bin/lib"
+  cp -L "$loader" "$1/files/usr/sbin/haproxy" "$1/bin/lib"
+  "$loader" --library-path "$libraries" --list "$1/files/usr/sbin/haproxy" |
+    awk '$2 == "=>" && $1 !~ /ld-linux/ {print $3}' | xargs cp -L -t "$1/bin/lib"
   rm -rf "$1/files"
   # HAProxy's master executes its first argument again to reload, so that argument must be the script.
   cat >"$1/bin/haproxy" <<'SCRIPT'

@@ -1,16 +1,16 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { TEST_CACHE } from './programs.ts';
 
-/** The HAProxy branches of Debian 12, 13 and testing. The first one is installed, and `haproxy-versions.sh` unpacks the others. */
+/** The HAProxy branches of Debian 12, 13 and testing. `programs.sh` unpacks the first one, and `haproxy-versions.sh` the others. */
 export const HAPROXY_VERSIONS = ['2.6', '3.0', '3.2'] as const;
 
 export type TestedHaproxy = (typeof HAPROXY_VERSIONS)[number];
 
 /** Returns the path of an HAProxy version's binary. */
 export function haproxyBinary(version: TestedHaproxy): string {
-  if (version === '2.6') return '/usr/sbin/haproxy';
-  const cache = process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal';
-  const binary = join(cache, 'haproxy', version, 'bin/haproxy');
+  const path = version === '2.6' ? 'programs/usr/sbin/haproxy' : `haproxy/${version}/bin/haproxy`;
+  const binary = join(TEST_CACHE, path);
   if (!existsSync(binary)) throw new Error(`${binary} is missing: run deploy/setup.sh --test`);
   return binary;
 }

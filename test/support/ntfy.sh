@@ -5,6 +5,6 @@ set -euo pipefail
 here=$(dirname "$0")
 . "$here/cache.sh"
 
-fetch() { bash "$here/unpack-packages.sh" "$1" forky ntfy; }
+fetch() { bash "$here/unpack-packages.sh" --runnable "$1" forky ntfy; }
 runs() { "$1/usr/bin/ntfy" --help; }
 cached ntfy fetch runs

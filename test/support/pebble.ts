@@ -1,5 +1,6 @@
 // Runs Pebble, Let's Encrypt's test ACME server, with pebble-challtestsrv as its only DNS server. That server answers
 // every query itself, so nothing leaves the machine.
+
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -16,9 +17,10 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { createKeyAndCsr, createRootCa, signServerCsr } from '../../shared/pki/io/x509.ts';
 import { freePort } from './ports.ts';
+import { TEST_CACHE } from './programs.ts';
 import { until } from './until.ts';
 
-const BINARIES = join(process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal', 'pebble/usr/bin');
+const BINARIES = join(TEST_CACHE, 'pebble/usr/bin');
 
 export type PebbleOptions = Readonly<{
   /** The port that Pebble connects to for HTTP-01 challenges. */

@@ -29,7 +29,8 @@ else
   echo "released-version: installing npm packages of $commit" >&2
   # A version that bundles its daemons needs esbuild, which is a development dependency.
   if [ -e "$folder/deploy/build.ts" ]; then dev=--include=dev; else dev=--omit=dev; fi
-  (cd "$folder" && npm ci "$dev" --ignore-scripts --fetch-retries=5 --no-audit --no-fund --loglevel=error >/dev/null)
+  (cd "$folder" && npm ci "$dev" --ignore-scripts --fetch-retries=5 --no-audit --no-fund --loglevel=error >/dev/null) ||
+    { echo "released-version: cannot install the npm packages of $commit: correct npm's error above, and run the command again" >&2; exit 1; }
 fi
 mkdir -p "$folder/node_modules/.bin"
 ln -sf ../../../../../node_modules/.bin/node "$folder/node_modules/.bin/node"

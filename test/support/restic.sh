@@ -5,6 +5,6 @@ set -euo pipefail
 here=$(dirname "$0")
 . "$here/cache.sh"
 
-fetch() { bash "$here/unpack-packages.sh" "$1" "$release" restic; }
+fetch() { bash "$here/unpack-packages.sh" --runnable "$1" "$release" restic; }
 runs() { "$1/usr/bin/restic" version; }
 for release in bookworm trixie; do cached "restic/$release" fetch runs; done

@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process';
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { TEST_CACHE } from './programs.ts';
 
 /** The Debian releases whose restic `restic.sh` unpacks. */
 export type ResticRelease = 'bookworm' | 'trixie';
@@ -11,7 +12,7 @@ export const RESTIC_PASSPHRASE = 'passphrase';
 
 /** Returns the directory with the restic of a Debian release. */
 export function resticDirectory(release: ResticRelease): string {
-  return join(process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal', 'restic', release, 'usr/bin');
+  return join(TEST_CACHE, 'restic', release, 'usr/bin');
 }
 
 /** Creates an empty repository whose key has the lowest scrypt cost, which saves half a second in each restic command. */

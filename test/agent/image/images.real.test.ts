@@ -23,6 +23,7 @@ import { busyboxRootfs, TestContainerd } from '../../support/containerd.ts';
 import { fakeSpace } from '../../support/disk.ts';
 import { FakeRegistry, layer, sha256 } from '../../support/fake-registry.ts';
 import { partialFake } from '../../support/partial-fake.ts';
+import { testProgram } from '../../support/programs.ts';
 
 const test = anyTest as TestFn;
 let daemon: TestContainerd;
@@ -479,7 +480,7 @@ test.serial('an image that another client stored is unpacked on demand', async (
   writeFileSync(join(folder, 'image.tar'), await dockerArchive());
   const { address } = daemon.paths;
   const ctr = ['--address', address, '--namespace', daemon.name];
-  execFileSync('/usr/bin/ctr', [
+  execFileSync(testProgram('ctr'), [
     ...ctr,
     'images',
     'import',

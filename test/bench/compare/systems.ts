@@ -1,6 +1,6 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { DOCKERD, hasReferenceVersion } from '../../differential/support/reference.ts';
+import { DOCKERD, referenceVersion } from '../../differential/support/reference.ts';
 import { IMAGE, TestCluster } from '../../e2e/support/cluster.ts';
 import type { Scenario } from './scenario.ts';
 import { Session, type System } from './session.ts';
@@ -13,8 +13,7 @@ type Program = Omit<System, 'cluster'>;
 
 function programOf(argument: string): Program {
   if (argument === 'swarm') {
-    if (!hasReferenceVersion()) throw new Error(`${DOCKERD} is not version 28.5`);
-    return { name: 'Swarm 28.5', kind: 'swarm', checkout: ROOT };
+    return { name: `Swarm ${referenceVersion()}`, kind: 'swarm', checkout: ROOT };
   }
   const args = ['rev-parse', '--verify', '--quiet', '--short=8', `${argument}^{commit}`];
   const name = spawnSync('git', args, { cwd: ROOT, encoding: 'utf8' }).stdout.trim();

@@ -1,12 +1,14 @@
 // Measures requests per CPU second through a route, through HAProxy with a hand-written configuration, and optionally
 // through Traefik with its Swarm provider. All three run on one host, use the same backends and take turns.
 // Usage: throughput.ts [PATH_OF_TRAEFIK]
+
 import { execFileSync } from 'node:child_process';
 import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { IMAGE, TestCluster, until } from '../../e2e/support/cluster.ts';
 import { machineMounts } from '../../e2e/support/machine-mounts.ts';
+import { testProgram } from '../../support/programs.ts';
 import { cpuSeconds, descendantsOf, median } from '../scale/measure.ts';
 
 const ROUNDS = 15;
@@ -68,7 +70,7 @@ frontend app\n  bind :8080\n  http-request return status 200 content-type text/p
     'traefik.http.routers.secure.tls=true',
   ];
   const flags = `--replicas 2 ${labels.map((label) => `--label ${label}`).join(' ')}`;
-  await createService('app', flags, '/usr/sbin/haproxy', '-f', config);
+  await createService('app', flags, testProgram('haproxy'), '-f', config);
   const pids = async () => {
     const listing = await cluster.local('pids', '--host', 'h1');
     const pidOf = (name: string) => Number(new RegExp(`^${name} (\\d+)$`, 'm').exec(listing)?.[1]);
@@ -100,7 +102,7 @@ frontend web
   use_backend app if { hdr(host) -i ${HOST_NAME} }
 backend app\n  balance leastconn\n${servers.join('\n')}\n`,
   );
-  await createService('by-hand', hostPorts(8080, 8443), '/usr/sbin/haproxy', '-f', config);
+  await createService('by-hand', hostPorts(8080, 8443), testProgram('haproxy'), '-f', config);
   return {
     name: 'HAProxy by hand',
     http: 8080,

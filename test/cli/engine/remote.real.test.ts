@@ -1,5 +1,6 @@
 // Tests ssh:// addresses with a real ssh and sshd. One server has a manager's API, whose commands run as local processes.
 // A second socket has a scripted daemon.
+
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -16,9 +17,9 @@ import { Engine } from '../../../cli/engine/io/engine.ts';
 import { DOCKER_STUB_SCRIPT } from '../../../cli/provision/scripts.ts';
 import { backupName } from '../../../shared/backups/names.ts';
 import { CLI } from '../../support/cli.ts';
-import { TEST_CACHE } from '../../support/docker-clients.ts';
 import { EngineHost } from '../../support/engine-host.ts';
 import { freePort } from '../../support/ports.ts';
+import { TEST_CACHE } from '../../support/programs.ts';
 import { type Sshd, SshFixture } from '../../support/sshd.ts';
 import { until } from '../../support/until.ts';
 

@@ -3,12 +3,12 @@ import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { TestCluster } from '../../e2e/support/cluster.ts';
-import { TEST_CACHE } from '../../support/docker-clients.ts';
+import { TEST_CACHE } from '../../support/programs.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { differences, matches, show } from './differences.ts';
 import { Engine, type EngineHost, type Observation } from './engine.ts';
 import { readKnownDifferences } from './known-differences.ts';
-import { CHECKOUT, DOCKERD, hasReferenceVersion } from './reference.ts';
+import { CHECKOUT, DOCKERD, referenceVersion } from './reference.ts';
 
 const here = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 
@@ -48,9 +48,7 @@ export type SuiteOptions = Readonly<{
  * on all engines at once, and fails on each difference between their observations that docs/reference/compatibility.md does not list.
  */
 export function differentialSuite(options: SuiteOptions): (title: string, run: Scenario) => void {
-  if (!hasReferenceVersion()) {
-    return (title) => test.skip(`${title} (needs dockerd 28.5)`, (t) => t.fail());
-  }
+  const reference = referenceVersion();
   const runtimes = (options.runtimes ?? ['crun']).filter((runtime) => {
     const isThere = existsSync(RUNTIMES[runtime] ?? '/');
     if (!isThere) test.skip(`Shoal with ${runtime} (needs micromamba)`, (t) => t.fail());
@@ -97,7 +95,11 @@ export function differentialSuite(options: SuiteOptions): (title: string, run: S
       }
       const lines = [...unlisted.values()];
       if (lines.length > 0) t.log(lines.join('\n'));
-      t.is(lines.length, 0, 'differences that docs/reference/compatibility.md does not list');
+      t.is(
+        lines.length,
+        0,
+        `differences from dockerd ${reference} that docs/reference/compatibility.md does not list`,
+      );
     });
   };
 }

@@ -1,19 +1,19 @@
 #!/usr/bin/env bash
 # database-image.sh OUT.tar
-# Builds a root file system for `docker import` from this machine's PostgreSQL, Redis and busybox. Like the official
+# Builds a root file system for `docker import` from Debian's PostgreSQL, Redis and busybox. Like the official
 # image, `start-postgres` initializes its data directory if that is empty.
 set -euo pipefail
+. "$(dirname "$0")/../../support/cache.sh"
 out=$1
 [ ! "$out" -nt "$0" ] || exit 0
 rootfs=$(mktemp -d)
 trap 'rm -rf "$rootfs"' EXIT
-version=$(ls /usr/lib/postgresql | sort -n | tail -n 1)
-files=("/usr/lib/postgresql/$version"/{bin/{postgres,initdb,psql},lib/{plpgsql,dict_snowball}.so} /usr/bin/redis-{server,cli})
-for file in "${files[@]}" $(ldd "${files[@]}" | grep -o '[[:space:]]/[^ ]*' | sort -u); do install -D "$file" "$rootfs$file"; done
-cp -rL --parents "/usr/share/postgresql/$version"/{*.*,timezonesets,tsearch_data/*.stop,extension/plpgsql*} "$rootfs"
-install -D /usr/share/zoneinfo/Etc/UTC "$rootfs/usr/share/zoneinfo/UTC"
-install -D "$(command -v busybox)" "$rootfs/bin/busybox"
-for applet in $(busybox --list); do [ -e "$rootfs/bin/$applet" ] || ln -s busybox "$rootfs/bin/$applet"; done
+version=15 postgres=$cache/postgres
+copy_programs "$rootfs" "$postgres/usr/lib/postgresql/$version"/{bin/{postgres,initdb,psql},lib/{plpgsql,dict_snowball}.so} \
+  "$cache"/programs/usr/bin/redis-{server,cli}
+copy_files "$rootfs" "$postgres/usr/share/postgresql/$version"/{*.*,timezonesets,tsearch_data/*.stop,extension/plpgsql*} \
+  "$postgres/usr/share/zoneinfo/UTC"
+copy_busybox "$rootfs"
 for program in postgres initdb psql; do ln -s "/usr/lib/postgresql/$version/bin/$program" "$rootfs/bin/"; done
 install -d -m 1777 "$rootfs/tmp"
 install -d -m 700 -o 999 -g 999 "$rootfs/pgdata"

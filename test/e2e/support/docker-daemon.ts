@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { TEST_CACHE } from '../../support/docker-clients.ts';
+import { TEST_CACHE } from '../../support/programs.ts';
 import { type Host, type TestCluster, until } from './cluster.ts';
 
 /**

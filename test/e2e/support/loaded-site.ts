@@ -1,23 +1,24 @@
 // A routed service and PostgreSQL, with clients that send requests and writes to every host.
+
 import { execFile } from 'node:child_process';
-import { existsSync, globSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { get } from 'node:https';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
+import { testProgram } from '../../support/programs.ts';
 import { type Host, IMAGE_TAR, PAGE, type TestCluster, until } from './cluster.ts';
 import type { PackagedHosts } from './packaged-hosts.ts';
 
 const run = promisify(execFile);
 const ROOTFS = IMAGE_TAR.replace(/[^/]*$/, 'databases.tar');
-const [PSQL = 'psql'] = globSync('/usr/lib/postgresql/*/bin/psql');
 const SITE = 'shop.test';
 
 async function sql({ address }: Host, statement: string): Promise<string> {
   const env = { PGCONNECT_TIMEOUT: '10' };
   const args = ['-X', '-h', address, '-U', 'postgres', '-Atc', statement];
-  return (await run(PSQL, args, { env, timeout: 20_000 })).stdout;
+  return (await run(testProgram('psql'), args, { env, timeout: 20_000 })).stdout;
 }
 
 function request({ address }: Host): Promise<void> {

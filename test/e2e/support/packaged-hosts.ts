@@ -12,6 +12,7 @@ import {
   fakePackage,
   fakePrograms,
 } from '../../support/fake-system.ts';
+import { TEST_CACHE } from '../../support/programs.ts';
 import type { Host, TestCluster } from './cluster.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
@@ -61,12 +62,13 @@ PATH=${this.#programs}:$PATH exec bash "$(cat ${SYSTEM}/root)/deploy/shoald" "$@
     await this.#cluster.up(hosts, managers, '--root', this.directory, ...flags);
   }
 
-  /** A script that restores the fakes after sshd has put an overlay on /usr, and gives the host its own /var/cache. */
+  /** A script that restores the fakes after sshd has put an overlay on /usr, and gives the host its own /var/cache, in which the tests' programs remain. */
   get afterSshd(): string {
     return `for name in ${FAKED_PROGRAMS.join(' ')}; do
   rm -f /usr/bin/$name /usr/sbin/$name && ln -s ${this.#programs}/$name /usr/bin/$name || exit
 done
-mount -t tmpfs tmpfs /var/cache`;
+mkdir -p /run/cache /run/programs && mount --bind ${TEST_CACHE} /run/programs && mount --bind /run/cache /var/cache &&
+  mkdir -p ${TEST_CACHE} && mount --bind /run/programs ${TEST_CACHE}`;
   }
 
   /** Builds a package that runs the checkout `root`. */

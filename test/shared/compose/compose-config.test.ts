@@ -1,4 +1,5 @@
 // Compares the loader with `docker compose config`: a file and compose's normalized form of it must give the same stack.
+
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,7 +10,7 @@ import { readProject } from '../../../cli/stack/io/compose-files.ts';
 import { noteText } from '../../../shared/compose/check.ts';
 import { readStack } from '../../../shared/compose/stack.ts';
 import { loadFiles, stackOf } from '../../support/compose.ts';
-import { TEST_CACHE } from '../../support/docker-clients.ts';
+import { TEST_CACHE } from '../../support/programs.ts';
 
 const COMPOSE = `${TEST_CACHE}/docker-clients/current/plugins/docker-compose`;
 

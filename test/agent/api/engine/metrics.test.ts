@@ -15,11 +15,12 @@ import { containerConfig } from '../../../support/container-config.ts';
 import { EngineHost } from '../../../support/engine-host.ts';
 import { http, httpJson } from '../../../support/engine-http.ts';
 import { freePort } from '../../../support/ports.ts';
+import { TEST_CACHE } from '../../../support/programs.ts';
 import { storeProblem } from '../../../support/stored-problems.ts';
 import { measuredTraffic, routeSample } from '../../../support/traffic.ts';
 
 const MONITORING = resolve('deploy/monitoring');
-const TOOLS = join(process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal', 'prometheus/usr/bin');
+const TOOLS = join(TEST_CACHE, 'prometheus/usr/bin');
 
 const test = anyTest as TestFn<{ host: EngineHost; port: number }>;
 let prometheus: ChildProcess | undefined;

@@ -19,13 +19,14 @@ import { systemClock } from '../../../../shared/io/system.ts';
 import { certificatesOf } from '../../../support/certificates.ts';
 import { secretFixture } from '../../../support/objects.ts';
 import { freePort } from '../../../support/ports.ts';
+import { TEST_CACHE } from '../../../support/programs.ts';
 import fc from '../../../support/properties.ts';
 import { storeFixture } from '../../../support/store.ts';
 import { soon } from '../autoscaler/sources/support/servers.ts';
 import { chatServer, DISCORD_PATH, SLACK_PATH, TOKEN } from './support/chat-server.ts';
 import { hostileReport, ORIGIN } from './support/hostile-text.ts';
 
-const NTFY = join(process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal', 'ntfy/usr/bin/ntfy');
+const NTFY = join(TEST_CACHE, 'ntfy/usr/bin/ntfy');
 const { authority, leaf } = certificatesOf('localhost');
 const directory = mkdtempSync(join(tmpdir(), 'shoal-alerts-'));
 test.after.always(() => rmSync(directory, { recursive: true }));
@@ -53,7 +54,7 @@ async function smtpServer(t: ExecutionContext, mode: 'starttls' | 'implicit' | '
   const pem = join(mkdtempSync(join(directory, 'smtp-')), 'server.pem');
   writeFileSync(pem, leaf.key + leaf.cert);
   const script = join(import.meta.dirname, 'support/smtp-server.py');
-  const child = spawn('/usr/bin/python3', [script, mode, pem], {
+  const child = spawn(join(TEST_CACHE, 'programs/usr/bin/python3.11'), ['-I', script, mode, pem], {
     stdio: ['pipe', 'pipe', 'ignore'],
   });
   t.teardown(() => child.kill());

@@ -12,6 +12,7 @@ import { systemClock } from '../../../../../shared/io/system.ts';
 import { silentLog } from '../../../../../shared/log.ts';
 import { HAPROXY_VERSIONS, haproxyBinary } from '../../../../support/haproxy.ts';
 import { updatableLibrary } from '../../../../support/library.ts';
+import { testProgram } from '../../../../support/programs.ts';
 import { suspend } from '../../../../support/suspend.ts';
 import { until } from '../../../../support/until.ts';
 import { echoes, echoOf, fixture, issue, openWebSocket, SECRET_HASH } from './fixture.ts';
@@ -41,7 +42,9 @@ function replaceable(t: ExecutionContext, target: string) {
 /** Returns a program that runs HAProxy 2.6 with the libraries in a directory. It is static, so the linker reports only HAProxy's. */
 function withLibraries(directory: string): string {
   const script = `export LD_LIBRARY_PATH=${directory}\nexec -a "$0" ${haproxyBinary('2.6')} "$@"`;
-  writeFileSync(`${directory}/haproxy`, `#!/bin/busybox sh\n${script}\n`, { mode: 0o755 });
+  writeFileSync(`${directory}/haproxy`, `#!${testProgram('busybox')} sh\n${script}\n`, {
+    mode: 0o755,
+  });
   return `${directory}/haproxy`;
 }
 

@@ -14,6 +14,7 @@ import {
 } from '../../../../../agent/host/process/io/processes.ts';
 import { PROXY_USER } from '../../../../../agent/network/proxy/io/launcher.ts';
 import { sanitized } from '../../../../support/c-programs.ts';
+import { testProgram } from '../../../../support/programs.ts';
 import { sh } from '../../support/underlay.ts';
 
 const PROGRAM = await sanitized('shoal-proxy');
@@ -58,7 +59,7 @@ async function createHost(t: ExecutionContext) {
     call,
     start,
     launcher,
-    startHaproxy: () => start('/usr/sbin/haproxy', '-W', '-f', config),
+    startHaproxy: () => start(testProgram('haproxy'), '-W', '-f', config),
     processes: () => descendants([launcher()]),
     get: (address: string) => inHost('curl', '-s', '--noproxy', '*', `http://${address}/`),
     listeners: () => inHost('ss', '-Hltn'),
@@ -120,7 +121,7 @@ test('a missing binary and a port in use are reported', async (t) => {
 
 test('the ports are freed if the proxy rejects its first configuration', async (t) => {
   const host = await createHost(t);
-  await host.start('/usr/sbin/haproxy', '-f', '/missing.cfg');
+  await host.start(testProgram('haproxy'), '-f', '/missing.cfg');
   await until(() => !isAlive(host.launcher()));
   t.is(await host.listeners(), '');
   t.regex(readTextOrEmpty(join(host.directory, 'proxy.log')), /missing\.cfg/);
