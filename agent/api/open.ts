@@ -11,6 +11,7 @@ import { connectToNode } from '../../shared/rpc/io/node-connection.ts';
 import { VOLUME_COPY_PROTOCOL } from '../../shared/volumes/copy-protocol.ts';
 import { BUILDER, CONTEXT_CHUNKS, CONTEXTS, PACKAGES } from '../builder/open.ts';
 import {
+  APPARMOR,
   CONTAINERD_PROCESS,
   DISK,
   EVENTS,
@@ -358,6 +359,7 @@ async function engineDeps(
   const { address, namespace } = resolve(CONTAINERD);
   const namedRoutes = async () => ({ ...(await hostRoutes()), hostname: flags.hostname });
   const doctor: ExamineDeps = {
+    apparmorWarnings: () => resolve(APPARMOR).status().warnings,
     processPaths: paths,
     stateDir: paths.stateDir,
     imagePort: flags.imagePort,
@@ -430,6 +432,7 @@ async function engineDeps(
       containerdVersion,
       ociRuntime: runtime.ociRuntime,
     }),
+    apparmor: () => resolve(APPARMOR).status(),
     processes: processTable(),
     hostListeners: () => resolve(HOST_LISTENERS).read(),
     resolveName,

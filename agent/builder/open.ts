@@ -4,7 +4,7 @@ import { systemClock as clock, systemRandom as random } from '../../shared/io/sy
 import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
 import { provide, resolve, token } from '../../shared/process/open.ts';
 import type { TaskDefaults } from '../containers/common/task-defaults.ts';
-import { CONTAINERD_PROCESS } from '../containers/open.ts';
+import { APPARMOR, CONTAINERD_PROCESS } from '../containers/open.ts';
 import type { OciRuntimeName } from '../containers/runtime/options.ts';
 import { CONTAINERD, FILE_TOOL, FREE_SPACE, type OpenContext } from '../host/open.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
@@ -105,6 +105,7 @@ function register({ flags, paths, log }: Context): void {
       loggerPath: paths.logger,
       ociRuntime: flags.ociRuntime,
       cgroupParent: () => containerd.cgroupParent(),
+      apparmor: resolve(APPARMOR),
       hostGateway: flags.hostGateway,
       proxies: flags.proxies,
       defaults: flags.taskDefaults,

@@ -50,7 +50,7 @@ import { dockerDataRootSource } from './runtime/mounts/io/docker-data-root.ts';
 import { engineSocketSource } from './runtime/mounts/io/engine-socket.ts';
 import type { OciRuntimeName } from './runtime/options.ts';
 import { ContainerdRuntime, type RuntimeOptions } from './runtime/runtime.ts';
-import { hostConfinement } from './runtime/security/io/confinement.ts';
+import { ApparmorHost, isSelinuxEnforcing } from './runtime/security/io/confinement.ts';
 import type { ContainerConfig } from './runtime/types.ts';
 import { HostConnections } from './standalone/connections.ts';
 import { StandaloneContainers } from './standalone/containers.ts';
@@ -72,6 +72,7 @@ import { VolumeCopies } from './volume/io/volume-copies.ts';
 import { VolumePlugins } from './volume/io/volume-plugins.ts';
 import { MountedVolumes } from './volume/mounted-volumes.ts';
 
+export const APPARMOR = token<ApparmorHost>('Apparmor');
 export const CONTAINERD_PROCESS = token<ContainerdProcess>('ContainerdProcess');
 export const DISK = token<DiskMonitor>('Disk');
 export const EVENTS = token<EventBus>('Events');
@@ -311,6 +312,7 @@ function registerRuntime({ flags, paths, log }: Context): void {
       log: log.with({ part: 'log drivers' }),
     }),
   );
+  provide(APPARMOR, () => new ApparmorHost(log.with({ part: 'apparmor' })));
   provide(RUNTIME, () => {
     const containerd = resolve(CONTAINERD_PROCESS);
     return new ContainerdRuntime({
@@ -328,6 +330,7 @@ function registerRuntime({ flags, paths, log }: Context): void {
       sharedDirectories: [paths.volumes],
       volumes: resolve(MOUNTED_VOLUMES),
       defaults: flags.taskDefaults,
+      apparmor: resolve(APPARMOR),
       logFollower: resolve(LOG_FORWARDERS),
       keepLog: (container, directory) => resolve(KEPT_LOGS).keep(container, directory),
       dockerRoot: paths.stateDir,
@@ -391,6 +394,7 @@ function registerPlugins({ flags, paths, lifetime, log: daemonLog }: Context): v
       loggerPath: paths.logger,
       fileToolPath: paths.fileTool,
       bindSource: bindSourceOf(paths),
+      apparmor: resolve(APPARMOR),
       clock,
       log,
     });
@@ -560,9 +564,10 @@ function registerStandalone({ flags, paths, log }: Context): void {
   });
   provide(STANDALONE, () => {
     const runtime = resolve(RUNTIME);
-    // Read the host's cgroup limits and security modules only once. Reading them for each container would get slower
+    // Read the host's cgroup limits and SELinux mode only once. Reading them for each container would get slower
     // over time, because every running container adds mounts.
-    const facts = { limits: limitFacts(cgroupMounts()), confinement: hostConfinement() };
+    const limits = limitFacts(cgroupMounts());
+    const selinux = isSelinuxEnforcing();
     return new StandaloneContainers({
       runtime,
       lifecycle: resolve(LIFECYCLE),
@@ -578,7 +583,8 @@ function registerStandalone({ flags, paths, log }: Context): void {
         hostname: flags.hostname,
         gateway: flags.hostGateway,
         defaults: flags.taskDefaults,
-        ...facts,
+        limits,
+        confinement: { apparmor: resolve(APPARMOR).status(), selinux },
         ociRuntime: runtime.ociRuntime,
         ...(await hostNameFiles()),
       }),

@@ -63,6 +63,7 @@ import { networkEvent } from '../../agent/containers/events/network-events.ts';
 import { volumeEvent } from '../../agent/containers/events/volume-events.ts';
 import { ContainerFiles } from '../../agent/containers/files/container-files.ts';
 import { ManagedPlugins } from '../../agent/containers/plugins/io/managed-plugins.ts';
+import type { ApparmorStatus } from '../../agent/containers/runtime/security/apparmor.ts';
 import { BlobStore } from '../../agent/containers/shipped/io/blob-store.ts';
 import { StandaloneContainers } from '../../agent/containers/standalone/containers.ts';
 import { PendingOperationFiles } from '../../agent/containers/standalone/io/pending-operations.ts';
@@ -212,6 +213,7 @@ export class EngineHost {
   joinedNetworks: Network[] = [];
   clusterVolumePresence: ClusterVolumePresence = 'possible';
   volumeNameLookups = 0;
+  apparmor: ApparmorStatus = { isAvailable: false, warnings: [] };
   readonly events = new LocalEventBus(systemClock);
   readonly networks = fakeHostNetworks((change) => this.events.publish(networkEvent(change)));
   readonly builder = new FakeBuilder();
@@ -436,6 +438,7 @@ export class EngineHost {
         log: silentLog,
       }),
       host: { ...FACTS, ...facts, warnings: plainHostWarnings(tcpHosts) },
+      apparmor: () => this.apparmor,
       processes: processTable(),
       cdiDevices: () => ['nvidia.com/gpu=0'],
       ownMetrics: () => processMetrics('shoald'),

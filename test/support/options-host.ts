@@ -34,7 +34,7 @@ export const OPTIONS_HOST: OptionsHost = {
   resolvConf: 'nameserver 192.0.2.53\n',
   hosts: '127.0.0.1 localhost\n',
   limits: LIMIT_FACTS,
-  confinement: { apparmor: true, selinux: true },
+  confinement: { apparmor: { isAvailable: true, warnings: [] }, selinux: true },
   ociRuntime: 'crun',
   defaults: NO_TASK_DEFAULTS,
 };

@@ -16,6 +16,7 @@ import type { DiskMonitor } from '../../containers/disk/monitor.ts';
 import type { EventBus } from '../../containers/events/events.ts';
 import type { ContainerFiles } from '../../containers/files/container-files.ts';
 import type { ManagedPlugins } from '../../containers/plugins/io/managed-plugins.ts';
+import type { ApparmorStatus } from '../../containers/runtime/security/apparmor.ts';
 import type { PortLink, Runtime } from '../../containers/runtime/types.ts';
 import type { StandaloneContainers } from '../../containers/standalone/containers.ts';
 import type { Lifecycle } from '../../containers/standalone/lifecycle.ts';
@@ -78,6 +79,8 @@ export type EngineDeps = Readonly<{
   events: EventBus;
   disk: DiskMonitor;
   host: HostFacts;
+  /** Reports whether AppArmor confines new containers. This can change while the daemon runs. */
+  apparmor: () => ApparmorStatus;
   processes: ProcessTable;
   /** Returns metrics about the daemon's own resource usage. */
   ownMetrics: () => readonly Metric[];

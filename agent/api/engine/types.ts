@@ -403,8 +403,8 @@ export type HostFacts = Readonly<{
   logDriver: string;
   /** Whether IPv4 forwarding is enabled, or Shoal enables it for the first container that needs it. */
   forwardsIpv4: boolean;
-  /** Security features that apply to all containers, in addition to seccomp. */
-  confinement?: Readonly<{ apparmor: boolean; selinux: boolean; noNewPrivileges: boolean }>;
+  /** Security features that apply to all containers, in addition to seccomp and AppArmor. */
+  confinement?: Readonly<{ selinux: boolean; noNewPrivileges: boolean }>;
   containerdVersion: string;
   /** The OCI runtime, `crun` or `runc`. */
   ociRuntime: Readonly<{ name: string; version: string }>;

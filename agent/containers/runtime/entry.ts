@@ -2,7 +2,7 @@ import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Mount } from '../../../shared/gen/containerd/types.ts';
 import { INITIAL_STATUS, type StatusRecord, stoppedState } from './record.ts';
 import type { Attachment } from './streams/io/attachment.ts';
-import type { ContainerConfig, ContainerExit, ContainerState } from './types.ts';
+import type { Container, ContainerConfig, ContainerExit, ContainerState } from './types.ts';
 
 type Waiter = Readonly<{ resolve: (end: ContainerExit) => void; reject: (error: unknown) => void }>;
 
@@ -13,6 +13,8 @@ export class Entry {
   readonly cgroup: string;
   /** Containers with the same value share a shim. */
   shimGroup: string | undefined;
+  /** The AppArmor profile in the OCI spec that containerd stores. */
+  apparmorProfile: string | undefined;
   readonly serial = new Limiter(1);
   life: StatusRecord;
   state: ContainerState;
@@ -66,6 +68,12 @@ export class Entry {
   /** Whether the container was last seen running and no exit has been recorded since. */
   get unresolved(): boolean {
     return this.life.startedAtMs > 0 && this.life.finishedAtMs === 0;
+  }
+
+  /** Returns a copy that later changes of the container do not affect. */
+  toContainer(): Container {
+    const { config, state, apparmorProfile } = this;
+    return { config, state, ...(apparmorProfile !== undefined && { apparmorProfile }) };
   }
 
   markStarted(pid: number, startedAtMs: number, paused = false): void {

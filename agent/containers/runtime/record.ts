@@ -2,6 +2,7 @@ import { parseJson } from '../../../shared/json/fields.ts';
 import { isBoolean, isNumber, isString, objectWith, optional } from '../../../shared/json/shape.ts';
 import { TASK_ID_LABEL } from '../../../shared/labels/names.ts';
 import { cgroupPath } from './cgroups/cgroup-location.ts';
+import type { OciSpec } from './spec/oci.ts';
 import type { ContainerConfig, ContainerMount, ContainerState } from './types.ts';
 
 /** Name of the extension in containerd's container record that stores the `ContainerConfig`. */
@@ -92,6 +93,21 @@ export function cgroupIn(spec: Uint8Array | undefined): string | undefined {
   const value = text.toString('utf8', at + CGROUP_KEY.length, at + 4_096);
   const [, path] = /^"([^"\\]*)"/.exec(value) ?? [];
   return path === undefined ? undefined : cgroupPath(path);
+}
+
+const APPARMOR_SCHEMA = objectWith({ process: objectWith({ apparmorProfile: isString }) });
+
+/**
+ * Returns the AppArmor profile from an OCI spec written by `buildSpec`. It parses only the fields before `root`, which
+ * include `process`. The separator cannot occur inside a JSON string, because quotes are escaped there.
+ */
+export function apparmorProfileIn(spec: Uint8Array | undefined): string | undefined {
+  const text = Buffer.from(spec ?? []);
+  const end = text.indexOf(',"root":{');
+  const head = end < 0 ? undefined : parseJson(`${text.toString('utf8', 0, end)}}`);
+  return APPARMOR_SCHEMA(head)
+    ? (head as Pick<OciSpec, 'process'>).process.apparmorProfile
+    : undefined;
 }
 
 const STATUS_SCHEMA = objectWith({

@@ -126,6 +126,8 @@ export type RuntimeOptions = Readonly<{
    */
   shimGroup?: (config: ContainerConfig) => string | undefined;
   defaults?: ContainerDefaults;
+  /** Provides the default AppArmor profile. Defaults to an instance that only this runtime uses. */
+  apparmor?: ApparmorHost;
   clock: Clock;
   log: Log;
 }>;
@@ -189,7 +191,7 @@ export class ContainerdRuntime implements Runtime {
     this.#imageMounts = new ImageMounts(client, snapshotter, `${runDir}/images`);
     this.#specBuilder = new SpecBuilder({
       host: this.#host,
-      apparmor: new ApparmorHost(options.log),
+      apparmor: options.apparmor ?? new ApparmorHost(options.log),
       folders: this.#directories,
       users,
       fileTool,
@@ -321,6 +323,7 @@ export class ContainerdRuntime implements Runtime {
         this.#directories.create(config, files);
         const spec = await this.#specBuilder.build(entry, bound, processOf, signal);
         entry.mounts = await this.#store.create(config, spec, this.#streams.runtimeFor(config));
+        entry.apparmorProfile = spec.process.apparmorProfile;
         await this.#volumeContents.populate(entry.mounts, config.mounts, signal);
         if (survivesReboot(config)) {
           await Promise.all([
@@ -404,12 +407,11 @@ export class ContainerdRuntime implements Runtime {
   }
 
   async list(): Promise<readonly Container[]> {
-    return this.#table.all().map(({ config, state }) => ({ config, state }));
+    return this.#table.all().map((entry) => entry.toContainer());
   }
 
   async get(id: string): Promise<Container | undefined> {
-    const entry = this.#table.get(id);
-    return entry && { config: entry.config, state: entry.state };
+    return this.#table.get(id)?.toContainer();
   }
 
   async wait(id: string, signal: AbortSignal): Promise<ContainerExit> {

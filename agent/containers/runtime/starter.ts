@@ -117,6 +117,7 @@ export class Starter {
       const bound = this.#deps.withBoundSources({ ...config, mounts: held.mounts });
       const spec = await this.#deps.specifier.build(entry, bound, processOf, signal);
       await this.#deps.store.configure(config, spec);
+      entry.apparmorProfile = spec.process.apparmorProfile;
       return held.release;
     } catch (error) {
       await held.release();

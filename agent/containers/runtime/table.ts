@@ -222,7 +222,10 @@ export class ContainerTable {
       if (known === undefined && !first && !(await store.exists(id))) continue;
       const { config, cgroup = this.#options.cgroupOf(id) } = record;
       const entry = known ?? new Entry(config, this.#options.folders.readStatus(config), cgroup);
-      if (known === undefined) this.add(entry);
+      if (known === undefined) {
+        entry.apparmorProfile = record.apparmorProfile;
+        this.add(entry);
+      }
       const { busy } = entry.serial;
       const queued = this.#enqueue(entry, async () => {
         const listed = tasks.get(id);

@@ -288,7 +288,12 @@ export interface LogFollower {
   release(id: string): Promise<void>;
 }
 
-export type Container = Readonly<{ config: ContainerConfig; state: ContainerState }>;
+export type Container = Readonly<{
+  config: ContainerConfig;
+  state: ContainerState;
+  /** The AppArmor profile in the container's OCI spec, which is the profile of its current or last run. */
+  apparmorProfile?: string | undefined;
+}>;
 
 export type RuntimeEvent =
   /** An exit event. It includes the configuration, because the container may be removed before the event is read. */

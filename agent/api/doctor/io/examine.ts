@@ -54,6 +54,7 @@ export type ExamineDeps = Readonly<{
   inboundProblem: (signal: AbortSignal) => Promise<string | undefined> | undefined;
   meshPeers: () => Promise<readonly MeshPeerStatus[]> | undefined;
   networks: Readonly<{ warnings: readonly string[] }>;
+  apparmorWarnings: () => readonly string[];
   /** Lists the objects of the whole cluster. Resolves to undefined if this host is not a manager. */
   objects: (signal: AbortSignal) => Promise<ClusterObjects | undefined>;
   identity: () => Promise<TlsIdentity | undefined>;
@@ -96,7 +97,7 @@ export async function examineHost(deps: ExamineDeps, signal: AbortSignal): Promi
     outdatedProcesses: outdatedProcesses(deps.processPaths),
     disk,
     isClockSynchronized: isSynchronized,
-    warnings: [...warnings, ...deps.networks.warnings, ...failures],
+    warnings: [...warnings, ...deps.networks.warnings, ...deps.apparmorWarnings(), ...failures],
     cluster,
     network,
     flows,

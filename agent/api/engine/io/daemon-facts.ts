@@ -1,7 +1,7 @@
 import { SHOAL_VERSION } from '../../../../shared/version.ts';
 import { cgroupMounts } from '../../../containers/runtime/cgroups/io/cgroup-files.ts';
 import { hostLimits } from '../../../containers/runtime/io/host.ts';
-import { hostConfinement } from '../../../containers/runtime/security/io/confinement.ts';
+import { isSelinuxEnforcing } from '../../../containers/runtime/security/io/confinement.ts';
 import { isForwarding } from '../../../network/kernel/io/forwarding.ts';
 import type { AgentFlags } from '../../../settings/flags.ts';
 import { plainHostWarnings } from '../../../settings/tcp-host.ts';
@@ -26,7 +26,7 @@ export async function daemonFacts(
       proxies: flags.proxies,
     },
     confinement: {
-      ...hostConfinement(),
+      selinux: isSelinuxEnforcing(),
       noNewPrivileges: flags.taskDefaults.noNewPrivileges ?? false,
     },
     logDriver: flags.taskDefaults.logDriver,

@@ -1,6 +1,5 @@
 import { humanDuration } from '../../../../shared/docker/duration.ts';
 import type { HealthView } from '../../../containers/common/health-store.ts';
-import { APPARMOR_PROFILE } from '../../../containers/runtime/security/apparmor.ts';
 import type { ContainerConfig, ContainerState } from '../../../containers/runtime/types.ts';
 import type { ImageConfig } from '../../../image/types.ts';
 import type { Call } from '../../http/http.ts';
@@ -107,7 +106,8 @@ export type ContainerFacts = Readonly<{
   /** Name of this host's OCI runtime. */
   ociRuntime?: string;
   cgroupVersion?: HostFacts['cgroupVersion'];
-  hasApparmor?: boolean | undefined;
+  /** The AppArmor profile of the container's current or last run. */
+  apparmorProfile?: string | undefined;
   version?: Pick<Call, 'api' | 'hasVersion'>;
 }>;
 
@@ -121,7 +121,7 @@ export function containerJson(
     execIds = [],
     ociRuntime = 'runc',
     cgroupVersion = 2,
-    hasApparmor = false,
+    apparmorProfile = '',
     version = { api: MAX_MINOR, hasVersion: true },
   }: ContainerFacts = {},
 ) {
@@ -130,7 +130,6 @@ export function containerJson(
   const macAddress = requestedMacAddress(config);
   const isRestarting = state.status === 'restarting';
   const hasStarted = state.startedAtMs > 0;
-  const defaultProfile = config.security?.privileged ? 'unconfined' : APPARMOR_PROFILE;
   const file = (name: string) => folder && `${folder}/${name}`;
   return {
     Id: config.id,
@@ -163,7 +162,8 @@ export function containerJson(
     Platform: 'linux',
     MountLabel: '',
     ProcessLabel: '',
-    AppArmorProfile: config.security?.apparmor || (hasApparmor && hasStarted ? defaultProfile : ''),
+    // As in Docker, the field shows the requested profile until the first start.
+    AppArmorProfile: hasStarted ? apparmorProfile : (config.security?.apparmor ?? ''),
     ExecIDs: execIds.length > 0 ? execIds : null,
     HostConfig: shownHostConfig(config, ociRuntime, cgroupVersion, hasStarted),
     GraphDriver: { Name: 'overlayfs', Data: null },

@@ -196,7 +196,7 @@ async function inspect(deps: Deps, execs: ExecTable, call: Call): Promise<Reply>
       execIds: container.state.pid > 0 ? execs.unfinished(container.config.id) : [],
       ociRuntime: deps.host.ociRuntime.name,
       cgroupVersion: deps.host.cgroupVersion,
-      hasApparmor: deps.host.confinement?.apparmor,
+      apparmorProfile: container.apparmorProfile,
       version: call,
     }),
     ...(isTrue(call.query.get('size')) &&

@@ -33,6 +33,7 @@ type Deps = Pick<
   | 'cdiDevices'
   | 'clock'
   | 'disk'
+  | 'apparmor'
   | 'host'
   | 'images'
   | 'membership'
@@ -122,8 +123,10 @@ async function infoJson(deps: Deps, call: Call) {
     return [];
   };
   const localStatus = membership.localStatus();
+  const apparmor = deps.apparmor();
   const found = [
     ...host.warnings,
+    ...apparmor.warnings,
     ...localStatus.warnings,
     ...networks.warnings,
     ...deps.disk.warnings(),
@@ -206,7 +209,7 @@ async function infoJson(deps: Deps, call: Call) {
     RuncCommit: commit(host.ociRuntime.version),
     InitCommit: commit(''),
     SecurityOptions: [
-      ...(host.confinement?.apparmor ? ['name=apparmor'] : []),
+      ...(apparmor.isAvailable ? ['name=apparmor'] : []),
       'name=seccomp,profile=builtin',
       ...(host.confinement?.selinux ? ['name=selinux'] : []),
       ...(host.cgroupVersion === 2 ? ['name=cgroupns'] : []),

@@ -8,6 +8,7 @@ import type { ProxySettings } from '../../../../shared/model/network/http-proxy.
 import type { Random } from '../../../../shared/random.ts';
 import { StoppedRoots } from '../../../containers/runtime/mounts/io/container-root.ts';
 import type { OciRuntimeName } from '../../../containers/runtime/options.ts';
+import type { ApparmorHost } from '../../../containers/runtime/security/io/confinement.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import type { FreeSpace } from '../../../host/disk/free-space.ts';
 import { FileTool } from '../../../host/file-tool/io/file-tool.ts';
@@ -46,6 +47,7 @@ export type BuilderOptions = Readonly<{
   loggerPath: string;
   ociRuntime?: OciRuntimeName;
   cgroupParent: () => string;
+  apparmor?: ApparmorHost;
   hostGateway: string;
   proxies: ProxySettings;
   defaults: StepRuntimeOptions['defaults'];

@@ -47,6 +47,8 @@ export type StepRuntimeOptions = Readonly<{
   loggerPath: string;
   ociRuntime?: OciRuntimeName;
   cgroupParent: () => string;
+  /** Provides the default AppArmor profile. Defaults to an instance that only this runtime uses. */
+  apparmor?: ApparmorHost;
   networks: Pick<HostNetworks, 'attach' | 'detach'>;
   /** The address for `host-gateway`. If empty, the gateway address of the container's network is used. */
   hostGateway: string;
@@ -344,7 +346,7 @@ export class StepRuntime {
     const mounts = cgroupMounts();
     this.#host = {
       facts: hostFacts(mounts, { selinux: selinuxHost(log), log }),
-      apparmor: new ApparmorHost(log),
+      apparmor: this.#options.apparmor ?? new ApparmorHost(log),
       ociRuntime: chooseOciRuntime(this.#options.ociRuntime, join(stateDir, 'bin'), loggerPath),
       filters: new CompiledFilters(process.arch),
     };

@@ -1,6 +1,13 @@
 /** Docker's name for the default AppArmor profile. Operators' tools and policies refer to this name. */
 export const APPARMOR_PROFILE = 'docker-default';
 
+export type ApparmorStatus = Readonly<{
+  /** Whether AppArmor is enabled and the default profile is loaded. Otherwise, no profile is applied to new containers. */
+  isAvailable: boolean;
+  /** Contains a warning if AppArmor is enabled but the default profile cannot be loaded. */
+  warnings: readonly string[];
+}>;
+
 /**
  * Returns the default AppArmor profile for containers, which is equivalent to Docker's. It allows whatever the
  * container's namespaces and capabilities allow, except mounting, writing kernel settings, and accessing the kernel's

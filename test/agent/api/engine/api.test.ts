@@ -449,6 +449,19 @@ test('info lists cgroup namespaces as a security option only on cgroup v2', asyn
   t.deepEqual(await optionsOn(2), ['name=seccomp,profile=builtin', 'name=cgroupns']);
 });
 
+test('info lists AppArmor only while it confines new containers', async (t) => {
+  const host = await EngineHost.start();
+  t.teardown(() => host.close());
+  const info = async () => (await httpJson(host.socketPath, 'GET', '/info')).json;
+  host.apparmor = { isAvailable: true, warnings: [] };
+  t.like(await info(), { SecurityOptions: ['name=apparmor'], Warnings: null });
+  host.apparmor = { isAvailable: false, warnings: ['the profile cannot be loaded'] };
+  t.like(await info(), {
+    SecurityOptions: ['name=seccomp,profile=builtin'],
+    Warnings: ['WARNING: the profile cannot be loaded'],
+  });
+});
+
 test("init and join forward the client's options", async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());

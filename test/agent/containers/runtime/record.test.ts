@@ -1,5 +1,6 @@
 import test from 'ava';
 import {
+  apparmorProfileIn,
   cgroupIn,
   decodeConfig,
   decodeStatus,
@@ -8,7 +9,9 @@ import {
   startFailureCode,
   stoppedState,
 } from '../../../../agent/containers/runtime/record.ts';
+import { ociJson } from '../../../../agent/containers/runtime/spec/oci.ts';
 import { containerConfig } from '../../../support/container-config.ts';
+import { specOf } from '../../../support/spec.ts';
 
 test('a container configuration round-trips through storage, and foreign records are ignored', (t) => {
   const config = containerConfig('true', { env: ['A=ä'] });
@@ -59,4 +62,21 @@ test('a failed start has the exit code that a shell would return', (t) => {
   t.is(startFailureCode('exec: "/x": permission denied'), 126);
   t.is(startFailureCode('something else'), 128);
   t.is(startFailureCode('something else', 126), 126);
+});
+
+test('the AppArmor profile is read from the process of a stored spec', (t) => {
+  const stored = (...args: Parameters<typeof specOf>) =>
+    apparmorProfileIn(Buffer.from(ociJson(specOf(...args))));
+  const host = { apparmorProfile: 'docker-default' };
+  const misleading = {
+    env: ['A=,"root":{', 'B="apparmorProfile":"env"'],
+    annotations: { apparmorProfile: 'annotation' },
+  };
+  t.is(stored(misleading, host), 'docker-default');
+  t.is(stored(misleading), undefined);
+  t.is(stored({ security: { privileged: true } }, host), 'unconfined');
+  t.is(stored({ security: { apparmor: 'my "own"' } }, host), 'my "own"');
+  t.is(stored({ security: { apparmor: 'mine' } }), undefined);
+  t.is(apparmorProfileIn(undefined), undefined);
+  t.is(apparmorProfileIn(Buffer.from('damaged,"root":{')), undefined);
 });

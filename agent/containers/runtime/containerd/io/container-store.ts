@@ -15,6 +15,7 @@ import type { FileTool } from '../../../../host/file-tool/io/file-tool.ts';
 import { isSlice } from '../../cgroups/cgroup-location.ts';
 import { isMarked, markRoot } from '../../mounts/io/root-marker.ts';
 import {
+  apparmorProfileIn,
   CONFIG_EXTENSION,
   CONFIG_TYPE,
   cgroupIn,
@@ -62,8 +63,12 @@ export type TaskStreams = Readonly<{
   stdin: string;
 }>;
 
-/** A Shoal container and its cgroup path, if the stored spec has one. */
-export type StoredContainer = Readonly<{ config: ContainerConfig; cgroup: string | undefined }>;
+/** A Shoal container and its cgroup path and AppArmor profile, if the stored spec has them. */
+export type StoredContainer = Readonly<{
+  config: ContainerConfig;
+  cgroup: string | undefined;
+  apparmorProfile: string | undefined;
+}>;
 
 /** A thin wrapper around containerd's container, snapshot and task APIs. */
 export class ContainerStore {
@@ -283,7 +288,14 @@ export class ContainerStore {
       if (container === undefined) continue;
       const { id, extensions, spec } = container;
       const config = decodeConfig(extensions[CONFIG_EXTENSION]?.value);
-      records.set(id, config && { config, cgroup: cgroupIn(spec?.value) });
+      records.set(
+        id,
+        config && {
+          config,
+          cgroup: cgroupIn(spec?.value),
+          apparmorProfile: apparmorProfileIn(spec?.value),
+        },
+      );
     }
     return records;
   }

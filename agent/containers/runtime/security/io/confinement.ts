@@ -2,31 +2,51 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { messageOf } from '../../../../../shared/errors.ts';
 import { runCheckedSync } from '../../../../../shared/io/run-program.ts';
 import type { Log } from '../../../../../shared/log.ts';
-import { APPARMOR_PROFILE, apparmorProfile } from '../apparmor.ts';
+import { APPARMOR_PROFILE, type ApparmorStatus, apparmorProfile } from '../apparmor.ts';
 import { type SelinuxContexts, selinuxContexts } from '../selinux.ts';
 
 const LOADED_PROFILES = '/sys/kernel/security/apparmor/profiles';
+const REMEDY =
+  'install the apparmor package, mount securityfs on /sys/kernel/security, and restart shoald';
 const PATH = `${process.env.PATH}:/usr/sbin:/sbin`;
 
-/** Reports whether AppArmor is enabled and whether SELinux is enforcing. */
-export function hostConfinement(): { apparmor: boolean; selinux: boolean } {
-  return {
-    apparmor: readOr('/sys/module/apparmor/parameters/enabled').startsWith('Y'),
-    selinux: readOr('/sys/fs/selinux/enforce') === '1',
-  };
+/** Reports whether SELinux is enforcing. */
+export function isSelinuxEnforcing(): boolean {
+  return readOr('/sys/fs/selinux/enforce') === '1';
 }
+
+/** The host's AppArmor module and tools. */
+export type ApparmorSystem = Readonly<{
+  isEnabled: () => boolean;
+  /** Reports whether the administrator provides the default profile in /etc/apparmor.d. */
+  hasCustomProfile: () => boolean;
+  isProfileLoaded: () => boolean;
+  loadProfile: () => void;
+}>;
+
+const LINUX_APPARMOR: ApparmorSystem = {
+  isEnabled: () => readOr('/sys/module/apparmor/parameters/enabled').startsWith('Y'),
+  hasCustomProfile: () => existsSync(`/etc/apparmor.d/${APPARMOR_PROFILE}`),
+  isProfileLoaded: () => `\n${readOr(LOADED_PROFILES)}`.includes(`\n${APPARMOR_PROFILE} (`),
+  loadProfile,
+};
 
 /**
  * Provides the default AppArmor profile. If AppArmor is enabled but the profile cannot be loaded, this is logged once.
+ * A daemon has one instance, so that its reports apply to containers, plugins and build steps alike.
  */
 export class ApparmorHost {
   readonly #log: Log;
-  readonly #isOn = hostConfinement().apparmor;
-  #failed = false;
-  #isCurrent = existsSync(`/etc/apparmor.d/${APPARMOR_PROFILE}`);
+  readonly #system: ApparmorSystem;
+  readonly #isEnabled: boolean;
+  #isCurrent: boolean;
+  #warning: string | undefined;
 
-  constructor(log: Log) {
+  constructor(log: Log, system = LINUX_APPARMOR) {
     this.#log = log;
+    this.#system = system;
+    this.#isEnabled = system.isEnabled();
+    this.#isCurrent = system.hasCustomProfile();
   }
 
   /**
@@ -35,25 +55,32 @@ export class ApparmorHost {
    * /etc/apparmor.d.
    */
   profile(): string | undefined {
-    if (!this.#isOn || this.#failed) return undefined;
-    const isLoaded = `\n${readOr(LOADED_PROFILES)}`.includes(`\n${APPARMOR_PROFILE} (`);
+    if (!this.#isEnabled || this.#warning !== undefined) return undefined;
+    const isLoaded = this.#system.isProfileLoaded();
     if (isLoaded && this.#isCurrent) return APPARMOR_PROFILE;
     this.#isCurrent = true;
     try {
-      loadProfile();
+      this.#system.loadProfile();
       return APPARMOR_PROFILE;
     } catch (error) {
       if (isLoaded) {
         this.#log.warn('cannot update the AppArmor profile', { error: messageOf(error) });
         return APPARMOR_PROFILE;
       }
-      this.#failed = true;
+      const cause = messageOf(error).replace(/\s+/g, ' ').trim();
+      this.#warning = `new containers and build steps run without AppArmor, because the profile ${APPARMOR_PROFILE} cannot be loaded (${cause}): ${REMEDY}`;
       this.#log.warn('failed to load the AppArmor profile, containers will run without AppArmor', {
-        error: messageOf(error),
-        remedy: 'install the apparmor package, then restart shoald',
+        error: cause,
+        remedy: REMEDY,
       });
       return undefined;
     }
+  }
+
+  /** Reports whether AppArmor would confine a container that starts now. Like `profile`, it loads the profile if necessary. */
+  status(): ApparmorStatus {
+    const isAvailable = this.profile() !== undefined;
+    return { isAvailable, warnings: this.#warning === undefined ? [] : [this.#warning] };
   }
 }
 
@@ -73,7 +100,7 @@ function loadProfile(): void {
 
 /** Returns the base contexts for containers if SELinux is enforcing and its policy defines them. */
 export function selinuxHost(log: Log): SelinuxContexts | undefined {
-  if (!hostConfinement().selinux) return undefined;
+  if (!isSelinuxEnforcing()) return undefined;
   const policy = /^SELINUXTYPE=(\S+)/m.exec(readOr('/etc/selinux/config'))?.[1] ?? 'targeted';
   const contexts = selinuxContexts(readOr(`/etc/selinux/${policy}/contexts/lxc_contexts`));
   try {

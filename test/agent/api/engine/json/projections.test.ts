@@ -488,11 +488,11 @@ test('external CAs are returned as the client sent them', (t) => {
 });
 
 test('inspect shows the defaults of a host with cgroup v2 and AppArmor as Docker does', (t) => {
-  const shown = (state: Parameters<typeof containerJson>[0]['state'], security = {}) =>
+  const shown = (state: Parameters<typeof containerJson>[0]['state']) =>
     wire(
-      containerJson({ config: containerConfig('sleep 1', { security }), state }, undefined, {
+      containerJson({ config: containerConfig('sleep 1'), state }, undefined, {
         cgroupVersion: 2,
-        hasApparmor: true,
+        apparmorProfile: 'docker-default',
       }),
     );
   t.like(shown(RUNNING), {
@@ -503,6 +503,14 @@ test('inspect shows the defaults of a host with cgroup v2 and AppArmor as Docker
     AppArmorProfile: '',
     HostConfig: { OomKillDisable: false },
   });
-  t.like(shown(RUNNING, { privileged: true }), { AppArmorProfile: 'unconfined' });
-  t.like(shown(RUNNING, { apparmor: 'mine' }), { AppArmorProfile: 'mine' });
+});
+
+test('inspect shows the requested AppArmor profile only until the first start', (t) => {
+  const config = containerConfig('sleep 1', { security: { apparmor: 'mine' } });
+  const shown = (startedAtMs: number, apparmorProfile?: string) =>
+    containerJson({ config, state: { ...RUNNING, startedAtMs } }, undefined, { apparmorProfile })
+      .AppArmorProfile;
+  t.is(shown(0), 'mine');
+  t.is(shown(1, 'mine'), 'mine');
+  t.is(shown(1), '');
 });

@@ -323,13 +323,21 @@ test('with systemd cgroups, a container is placed in a slice', async (t) => {
 test('options that have no effect on this host give a warning', async (t) => {
   const { warnings } = await planned(
     '--security-opt apparmor=mine --security-opt label=type:t --log-driver fluentd --log-opt fluentd-retry-wait=1s --log-opt tag=x',
-    { confinement: { apparmor: false, selinux: false } },
+    { confinement: { apparmor: { isAvailable: false, warnings: [] }, selinux: false } },
   );
   t.deepEqual(warnings, [
     'The log option "fluentd-retry-wait" has no effect: logs are always buffered on this host until they are delivered.',
     'The AppArmor profile "mine" has no effect: AppArmor is disabled on this host.',
     'The SELinux label "type:t" has no effect: SELinux is disabled on this host.',
   ]);
+});
+
+test('an AppArmor profile gives a warning if the default profile cannot be loaded', async (t) => {
+  const apparmor = { isAvailable: false, warnings: ['the parser is missing'] };
+  const { warnings } = await planned('--security-opt apparmor=mine', {
+    confinement: { apparmor, selinux: false },
+  });
+  t.deepEqual(warnings, ['The AppArmor profile "mine" has no effect: the parser is missing.']);
 });
 
 test('an unknown network driver option is kept with a warning', async (t) => {
