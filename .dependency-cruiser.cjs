@@ -12,6 +12,8 @@ const subsystems = {
     'operations',
     'nodes',
     'api',
+    'problems',
+    'autoscaler',
     'integrations',
     'scheduling',
     'safety',

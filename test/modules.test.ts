@@ -8,8 +8,9 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const IMPORT = /\b(?:from |import\(\s*|import )'(\.{1,2}\/[^']+)'/g;
 /** Directories that belong to their parent's module. The image store and its peers call each other. */
 const PART_OF_PARENT = ['agent/image/peers'];
-/** The directories whose subdirectories are modules. The last three subsystems of the manager are one module each. */
-const DIVIDED = /^(agent|shared\/model|manager(?!\/(model|store|raft)\/))\//;
+/** The directories whose subdirectories are modules. Four subsystems of the manager are one module each. */
+const DIVIDED =
+  /^(agent|shared\/(model|project)|manager(?!\/(autoscaler|problems|store|raft)\/))\//;
 
 type Graph = Map<string, Set<string>>;
 type ModuleOf = (file: string) => string;
@@ -28,7 +29,7 @@ function directoryOf(file: string, depth: number): string {
 /** Returns a file's top-level module, such as `cli/stack` or the subsystem `agent/network`. */
 const topModuleOf: ModuleOf = (file) => directoryOf(file, 2);
 
-/** Like `topModuleOf`, but divides the daemons' subsystems and `shared/model`, as in `agent/network/dns`. */
+/** Like `topModuleOf`, but divides the daemons' subsystems, `shared/model` and `shared/project`, as in `agent/network/dns`. */
 const innerModuleOf: ModuleOf = (file) => {
   const module = directoryOf(file, DIVIDED.test(file) ? 3 : 2);
   return PART_OF_PARENT.includes(module) ? dirname(module) : module;
@@ -90,6 +91,8 @@ for (const [a, b, isCycle] of [
   ['agent/api/engine', 'agent/api/buildkit', true],
   ['agent/image', 'agent/image/trust', true],
   ['shared/model/service', 'shared/model/network', true],
+  ['shared/project/plan', 'shared/project/compose', true],
+  ['manager/model/volumes', 'manager/model/routes', true],
   ['cli/stack', 'cli/service', true],
   ['shared/io', 'shared/async', true],
   ['agent/api/engine', 'agent/api/engine/routes', false],

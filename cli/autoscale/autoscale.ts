@@ -1,8 +1,8 @@
-import { Entry, PlaceError } from '../../shared/compose/reader.ts';
-import { labelsOfCompose, settingsOfTree } from '../../shared/compose/x-autoscale.ts';
-import { canaryLabels } from '../../shared/compose/x-canary.ts';
-import { httpLabels } from '../../shared/compose/x-http.ts';
 import type { AutoscalingJson } from '../../shared/docker/api/extensions.ts';
+import { Entry, PlaceError } from '../../shared/project/compose/reader.ts';
+import { labelsOfCompose, settingsOfTree } from '../../shared/project/compose/x-autoscale.ts';
+import { canaryLabels } from '../../shared/project/compose/x-canary.ts';
+import { httpLabels } from '../../shared/project/compose/x-http.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { yamlFile, yamlText } from '../files/io/yaml-file.ts';
 import { type AutoscaleFlags, settingsChange } from './autoscale-flags.ts';

@@ -1,6 +1,6 @@
-import { creationRefusal } from '../../shared/compose/check-steps.ts';
 import type { NetworkJson } from '../../shared/docker/api/engine.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
+import { creationRefusal } from '../../shared/project/plan/check-steps.ts';
 import { serviceExplain } from '../autoscale/autoscale.ts';
 import {
   BUILD_FLAGS,

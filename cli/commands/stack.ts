@@ -1,10 +1,10 @@
-import { removeStack } from '../../shared/compose/apply.ts';
-import { MAX_EXPIRY_MS, noteOf } from '../../shared/deploy/limits.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { completions } from '../../shared/model/jobs/completions.ts';
 import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
+import { MAX_EXPIRY_MS, noteOf } from '../../shared/project/deploy/limits.ts';
+import { removeStack } from '../../shared/project/plan/apply.ts';
 import { BUILD_ON_FLAG, parseBuildPlace } from '../build/build-options.ts';
 import { serviceBuilder } from '../build/io/service-builder.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';

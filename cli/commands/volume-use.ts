@@ -1,5 +1,5 @@
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
-import { changeLocation, readLocations } from '../../shared/stack/volume-locations.ts';
+import { changeLocation, readLocations } from '../../shared/project/stack/volume-locations.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { hostnameOf } from '../output/hostname.ts';

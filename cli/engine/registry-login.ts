@@ -1,5 +1,5 @@
-import { isTree } from '../../shared/compose/reader.ts';
 import { DEFAULT_DOMAIN, qualifyReference } from '../../shared/docker/reference.ts';
+import { isTree } from '../../shared/project/compose/reader.ts';
 
 const DOCKER_HUB = 'https://index.docker.io/v1/';
 

@@ -1,5 +1,5 @@
 // Converts files between Windows and containers.
-import { mountPathOf, withSlashes } from '../../shared/compose/paths.ts';
+import { mountPathOf, withSlashes } from '../../shared/project/compose/paths.ts';
 
 /**
  * Returns the mode that a file from Windows gets in a container. Windows has no executable bit and reports all files as

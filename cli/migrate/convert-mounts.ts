@@ -1,6 +1,6 @@
-import { absolutePath } from '../../shared/compose/paths.ts';
 import type { ContainerInspectJson } from '../../shared/docker/api/container.ts';
 import type { MountJson } from '../../shared/docker/api/service-spec.ts';
+import { absolutePath } from '../../shared/project/compose/paths.ts';
 
 /** Returns a mount target in the form in which inspect lists it, without a trailing slash. */
 export const cleanTarget = (target = ''): string => absolutePath('/', target);

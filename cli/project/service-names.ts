@@ -1,7 +1,8 @@
 // Converts between the name of a service in the cluster, such as `shop_web`, and its name in the Compose file.
-import { validServiceKey } from '../../shared/compose/service-keys.ts';
+
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { validServiceKey } from '../../shared/project/compose/service-keys.ts';
 
 type Named = Pick<ServiceJson, 'Spec'>;
 

@@ -1,6 +1,6 @@
-import { ALL_COMPOSE } from '../../shared/compose/meaning.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { usersOfBuilds, withBuiltImages } from '../../shared/stack/built-images.ts';
+import { ALL_COMPOSE } from '../../shared/project/compose/meaning.ts';
+import { usersOfBuilds, withBuiltImages } from '../../shared/project/stack/built-images.ts';
 import type { Output } from '../autoscale/autoscale.ts';
 import type { BuildPlace } from '../build/build-options.ts';
 import { checkBuild } from '../build/io/build-files.ts';

@@ -1,4 +1,3 @@
-import type { FileBody } from '../../shared/compose/plan.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import {
   EVENT_SINK_LABEL,
@@ -8,7 +7,8 @@ import {
   VERSION_OF_LABEL,
 } from '../../shared/labels/names.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import type { FileVersion } from '../../shared/stack/file-version.ts';
+import type { FileBody } from '../../shared/project/plan/plan.ts';
+import type { FileVersion } from '../../shared/project/stack/file-version.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { repeat, updateOnce } from '../follow/io/repeat.ts';
 

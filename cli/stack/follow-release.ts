@@ -1,9 +1,9 @@
 // Shows the progress of a release that the leader executes.
 
-import { stackPath } from '../../shared/compose/release.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { TaskJson } from '../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { stackPath } from '../../shared/project/plan/release.ts';
 import { printable } from '../../shared/text/text.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { follow, type Operation, type Poll } from '../follow/io/follow.ts';

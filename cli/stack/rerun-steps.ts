@@ -1,11 +1,11 @@
-import type { Step } from '../../shared/compose/plan.ts';
-import type { Stack } from '../../shared/compose/stack.ts';
-import { serviceState } from '../../shared/deploy/service-state.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
 import { finishesOnSuccess } from '../../shared/model/service/lifecycle.ts';
 import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
+import type { Stack } from '../../shared/project/compose/stack.ts';
+import { serviceState } from '../../shared/project/deploy/service-state.ts';
+import type { Step } from '../../shared/project/plan/plan.ts';
 import type { Engine } from '../engine/io/engine.ts';
 
 type Change = (spec: ServiceSpecJson) => ServiceSpecJson;

@@ -1,10 +1,10 @@
 // Keeps the secrets of shipped files in step with the services, and uploads their blobs.
 
-import type { Step } from '../../shared/compose/plan.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { SHIPPED_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
-import { type Shipment, shipmentCreations } from '../../shared/stack/shipments.ts';
+import type { Step } from '../../shared/project/plan/plan.ts';
+import { type Shipment, shipmentCreations } from '../../shared/project/stack/shipments.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';

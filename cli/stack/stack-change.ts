@@ -1,15 +1,3 @@
-import { type FoundImage, findImage, withFoundImage } from '../../shared/compose/apply.ts';
-import { noteText } from '../../shared/compose/check.ts';
-import { clusterFeatures } from '../../shared/compose/check-steps.ts';
-import { type DifferenceLine, differenceOf } from '../../shared/compose/io/difference.ts';
-import { loadCompose } from '../../shared/compose/load.ts';
-import { ALL_COMPOSE, deployedMeanings, type MeaningOf } from '../../shared/compose/meaning.ts';
-import { nodeOf } from '../../shared/compose/node.ts';
-import { planOf, recordingMeaning, type Step } from '../../shared/compose/plan.ts';
-import { clusterVolumesIn, planVolumes, withVolumes } from '../../shared/compose/plan-volumes.ts';
-import { PlaceError } from '../../shared/compose/reader.ts';
-import { type Need, readStack, type Stack } from '../../shared/compose/stack.ts';
-import { writeStack } from '../../shared/compose/write-stack.ts';
 import type { ClusterVolumeBody } from '../../shared/docker/api/cluster-volume.ts';
 import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
 import type { StackSourceJson } from '../../shared/docker/api/release.ts';
@@ -23,17 +11,41 @@ import { routeAddresses, routeErrors, routesOf } from '../../shared/model/http/r
 import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
 import { rolloutErrors } from '../../shared/model/service/rollout-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
-import { defaultImageName, staleImageNotes } from '../../shared/stack/built-images.ts';
-import type { Project } from '../../shared/stack/client.ts';
-import { StackConverter } from '../../shared/stack/converter.ts';
-import { desiredFiles, namesOfFiles, withFileVersions } from '../../shared/stack/desired-files.ts';
-import { existingNetworkNotes } from '../../shared/stack/existing-networks.ts';
-import { type DesiredFile, fileVersion } from '../../shared/stack/file-version.ts';
-import { withLiveSettings } from '../../shared/stack/live-settings.ts';
-import { publishedServices, withoutBuilds } from '../../shared/stack/published-images.ts';
-import { socketNotes } from '../../shared/stack/socket-notes.ts';
-import type { StorageChange } from '../../shared/stack/stack-binds.ts';
-import { captureSource } from '../../shared/stack-edit/capture.ts';
+import { noteText } from '../../shared/project/compose/check.ts';
+import { loadCompose } from '../../shared/project/compose/load.ts';
+import {
+  ALL_COMPOSE,
+  deployedMeanings,
+  type MeaningOf,
+} from '../../shared/project/compose/meaning.ts';
+import { nodeOf } from '../../shared/project/compose/node.ts';
+import { PlaceError } from '../../shared/project/compose/reader.ts';
+import { type Need, readStack, type Stack } from '../../shared/project/compose/stack.ts';
+import { writeStack } from '../../shared/project/compose/write-stack.ts';
+import { captureSource } from '../../shared/project/edit/capture.ts';
+import { type FoundImage, findImage, withFoundImage } from '../../shared/project/plan/apply.ts';
+import { clusterFeatures } from '../../shared/project/plan/check-steps.ts';
+import { type DifferenceLine, differenceOf } from '../../shared/project/plan/io/difference.ts';
+import { planOf, recordingMeaning, type Step } from '../../shared/project/plan/plan.ts';
+import {
+  clusterVolumesIn,
+  planVolumes,
+  withVolumes,
+} from '../../shared/project/plan/plan-volumes.ts';
+import { defaultImageName, staleImageNotes } from '../../shared/project/stack/built-images.ts';
+import type { Project } from '../../shared/project/stack/client.ts';
+import { StackConverter } from '../../shared/project/stack/converter.ts';
+import {
+  desiredFiles,
+  namesOfFiles,
+  withFileVersions,
+} from '../../shared/project/stack/desired-files.ts';
+import { existingNetworkNotes } from '../../shared/project/stack/existing-networks.ts';
+import { type DesiredFile, fileVersion } from '../../shared/project/stack/file-version.ts';
+import { withLiveSettings } from '../../shared/project/stack/live-settings.ts';
+import { publishedServices, withoutBuilds } from '../../shared/project/stack/published-images.ts';
+import { socketNotes } from '../../shared/project/stack/socket-notes.ts';
+import type { StorageChange } from '../../shared/project/stack/stack-binds.ts';
 import { printable } from '../../shared/text/text.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { buildsOfCompose, type ComposeBuild } from './compose-file.ts';

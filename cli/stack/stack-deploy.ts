@@ -1,9 +1,7 @@
-import { applyStep } from '../../shared/compose/apply.ts';
-import { checkSteps } from '../../shared/compose/check-steps.ts';
-import type { Step } from '../../shared/compose/plan.ts';
-import { changesService, checkRelease, type ReleaseRequest } from '../../shared/compose/release.ts';
-import type { Need } from '../../shared/compose/stack.ts';
-import { foreignVolumeText } from '../../shared/deploy/limits.ts';
+import type { ReleaseJson } from '../../shared/docker/api/release.ts';
+import { messageOf } from '../../shared/errors.ts';
+import type { Need } from '../../shared/project/compose/stack.ts';
+import { foreignVolumeText } from '../../shared/project/deploy/limits.ts';
 import {
   dependenciesOf,
   inDependencyOrder,
@@ -12,11 +10,17 @@ import {
   satisfied,
   unblocked,
   unreadyWarnings,
-} from '../../shared/deploy/order.ts';
-import type { ServiceStates } from '../../shared/deploy/service-state.ts';
-import type { ReleaseJson } from '../../shared/docker/api/release.ts';
-import { messageOf } from '../../shared/errors.ts';
-import { changeLocation } from '../../shared/stack/volume-locations.ts';
+} from '../../shared/project/deploy/order.ts';
+import type { ServiceStates } from '../../shared/project/deploy/service-state.ts';
+import { applyStep } from '../../shared/project/plan/apply.ts';
+import { checkSteps } from '../../shared/project/plan/check-steps.ts';
+import type { Step } from '../../shared/project/plan/plan.ts';
+import {
+  changesService,
+  checkRelease,
+  type ReleaseRequest,
+} from '../../shared/project/plan/release.ts';
+import { changeLocation } from '../../shared/project/stack/volume-locations.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { createOnce, repeat } from '../follow/io/repeat.ts';

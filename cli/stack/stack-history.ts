@@ -1,10 +1,10 @@
 // Reads and formats the releases of a stack.
 
-import { clusterFeatures } from '../../shared/compose/check-steps.ts';
-import { previewRollback } from '../../shared/compose/io/rollback-preview.ts';
-import { changesText, stackPath } from '../../shared/compose/release.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { humanDuration } from '../../shared/docker/duration.ts';
+import { clusterFeatures } from '../../shared/project/plan/check-steps.ts';
+import { previewRollback } from '../../shared/project/plan/io/rollback-preview.ts';
+import { changesText, stackPath } from '../../shared/project/plan/release.ts';
 import { printable } from '../../shared/text/text.ts';
 import { type Engine, EngineError, isUnknownRoute } from '../engine/io/engine.ts';
 import { table } from '../terminal/table.ts';

@@ -1,15 +1,15 @@
+import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
+import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import {
   ALL_COMPOSE,
   LIFECYCLE_GATE,
   type Meaning,
   type MeaningOf,
   meaningOfSpec,
-} from '../../shared/compose/meaning.ts';
-import { meaningDifference } from '../../shared/compose/meaning-difference.ts';
-import type { Stack } from '../../shared/compose/stack.ts';
-import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
-import { imageVolumePaths } from '../../shared/stack/image-volumes.ts';
+} from '../../shared/project/compose/meaning.ts';
+import { meaningDifference } from '../../shared/project/compose/meaning-difference.ts';
+import type { Stack } from '../../shared/project/compose/stack.ts';
+import { imageVolumePaths } from '../../shared/project/stack/image-volumes.ts';
 import { FEATURES, VERSION_GATES } from '../../shared/version-gates/table.ts';
 
 /** A service that keeps an older meaning, with the changes that `--accept-changes` would apply. */

@@ -1,6 +1,6 @@
-import { meaningOfSpec } from '../../shared/compose/meaning.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { meaningOfSpec } from '../../shared/project/compose/meaning.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { warn } from '../output/io/output.ts';
 import type { ProjectNames } from './io/compose-files.ts';

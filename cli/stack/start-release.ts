@@ -1,10 +1,15 @@
 // Records a release exactly once, even if the response to its request is lost.
-import { type ReleaseRequest, stackPath, submitRelease } from '../../shared/compose/release.ts';
+
 import type {
   CreatedReleaseJson,
   ReleaseJson,
   ReleaseServiceJson,
 } from '../../shared/docker/api/release.ts';
+import {
+  type ReleaseRequest,
+  stackPath,
+  submitRelease,
+} from '../../shared/project/plan/release.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { repeat } from '../follow/io/repeat.ts';
 import { releasesOf } from './stack-history.ts';

@@ -1,4 +1,4 @@
-import { isWindowsPath } from '../../shared/compose/paths.ts';
+import { isWindowsPath } from '../../shared/project/compose/paths.ts';
 import { UsageError } from '../command-line/arguments.ts';
 
 export type CopyLocation =

@@ -1,6 +1,7 @@
 // Converts the arguments of `shoal run` as `docker compose run` does.
-import { splitCommand } from '../../shared/compose/command-words.ts';
+
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import { splitCommand } from '../../shared/project/compose/command-words.ts';
 import { UsageError } from '../command-line/arguments.ts';
 
 type Words = readonly string[];

@@ -1,6 +1,7 @@
 // Interprets the status of the task of `shoal run`.
-import { hasEnded } from '../../shared/deploy/slots.ts';
+
 import type { TaskJson } from '../../shared/docker/api/swarm.ts';
+import { hasEnded } from '../../shared/project/deploy/slots.ts';
 
 /** `exited` means that the command has run to its end. `cause` is set if something else than the command caused the exit. */
 export type OneOffResult =

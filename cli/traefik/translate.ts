@@ -1,6 +1,6 @@
-import { Entry, PlaceError } from '../../shared/compose/reader.ts';
-import { httpLabels } from '../../shared/compose/x-http.ts';
 import { routeErrors } from '../../shared/model/http/routes.ts';
+import { Entry, PlaceError } from '../../shared/project/compose/reader.ts';
+import { httpLabels } from '../../shared/project/compose/x-http.ts';
 import { type Options, readMiddleware } from './middlewares.ts';
 import { withholdOverlaps, withoutDuplicates } from './overlaps.ts';
 import { type Candidate, candidatesOf } from './routers.ts';

@@ -12,10 +12,10 @@ import {
 import { BLOCK_MAINTENANCE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { runsToCompletion } from '../../shared/model/jobs/jobs.ts';
 import { isOneOff } from '../../shared/model/service/one-off.ts';
-import { leavesForReboot } from '../model/locations/home.ts';
-import { isActive, nameOf, setOfLocation } from '../model/locations/volume-set.ts';
-import { disruptionOf } from '../model/node-state.ts';
-import { isUpdating, restartPolicyOf } from '../model/service-policy.ts';
+import { disruptionOf } from '../model/nodes/node-state.ts';
+import { isUpdating, restartPolicyOf } from '../model/services/service-policy.ts';
+import { leavesForReboot } from '../model/volumes/locations/home.ts';
+import { isActive, nameOf, setOfLocation } from '../model/volumes/locations/volume-set.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady } from './availability.ts';

@@ -2,10 +2,10 @@
 import { NodeAvailability, type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { isOpen } from '../../shared/maintenance/plan.ts';
-import { hostnameOf } from '../model/claims.ts';
-import { isActive, nameOf } from '../model/locations/volume-set.ts';
-import { isDrained, meets } from '../model/node-state.ts';
-import { runningReleases } from '../model/releases.ts';
+import { isDrained, meets } from '../model/nodes/node-state.ts';
+import { runningReleases } from '../model/services/releases.ts';
+import { hostnameOf } from '../model/volumes/claims.ts';
+import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
 
 export type StopCause =

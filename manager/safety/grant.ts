@@ -2,7 +2,7 @@
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
-import type { Presence } from '../model/presence.ts';
+import type { Presence } from '../model/loop/presence.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady, StopBudget } from './availability.ts';

@@ -3,10 +3,10 @@ import type { ServiceInterruption } from '../../shared/gen/shoal/v1/maintenance.
 import type { Node, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { toleratesOverlap } from '../../shared/model/http/update-order.ts';
 import { runsToCompletion } from '../../shared/model/jobs/jobs.ts';
-import { nameOf } from '../model/locations/volume-set.ts';
-import type { Presence } from '../model/presence.ts';
-import { restartsInPlace } from '../model/reboot.ts';
-import { currentPolicyOf } from '../model/service-policy.ts';
+import type { Presence } from '../model/loop/presence.ts';
+import { currentPolicyOf } from '../model/services/service-policy.ts';
+import { nameOf } from '../model/volumes/locations/volume-set.ts';
+import { restartsInPlace } from '../model/volumes/reboot.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady, StopBudget } from './availability.ts';
 import { type Grant, grantStop } from './grant.ts';

@@ -1,7 +1,7 @@
 // Whether the managers' quorum and the replicated volumes survive a restart of a node.
 import type { Node } from '../../shared/gen/shoal/v1/objects.ts';
 import { isTrusted } from '../../shared/replication/record.ts';
-import { hostnameOf, isLost } from '../model/claims.ts';
+import { hostnameOf, isLost } from '../model/volumes/claims.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 import type { ReadView } from '../store/types.ts';
 

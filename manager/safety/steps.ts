@@ -6,9 +6,9 @@ import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { phaseOf, stopsAllTasks } from '../../shared/maintenance/plan.ts';
 import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { isPreStart, preStartSteps } from '../../shared/model/service/pre-start.ts';
-import { hostnameOf, isLost } from '../model/claims.ts';
-import { isActive, nameOf } from '../model/locations/volume-set.ts';
-import { replicaTasks } from '../model/replica-tasks.ts';
+import { replicaTasks } from '../model/services/replica-tasks.ts';
+import { hostnameOf, isLost } from '../model/volumes/claims.ts';
+import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady, slotsOfStoppingMoves } from './availability.ts';
 

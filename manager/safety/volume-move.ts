@@ -2,10 +2,15 @@
 import { TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { hasComposeLifecycle } from '../../shared/model/service/lifecycle.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
-import { activeTasks, type Member, nameOf, type VolumeSet } from '../model/locations/volume-set.ts';
-import type { Presence } from '../model/presence.ts';
-import { isUpdating } from '../model/service-policy.ts';
-import { hasWrittenData } from '../model/task-data.ts';
+import type { Presence } from '../model/loop/presence.ts';
+import { isUpdating } from '../model/services/service-policy.ts';
+import {
+  activeTasks,
+  type Member,
+  nameOf,
+  type VolumeSet,
+} from '../model/volumes/locations/volume-set.ts';
+import { hasWrittenData } from '../model/volumes/task-data.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady } from './availability.ts';
 import { CAUSES } from './causes.ts';

@@ -7,13 +7,13 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { isTrusted } from '../../shared/replication/record.ts';
-import { hasLocalVolume } from '../model/local-volume.ts';
-import { setOfTask } from '../model/locations/volume-set.ts';
-import { isDown, isDrained, meets, takesNewTasks } from '../model/node-state.ts';
-import { isOutwardOnly, needsInbound } from '../model/outward-only.ts';
-import { placementOf } from '../model/placement-labels.ts';
-import { restartPolicyOf } from '../model/service-policy.ts';
-import { hasData } from '../model/task-data.ts';
+import { isDown, isDrained, meets, takesNewTasks } from '../model/nodes/node-state.ts';
+import { isOutwardOnly, needsInbound } from '../model/nodes/outward-only.ts';
+import { placementOf } from '../model/services/placement-labels.ts';
+import { restartPolicyOf } from '../model/services/service-policy.ts';
+import { hasLocalVolume } from '../model/volumes/local-volume.ts';
+import { setOfTask } from '../model/volumes/locations/volume-set.ts';
+import { hasData } from '../model/volumes/task-data.ts';
 import type { ReadView } from '../store/types.ts';
 import { CAUSES, type StopCause } from './causes.ts';
 

@@ -13,9 +13,9 @@ import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { isDataPath, isWithin } from '../../shared/model/volume/bind-paths.ts';
 import { groupOfSource, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
 import { expandedName } from '../../shared/model/volume/expanded-name.ts';
-import { hostnameOf, isLost } from '../model/claims.ts';
-import { slotCount } from '../model/locations/slot-volumes.ts';
-import { isRecreation } from '../model/releases.ts';
+import { isRecreation } from '../model/services/releases.ts';
+import { hostnameOf, isLost } from '../model/volumes/claims.ts';
+import { slotCount } from '../model/volumes/locations/slot-volumes.ts';
 import type { ReadView } from '../store/types.ts';
 
 /** A volume or a directory of a host, as `volume NAME[/SUBPATH]` or `path /DIRECTORY`. */

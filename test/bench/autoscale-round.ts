@@ -5,11 +5,11 @@
 
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { decide } from '../../manager/integrations/autoscaler/decide.ts';
-import { Learner } from '../../manager/integrations/autoscaler/forecast/learner.ts';
-import { MAX_RISES } from '../../manager/integrations/autoscaler/forecast/rises.ts';
-import { AutoscaleLoop } from '../../manager/integrations/autoscaler/loop.ts';
-import { batchUnits } from '../../manager/model/loop.ts';
+import { decide } from '../../manager/autoscaler/decide.ts';
+import { Learner } from '../../manager/autoscaler/forecast/learner.ts';
+import { MAX_RISES } from '../../manager/autoscaler/forecast/rises.ts';
+import { AutoscaleLoop } from '../../manager/autoscaler/loop.ts';
+import { batchUnits } from '../../manager/model/loop/loop.ts';
 import type { TaskSample } from '../../shared/gen/shoal/v1/autoscale.ts';
 import { TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { type NodeSamples, SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';

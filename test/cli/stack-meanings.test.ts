@@ -1,7 +1,7 @@
 import test from 'ava';
 import { chooseMeanings } from '../../cli/stack/stack-meanings.ts';
-import { type Meaning, type MeaningOf, withMeaning } from '../../shared/compose/meaning.ts';
-import { readStack } from '../../shared/compose/stack.ts';
+import { type Meaning, type MeaningOf, withMeaning } from '../../shared/project/compose/meaning.ts';
+import { readStack } from '../../shared/project/compose/stack.ts';
 import { FEATURES, VERSION_GATES } from '../../shared/version-gates/table.ts';
 import { loadFiles } from '../support/compose.ts';
 

@@ -10,16 +10,16 @@ import {
   checkServiceSpec,
   completeServiceSpec,
 } from '../../manager/api/control/validation/service-spec.ts';
-import { noteText } from '../../shared/compose/check.ts';
-import { splitCommand } from '../../shared/compose/command-words.ts';
-import { parseYaml } from '../../shared/compose/io/yaml.ts';
-import { loadCompose } from '../../shared/compose/load.ts';
-import { ALL_COMPOSE } from '../../shared/compose/meaning.ts';
-import { readStack } from '../../shared/compose/stack.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { routeErrors } from '../../shared/model/http/routes.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
-import { withBuiltImages } from '../../shared/stack/built-images.ts';
+import { noteText } from '../../shared/project/compose/check.ts';
+import { splitCommand } from '../../shared/project/compose/command-words.ts';
+import { parseYaml } from '../../shared/project/compose/io/yaml.ts';
+import { loadCompose } from '../../shared/project/compose/load.ts';
+import { ALL_COMPOSE } from '../../shared/project/compose/meaning.ts';
+import { readStack } from '../../shared/project/compose/stack.ts';
+import { withBuiltImages } from '../../shared/project/stack/built-images.ts';
 import { LANES, NOT_RUN } from '../e2e/tables/guides.ts';
 import {
   type CodeBlock,

@@ -22,7 +22,7 @@ export const LONG = [
   'test/agent/image/{images,push}.real.test.ts',
   'test/agent/network/{bridge,overlay,proxy/haproxy}/*.real.test.ts',
   '!test/agent/network/{bridge/cluster,overlay/data-plane}.real.test.ts',
-  'test/manager/integrations/autoscaler/sources/{nats,redis}.real.test.ts',
+  'test/manager/autoscaler/sources/{nats,redis}.real.test.ts',
   'test/fuzz/unpack.real.test.ts',
 ];
 

@@ -1,7 +1,7 @@
-import { parseYaml } from '../../shared/compose/io/yaml.ts';
-import { type Loaded, type LoadOptions, loadCompose } from '../../shared/compose/load.ts';
-import { nodeOf } from '../../shared/compose/node.ts';
-import { readStack, type Stack } from '../../shared/compose/stack.ts';
+import { parseYaml } from '../../shared/project/compose/io/yaml.ts';
+import { type Loaded, type LoadOptions, loadCompose } from '../../shared/project/compose/load.ts';
+import { nodeOf } from '../../shared/project/compose/node.ts';
+import { readStack, type Stack } from '../../shared/project/compose/stack.ts';
 
 type Options = Partial<LoadOptions> & Readonly<{ roots?: readonly string[] }>;
 

@@ -1,8 +1,8 @@
 // Runs a leader's control loops on the in-memory store, with a fake host for each node. Tests advance the clock
 // manually and watch services converge.
 
-import type { LeaderDeps } from '../../manager/model/loop.ts';
-import { replacesTasks } from '../../manager/model/spec-change.ts';
+import type { LeaderDeps } from '../../manager/model/loop/loop.ts';
+import { replacesTasks } from '../../manager/model/services/spec-change.ts';
 import { runAllocator } from '../../manager/scheduling/allocator/runner.ts';
 import { runCron } from '../../manager/scheduling/orchestrator/cron-runner.ts';
 import { runOrchestrator } from '../../manager/scheduling/orchestrator/runner.ts';

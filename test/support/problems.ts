@@ -1,4 +1,4 @@
-import { type ProblemDeps, runProblems } from '../../manager/integrations/problems/runner.ts';
+import { type ProblemDeps, runProblems } from '../../manager/problems/runner.ts';
 import { silentLog } from '../../shared/log.ts';
 
 type Optional = 'traffic' | 'getFromNode';

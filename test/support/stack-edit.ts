@@ -2,11 +2,11 @@
 import type { Engine } from '../../cli/engine/io/engine.ts';
 import { contentVersion } from '../../cli/stack/io/content-version.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
+import { applyEdit } from '../../shared/project/edit/apply-edit.ts';
+import { generatedSource, readDeployed } from '../../shared/project/edit/deployed.ts';
+import { type EditPlan, EditPlanner } from '../../shared/project/edit/planner.ts';
+import { type Source, sourceWith } from '../../shared/project/edit/source.ts';
 import { pack } from '../../shared/shipped/io/package.ts';
-import { applyEdit } from '../../shared/stack-edit/apply-edit.ts';
-import { generatedSource, readDeployed } from '../../shared/stack-edit/deployed.ts';
-import { type EditPlan, EditPlanner } from '../../shared/stack-edit/planner.ts';
-import { type Source, sourceWith } from '../../shared/stack-edit/source.ts';
 import { until } from './until.ts';
 
 /** A service key that shortens the time for which a release monitors new tasks. */

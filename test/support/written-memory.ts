@@ -1,10 +1,7 @@
-import { resumeMemory } from '../../manager/integrations/autoscaler/memory.ts';
-import {
-  persistedMemory,
-  shouldPersistMemory,
-} from '../../manager/integrations/autoscaler/persisted-memory.ts';
-import { shouldRecord } from '../../manager/integrations/autoscaler/should-record.ts';
-import type { Decision } from '../../manager/integrations/autoscaler/types.ts';
+import { resumeMemory } from '../../manager/autoscaler/memory.ts';
+import { persistedMemory, shouldPersistMemory } from '../../manager/autoscaler/persisted-memory.ts';
+import { shouldRecord } from '../../manager/autoscaler/should-record.ts';
+import type { Decision } from '../../manager/autoscaler/types.ts';
 import type { ScaleMemory, ScaleRecord } from '../../shared/gen/shoal/v1/autoscale.ts';
 
 /**

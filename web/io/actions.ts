@@ -1,7 +1,7 @@
-import { removeStack } from '../../shared/compose/apply.ts';
 import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
+import { removeStack } from '../../shared/project/plan/apply.ts';
 import { type Action, scaledTo, tasksText, withForceUpdate } from '../actions.ts';
 import type { NodeRow, ServiceRow } from '../model.ts';
 import type { ObjectRow } from '../objects.ts';

@@ -1,5 +1,5 @@
-import { type ClusterApi, changeObject } from '../../shared/compose/apply.ts';
 import { exactInteger, parseExactJson } from '../../shared/json/integers.ts';
+import { type ClusterApi, changeObject } from '../../shared/project/plan/apply.ts';
 import { handleSignedOut } from './unsaved.ts';
 
 /** The API path, relative to the page. */

@@ -1,14 +1,19 @@
 // Previews and applies the editor's draft, against one state of a stack or service.
-import type { DifferenceLine } from '../../shared/compose/io/difference.ts';
-import type { Step } from '../../shared/compose/plan.ts';
-import { stackPath } from '../../shared/compose/release.ts';
+
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { applyEdit, editRefusals } from '../../shared/stack-edit/apply-edit.ts';
-import { type Deployed, generatedSource, readDeployed } from '../../shared/stack-edit/deployed.ts';
-import { EditPlanner, type Hashes } from '../../shared/stack-edit/planner.ts';
-import { rebased } from '../../shared/stack-edit/rebase.ts';
-import { ROOT_FILE, type Source, sourceWith } from '../../shared/stack-edit/source.ts';
+import { applyEdit, editRefusals } from '../../shared/project/edit/apply-edit.ts';
+import {
+  type Deployed,
+  generatedSource,
+  readDeployed,
+} from '../../shared/project/edit/deployed.ts';
+import { EditPlanner, type Hashes } from '../../shared/project/edit/planner.ts';
+import { rebased } from '../../shared/project/edit/rebase.ts';
+import { ROOT_FILE, type Source, sourceWith } from '../../shared/project/edit/source.ts';
+import type { DifferenceLine } from '../../shared/project/plan/io/difference.ts';
+import type { Step } from '../../shared/project/plan/plan.ts';
+import { stackPath } from '../../shared/project/plan/release.ts';
 import { cluster } from './api.ts';
 import { messageOf, refresh } from './feeds.ts';
 import { browserHashes } from './hashes.ts';

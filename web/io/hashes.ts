@@ -1,4 +1,6 @@
 // Computes the versions of secrets as the CLI does, so that a later deployment of the same files changes nothing.
+
+import type { Hashes } from '../../shared/project/edit/planner.ts';
 import { encodeArchive } from '../../shared/shipped/archive.ts';
 import {
   CONTENT_VERSION_BYTES,
@@ -9,7 +11,6 @@ import {
   shippedSalt,
   VERSION_BYTES,
 } from '../../shared/shipped/format.ts';
-import type { Hashes } from '../../shared/stack-edit/planner.ts';
 import { scrypt } from './scrypt.ts';
 
 const hexOf = (bytes: Uint8Array) =>

@@ -1,11 +1,11 @@
 // Reads the differences between the releases of a stack, and rolls back stacks and services.
 
-import type { DifferenceLine } from '../../shared/compose/io/difference.ts';
-import { compareSpecs, liveSpecs } from '../../shared/compose/io/rollback-preview.ts';
-import { stackPath } from '../../shared/compose/release.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import type { DifferenceLine } from '../../shared/project/plan/io/difference.ts';
+import { compareSpecs, liveSpecs } from '../../shared/project/plan/io/rollback-preview.ts';
+import { stackPath } from '../../shared/project/plan/release.ts';
 import { change, cluster } from './api.ts';
 
 type Difference = readonly DifferenceLine[];

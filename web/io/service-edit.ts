@@ -1,22 +1,22 @@
 // Creates and edits a service that belongs to no stack. Its Compose file is generated, and is not stored.
 
-import { applyStep } from '../../shared/compose/apply.ts';
-import { type Note, noteText } from '../../shared/compose/check.ts';
-import { checkSteps, clusterFeatures } from '../../shared/compose/check-steps.ts';
-import { type DifferenceLine, differenceOf } from '../../shared/compose/io/difference.ts';
-import { parseYaml, yamlText } from '../../shared/compose/io/yaml.ts';
-import { loadCompose } from '../../shared/compose/load.ts';
-import { writableMeanings } from '../../shared/compose/meaning.ts';
-import { errorAt, type Node, nodeOf } from '../../shared/compose/node.ts';
-import { planOf, type Step } from '../../shared/compose/plan.ts';
-import { clusterVolumesIn } from '../../shared/compose/plan-volumes.ts';
-import { isTree } from '../../shared/compose/reader.ts';
-import { readStack, type Stack } from '../../shared/compose/stack.ts';
-import { withVolumePolicy } from '../../shared/compose/volume-policy.ts';
-import { writeStack } from '../../shared/compose/write-stack.ts';
 import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
-import { mergedEdit } from '../../shared/stack-edit/merge-edit.ts';
+import { type Note, noteText } from '../../shared/project/compose/check.ts';
+import { parseYaml, yamlText } from '../../shared/project/compose/io/yaml.ts';
+import { loadCompose } from '../../shared/project/compose/load.ts';
+import { writableMeanings } from '../../shared/project/compose/meaning.ts';
+import { errorAt, type Node, nodeOf } from '../../shared/project/compose/node.ts';
+import { isTree } from '../../shared/project/compose/reader.ts';
+import { readStack, type Stack } from '../../shared/project/compose/stack.ts';
+import { writeStack } from '../../shared/project/compose/write-stack.ts';
+import { mergedEdit } from '../../shared/project/edit/merge-edit.ts';
+import { applyStep } from '../../shared/project/plan/apply.ts';
+import { checkSteps, clusterFeatures } from '../../shared/project/plan/check-steps.ts';
+import { type DifferenceLine, differenceOf } from '../../shared/project/plan/io/difference.ts';
+import { planOf, type Step } from '../../shared/project/plan/plan.ts';
+import { clusterVolumesIn } from '../../shared/project/plan/plan-volumes.ts';
+import { withVolumePolicy } from '../../shared/project/plan/volume-policy.ts';
 import { cluster, get } from './api.ts';
 import { refresh } from './feeds.ts';
 

@@ -1,7 +1,7 @@
 import { h } from 'preact';
 import { useRef } from 'preact/hooks';
-import { type Source, textOf } from '../../shared/stack-edit/source.ts';
-import { withoutOverrides } from '../../shared/stack-edit/variables.ts';
+import { type Source, textOf } from '../../shared/project/edit/source.ts';
+import { withoutOverrides } from '../../shared/project/edit/variables.ts';
 import { decodeText } from '../../shared/text/text.ts';
 import { messageOf } from '../io/feeds.ts';
 

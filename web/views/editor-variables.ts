@@ -1,7 +1,11 @@
 import { h } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import type { Source } from '../../shared/stack-edit/source.ts';
-import { type VariableRow, variableRows, withVariable } from '../../shared/stack-edit/variables.ts';
+import type { Source } from '../../shared/project/edit/source.ts';
+import {
+  type VariableRow,
+  variableRows,
+  withVariable,
+} from '../../shared/project/edit/variables.ts';
 
 type Props = Readonly<{
   draft: Source;

@@ -1,8 +1,8 @@
 import { h } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { Step } from '../../shared/compose/plan.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { type Source, sourceWith, textOf } from '../../shared/stack-edit/source.ts';
+import { type Source, sourceWith, textOf } from '../../shared/project/edit/source.ts';
+import type { Step } from '../../shared/project/plan/plan.ts';
 import { type EditSession, openService, openStack, type Preview } from '../io/edit-session.ts';
 import { messageOf } from '../io/feeds.ts';
 import { confirmLeaving, releaseDraft } from '../io/unsaved.ts';

@@ -1,7 +1,7 @@
 import { type ComponentChildren, h } from 'preact';
 import { useState } from 'preact/hooks';
-import type { DifferenceLine } from '../../shared/compose/io/difference.ts';
-import { previewRollback } from '../../shared/compose/io/rollback-preview.ts';
+import type { DifferenceLine } from '../../shared/project/plan/io/difference.ts';
+import { previewRollback } from '../../shared/project/plan/io/rollback-preview.ts';
 import { cluster } from '../io/api.ts';
 import { messageOf, refresh } from '../io/feeds.ts';
 import { previewServiceRollback, rollBackStack } from '../io/releases.ts';

@@ -1,7 +1,7 @@
 import { h } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { stackPath } from '../../shared/compose/release.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
+import { stackPath } from '../../shared/project/plan/release.ts';
 import { removeStackAction } from '../io/actions.ts';
 import { cluster } from '../io/api.ts';
 import { watchValue } from '../io/feeds.ts';

@@ -1,5 +1,5 @@
 import { h } from 'preact';
-import type { Step } from '../../shared/compose/plan.ts';
+import type { Step } from '../../shared/project/plan/plan.ts';
 import type { Changes } from '../io/edit-session.ts';
 
 export const VERBS = {

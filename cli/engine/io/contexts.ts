@@ -18,9 +18,9 @@ import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Limiter } from '../../../shared/async/limiter.ts';
 import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
-import { isTree, type Tree } from '../../../shared/compose/reader.ts';
 import { replaceFile } from '../../../shared/io/replace-file.ts';
 import { arrayOf, isString, objectWith } from '../../../shared/json/shape.ts';
+import { isTree, type Tree } from '../../../shared/project/compose/reader.ts';
 import type { ClusterTie, ContextState } from '../cluster-tie.ts';
 
 /** The name that selects no stored context. */

@@ -1,8 +1,8 @@
 import { open } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
-import { envOfFile } from '../../../shared/compose/env-file.ts';
 import { MIB } from '../../../shared/docker/units.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { envOfFile } from '../../../shared/project/compose/env-file.ts';
 import { readTextFile } from '../../../shared/text/io/text-file.ts';
 
 /** Reads a user-supplied text file, or standard input for `-`. Prints a warning if it had to guess the encoding. */

@@ -1,6 +1,6 @@
 // Hides the differences between Windows and the other systems on which the client runs.
 import { readlinkSync, type Stats } from 'node:fs';
-import { withSlashes } from '../../../shared/compose/paths.ts';
+import { withSlashes } from '../../../shared/project/compose/paths.ts';
 import { linkFromWindows, modeFromWindows } from '../windows.ts';
 
 export const IS_WINDOWS = process.platform === 'win32';

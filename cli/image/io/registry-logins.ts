@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { isTree, type Tree } from '../../../shared/compose/reader.ts';
+import { isTree, type Tree } from '../../../shared/project/compose/reader.ts';
 import { dockerDirectory, writeSettings } from '../../engine/io/contexts.ts';
 import { registryOf } from '../../engine/registry-login.ts';
 import { inputFile } from '../../files/io/input-file.ts';

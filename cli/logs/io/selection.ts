@@ -1,5 +1,5 @@
-import { validServiceKey } from '../../../shared/compose/service-keys.ts';
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import { validServiceKey } from '../../../shared/project/compose/service-keys.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { findStack, requireStack } from '../../project/io/project.ts';
 import { type ProjectFlags, selectsStack } from '../../project/project-flags.ts';

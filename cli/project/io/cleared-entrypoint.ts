@@ -1,8 +1,8 @@
-import { clearsEntrypoint } from '../../../shared/compose/read-process.ts';
-import { Entry } from '../../../shared/compose/reader.ts';
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { clearsEntrypoint } from '../../../shared/project/compose/read-process.ts';
+import { Entry } from '../../../shared/project/compose/reader.ts';
 import { warn } from '../../output/io/output.ts';
 import { readProject, readProjectNames } from '../../stack/io/compose-files.ts';
 import type { ProjectFlags } from '../project-flags.ts';

@@ -1,8 +1,8 @@
-import { isSettled, unreadyWarnings } from '../../../shared/deploy/order.ts';
-import { type ServiceStates, serviceState } from '../../../shared/deploy/service-state.ts';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../../../shared/labels/names.ts';
 import { completions } from '../../../shared/model/jobs/completions.ts';
+import { isSettled, unreadyWarnings } from '../../../shared/project/deploy/order.ts';
+import { type ServiceStates, serviceState } from '../../../shared/project/deploy/service-state.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { warn } from '../../output/io/output.ts';

@@ -1,7 +1,7 @@
-import { logRemedy } from '../../../shared/deploy/causes.ts';
 import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { FrameReader } from '../../../shared/docker/stream-frames.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { logRemedy } from '../../../shared/project/deploy/causes.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 

@@ -1,7 +1,11 @@
-import { monitor, type Observations } from '../../../shared/deploy/monitor.ts';
-import { isOpen, type ServiceStates, serviceState } from '../../../shared/deploy/service-state.ts';
-import { beginWait, checkWait, type WaitRules } from '../../../shared/deploy/wait.ts';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
+import { monitor, type Observations } from '../../../shared/project/deploy/monitor.ts';
+import {
+  isOpen,
+  type ServiceStates,
+  serviceState,
+} from '../../../shared/project/deploy/service-state.ts';
+import { beginWait, checkWait, type WaitRules } from '../../../shared/project/deploy/wait.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { ProgressDisplay } from './progress-display.ts';

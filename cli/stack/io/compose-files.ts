@@ -1,15 +1,19 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { basename, delimiter, dirname, resolve } from 'node:path';
-import type { Note } from '../../../shared/compose/check.ts';
-import { parseDotenv } from '../../../shared/compose/dotenv.ts';
-import { atFile } from '../../../shared/compose/environment.ts';
-import { interpolated, type Variables } from '../../../shared/compose/interpolate.ts';
-import { loadCompose } from '../../../shared/compose/load.ts';
-import { ALL_COMPOSE, type Meaning, type MeaningOf } from '../../../shared/compose/meaning.ts';
-import { childOf, type Node } from '../../../shared/compose/node.ts';
 import { ShoalError } from '../../../shared/errors.ts';
-import type { Project } from '../../../shared/stack/client.ts';
-import type { ProjectInputs } from '../../../shared/stack-edit/capture.ts';
+import type { Note } from '../../../shared/project/compose/check.ts';
+import { parseDotenv } from '../../../shared/project/compose/dotenv.ts';
+import { atFile } from '../../../shared/project/compose/environment.ts';
+import { interpolated, type Variables } from '../../../shared/project/compose/interpolate.ts';
+import { loadCompose } from '../../../shared/project/compose/load.ts';
+import {
+  ALL_COMPOSE,
+  type Meaning,
+  type MeaningOf,
+} from '../../../shared/project/compose/meaning.ts';
+import { childOf, type Node } from '../../../shared/project/compose/node.ts';
+import type { ProjectInputs } from '../../../shared/project/edit/capture.ts';
+import type { Project } from '../../../shared/project/stack/client.ts';
 import { fileReason } from '../../../shared/text/io/text-file.ts';
 import { decodeText } from '../../../shared/text/text.ts';
 import { inputFile } from '../../files/io/input-file.ts';
@@ -143,7 +147,7 @@ export async function readProjectNames(
 }
 
 // Imported lazily, because most commands do not read YAML.
-const yaml = () => import('../../../shared/compose/io/yaml.ts');
+const yaml = () => import('../../../shared/project/compose/io/yaml.ts');
 
 async function parsed(paths: readonly string[]): Promise<Parsed> {
   const { parseYamlDocuments } = await yaml();

@@ -1,8 +1,9 @@
 import { lstatSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { join, posix } from 'node:path';
-import { mountPathOf, windowsPathOf } from '../../../shared/compose/paths.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import { isWithin } from '../../../shared/model/volume/bind-paths.ts';
+import { mountPathOf, windowsPathOf } from '../../../shared/project/compose/paths.ts';
+import type { BindFiles, LocalFiles } from '../../../shared/project/stack/client.ts';
 import {
   isLinkInside,
   MAX_SHIPPED_BYTES,
@@ -11,7 +12,6 @@ import {
   type ShippedEntry,
 } from '../../../shared/shipped/archive.ts';
 import { pack } from '../../../shared/shipped/io/package.ts';
-import type { BindFiles, LocalFiles } from '../../../shared/stack/client.ts';
 import { fileReason } from '../../../shared/text/io/text-file.ts';
 import { IS_WINDOWS, linkTargetOf, modeOf } from '../../files/io/local-system.ts';
 

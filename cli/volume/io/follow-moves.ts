@@ -1,6 +1,6 @@
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import { isAvailabilityReason } from '../../../shared/model/service/waiting.ts';
-import { readLocations } from '../../../shared/stack/volume-locations.ts';
+import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { printNote } from '../../output/io/output.ts';

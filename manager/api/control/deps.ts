@@ -1,9 +1,9 @@
 import type { Clock } from '../../../shared/clock.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Random } from '../../../shared/random.ts';
-import type { BundleReader } from '../../model/certificate-secret.ts';
-import type { ExternalDeps } from '../../model/external-signer.ts';
-import type { SigningRoot } from '../../model/trust.ts';
+import type { ExternalDeps } from '../../model/nodes/external-signer.ts';
+import type { SigningRoot } from '../../model/nodes/trust.ts';
+import type { BundleReader } from '../../model/routes/certificate-secret.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import type { WatchableStore, Writer } from '../../store/types.ts';
 

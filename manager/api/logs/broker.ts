@@ -14,7 +14,7 @@ import { newId } from '../../../shared/ids.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Random } from '../../../shared/random.ts';
 import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
-import { agentClusterInfo } from '../../model/agent-cluster-info.ts';
+import { agentClusterInfo } from '../../model/nodes/agent-cluster-info.ts';
 import type { WatchableStore } from '../../store/types.ts';
 import { Positions } from './positions.ts';
 import { resolveSelector, tasksByNode } from './select.ts';

@@ -1,8 +1,8 @@
 import type { AcmeSettings } from '../../../shared/gen/shoal/v1/certificates.ts';
 import type { CertificateIssuer } from '../../../shared/gen/shoal/v1/objects.ts';
-import { eabKeyOf } from '../../model/certificate-secret.ts';
 import { precondition } from '../../model/errors.ts';
-import type { LeaderDeps } from '../../model/loop.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
+import { eabKeyOf } from '../../model/routes/certificate-secret.ts';
 import { settingsKey } from './record.ts';
 import { type AcmeClient, AcmeError, type CertificateTools, type OpenAcme } from './types.ts';
 import { updateStored } from './update.ts';

@@ -1,5 +1,5 @@
 import { sleep } from '../../../shared/clock.ts';
-import type { LeaderDeps } from '../../model/loop.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
 import type { DnsProgram } from './types.ts';
 
 const CLEANUP_TRIES = 3;

@@ -4,7 +4,7 @@ import { messageOf, NotLeaderError } from '../../../shared/errors.ts';
 import type { AcmeOrder, AcmeSettings } from '../../../shared/gen/shoal/v1/certificates.ts';
 import type { RouteCertificate } from '../../../shared/gen/shoal/v1/objects.ts';
 import { type CertificateBundle, coversHost } from '../../../shared/pki/bundle.ts';
-import type { LeaderDeps } from '../../model/loop.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { AccountReplaced, type Accounts } from './account.ts';
 import { changeTxtRecord } from './dns-challenge.ts';
 import { needsDns } from './plan-host.ts';

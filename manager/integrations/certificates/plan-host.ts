@@ -3,7 +3,7 @@ import type { AcmeSettings, IssuedCertificate } from '../../../shared/gen/shoal/
 import type { CertificateIssuer, RouteCertificate } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isLetsEncrypt } from '../../../shared/model/http/acme.ts';
 import type { Random } from '../../../shared/random.ts';
-import { secretCertificate } from '../../model/certificate-secret.ts';
+import { secretCertificate } from '../../model/routes/certificate-secret.ts';
 import type { ReadView } from '../../store/types.ts';
 import { DAY_MS, expiryAlertTime, nameLimit, renewalTime } from './limits.ts';
 import { isPublicName } from './names.ts';

@@ -4,8 +4,8 @@ import { CertificateIssuer, RouteCertificate } from '../../../shared/gen/shoal/v
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isLetsEncrypt } from '../../../shared/model/http/acme.ts';
-import { acmeSettingsOf, INGRESS_CA_ID } from '../../model/certificates.ts';
-import { chainPem, signingRoot } from '../../model/trust.ts';
+import { chainPem, signingRoot } from '../../model/nodes/trust.ts';
+import { acmeSettingsOf, INGRESS_CA_ID } from '../../model/routes/certificates.ts';
 import { createAction, removeAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { ACCOUNT_ORDERS, ACCOUNT_RETRIES, ACCOUNT_WINDOW_MS } from './limits.ts';

@@ -5,8 +5,8 @@ import type { AcmeSettings } from '../../../shared/gen/shoal/v1/certificates.ts'
 import type { RouteCertificate } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
-import { acmeSettingsOf, CERTIFICATES_FEATURE } from '../../model/certificates.ts';
-import { type LoopBody, type Round, runLeaderLoop } from '../../model/loop.ts';
+import { type LoopBody, type Round, runLeaderLoop } from '../../model/loop/loop.ts';
+import { acmeSettingsOf, CERTIFICATES_FEATURE } from '../../model/routes/certificates.ts';
 import { requireAction } from '../../store/tables.ts';
 import type { Change, ChangeBatch } from '../../store/types.ts';
 import { Accounts } from './account.ts';

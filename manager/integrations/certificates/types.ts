@@ -1,7 +1,7 @@
 import type { AcmeSettings } from '../../../shared/gen/shoal/v1/certificates.ts';
 import type { CertificateBundle } from '../../../shared/pki/bundle.ts';
-import type { BundleReader } from '../../model/certificate-secret.ts';
-import type { SigningRoot } from '../../model/trust.ts';
+import type { SigningRoot } from '../../model/nodes/trust.ts';
+import type { BundleReader } from '../../model/routes/certificate-secret.ts';
 
 /** The cryptographic operations. `shared/pki/io/ingress-ca.ts` describes them. */
 export interface CertificateTools {

@@ -1,6 +1,6 @@
 import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
-import { CERTIFICATES_FEATURE } from '../../model/certificates.ts';
-import type { LeaderDeps } from '../../model/loop.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
+import { CERTIFICATES_FEATURE } from '../../model/routes/certificates.ts';
 import { requireAction, updateAction } from '../../store/tables.ts';
 import type { Tables } from '../../store/types.ts';
 

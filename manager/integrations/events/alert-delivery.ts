@@ -1,7 +1,7 @@
 import { backoffMs } from '../../../shared/async/backoff.ts';
 import { sleep, sleepOrAbort } from '../../../shared/clock.ts';
 import type { Config } from '../../../shared/gen/shoal/v1/objects.ts';
-import { WakeSignal } from '../../model/wake-signal.ts';
+import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import { isCritical } from './alert-changes.ts';
 import { type AttemptDeps, attempt } from './attempt.ts';
 import { Backlog } from './backlog.ts';

@@ -1,5 +1,5 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
-import type { LeaderDeps } from '../../model/loop.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
 import type { Message } from './messages/message.ts';
 import type { Outcome } from './messages/outcome.ts';
 import type { AlertSinkSettings } from './settings.ts';

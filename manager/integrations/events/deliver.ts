@@ -2,7 +2,7 @@ import { backoffMs } from '../../../shared/async/backoff.ts';
 import { sleep } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Alert, Config } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { LeaderDeps } from '../../model/loop.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type CloudEvent, earlierAlertEvents, eventsOf, gapEvent } from './cloud-event.ts';
 import { gather } from './gather.ts';

@@ -1,8 +1,8 @@
 import { sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { problemId } from '../../../shared/problems/problem.ts';
-import type { LeaderDeps } from '../../model/loop.ts';
-import { WakeSignal } from '../../model/wake-signal.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
+import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import { createAction, updateAction } from '../../store/tables.ts';
 
 /**

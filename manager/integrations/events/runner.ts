@@ -2,7 +2,7 @@ import { sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Config } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isAlertSink } from '../../../shared/model/cluster/alert-sink.ts';
-import { WakeSignal } from '../../model/wake-signal.ts';
+import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import { removeAction } from '../../store/tables.ts';
 import type { AlertSinks } from './alert-sinks.ts';
 import { type DeliveryDeps, deliver } from './deliver.ts';

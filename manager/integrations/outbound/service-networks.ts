@@ -5,8 +5,8 @@ import { ALLOW_FROM_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
 import { withoutPrefix } from '../../../shared/model/network/cidr.ts';
 import { usesHostNetwork } from '../../../shared/model/network/host-network.ts';
 import { type Address, isStackServiceName } from '../../../shared/net/address.ts';
-import { allowedServices } from '../../model/allow-from.ts';
-import { endpointOf, isIngress, takesTraffic } from '../../model/items.ts';
+import { endpointOf, isIngress, takesTraffic } from '../../model/nodes/items.ts';
+import { allowedServices } from '../../model/services/allow-from.ts';
 import type { ReadView } from '../../store/types.ts';
 
 export interface NetworkLookup {

@@ -2,9 +2,14 @@ import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { canaryRulesOf } from '../../../shared/model/service/rollout-labels.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
-import { isUnderAnalysis } from '../../model/canary.ts';
-import { type LeaderDeps, type LoopBody, type Round, runLeaderLoop } from '../../model/loop.ts';
-import { replicaTasks } from '../../model/replica-tasks.ts';
+import {
+  type LeaderDeps,
+  type LoopBody,
+  type Round,
+  runLeaderLoop,
+} from '../../model/loop/loop.ts';
+import { isUnderAnalysis } from '../../model/services/canary.ts';
+import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import { applyVerdict } from './canary-outcome.ts';

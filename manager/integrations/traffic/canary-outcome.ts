@@ -1,7 +1,7 @@
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { followsLoad } from '../../../shared/model/autoscale/labels.ts';
 import { replicasOf, withReplicas } from '../../../shared/model/service/replicas.ts';
-import { awaitingStatus, withCanaryResult } from '../../model/canary.ts';
+import { awaitingStatus, withCanaryResult } from '../../model/services/canary.ts';
 import type { Verdict } from './canary-verdict.ts';
 
 /** Returns the service after a verdict. If there is no spec to roll back to, the update pauses instead. */

@@ -18,13 +18,17 @@ import { slotName } from '../../../shared/model/service/task-name.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { supports } from '../../../shared/version-gates/support.ts';
 import { VERSION_GATES } from '../../../shared/version-gates/table.ts';
-import { canarySplitOf } from '../../model/canary.ts';
-import { certificateStatus } from '../../model/certificates.ts';
 import { displayName } from '../../model/find.ts';
-import { takesTraffic } from '../../model/items.ts';
-import { replicaTasks } from '../../model/replica-tasks.ts';
-import { closedPortsOf, listensOnNoRoute, portProblemOf } from '../../model/route-readiness.ts';
-import { proxyGates, proxyNodeFilter } from '../../model/routes.ts';
+import { takesTraffic } from '../../model/nodes/items.ts';
+import { certificateStatus } from '../../model/routes/certificates.ts';
+import {
+  closedPortsOf,
+  listensOnNoRoute,
+  portProblemOf,
+} from '../../model/routes/route-readiness.ts';
+import { proxyGates, proxyNodeFilter } from '../../model/routes/routes.ts';
+import { canarySplitOf } from '../../model/services/canary.ts';
+import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { ANY_ROUTE } from '../../store/route-keys.ts';
 import type { ReadView } from '../../store/types.ts';
 import { latencyQuantileMs } from './counts.ts';

@@ -17,16 +17,16 @@ import type { ServerSignRequest, SignRequest } from '../../../shared/pki/io/x509
 import { type JoinToken, parseJoinToken, sameSecret } from '../../../shared/pki/join-token.ts';
 import type { CertificateHolder, CertificateRole } from '../../../shared/pki/roles.ts';
 import type { Random } from '../../../shared/random.ts';
-import { agentClusterInfo } from '../../model/agent-cluster-info.ts';
-import { type ExternalDeps, externalSigner } from '../../model/external-signer.ts';
-import { admitted, poolHostOf } from '../../model/host-pool.ts';
+import { agentClusterInfo } from '../../model/nodes/agent-cluster-info.ts';
+import { type ExternalDeps, externalSigner } from '../../model/nodes/external-signer.ts';
+import { admitted, poolHostOf } from '../../model/nodes/host-pool.ts';
 import {
   chainPem,
   knownRootsPem,
   signingRoot,
   trustedRootsPem,
   validityMsOf,
-} from '../../model/trust.ts';
+} from '../../model/nodes/trust.ts';
 import { createAction, removeAction, updateAction } from '../../store/tables.ts';
 import type { ReadView, Writer } from '../../store/types.ts';
 import { cancelJoin } from '../members/joins.ts';

@@ -1,6 +1,6 @@
 import { type Cluster, type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { type LeaderDeps, type LoopBody, runLeaderLoop } from '../../model/loop.ts';
-import { finishRotation } from '../../model/trust.ts';
+import { type LeaderDeps, type LoopBody, runLeaderLoop } from '../../model/loop/loop.ts';
+import { finishRotation } from '../../model/nodes/trust.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ChangeBatch, ReadView } from '../../store/types.ts';
 

@@ -27,7 +27,7 @@ import {
   sameAssignment,
   takesTraffic,
   vipOf,
-} from '../../model/items.ts';
+} from '../../model/nodes/items.ts';
 import type { Change, ChangeBatch, ReadView } from '../../store/types.ts';
 import { EncodedItems } from './encoded-items.ts';
 import { itemOf } from './item-of.ts';

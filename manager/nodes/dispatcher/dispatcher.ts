@@ -28,9 +28,9 @@ import {
   agentClusterInfo,
   sameForAgent,
   updateFor,
-} from '../../model/agent-cluster-info.ts';
-import { MISSED_HEARTBEATS } from '../../model/heartbeat.ts';
-import { unknownNode } from '../../model/unknown-node.ts';
+} from '../../model/nodes/agent-cluster-info.ts';
+import { MISSED_HEARTBEATS } from '../../model/nodes/heartbeat.ts';
+import { unknownNode } from '../../model/nodes/unknown-node.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import type { ChangeBatch, WatchableStore } from '../../store/types.ts';
 import { Admission } from './admission.ts';

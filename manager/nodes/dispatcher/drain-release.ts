@@ -6,7 +6,7 @@ import type {
   LaggingNode,
 } from '../../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../../shared/log.ts';
-import { WakeSignal } from '../../model/wake-signal.ts';
+import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import type { ChangeBatch, ReadView } from '../../store/types.ts';
 import { DRAIN_WAIT_MS, type DrainGroup, Drains } from './drains.ts';
 

@@ -1,6 +1,6 @@
 import { type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
-import { endpointOf, takesTraffic } from '../../model/items.ts';
+import { endpointOf, takesTraffic } from '../../model/nodes/items.ts';
 import type { ChangeBatch, ReadView } from '../../store/types.ts';
 
 /**

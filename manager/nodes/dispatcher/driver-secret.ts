@@ -6,7 +6,7 @@ import { VERSION_OF_LABEL } from '../../../shared/labels/names.ts';
 import { taskName } from '../../../shared/model/service/task-name.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { MAX_DATA_BYTES } from '../../model/file-size-limits.ts';
-import { isHeld } from '../../model/items.ts';
+import { isHeld } from '../../model/nodes/items.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /**

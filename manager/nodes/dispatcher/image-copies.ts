@@ -1,8 +1,8 @@
 import { digestOfName, repositoryOf } from '../../../shared/docker/reference.ts';
 import type { ServiceImage } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Node, NodeAvailability } from '../../../shared/gen/shoal/v1/objects.ts';
-import { takesTraffic } from '../../model/items.ts';
-import { isJoining } from '../../model/node-state.ts';
+import { takesTraffic } from '../../model/nodes/items.ts';
+import { isJoining } from '../../model/nodes/node-state.ts';
 import { imagesOfService } from '../../store/image-keys.ts';
 import type { ReadView } from '../../store/types.ts';
 

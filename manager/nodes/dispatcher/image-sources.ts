@@ -6,7 +6,7 @@ import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 import { peerAddress } from '../../../shared/model/network/mesh.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { type Random, randomInt } from '../../../shared/random.ts';
-import { isHeld, takesTraffic } from '../../model/items.ts';
+import { isHeld, takesTraffic } from '../../model/nodes/items.ts';
 import type { ReadView } from '../../store/types.ts';
 import { planImage } from './image-copies.ts';
 import { standbyTasks } from './standby-tasks.ts';

@@ -1,7 +1,14 @@
 import type { ParsedKey } from '../../../shared/topics/keys.ts';
-import { drillTask, isDrill } from '../../model/drill.ts';
-import { endpointOf, hostOf, type Item, isKnown, takesTraffic, vipOf } from '../../model/items.ts';
-import { samplingOf } from '../../model/scaling.ts';
+import {
+  endpointOf,
+  hostOf,
+  type Item,
+  isKnown,
+  takesTraffic,
+  vipOf,
+} from '../../model/nodes/items.ts';
+import { samplingOf } from '../../model/services/scaling.ts';
+import { drillTask, isDrill } from '../../model/volumes/drill.ts';
 import type { ReadView } from '../../store/types.ts';
 import { volumeItem } from './volume-items.ts';
 

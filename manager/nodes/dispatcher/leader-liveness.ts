@@ -11,10 +11,10 @@ import type {
 import type { Log } from '../../../shared/log.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
-import { raftManagers } from '../../model/agent-cluster-info.ts';
-import { type SessionTiming, sessionTiming } from '../../model/heartbeat.ts';
-import type { Presence } from '../../model/presence.ts';
-import { WakeSignal } from '../../model/wake-signal.ts';
+import type { Presence } from '../../model/loop/presence.ts';
+import { WakeSignal } from '../../model/loop/wake-signal.ts';
+import { raftManagers } from '../../model/nodes/agent-cluster-info.ts';
+import { type SessionTiming, sessionTiming } from '../../model/nodes/heartbeat.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ChangeBatch, WatchableStore, Writer } from '../../store/types.ts';

@@ -9,7 +9,7 @@ import type {
 import type { Log } from '../../../shared/log.ts';
 import { RoundTrip } from '../../../shared/net/round-trip.ts';
 import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
-import { WakeSignal } from '../../model/wake-signal.ts';
+import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import type { ReadView } from '../../store/types.ts';
 import { BusyAgents, type Connections } from './busy-agents.ts';

@@ -14,7 +14,7 @@ import {
   DEFAULT_HEARTBEAT_MS,
   MISSED_HEARTBEATS,
   type SessionTiming,
-} from '../../model/heartbeat.ts';
+} from '../../model/nodes/heartbeat.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Contact, confirms, heardAt } from './contact.ts';
 import { SeriesReader } from './digest-series.ts';

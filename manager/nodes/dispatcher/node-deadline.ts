@@ -1,7 +1,7 @@
 import type { AdaptiveTimeout } from '../../../shared/adaptive-timeout.ts';
 import type { NodeSession } from '../../../shared/gen/shoal/v1/peer.ts';
 import { retransmissionMs } from '../../../shared/net/round-trip.ts';
-import { MISSED_HEARTBEATS, type SessionTiming } from '../../model/heartbeat.ts';
+import { MISSED_HEARTBEATS, type SessionTiming } from '../../model/nodes/heartbeat.ts';
 import { SEVERE_LAG_MS } from './thread-lag.ts';
 
 /** The rules in the order in which they apply. The API shows these names (`docs/reference/liveness.md`). */

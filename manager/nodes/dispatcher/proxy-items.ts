@@ -3,9 +3,9 @@ import { sameValue } from '../../../shared/model/equal.ts';
 import { ingressSettingsOf } from '../../../shared/model/http/ingress-settings.ts';
 import type { RouteGate } from '../../../shared/model/http/route-options.ts';
 import { keyOf, PROXY_SETTINGS_KEY } from '../../../shared/topics/keys.ts';
-import { hostCertificateOf, httpChallengeOf } from '../../model/certificates.ts';
-import type { Item } from '../../model/items.ts';
-import { proxyGates, proxyNodeFilter, serviceRoutesOf } from '../../model/routes.ts';
+import type { Item } from '../../model/nodes/items.ts';
+import { hostCertificateOf, httpChallengeOf } from '../../model/routes/certificates.ts';
+import { proxyGates, proxyNodeFilter, serviceRoutesOf } from '../../model/routes/routes.ts';
 import type { Change, ChangeBatch, ReadView } from '../../store/types.ts';
 
 export interface ProxySink {

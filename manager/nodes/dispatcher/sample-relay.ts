@@ -5,7 +5,7 @@ import type { ProxySample, RouteSample } from '../../../shared/gen/shoal/v1/ingr
 import type { NodeSamples, SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../../shared/log.ts';
 import { LATENCY_BOUNDS_MS } from '../../../shared/model/http/latency.ts';
-import { WakeSignal } from '../../model/wake-signal.ts';
+import { WakeSignal } from '../../model/loop/wake-signal.ts';
 
 /**
  * Minimum interval between batches of load samples to the leader. Wake-ups (`Knock`), which ask to scale a service up

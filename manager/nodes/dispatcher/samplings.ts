@@ -2,8 +2,8 @@ import type { Sampling } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { keyOf } from '../../../shared/topics/keys.ts';
-import { isHeld } from '../../model/items.ts';
-import { samplingOf } from '../../model/scaling.ts';
+import { isHeld } from '../../model/nodes/items.ts';
+import { samplingOf } from '../../model/services/scaling.ts';
 import type { ReadView } from '../../store/types.ts';
 import { getOrCreate } from './node-dependencies.ts';
 

@@ -9,7 +9,7 @@ import type {
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
 import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
-import { WakeSignal } from '../../model/wake-signal.ts';
+import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import type { Outbox } from './outbox.ts';
 import { encodeMessage } from './wire.ts';
 

@@ -1,6 +1,6 @@
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { activeTasks, setOfLocation } from '../../model/locations/volume-set.ts';
+import { activeTasks, setOfLocation } from '../../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /** Returns the tasks of other nodes whose images a node can fetch, because it would take over their volumes. */

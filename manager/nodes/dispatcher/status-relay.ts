@@ -6,7 +6,7 @@ import type { TaskStatusBatch } from '../../../shared/gen/shoal/v1/peer.ts';
 import type { TaskStatusChange } from '../../../shared/gen/shoal/v1/store.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Random } from '../../../shared/random.ts';
-import { WakeSignal } from '../../model/wake-signal.ts';
+import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { DispatcherSession } from './session.ts';
 

@@ -1,7 +1,7 @@
 import { TopicFrame_Kind as FrameKind } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { RecordWriter } from '../../../shared/topics/record-writer.ts';
 import type { ShortIds } from '../../../shared/topics/short-ids.ts';
-import type { Item } from '../../model/items.ts';
+import type { Item } from '../../model/nodes/items.ts';
 import { changesPart, encodeRemoval, framePart } from './wire.ts';
 
 /** Provides the current items of the topics. */

@@ -4,8 +4,8 @@ import { ClaimState } from '../../../shared/gen/shoal/v1/storage.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { holdersOf } from '../../../shared/replication/record.ts';
 import { keyOf } from '../../../shared/topics/keys.ts';
-import { claimId, isReleased, isUnverified } from '../../model/claims.ts';
-import { secretsOfVolume } from '../../model/volume-secrets.ts';
+import { claimId, isReleased, isUnverified } from '../../model/volumes/claims.ts';
+import { secretsOfVolume } from '../../model/volumes/volume-secrets.ts';
 import type { Change, ReadView } from '../../store/types.ts';
 
 /** Returns a node's item for a volume, or undefined if the node has neither a claim nor data of the volume. */

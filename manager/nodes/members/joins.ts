@@ -3,8 +3,8 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { POOL_HOST_LABEL } from '../../../shared/labels/names.ts';
-import { type LeaderDeps, runLeaderLoop } from '../../model/loop.ts';
-import { awaitsAdmission } from '../../model/node-state.ts';
+import { type LeaderDeps, runLeaderLoop } from '../../model/loop/loop.ts';
+import { awaitsAdmission } from '../../model/nodes/node-state.ts';
 import { removeAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 

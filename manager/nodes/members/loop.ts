@@ -1,5 +1,5 @@
 import type { Clock } from '../../../shared/clock.ts';
-import { WakeSignal } from '../../model/wake-signal.ts';
+import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import type { WatchableStore } from '../../store/types.ts';
 import type { Members } from './members.ts';
 

@@ -6,7 +6,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { MAX_MESH_NUMBER } from '../../../shared/model/network/mesh.ts';
-import { takesTraffic } from '../../model/items.ts';
+import { takesTraffic } from '../../model/nodes/items.ts';
 
 /** The next `Node.mesh` of each node, by node id. */
 type Members = Map<string, MeshMember>;

@@ -1,6 +1,6 @@
 import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { type LeaderDeps, runLeaderLoop } from '../../model/loop.ts';
+import { type LeaderDeps, runLeaderLoop } from '../../model/loop/loop.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { Change } from '../../store/types.ts';
 import { isLive, planMesh } from './plan.ts';

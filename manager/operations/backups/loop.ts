@@ -9,9 +9,9 @@ import {
   type Cluster,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { blockingNode } from '../../../shared/version-gates/support.ts';
-import type { LeaderDeps } from '../../model/loop.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
+import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import { secretData } from '../../model/secret-data.ts';
-import { WakeSignal } from '../../model/wake-signal.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { Due, NextBackup } from './due.ts';
 

@@ -6,10 +6,10 @@ import type { BackupSchedule, Cluster } from '../../../shared/gen/shoal/v1/objec
 import { phaseOf } from '../../../shared/maintenance/plan.ts';
 import { type BackupDeps, backup } from '../../api/control/backups/backup.ts';
 import { isSameTarget } from '../../api/control/backups/backup-schedule.ts';
-import { isLost } from '../../model/claims.ts';
 import { displayName } from '../../model/find.ts';
-import type { LeaderDeps } from '../../model/loop.ts';
-import { disruptionOf } from '../../model/node-state.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
+import { disruptionOf } from '../../model/nodes/node-state.ts';
+import { isLost } from '../../model/volumes/claims.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Attempt, nextAttempt } from './attempt.ts';
 import type { OpenBackupStore } from './backup-store.ts';

@@ -9,7 +9,7 @@ import {
 } from '../../../shared/backups/names.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { type BackupSchedule, BackupStatus } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { LeaderDeps } from '../../model/loop.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
 import type { OpenBackupStore } from './backup-store.ts';
 import { type NextBackup, nextBackup } from './due.ts';
 import { passphraseOf, runWhenDue, type ScheduledWork } from './loop.ts';

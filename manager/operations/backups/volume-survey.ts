@@ -10,7 +10,7 @@ import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
 import { withCoverage } from '../../../shared/volumes/backup-coverage.ts';
 import { collectReports } from '../../../shared/volumes/node-report.ts';
 import { claimingNodes, volumeOverview } from '../../../shared/volumes/overview.ts';
-import { volumeObjects } from '../../model/volume-objects.ts';
+import { volumeObjects } from '../../model/volumes/volume-objects.ts';
 import type { NodeArchivesDeps } from './node-archives.ts';
 import { pausedSeparately, pauseGroups, type SelectedVolume } from './pause-groups.ts';
 

@@ -8,7 +8,7 @@ import {
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { POOL_HOST_LABEL } from '../../../shared/labels/names.ts';
-import type { StorageView } from '../../model/claims.ts';
+import type { StorageView } from '../../model/volumes/claims.ts';
 import type { ClusterView } from '../../scheduling/scheduler/cluster-view.ts';
 import { type Group, groupKey, plan } from '../../scheduling/scheduler/plan.ts';
 import { claimOf, MutableUsage } from '../../scheduling/scheduler/usage.ts';

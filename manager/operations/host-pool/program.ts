@@ -1,6 +1,6 @@
 import type { Cluster, Node, PoolHost } from '../../../shared/gen/shoal/v1/objects.ts';
 import { formatJoinToken } from '../../../shared/pki/join-token.ts';
-import { agentClusterInfo } from '../../model/agent-cluster-info.ts';
+import { agentClusterInfo } from '../../model/nodes/agent-cluster-info.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { ProgramAction } from './step.ts';
 

@@ -22,9 +22,9 @@ import {
   type Round,
   runLeaderLoop,
   type Unit,
-} from '../../model/loop.ts';
-import { isJoining } from '../../model/node-state.ts';
-import { TaskScan } from '../../model/task-scan.ts';
+} from '../../model/loop/loop.ts';
+import { TaskScan } from '../../model/loop/task-scan.ts';
+import { isJoining } from '../../model/nodes/node-state.ts';
 import { isReady as isReadyTask } from '../../safety/availability.ts';
 import { Blockers } from '../../safety/blockers.ts';
 import { isPending } from '../../scheduling/scheduler/mirror.ts';

@@ -8,7 +8,7 @@ import type {
   PoolHost,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { PoolHostState } from '../../../shared/model/cluster/host-pool.ts';
-import { isDrained } from '../../model/node-state.ts';
+import { isDrained } from '../../model/nodes/node-state.ts';
 
 /** The cluster node of a pool host. */
 export type PoolNode = Readonly<{

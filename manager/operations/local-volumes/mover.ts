@@ -11,12 +11,16 @@ import {
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../shared/ids.ts';
 import { blockingNode, supports } from '../../../shared/version-gates/support.ts';
-import { hostnameOf } from '../../model/claims.ts';
-import { placedLocations } from '../../model/locations/home.ts';
-import { needOf } from '../../model/locations/need.ts';
-import { locationActions, movedTo } from '../../model/locations/records.ts';
-import { isActive, setOfLocation, type VolumeSet } from '../../model/locations/volume-set.ts';
-import type { LeaderDeps } from '../../model/loop.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
+import { hostnameOf } from '../../model/volumes/claims.ts';
+import { placedLocations } from '../../model/volumes/locations/home.ts';
+import { needOf } from '../../model/volumes/locations/need.ts';
+import { locationActions, movedTo } from '../../model/volumes/locations/records.ts';
+import {
+  isActive,
+  setOfLocation,
+  type VolumeSet,
+} from '../../model/volumes/locations/volume-set.ts';
 import { grantMove, servingImages } from '../../safety/volume-move.ts';
 import type { VolumeCopier } from './copier.ts';
 import { chooseDestination, evaluateNodes, type Sized } from './destination.ts';

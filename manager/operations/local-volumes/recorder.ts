@@ -4,9 +4,16 @@ import {
   type Task,
   type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isLeaving } from '../../model/locations/home.ts';
-import { locationActions, recordRunning } from '../../model/locations/records.ts';
-import { hasPlainVolumes, slotVolumes } from '../../model/locations/slot-volumes.ts';
+import {
+  type LeaderDeps,
+  type LoopBody,
+  type Round,
+  runLeaderLoop,
+  type Unit,
+} from '../../model/loop/loop.ts';
+import { isLeaving } from '../../model/volumes/locations/home.ts';
+import { locationActions, recordRunning } from '../../model/volumes/locations/records.ts';
+import { hasPlainVolumes, slotVolumes } from '../../model/volumes/locations/slot-volumes.ts';
 import {
   hasStarted,
   isActive,
@@ -14,14 +21,7 @@ import {
   nameOf,
   recordsLocations,
   setOfTask,
-} from '../../model/locations/volume-set.ts';
-import {
-  type LeaderDeps,
-  type LoopBody,
-  type Round,
-  runLeaderLoop,
-  type Unit,
-} from '../../model/loop.ts';
+} from '../../model/volumes/locations/volume-set.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ChangeBatch, ReadView } from '../../store/types.ts';
 

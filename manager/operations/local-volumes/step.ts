@@ -6,16 +6,16 @@ import {
   NodeState,
   type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { hostnameOf, isLost } from '../../model/claims.ts';
-import { leavesForReboot, placedLocations } from '../../model/locations/home.ts';
-import { needOf, sourceObstacle } from '../../model/locations/need.ts';
-import { withoutMove } from '../../model/locations/records.ts';
+import { disruptionOf } from '../../model/nodes/node-state.ts';
+import { hostnameOf, isLost } from '../../model/volumes/claims.ts';
+import { leavesForReboot, placedLocations } from '../../model/volumes/locations/home.ts';
+import { needOf, sourceObstacle } from '../../model/volumes/locations/need.ts';
+import { withoutMove } from '../../model/volumes/locations/records.ts';
 import {
   activeTasks,
   type LocationView,
   type VolumeSet,
-} from '../../model/locations/volume-set.ts';
-import { disruptionOf } from '../../model/node-state.ts';
+} from '../../model/volumes/locations/volume-set.ts';
 import { isOnNode } from '../../scheduling/scheduler/usage.ts';
 import type { VolumeFacts } from './copier.ts';
 

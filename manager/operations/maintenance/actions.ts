@@ -1,7 +1,7 @@
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isInProgress, isOpen } from '../../../shared/maintenance/plan.ts';
-import { enter, maintenanceActions, withState } from '../../model/maintenance-plan.ts';
-import { MOVE_TIMEOUT_MS } from '../../model/move-timeouts.ts';
+import { enter, maintenanceActions, withState } from '../../model/nodes/maintenance-plan.ts';
+import { MOVE_TIMEOUT_MS } from '../../model/volumes/move-timeouts.ts';
 import { decideRebalance, withMoves } from '../../scheduling/rebalancer/decide.ts';
 import { Mirror } from '../../scheduling/scheduler/mirror.ts';
 import { updateAction } from '../../store/tables.ts';

@@ -4,7 +4,7 @@ import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { phaseOf } from '../../../shared/maintenance/plan.ts';
 import { compareVersions } from '../../../shared/maintenance/selection.ts';
 import { shoalVersionOf } from '../../../shared/version-gates/support.ts';
-import { enter } from '../../model/maintenance-plan.ts';
+import { enter } from '../../model/nodes/maintenance-plan.ts';
 import type { Checks } from './checks.ts';
 
 export type Context = Readonly<{

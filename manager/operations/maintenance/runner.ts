@@ -12,9 +12,14 @@ import {
 } from '../../../shared/maintenance/plan.ts';
 import { isAwaiting, skipReason } from '../../../shared/maintenance/selection.ts';
 import { parseWindow } from '../../../shared/maintenance/window.ts';
-import { type LeaderDeps, type LoopBody, type Round, runLeaderLoop } from '../../model/loop.ts';
-import { maintenanceActions } from '../../model/maintenance-plan.ts';
-import { inForceSince } from '../../model/schedule.ts';
+import {
+  type LeaderDeps,
+  type LoopBody,
+  type Round,
+  runLeaderLoop,
+} from '../../model/loop/loop.ts';
+import { maintenanceActions } from '../../model/nodes/maintenance-plan.ts';
+import { inForceSince } from '../../model/services/schedule.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import { rebalanceActions } from './actions.ts';

@@ -12,7 +12,7 @@ import { isAwaiting, packageOf, skipReason } from '../../../shared/maintenance/s
 import { sameValue } from '../../../shared/model/equal.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 import { peerAddress } from '../../../shared/model/network/mesh.ts';
-import { attemptOf, enter, withState } from '../../model/maintenance-plan.ts';
+import { attemptOf, enter, withState } from '../../model/nodes/maintenance-plan.ts';
 import type { Block } from '../../safety/blockers.ts';
 import type { Checks } from './checks.ts';
 import { type Context, durationText, stepNode } from './node-step.ts';

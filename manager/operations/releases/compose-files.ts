@@ -1,7 +1,6 @@
 // Stores and reads the Compose files of releases. The managers never interpret these files.
 import type { Caller } from '../../../shared/access/caller.ts';
 import { can } from '../../../shared/access/can.ts';
-import { MAX_SOURCE_BYTES, sourceBytes } from '../../../shared/deploy/limits.ts';
 import {
   type Release,
   ReleaseSource,
@@ -13,10 +12,11 @@ import { newId } from '../../../shared/ids.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
 import { STACK_LABEL, STACK_VARIABLES_LABEL } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { MAX_SOURCE_BYTES, sourceBytes } from '../../../shared/project/deploy/limits.ts';
 import { createFile } from '../../api/control/files.ts';
 import { subjectOf } from '../../api/control/permissions/method-permissions.ts';
 import { invalid } from '../../model/errors.ts';
-import { kindOf } from '../../model/releases.ts';
+import { kindOf } from '../../model/services/releases.ts';
 import { toStoreObject } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Actor, authorize, canChange, type Draft } from './changes.ts';

@@ -1,9 +1,10 @@
 // Checks that a deployment gives no service data that belongs to another one, and takes no data away by accident.
-import { foreignVolumeText } from '../../../shared/deploy/limits.ts';
+
 import type { Mount, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
+import { foreignVolumeText } from '../../../shared/project/deploy/limits.ts';
 import { sourcesOf, undeclaredSharing, unreachableWriter } from '../../safety/writers.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Entry, type Refusal, refusalOf, transitionsOf } from './plan.ts';

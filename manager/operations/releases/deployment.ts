@@ -1,12 +1,12 @@
 // Plans the release of a deployment from the changes that the client has computed.
 
-import { inDependencyOrder } from '../../../shared/deploy/order.ts';
 import type { ReleaseAction } from '../../../shared/docker/api/release.ts';
 import type { Release, Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Deployment, ServiceChange } from '../../../shared/gen/shoal/v1/releases.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { inDependencyOrder } from '../../../shared/project/deploy/order.ts';
 import { invalid, notFound, precondition } from '../../model/errors.ts';
-import { isRecreation, isRunning, stateOf } from '../../model/releases.ts';
+import { isRecreation, isRunning, stateOf } from '../../model/services/releases.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { Actor, Draft } from './changes.ts';
 import {

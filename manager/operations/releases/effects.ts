@@ -8,7 +8,12 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import type { AuditTrail } from '../../api/audit/audit-log.ts';
 import type { ControlDeps } from '../../api/control/deps.ts';
 import { precondition } from '../../model/errors.ts';
-import { isRecreation, kindOf, REQUIRE_RELEASES, stateAction } from '../../model/releases.ts';
+import {
+  isRecreation,
+  kindOf,
+  REQUIRE_RELEASES,
+  stateAction,
+} from '../../model/services/releases.ts';
 import type { Handover } from '../../safety/writers.ts';
 import { createAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';

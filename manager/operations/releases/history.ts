@@ -8,7 +8,7 @@ import type {
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { followsLoad } from '../../../shared/model/autoscale/labels.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { isRunning, stateOf } from '../../model/releases.ts';
+import { isRunning, stateOf } from '../../model/services/releases.ts';
 import { labelFilterKey } from '../../store/indexes.ts';
 import type { ReadView, Tables } from '../../store/types.ts';
 

@@ -1,8 +1,8 @@
 import { type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { incompleteDataText } from '../../../shared/model/volume/incomplete-data.ts';
-import { replicaTasks } from '../../model/replica-tasks.ts';
-import { isUpToDate } from '../../model/spec-change.ts';
+import { replicaTasks } from '../../model/services/replica-tasks.ts';
+import { isUpToDate } from '../../model/services/spec-change.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /**

@@ -1,4 +1,3 @@
-import { serviceState } from '../../../shared/deploy/service-state.ts';
 import { closedPortFields } from '../../../shared/docker/api/closed-ports.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
@@ -10,9 +9,10 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { shownDesiredState } from '../../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
+import { serviceState } from '../../../shared/project/deploy/service-state.ts';
 import { countTasks } from '../../api/control/reads/list.ts';
-import { replicaTasks } from '../../model/replica-tasks.ts';
-import { isUpToDate } from '../../model/spec-change.ts';
+import { replicaTasks } from '../../model/services/replica-tasks.ts';
+import { isUpToDate } from '../../model/services/spec-change.ts';
 import type { ReadView } from '../../store/types.ts';
 import { placementObstacle, unplacedTask } from './placement.ts';
 import type { ObservedService } from './step.ts';

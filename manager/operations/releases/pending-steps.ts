@@ -3,8 +3,8 @@
 import { Service, type ServiceSpec, type TaskSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { addsPrivilege } from '../../api/control/permissions/authorize.ts';
-import { runnableVersion } from '../../model/pre-start.ts';
-import { replacesTasks } from '../../model/spec-change.ts';
+import { runnableVersion } from '../../model/services/pre-start.ts';
+import { replacesTasks } from '../../model/services/spec-change.ts';
 import { toStoreObject } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { Actor } from './changes.ts';

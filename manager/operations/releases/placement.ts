@@ -1,6 +1,5 @@
 // Decides whether a pending task of a release can still get a node.
 
-import { DISK_REMEDY, type Obstacle } from '../../../shared/deploy/service-state.ts';
 import { MIB, NANO_CPUS_PER_CPU } from '../../../shared/docker/units.ts';
 import {
   type Node,
@@ -15,9 +14,10 @@ import { isCordoned } from '../../../shared/maintenance/plan.ts';
 import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { rolloutOf } from '../../../shared/model/service/rollout-labels.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { DISK_REMEDY, type Obstacle } from '../../../shared/project/deploy/service-state.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { displayName } from '../../model/find.ts';
-import { isJoining } from '../../model/node-state.ts';
+import { isJoining } from '../../model/nodes/node-state.ts';
 import { filtersOf } from '../../scheduling/scheduler/filters.ts';
 import { isPending } from '../../scheduling/scheduler/mirror.ts';
 import { isOnNode, NO_USAGE } from '../../scheduling/scheduler/usage.ts';

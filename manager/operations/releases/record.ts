@@ -10,7 +10,7 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../shared/ids.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import type { Random } from '../../../shared/random.ts';
-import { REQUIRE_RELEASES } from '../../model/releases.ts';
+import { REQUIRE_RELEASES } from '../../model/services/releases.ts';
 import { createAction } from '../../store/tables.ts';
 import type { ReadView, Writer } from '../../store/types.ts';
 import { splitActions } from '../../store/writer.ts';

@@ -1,5 +1,4 @@
 import type { Caller } from '../../../shared/access/caller.ts';
-import { MAX_EXPIRY_MS, noteProblem } from '../../../shared/deploy/limits.ts';
 import type { ReleaseState } from '../../../shared/docker/api/release.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import { type Release, Service, type ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -19,6 +18,7 @@ import {
   Rollback,
 } from '../../../shared/gen/shoal/v1/releases.ts';
 import { preStartSteps, stepTimeoutMs } from '../../../shared/model/service/pre-start.ts';
+import { MAX_EXPIRY_MS, noteProblem } from '../../../shared/project/deploy/limits.ts';
 import { blockingNode, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import type { Feature } from '../../../shared/version-gates/table.ts';
 import type { AuditTrail } from '../../api/audit/audit-log.ts';
@@ -27,7 +27,7 @@ import type { ControlDeps } from '../../api/control/deps.ts';
 import { checkPermission, subjectOf } from '../../api/control/permissions/method-permissions.ts';
 import type { NodeListeners } from '../../api/control/permissions/rules.ts';
 import { invalid, precondition } from '../../model/errors.ts';
-import { isRunning, kindOf, stateOf } from '../../model/releases.ts';
+import { isRunning, kindOf, stateOf } from '../../model/services/releases.ts';
 import { createAction, toStoreObject, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import {

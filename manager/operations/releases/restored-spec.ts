@@ -20,7 +20,7 @@ import { withRouteSecrets } from '../../../shared/model/http/routes.ts';
 import { secretNamesOf, withoutVersion } from '../../../shared/model/secret/versions.ts';
 import { createFile } from '../../api/control/files.ts';
 import { inheritedLogin } from '../../api/control/services/registry-login.ts';
-import { sameTaskSpec } from '../../model/spec-change.ts';
+import { sameTaskSpec } from '../../model/services/spec-change.ts';
 import { labelFilterKey } from '../../store/indexes.ts';
 import { toStoreObject } from '../../store/tables.ts';
 import type { ReadView, Tables } from '../../store/types.ts';

@@ -13,7 +13,7 @@ import {
 import { removeFile } from '../../api/control/files.ts';
 import { removeNetwork } from '../../api/control/networks/networks.ts';
 import { removeService } from '../../api/control/services/services.ts';
-import { kindOf, REQUIRE_RELEASES, stateOf } from '../../model/releases.ts';
+import { kindOf, REQUIRE_RELEASES, stateOf } from '../../model/services/releases.ts';
 import { removeAction, toStoreObject, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { authorize, callerOfAuthor, type Draft } from './changes.ts';

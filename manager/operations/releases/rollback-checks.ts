@@ -6,9 +6,9 @@ import {
   type ServiceSpec,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
-import { hostnameOf, isLost } from '../../model/claims.ts';
-import { slotCount, slotVolumes } from '../../model/locations/slot-volumes.ts';
-import { replacesTasks } from '../../model/spec-change.ts';
+import { replacesTasks } from '../../model/services/spec-change.ts';
+import { hostnameOf, isLost } from '../../model/volumes/claims.ts';
+import { slotCount, slotVolumes } from '../../model/volumes/locations/slot-volumes.ts';
 import { handoversOf, undeclaredSharing, unreachableWriter } from '../../safety/writers.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Entry, type Refusal, refusalOf, transitionsOf } from './plan.ts';

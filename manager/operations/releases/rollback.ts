@@ -4,7 +4,7 @@ import type { Release, ReleaseService, ServiceSpec } from '../../../shared/gen/s
 import type { Rollback } from '../../../shared/gen/shoal/v1/releases.ts';
 import { secretNamesOf } from '../../../shared/model/secret/versions.ts';
 import { precondition } from '../../model/errors.ts';
-import { isRecreation, isRunning, kindOf, stateOf } from '../../model/releases.ts';
+import { isRecreation, isRunning, kindOf, stateOf } from '../../model/services/releases.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Actor, callerOfAuthor, type Draft, draftOf } from './changes.ts';
 import { declaredSpec, isEquivalent, servicesOf, specOf, specsOf } from './history.ts';

@@ -4,9 +4,9 @@ import type { Release } from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import type { AuditTrail } from '../../api/audit/audit-log.ts';
 import type { Control } from '../../api/control/control.ts';
-import type { LeaderDeps } from '../../model/loop.ts';
-import { isRecreation, isRunning, runningReleases } from '../../model/releases.ts';
-import { WakeSignal } from '../../model/wake-signal.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
+import { WakeSignal } from '../../model/loop/wake-signal.ts';
+import { isRecreation, isRunning, runningReleases } from '../../model/services/releases.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import { callerOfAuthor, draftOf } from './changes.ts';
 import {

@@ -18,7 +18,7 @@ import {
   locationOf,
   type NodeGet,
 } from '../../../shared/volumes/node-report.ts';
-import { isLost } from '../../model/claims.ts';
+import { isLost } from '../../model/volumes/claims.ts';
 import { sourcesOf } from '../../safety/writers.ts';
 import type { ReadView } from '../../store/types.ts';
 

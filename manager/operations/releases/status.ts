@@ -1,11 +1,11 @@
 import type { Caller } from '../../../shared/access/caller.ts';
 import { can } from '../../../shared/access/can.ts';
-import { isOpen } from '../../../shared/deploy/service-state.ts';
 import { type Release, ReleaseAuthor } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { ReleaseStatus } from '../../../shared/gen/shoal/v1/releases.ts';
+import { isOpen } from '../../../shared/project/deploy/service-state.ts';
 import { subjectOf } from '../../api/control/permissions/method-permissions.ts';
 import { redactServiceSpec } from '../../api/control/reads/redact.ts';
-import { isRunning, stateOf } from '../../model/releases.ts';
+import { isRunning, stateOf } from '../../model/services/releases.ts';
 import { toStoreObject } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { subjectOfSpec } from './changes.ts';

@@ -1,7 +1,8 @@
 // Decides the next step of a release. All progress is in the release's record, so any leader can continue it.
 
-import type { Need, Wait } from '../../../shared/compose/stack.ts';
-import { monitor, type Now, type Observations } from '../../../shared/deploy/monitor.ts';
+import type { Release, ReleaseService } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Need, Wait } from '../../../shared/project/compose/stack.ts';
+import { monitor, type Now, type Observations } from '../../../shared/project/deploy/monitor.ts';
 import {
   dependenciesOf,
   isSettled,
@@ -9,15 +10,14 @@ import {
   satisfied,
   unblocked,
   unreadyWarnings,
-} from '../../../shared/deploy/order.ts';
+} from '../../../shared/project/deploy/order.ts';
 import {
   type ServiceState,
   type ServiceStates,
   waitingState,
-} from '../../../shared/deploy/service-state.ts';
-import { beginWait, checkWait, type WaitTimes } from '../../../shared/deploy/wait.ts';
-import type { Release, ReleaseService } from '../../../shared/gen/shoal/v1/objects.ts';
-import { kindOf, stateOf } from '../../model/releases.ts';
+} from '../../../shared/project/deploy/service-state.ts';
+import { beginWait, checkWait, type WaitTimes } from '../../../shared/project/deploy/wait.ts';
+import { kindOf, stateOf } from '../../model/services/releases.ts';
 import type { Handover } from '../../safety/writers.ts';
 import type { Handovers } from './handovers.ts';
 

@@ -14,7 +14,7 @@ import {
   type Round,
   runLeaderLoop,
   type Unit,
-} from '../../model/loop.ts';
+} from '../../model/loop/loop.ts';
 import { taskStatusAction, updateAction } from '../../store/tables.ts';
 import type { Change, ChangeBatch } from '../../store/types.ts';
 import {

@@ -1,9 +1,9 @@
 import type { AdjustTime } from '../../../shared/clock-steps.ts';
 import type { LogDriver, Node, Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { StorageView } from '../../model/claims.ts';
-import type { LocationView } from '../../model/locations/volume-set.ts';
-import type { Unit } from '../../model/loop.ts';
-import type { Presence } from '../../model/presence.ts';
+import type { Unit } from '../../model/loop/loop.ts';
+import type { Presence } from '../../model/loop/presence.ts';
+import type { StorageView } from '../../model/volumes/claims.ts';
+import type { LocationView } from '../../model/volumes/locations/volume-set.ts';
 import type { StopCause } from '../../safety/causes.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { DirtyCheck } from './dirty.ts';

@@ -3,7 +3,7 @@ import type { CronSettings } from '../../../shared/model/jobs/cron-labels.ts';
 import { cronProgressOf } from '../../../shared/model/jobs/cron-runs.ts';
 import { jobIterationOf } from '../../../shared/model/jobs/jobs.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
-import type { Unit } from '../../model/loop.ts';
+import type { Unit } from '../../model/loop/loop.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ClusterContext, Outcome, ServiceContext } from './context.ts';
 import { DirtyCheck } from './dirty.ts';

@@ -5,7 +5,7 @@ import {
   type Round,
   runLeaderLoop,
   type Unit,
-} from '../../model/loop.ts';
+} from '../../model/loop/loop.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import { decideCron } from './cron.ts';

@@ -6,10 +6,10 @@ import {
   type Service,
   type Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { MOVE_TIMEOUT_MS } from '../../model/move-timeouts.ts';
-import { isDown, isDrained } from '../../model/node-state.ts';
-import { isReplicatedService, rebootEffect } from '../../model/reboot.ts';
-import { hasData } from '../../model/task-data.ts';
+import { isDown, isDrained } from '../../model/nodes/node-state.ts';
+import { MOVE_TIMEOUT_MS } from '../../model/volumes/move-timeouts.ts';
+import { isReplicatedService, rebootEffect } from '../../model/volumes/reboot.ts';
+import { hasData } from '../../model/volumes/task-data.ts';
 import type { ClusterContext, Departure } from './context.ts';
 import type { DirtyCheck } from './dirty.ts';
 import { breaksConstraints } from './eviction-reason.ts';

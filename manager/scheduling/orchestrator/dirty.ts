@@ -1,6 +1,6 @@
 import type { Node, Service, Task, TaskSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import { meets } from '../../model/node-state.ts';
-import { predatesRoutes, sameTaskSpec, taskPortsKey } from '../../model/spec-change.ts';
+import { meets } from '../../model/nodes/node-state.ts';
+import { predatesRoutes, sameTaskSpec, taskPortsKey } from '../../model/services/spec-change.ts';
 
 /** How a task's spec differs from its service's. */
 type Difference = 'none' | 'constraints' | 'other';

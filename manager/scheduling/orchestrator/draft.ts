@@ -4,7 +4,7 @@ import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
-import type { Unit } from '../../model/loop.ts';
+import type { Unit } from '../../model/loop/loop.ts';
 import type { StopBudget } from '../../safety/availability.ts';
 import { taskDesiredStateAction } from '../../store/desired-state.ts';
 import { createAction, removeAction, taskStatusAction, updateAction } from '../../store/tables.ts';

@@ -5,8 +5,8 @@ import {
   type Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { stopsAllTasks } from '../../../shared/maintenance/plan.ts';
-import { isDown, isDrained, meets } from '../../model/node-state.ts';
-import { rebootEffect } from '../../model/reboot.ts';
+import { isDown, isDrained, meets } from '../../model/nodes/node-state.ts';
+import { rebootEffect } from '../../model/volumes/reboot.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import type { DirtyCheck } from './dirty.ts';
 import { isOnNode } from './draft.ts';

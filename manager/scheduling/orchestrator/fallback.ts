@@ -2,10 +2,10 @@
 // the task would restart it when the node returns. A pending fallback task shows what the slot waits for.
 import { adjustDeadline } from '../../../shared/clock-steps.ts';
 import { type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { lossReason } from '../../model/locations/home.ts';
-import { setOfTask } from '../../model/locations/volume-set.ts';
-import { isDown } from '../../model/node-state.ts';
-import { isReplicatedService } from '../../model/reboot.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
+import { lossReason } from '../../model/volumes/locations/home.ts';
+import { setOfTask } from '../../model/volumes/locations/volume-set.ts';
+import { isReplicatedService } from '../../model/volumes/reboot.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { isExclusive } from './partition.ts';

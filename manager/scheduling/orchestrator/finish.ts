@@ -2,7 +2,7 @@ import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { MAY_FINISH_LABEL } from '../../../shared/labels/names.ts';
 import { mayFinish } from '../../../shared/model/service/lifecycle.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { hasFinished } from '../../model/service-policy.ts';
+import { hasFinished } from '../../model/services/service-policy.ts';
 import type { ServiceDraft } from './draft.ts';
 
 /**

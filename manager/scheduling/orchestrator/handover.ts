@@ -2,7 +2,7 @@
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
-import { closedPortsOf, servesRoutes } from '../../model/route-readiness.ts';
+import { closedPortsOf, servesRoutes } from '../../model/routes/route-readiness.ts';
 import { isPrepared } from '../../safety/working-copy.ts';
 import { isDirty, type ServiceContext } from './context.ts';
 import {

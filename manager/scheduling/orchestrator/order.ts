@@ -2,9 +2,13 @@ import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { toleratesOverlap, type UpdateOrder } from '../../../shared/model/http/update-order.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { meets, takesNewTasks } from '../../model/node-state.ts';
-import { listensOnNoRoute, servesMoreRoutes, servesRoutes } from '../../model/route-readiness.ts';
-import { currentPolicyOf } from '../../model/service-policy.ts';
+import { meets, takesNewTasks } from '../../model/nodes/node-state.ts';
+import {
+  listensOnNoRoute,
+  servesMoreRoutes,
+  servesRoutes,
+} from '../../model/routes/route-readiness.ts';
+import { currentPolicyOf } from '../../model/services/service-policy.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import {
   type Entry,

@@ -1,8 +1,8 @@
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { meets, takesNewTasks } from '../../model/node-state.ts';
-import { hasReachableNode, isUnreachable, needsInbound } from '../../model/outward-only.ts';
-import { restartPolicyOf } from '../../model/service-policy.ts';
-import { hasData } from '../../model/task-data.ts';
+import { meets, takesNewTasks } from '../../model/nodes/node-state.ts';
+import { hasReachableNode, isUnreachable, needsInbound } from '../../model/nodes/outward-only.ts';
+import { restartPolicyOf } from '../../model/services/service-policy.ts';
+import { hasData } from '../../model/volumes/task-data.ts';
 import type { ClusterContext } from './context.ts';
 
 export const UNREACHABLE_REASON = 'its node can only connect outward';

@@ -1,7 +1,7 @@
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { maxStopMs } from '../../../shared/model/http/stop-time.ts';
 import { partitionPolicyOf } from '../../../shared/model/service/partition.ts';
-import { isDown } from '../../model/node-state.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import { isOnNode } from './draft.ts';
 

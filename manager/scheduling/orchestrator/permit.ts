@@ -1,6 +1,6 @@
 // Asks the rules of `manager/safety` before the orchestrator stops a task that has not failed.
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
-import { hasData } from '../../model/task-data.ts';
+import { hasData } from '../../model/volumes/task-data.ts';
 import { StopBudget } from '../../safety/availability.ts';
 import type { StopCause } from '../../safety/causes.ts';
 import { mayUse, outstandingSteps, stepText } from '../../safety/steps.ts';

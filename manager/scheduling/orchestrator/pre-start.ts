@@ -15,8 +15,8 @@ import {
 } from '../../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { displayName } from '../../model/find.ts';
-import { isDown } from '../../model/node-state.ts';
-import { progressAfter, stepTitle, withFailedStep } from '../../model/pre-start.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
+import { progressAfter, stepTitle, withFailedStep } from '../../model/services/pre-start.ts';
 import { stepObstacle } from '../../safety/steps.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, Slot, stateOf } from './draft.ts';

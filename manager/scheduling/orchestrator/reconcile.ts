@@ -1,8 +1,8 @@
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { cronOf } from '../../../shared/model/jobs/cron-labels.ts';
-import { runnableVersion } from '../../model/pre-start.ts';
-import type { SlotId } from '../../model/replica-tasks.ts';
-import { isUpdating } from '../../model/service-policy.ts';
+import { runnableVersion } from '../../model/services/pre-start.ts';
+import type { SlotId } from '../../model/services/replica-tasks.ts';
+import { isUpdating } from '../../model/services/service-policy.ts';
 import type { ClusterContext, Outcome, ServiceContext } from './context.ts';
 import { reconcileCron } from './cron-jobs.ts';
 import { leavingCheck } from './departure.ts';

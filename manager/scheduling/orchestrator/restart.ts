@@ -1,8 +1,8 @@
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
-import { isUnderAnalysis } from '../../model/canary.ts';
-import { rebootEffect } from '../../model/reboot.ts';
-import { type RestartPolicy, restartPolicyOf } from '../../model/service-policy.ts';
+import { isUnderAnalysis } from '../../model/services/canary.ts';
+import { type RestartPolicy, restartPolicyOf } from '../../model/services/service-policy.ts';
+import { rebootEffect } from '../../model/volumes/reboot.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, isServing, observed, type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { type EvictionReason, evictionReasonOf } from './eviction-reason.ts';

@@ -1,9 +1,9 @@
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
-import { closedPortsOf } from '../../model/route-readiness.ts';
-import { hasOtherTargets, withRouteLabels } from '../../model/route-targets.ts';
-import { isUpToDate } from '../../model/spec-change.ts';
+import { closedPortsOf } from '../../model/routes/route-readiness.ts';
+import { hasOtherTargets, withRouteLabels } from '../../model/routes/route-targets.ts';
+import { isUpToDate } from '../../model/services/spec-change.ts';
 import type { ServiceDraft } from './draft.ts';
 
 /**

@@ -13,20 +13,20 @@ import { isAttachment } from '../../../shared/model/network/attachment.ts';
 import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
-import { peersOf, setOfLocation } from '../../model/locations/volume-set.ts';
 import {
   type LeaderDeps,
   type LoopBody,
   type Round,
   runLeaderLoop,
   type Unit,
-} from '../../model/loop.ts';
-import { isDown } from '../../model/node-state.ts';
-import { outwardOnlyNodes } from '../../model/outward-only.ts';
-import { type SlotId, slotIdOf } from '../../model/replica-tasks.ts';
-import { closedPortsOf } from '../../model/route-readiness.ts';
-import { isUpdating } from '../../model/service-policy.ts';
-import { TaskScan } from '../../model/task-scan.ts';
+} from '../../model/loop/loop.ts';
+import { TaskScan } from '../../model/loop/task-scan.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
+import { outwardOnlyNodes } from '../../model/nodes/outward-only.ts';
+import { closedPortsOf } from '../../model/routes/route-readiness.ts';
+import { type SlotId, slotIdOf } from '../../model/services/replica-tasks.ts';
+import { isUpdating } from '../../model/services/service-policy.ts';
+import { peersOf, setOfLocation } from '../../model/volumes/locations/volume-set.ts';
 import type { Change, ChangeBatch } from '../../store/types.ts';
 import type { ClusterContext, TaskLifetime } from './context.ts';
 import { stateOf } from './draft.ts';

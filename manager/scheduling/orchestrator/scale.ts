@@ -4,7 +4,7 @@ import { stopsAllTasks } from '../../../shared/maintenance/plan.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
-import { isDown, isDrained, meets, takesNewTasks } from '../../model/node-state.ts';
+import { isDown, isDrained, meets, takesNewTasks } from '../../model/nodes/node-state.ts';
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { isRunning, type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { fallbackOf } from './fallback.ts';

@@ -1,6 +1,6 @@
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { Unit } from '../../model/loop.ts';
-import { type SlotId, slotIdOf } from '../../model/replica-tasks.ts';
+import type { Unit } from '../../model/loop/loop.ts';
+import { type SlotId, slotIdOf } from '../../model/services/replica-tasks.ts';
 import type { ReadView } from '../../store/types.ts';
 import { reapAttachments } from './attachments.ts';
 import type { ClusterContext, Outcome } from './context.ts';

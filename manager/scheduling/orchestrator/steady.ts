@@ -1,6 +1,6 @@
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
-import { isUpdating } from '../../model/service-policy.ts';
+import { isUpdating } from '../../model/services/service-policy.ts';
 import { isDirty, type ServiceContext } from './context.ts';
 import { type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { evictionReasonOf } from './eviction-reason.ts';

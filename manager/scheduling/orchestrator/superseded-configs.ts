@@ -1,6 +1,6 @@
 import type { Config } from '../../../shared/gen/shoal/v1/objects.ts';
 import { SUPERSEDED_LABEL } from '../../../shared/labels/names.ts';
-import { type LeaderDeps, runLeaderLoop } from '../../model/loop.ts';
+import { type LeaderDeps, runLeaderLoop } from '../../model/loop/loop.ts';
 import { removeAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 

@@ -1,5 +1,5 @@
 import type { PortConfig, Service } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isUpToDate, taskPortsKey } from '../../model/spec-change.ts';
+import { isUpToDate, taskPortsKey } from '../../model/services/spec-change.ts';
 import type { ServiceDraft } from './draft.ts';
 
 /**

@@ -6,8 +6,8 @@ import {
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { jobIterationOf } from '../../../shared/model/jobs/jobs.ts';
-import { hasLocalVolume } from '../../model/local-volume.ts';
-import { hasOtherTargets, withRouteLabels } from '../../model/route-targets.ts';
+import { hasOtherTargets, withRouteLabels } from '../../model/routes/route-targets.ts';
+import { hasLocalVolume } from '../../model/volumes/local-volume.ts';
 import type { ClusterContext } from './context.ts';
 import type { Slot } from './draft.ts';
 import { previousVolumes } from './volumes.ts';

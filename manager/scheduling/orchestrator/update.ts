@@ -8,19 +8,19 @@ import {
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { canaryRulesOf } from '../../../shared/model/service/rollout-labels.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
+import { listensOnNoRoute } from '../../model/routes/route-readiness.ts';
 import {
   analysisStatus,
   awaitingStatus,
   pendingCanaryOf,
   withCanaryResult,
-} from '../../model/canary.ts';
-import { listensOnNoRoute } from '../../model/route-readiness.ts';
+} from '../../model/services/canary.ts';
 import {
   hasFinished,
   isUpdating,
   type UpdatePolicy,
   updatePolicyOf,
-} from '../../model/service-policy.ts';
+} from '../../model/services/service-policy.ts';
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { diskPressureCheck } from './disk-pressure.ts';
 import { isRunning, isServing, type ServiceDraft, type Slot } from './draft.ts';

@@ -6,6 +6,7 @@ import type {
   TaskVolumes,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
+import { meets, takesNewTasks } from '../../model/nodes/node-state.ts';
 import {
   claimId,
   hasClaim,
@@ -16,11 +17,10 @@ import {
   needsPlugin,
   sharingOf,
   writesTo,
-} from '../../model/claims.ts';
-import { type Tie, tieOf } from '../../model/locations/home.ts';
-import { setOfTask } from '../../model/locations/volume-set.ts';
-import { meets, takesNewTasks } from '../../model/node-state.ts';
-import { volumesOfSource } from '../../model/volumes.ts';
+} from '../../model/volumes/claims.ts';
+import { type Tie, tieOf } from '../../model/volumes/locations/home.ts';
+import { setOfTask } from '../../model/volumes/locations/volume-set.ts';
+import { volumesOfSource } from '../../model/volumes/volumes.ts';
 import type { ClusterContext } from './context.ts';
 import { isOnNode, type Slot } from './draft.ts';
 

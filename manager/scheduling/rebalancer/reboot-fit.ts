@@ -6,7 +6,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { restartsInPlace } from '../../model/reboot.ts';
+import { restartsInPlace } from '../../model/volumes/reboot.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { ClusterView } from '../scheduler/cluster-view.ts';
 import type { Filter } from '../scheduler/filter.ts';

@@ -7,11 +7,11 @@ import {
   type Round,
   runLeaderLoop,
   type Unit,
-} from '../../model/loop.ts';
-import { MOVE_TIMEOUT_MS } from '../../model/move-timeouts.ts';
-import { isJoining } from '../../model/node-state.ts';
-import { type RebalancePolicy, rebalancePolicyOf } from '../../model/rebalance-labels.ts';
-import { TaskScan } from '../../model/task-scan.ts';
+} from '../../model/loop/loop.ts';
+import { TaskScan } from '../../model/loop/task-scan.ts';
+import { isJoining } from '../../model/nodes/node-state.ts';
+import { type RebalancePolicy, rebalancePolicyOf } from '../../model/services/rebalance-labels.ts';
+import { MOVE_TIMEOUT_MS } from '../../model/volumes/move-timeouts.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { Change, ChangeBatch } from '../../store/types.ts';
 import { FailureHistory } from '../scheduler/failures.ts';

@@ -1,6 +1,6 @@
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { type Subject, subjectValue } from '../../../shared/model/service/constraint.ts';
-import type { PlacementRules } from '../../model/placement-labels.ts';
+import type { PlacementRules } from '../../model/services/placement-labels.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { Filter, NodeInfo } from './filter.ts';
 

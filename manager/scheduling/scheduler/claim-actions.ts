@@ -1,8 +1,8 @@
 import { VolumeClaim } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { leaseMsOf } from '../../../shared/model/volume/lease.ts';
-import { claimId, driverOn, isReplicated } from '../../model/claims.ts';
-import { batchUnits, type Unit } from '../../model/loop.ts';
+import { batchUnits, type Unit } from '../../model/loop/loop.ts';
+import { claimId, driverOn, isReplicated } from '../../model/volumes/claims.ts';
 import { createAction, requireAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 

@@ -24,9 +24,9 @@ import {
   type TaskContext,
   VERSION_GATES,
 } from '../../../shared/version-gates/table.ts';
-import type { StorageView } from '../../model/claims.ts';
-import { isJoining, takesNewTasks } from '../../model/node-state.ts';
-import { isOutwardOnly } from '../../model/outward-only.ts';
+import { isJoining, takesNewTasks } from '../../model/nodes/node-state.ts';
+import { isOutwardOnly } from '../../model/nodes/outward-only.ts';
+import type { StorageView } from '../../model/volumes/claims.ts';
 import { type AffinityRule, affinityFilter } from './affinity.ts';
 import type { Filter, NodeInfo } from './filter.ts';
 import { reservedNames } from './generic.ts';

@@ -6,7 +6,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { type PlacementRules, placementOf } from '../../model/placement-labels.ts';
+import { type PlacementRules, placementOf } from '../../model/services/placement-labels.ts';
 import type { Change, ReadView } from '../../store/types.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { FailureHistory } from './failures.ts';

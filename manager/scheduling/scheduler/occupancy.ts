@@ -1,8 +1,8 @@
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
-import type { Unit } from '../../model/loop.ts';
-import type { Presence } from '../../model/presence.ts';
-import { updatePolicyOf } from '../../model/service-policy.ts';
+import type { Unit } from '../../model/loop/loop.ts';
+import type { Presence } from '../../model/loop/presence.ts';
+import { updatePolicyOf } from '../../model/services/service-policy.ts';
 import { StopBudget } from '../../safety/availability.ts';
 import { taskStopAction } from '../../store/desired-state.ts';
 import type { ReadView } from '../../store/types.ts';

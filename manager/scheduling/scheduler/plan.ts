@@ -1,10 +1,10 @@
 import type { Node, Task, VolumeMove } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import type { NetworkCapability, TaskContext } from '../../../shared/version-gates/table.ts';
-import type { StorageView } from '../../model/claims.ts';
-import type { Home } from '../../model/locations/home.ts';
-import type { VolumeSet } from '../../model/locations/volume-set.ts';
-import type { PlacementRules } from '../../model/placement-labels.ts';
+import type { PlacementRules } from '../../model/services/placement-labels.ts';
+import type { StorageView } from '../../model/volumes/claims.ts';
+import type { Home } from '../../model/volumes/locations/home.ts';
+import type { VolumeSet } from '../../model/volumes/locations/volume-set.ts';
 import type { AffinityRule } from './affinity.ts';
 import type { Domain } from './candidate-index.ts';
 import type { ClusterView } from './cluster-view.ts';

@@ -3,7 +3,7 @@ import { CSI_ID_LABEL } from '../../../shared/labels/names.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { DEFAULT_MAX_PREEMPTED } from '../../model/placement-labels.ts';
+import { DEFAULT_MAX_PREEMPTED } from '../../model/services/placement-labels.ts';
 import type { ClusterView } from './cluster-view.ts';
 import type { Filter } from './filter.ts';
 import { filtersOf } from './filters.ts';

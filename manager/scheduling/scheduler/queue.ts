@@ -1,5 +1,5 @@
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { hasVolumeTemplates } from '../../model/locations/slot-volumes.ts';
+import { hasVolumeTemplates } from '../../model/volumes/locations/slot-volumes.ts';
 import { groupKey } from './plan.ts';
 
 /** A group of pending tasks that the scheduler treats as equivalent. */

@@ -1,15 +1,15 @@
 import { type Node, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
-import { locationActions, recordAssignment } from '../../model/locations/records.ts';
-import type { VolumeSet } from '../../model/locations/volume-set.ts';
 import {
   type LeaderDeps,
   type LoopBody,
   type Round,
   runLeaderLoop,
   type Unit,
-} from '../../model/loop.ts';
-import { TaskScan } from '../../model/task-scan.ts';
+} from '../../model/loop/loop.ts';
+import { TaskScan } from '../../model/loop/task-scan.ts';
+import { locationActions, recordAssignment } from '../../model/volumes/locations/records.ts';
+import type { VolumeSet } from '../../model/volumes/locations/volume-set.ts';
 import { taskStatusAction, updateAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import { type VolumeAssignment, withClaims } from './claim-actions.ts';

@@ -1,8 +1,8 @@
 import { Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { placedLocations } from '../../model/locations/home.ts';
-import { avoidedNodes } from '../../model/locations/records.ts';
-import { type Member, nameOf, type VolumeSet } from '../../model/locations/volume-set.ts';
-import { placementOf } from '../../model/placement-labels.ts';
+import { placementOf } from '../../model/services/placement-labels.ts';
+import { placedLocations } from '../../model/volumes/locations/home.ts';
+import { avoidedNodes } from '../../model/volumes/locations/records.ts';
+import { type Member, nameOf, type VolumeSet } from '../../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { Filter } from './filter.ts';
 import { type FilterOptions, filtersOf, resourceFilter } from './filters.ts';

@@ -4,7 +4,7 @@ import {
   parseSpreadSubject,
   type Subject,
 } from '../../../shared/model/service/constraint.ts';
-import type { PlacementRules } from '../../model/placement-labels.ts';
+import type { PlacementRules } from '../../model/services/placement-labels.ts';
 import type { NodeUsage } from './usage.ts';
 
 /** A node is ranked last for a service version whose tasks have recently failed on it this many times. */

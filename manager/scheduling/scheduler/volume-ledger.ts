@@ -24,9 +24,9 @@ import {
   sharingOf,
   usersOn,
   writesTo,
-} from '../../model/claims.ts';
-import { replicatedRefusal } from '../../model/replicated-placement.ts';
-import { volumesOfSource } from '../../model/volumes.ts';
+} from '../../model/volumes/claims.ts';
+import { replicatedRefusal } from '../../model/volumes/replicated-placement.ts';
+import { volumesOfSource } from '../../model/volumes/volumes.ts';
 import { ownVolumeId, type Reservation, reservationsOf } from './volume-reservations.ts';
 
 /** The volumes that one mount can use, in order of preference. */

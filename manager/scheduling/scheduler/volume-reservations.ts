@@ -5,7 +5,7 @@ import { slotName } from '../../../shared/model/service/task-name.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts, sourceOfGroup } from '../../../shared/model/volume/cluster-mounts.ts';
-import type { StorageView } from '../../model/claims.ts';
+import type { StorageView } from '../../model/volumes/claims.ts';
 
 export type Reservation = Readonly<{ task: Task; mount: Mount }>;
 

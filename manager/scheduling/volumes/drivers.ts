@@ -7,8 +7,8 @@ import {
 import type { CsiDriver, Topology } from '../../../shared/gen/shoal/v1/storage.ts';
 import { CSI_ID_LABEL, CSI_TYPE_LABEL } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { driverOn, isWithin } from '../../model/claims.ts';
-import { isDrill } from '../../model/drill.ts';
+import { driverOn, isWithin } from '../../model/volumes/claims.ts';
+import { isDrill } from '../../model/volumes/drill.ts';
 import type { ReadView } from '../../store/types.ts';
 
 export type Instance = Readonly<{ node: Node; driver: CsiDriver }>;

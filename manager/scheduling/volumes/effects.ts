@@ -6,7 +6,7 @@ import {
 } from '../../../shared/gen/shoal/v1/storage.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { storageConflict } from '../../model/same-storage.ts';
+import { storageConflict } from '../../model/volumes/same-storage.ts';
 import { removeAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { ControllerCall, CsiController } from './controller.ts';

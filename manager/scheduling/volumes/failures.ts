@@ -1,5 +1,5 @@
 import type { VolumeClaim } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isUnverified } from '../../model/claims.ts';
+import { isUnverified } from '../../model/volumes/claims.ts';
 import type { Step } from './steps.ts';
 
 const CALLS: Readonly<Record<Step['kind'], string>> = {

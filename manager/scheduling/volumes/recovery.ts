@@ -4,7 +4,13 @@ import { ClaimState } from '../../../shared/gen/shoal/v1/storage.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { leaseMsOf } from '../../../shared/model/volume/lease.ts';
 import { afterRestore } from '../../../shared/replication/transitions.ts';
-import { ANY_GENERATION, claimId, driverOn, isWithin, RESTORED } from '../../model/claims.ts';
+import {
+  ANY_GENERATION,
+  claimId,
+  driverOn,
+  isWithin,
+  RESTORED,
+} from '../../model/volumes/claims.ts';
 import { createAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { recordActions } from './replicated/records.ts';

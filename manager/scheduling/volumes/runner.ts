@@ -5,7 +5,7 @@ import { Limiter } from '../../../shared/async/limiter.ts';
 import { within } from '../../../shared/async/within.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import type { LeaderDeps } from '../../model/loop.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
 import type { Change } from '../../store/types.ts';
 import type { CsiController } from './controller.ts';
 import { type QueueDeps, VolumeQueue } from './queue.ts';

@@ -11,8 +11,8 @@ import {
   isReplicated,
   isUnverified,
   usersOn,
-} from '../../model/claims.ts';
-import { replicatedRefusal } from '../../model/replicated-placement.ts';
+} from '../../model/volumes/claims.ts';
+import { replicatedRefusal } from '../../model/volumes/replicated-placement.ts';
 import type { ReadView } from '../../store/types.ts';
 import { controllersOf, fencesByDetach } from './drivers.ts';
 

@@ -9,7 +9,7 @@ import { certificatePorts } from '../../integrations/certificates/io/ports.ts';
 import { sinkOpener } from '../../integrations/events/io/sinks.ts';
 import { nodeClient } from '../../integrations/outbound/io/node-get.ts';
 import { operatorProgram } from '../../integrations/outbound/io/operator-program.ts';
-import type { LeaderDeps } from '../../model/loop.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { imageBackups } from '../../operations/backups/images/io/image-backups.ts';
 import { nodeImages } from '../../operations/backups/images/io/node-images.ts';
 import { backupStoreOpener } from '../../operations/backups/io/open-store.ts';

@@ -6,7 +6,7 @@ import { sameValue } from '../../../shared/model/equal.ts';
 import type { Caller } from '../../../shared/rpc/caller.ts';
 import { callerOf } from '../../api/access/callers.ts';
 import { checkCall, METHOD_PERMISSIONS } from '../../api/control/permissions/method-permissions.ts';
-import { unknownNode } from '../../model/unknown-node.ts';
+import { unknownNode } from '../../model/nodes/unknown-node.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import type { ChangeBatch, WatchableStore } from '../../store/types.ts';
 import { authorize, type CallerKind, type MethodPath, type Verdict } from './authorization.ts';

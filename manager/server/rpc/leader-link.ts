@@ -7,7 +7,7 @@ import type {
   SampleBatch,
   TaskStatusBatch,
 } from '../../../shared/gen/shoal/v1/peer.ts';
-import type { Autoscaler } from '../../integrations/autoscaler/autoscaler.ts';
+import type { Autoscaler } from '../../autoscaler/autoscaler.ts';
 import type { LeaderLink } from '../../nodes/dispatcher/dispatcher.ts';
 import type { LeaderLiveness } from '../../nodes/dispatcher/leader-liveness.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';

@@ -7,7 +7,7 @@ import { RpcServer } from '../../../shared/rpc/io/server.ts';
 import { AuditLog } from '../../api/audit/audit-log.ts';
 import { auditFile } from '../../api/audit/io/audit-file.ts';
 import { Control } from '../../api/control/control.ts';
-import type { ExternalSigner } from '../../model/external-signer.ts';
+import type { ExternalSigner } from '../../model/nodes/external-signer.ts';
 import { localRoots } from '../../nodes/ca/io/roots.ts';
 import { announceAddresses } from '../../nodes/members/announce.ts';
 import { joinAt } from '../startup/io/join.ts';

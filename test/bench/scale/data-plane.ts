@@ -9,7 +9,7 @@ import { TaskManager, type TaskManagerDeps } from '../../../agent/cluster/task/m
 import { encodeResponse } from '../../../agent/network/dns/response.ts';
 import { HostForwarding } from '../../../agent/network/kernel/io/forwarding.ts';
 import { LinuxDataPlane } from '../../../agent/network/overlay/io/linux-data-plane.ts';
-import type { Item } from '../../../manager/model/items.ts';
+import type { Item } from '../../../manager/model/nodes/items.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import {
   Assignments,

@@ -8,9 +8,9 @@ import {
   topText,
 } from '../../../cli/autoscale/autoscale-text.ts';
 import { screenText } from '../../../cli/terminal/screen-text.ts';
-import { labelsOfCompose, settingsOfTree } from '../../../shared/compose/x-autoscale.ts';
 import type { AutoscalingJson, ScaleRecordJson } from '../../../shared/docker/api/extensions.ts';
 import { parseSettings } from '../../../shared/model/autoscale/settings.ts';
+import { labelsOfCompose, settingsOfTree } from '../../../shared/project/compose/x-autoscale.ts';
 
 test('settingsChange() converts flags to settings', (t) => {
   t.is(settingsChange({}), undefined);

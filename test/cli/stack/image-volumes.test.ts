@@ -1,14 +1,21 @@
 import test from 'ava';
 import { EngineError } from '../../../cli/engine/io/engine.ts';
 import { chooseMeanings } from '../../../cli/stack/stack-meanings.ts';
-import { ALL_COMPOSE, type MeaningOf, withMeaning } from '../../../shared/compose/meaning.ts';
-import { readStack } from '../../../shared/compose/stack.ts';
-import { updatingVolumePolicy, withVolumePolicy } from '../../../shared/compose/volume-policy.ts';
-import { writeStack } from '../../../shared/compose/write-stack.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import { anonymousVolumeSource } from '../../../shared/model/volume/derived-volumes.ts';
-import { mountsOf } from '../../../shared/stack/bind-records.ts';
-import { ImageVolumes } from '../../../shared/stack/image-volumes.ts';
+import {
+  ALL_COMPOSE,
+  type MeaningOf,
+  withMeaning,
+} from '../../../shared/project/compose/meaning.ts';
+import { readStack } from '../../../shared/project/compose/stack.ts';
+import { writeStack } from '../../../shared/project/compose/write-stack.ts';
+import {
+  updatingVolumePolicy,
+  withVolumePolicy,
+} from '../../../shared/project/plan/volume-policy.ts';
+import { mountsOf } from '../../../shared/project/stack/bind-records.ts';
+import { ImageVolumes } from '../../../shared/project/stack/image-volumes.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
 
 type Options = Readonly<{

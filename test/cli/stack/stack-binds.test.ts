@@ -7,14 +7,14 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { readProject } from '../../../cli/stack/io/compose-files.ts';
 import { localBindFiles } from '../../../cli/stack/io/project-files.ts';
-import type { MeaningOf } from '../../../shared/compose/meaning.ts';
-import { readStack } from '../../../shared/compose/stack.ts';
 import type { SourceState } from '../../../shared/docker/api/bind-sources.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import { derivedVolumeKey } from '../../../shared/model/volume/derived-volumes.ts';
+import type { MeaningOf } from '../../../shared/project/compose/meaning.ts';
+import { readStack } from '../../../shared/project/compose/stack.ts';
+import { socketNotes } from '../../../shared/project/stack/socket-notes.ts';
+import { StackBinds } from '../../../shared/project/stack/stack-binds.ts';
 import { unpack } from '../../../shared/shipped/io/package.ts';
-import { socketNotes } from '../../../shared/stack/socket-notes.ts';
-import { StackBinds } from '../../../shared/stack/stack-binds.ts';
 
 type Cluster = Readonly<{
   /** The states of a source on the nodes n1, n2 and n3. Other sources are missing. `.` is the project's directory. */

@@ -2,10 +2,10 @@ import test from 'ava';
 import type { Workload } from '../../../cli/traefik/sections.ts';
 import { traefikText } from '../../../cli/traefik/text.ts';
 import { translateTraefik } from '../../../cli/traefik/translate.ts';
-import { parseYaml } from '../../../shared/compose/io/yaml.ts';
-import { plain } from '../../../shared/compose/node.ts';
 import type { HttpRoute } from '../../../shared/model/http/http-route.ts';
 import { routeErrors, routesOf } from '../../../shared/model/http/routes.ts';
+import { parseYaml } from '../../../shared/project/compose/io/yaml.ts';
+import { plain } from '../../../shared/project/compose/node.ts';
 import { stackOf } from '../../support/compose.ts';
 import fc from '../../support/properties.ts';
 

@@ -1,11 +1,11 @@
 import { globSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { check, noteText } from '../../../shared/compose/check.ts';
-import { parseYaml } from '../../../shared/compose/io/yaml.ts';
-import { isList, isMapping, type Node } from '../../../shared/compose/node.ts';
-import { COMPOSE } from '../../../shared/compose/schema.ts';
-import type { Shape } from '../../../shared/compose/shape.ts';
+import { check, noteText } from '../../../shared/project/compose/check.ts';
+import { parseYaml } from '../../../shared/project/compose/io/yaml.ts';
+import { isList, isMapping, type Node } from '../../../shared/project/compose/node.ts';
+import { COMPOSE } from '../../../shared/project/compose/schema.ts';
+import type { Shape } from '../../../shared/project/compose/shape.ts';
 import { matches } from '../support/differences.ts';
 
 /** The keys that Shoal does not ignore but that cannot be compared, by reason. They are only in not-compared.yaml. */

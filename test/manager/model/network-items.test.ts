@@ -1,6 +1,6 @@
 import test from 'ava';
-import { endpointOf, hostOf, vipOf } from '../../../manager/model/items.ts';
-import { networkNeeds } from '../../../manager/model/network-needs.ts';
+import { endpointOf, hostOf, vipOf } from '../../../manager/model/nodes/items.ts';
+import { networkNeeds } from '../../../manager/model/services/network-needs.ts';
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { missingCapability } from '../../../shared/version-gates/support.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';

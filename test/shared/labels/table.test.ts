@@ -2,8 +2,11 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { placementErrors, placementOf } from '../../../manager/model/placement-labels.ts';
-import { rebalanceErrors, rebalancePolicyOf } from '../../../manager/model/rebalance-labels.ts';
+import { placementErrors, placementOf } from '../../../manager/model/services/placement-labels.ts';
+import {
+  rebalanceErrors,
+  rebalancePolicyOf,
+} from '../../../manager/model/services/rebalance-labels.ts';
 import * as names from '../../../shared/labels/names.ts';
 import { LABELS } from '../../../shared/labels/table.ts';
 import { routeErrors, routesOf } from '../../../shared/model/http/routes.ts';

@@ -1,7 +1,7 @@
-import { decide } from '../../../manager/integrations/autoscaler/decide.ts';
-import { Learner } from '../../../manager/integrations/autoscaler/forecast/learner.ts';
-import { EMPTY_MEMORY } from '../../../manager/integrations/autoscaler/memory.ts';
-import type { TaskView, Windowed } from '../../../manager/integrations/autoscaler/types.ts';
+import { decide } from '../../../manager/autoscaler/decide.ts';
+import { Learner } from '../../../manager/autoscaler/forecast/learner.ts';
+import { EMPTY_MEMORY } from '../../../manager/autoscaler/memory.ts';
+import type { TaskView, Windowed } from '../../../manager/autoscaler/types.ts';
 import { nsToMs } from '../../../shared/docker/units.ts';
 import type {
   AutoscaleSpec,

@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import type { MeshDevice, MeshNode } from '../../../agent/network/mesh/mesh.ts';
 import type { Peer } from '../../../agent/network/mesh/paths.ts';
 import { packetDestination } from '../../../agent/network/model/mesh.ts';
-import { hostOf } from '../../../manager/model/items.ts';
+import { hostOf } from '../../../manager/model/nodes/items.ts';
 import type { planMesh } from '../../../manager/nodes/mesh/plan.ts';
 import type { Host } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { MeshPhase, Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';

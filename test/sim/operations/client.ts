@@ -1,5 +1,5 @@
 import type { Control } from '../../../manager/api/control/control.ts';
-import { isRunning } from '../../../manager/model/releases.ts';
+import { isRunning } from '../../../manager/model/services/releases.ts';
 import { servicesOf, storedReleases } from '../../../manager/operations/releases/history.ts';
 import type { Releases } from '../../../manager/operations/releases/releases.ts';
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';

@@ -3,7 +3,7 @@
 export { MaintenanceFollower } from '../../../agent/cluster/maintenance/follower.ts';
 export { formerWriters } from '../../../agent/cluster/task/predecessors.ts';
 export { Control } from '../../../manager/api/control/control.ts';
-export { Autoscaler } from '../../../manager/integrations/autoscaler/autoscaler.ts';
+export { Autoscaler } from '../../../manager/autoscaler/autoscaler.ts';
 export { AlertSinks } from '../../../manager/integrations/events/alert-sinks.ts';
 export { TrafficMonitor } from '../../../manager/integrations/traffic/monitor.ts';
 export { LeaderLiveness } from '../../../manager/nodes/dispatcher/leader-liveness.ts';

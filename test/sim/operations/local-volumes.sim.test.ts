@@ -1,8 +1,8 @@
 // The rules for tasks with local volumes, one scenario each. The oracle checks every commit and every write.
 import test from 'ava';
 import { listVolumeLocations } from '../../../manager/api/control/volumes/volume-locations.ts';
-import { dataLeftBehind } from '../../../manager/integrations/problems/data.ts';
-import { dataUnavailable } from '../../../manager/integrations/problems/replicas.ts';
+import { dataLeftBehind } from '../../../manager/problems/data.ts';
+import { dataUnavailable } from '../../../manager/problems/replicas.ts';
 import { updateAction } from '../../../manager/store/tables.ts';
 import { type Service, type ServiceSpec, TaskSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { locationEvent } from '../../../shared/model/cluster/swarm-events.ts';

@@ -58,10 +58,10 @@ const BUDGET = 'manager/safety/availability.ts';
 const BLOCKERS = 'manager/safety/blockers.ts';
 const ORCHESTRATOR = 'manager/scheduling/orchestrator';
 const PLAN = 'manager/operations/maintenance';
-const PROBLEMS = 'manager/integrations/problems';
+const PROBLEMS = 'manager/problems';
 const MOVER = 'manager/operations/local-volumes/mover.ts';
 const CLEANUP = 'manager/operations/local-volumes/cleanup.ts';
-const HOME = 'manager/model/locations/home.ts';
+const HOME = 'manager/model/volumes/locations/home.ts';
 const POOL = 'manager/operations/host-pool/runner.ts';
 const RELEASE = 'manager/operations/releases';
 const FOLLOWER = 'agent/cluster/maintenance/follower.ts';
@@ -129,11 +129,11 @@ const ROWS: readonly Row[] = [
   ['a step does not wait for a reboot', `${ORCHESTRATOR}/pre-start.ts`, 'isDue ? stepObstacle(', 'false ? stepObstacle(', /reboot interrupts|is being stopped/, story('a migration is due while the tasks of a rebooting node stop')],
   ['a backup does not wait for a reboot', 'manager/operations/backups/runner.ts', 'if (!stored()) return true;', 'return true;', /interrupts a backup|lacks the volume/, story('a backup is due during a reboot')],
   ['a move does not wait for a reboot', 'manager/operations/local-volumes/step.ts', '(isStopping ? undefined :', '(true ? undefined :', /during the maintenance/, story('a volume is to leave a node that is being rebooted')],
-  ['the volume of a held service moves', 'manager/model/locations/need.ts', 'service.hold !== undefined', 'false', /of a held service/, story('the node of a held volume is drained during a recovery')],
+  ['the volume of a held service moves', 'manager/model/volumes/locations/need.ts', 'service.hold !== undefined', 'false', /of a held service/, story('the node of a held volume is drained during a recovery')],
   ['a volume that a new service takes over stays on a drained node', 'manager/operations/local-volumes/recorder.ts', 'service ? inheritedBy(view, service, task) : []', '[]', /after a release that is failed/, story('a new service takes over a volume on a drained node')],
   ['the end of a hold starts no move', 'manager/operations/local-volumes/runner.ts', 'previous?.hold !== undefined', 'false', /waiting for the database/, story('the node of a held volume is drained during a recovery')],
   // Reboots
-  ['a task without data waits for a lost node', 'manager/model/reboot.ts', 'if (isDown(node) && !hasDataOnNode(', 'if (false && !hasDataOnNode(', /waiting for web/, story('a node with a pinned task without data does not return from its reboot')],
+  ['a task without data waits for a lost node', 'manager/model/volumes/reboot.ts', 'if (isDown(node) && !hasDataOnNode(', 'if (false && !hasDataOnNode(', /waiting for web/, story('a node with a pinned task without data does not return from its reboot')],
   ['prefer gives up on a rebooted node', HOME, '|| isCordoned(node);', ';', LOST, story('a node with a volume of the policy prefer does not return from its reboot')],
   ['a task restarts on a drained node that is rebooting', HOME, '&& !isCordoned(node)', '', /assigned to a node that is being rebooted/, story('a drained node reboots while no other node has space for its volume')],
   ['a rebooting node keeps an unused claim', 'manager/scheduling/volumes/transitions.ts', '!isCordoned(node) &&', '', /keeps a volume/, story('a node with a CSI volume reboots')],
@@ -163,7 +163,7 @@ const ROWS: readonly Row[] = [
   ['prefer gives up on an arrival', HOME, EXPECTED, 'move !== undefined ||', LOST, KILLS, 155],
   ['the source of a move is not marked', CLEANUP, "kind === 'retire' ||", '', /is not marked/, KILLS],
   ['an abandoned copy is not marked', CLEANUP, '|| facts.copyId === copyId', '', /is not marked/, KILLS, 119],
-  ['a placement group is ignored', 'manager/model/locations/volume-set.ts', 'if (group === undefined)', 'if (1)', /group is split|has lost writes/, KILLS],
+  ['a placement group is ignored', 'manager/model/volumes/locations/volume-set.ts', 'if (group === undefined)', 'if (1)', /group is split|has lost writes/, KILLS],
   ['follow does not wait for its node', HOME, "!failsOver(view, set, location) ||", '', LOST, MOVES],
   ['all moves have one copy id', MOVER, 'newId(this.#deps.random)', "'same'", /to settle|has lost writes/, MOVES],
   // The steps of a plan

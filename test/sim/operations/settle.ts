@@ -1,6 +1,6 @@
 // The end of a random run. The operator releases every hold and repairs what only an operator can repair. All other
 // operations must then finish, and leave nothing behind.
-import { isUpdating } from '../../../manager/model/service-policy.ts';
+import { isUpdating } from '../../../manager/model/services/service-policy.ts';
 import { type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isInProgress, isOpen } from '../../../shared/maintenance/plan.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';

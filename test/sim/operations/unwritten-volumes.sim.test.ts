@@ -1,7 +1,7 @@
 // The rules for volumes that a deployment derives from binds and from images, one scenario each.
 import test from 'ava';
-import { dataLeftBehind } from '../../../manager/integrations/problems/data.ts';
-import { serviceRoutesOf } from '../../../manager/model/routes.ts';
+import { serviceRoutesOf } from '../../../manager/model/routes/routes.ts';
+import { dataLeftBehind } from '../../../manager/problems/data.ts';
 import { MovePhase, type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { IMAGE_VOLUME_LABEL, LIFECYCLE_LABEL } from '../../../shared/labels/names.ts';
 import {

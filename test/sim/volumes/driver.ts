@@ -1,5 +1,5 @@
 // A strict model of a CSI controller. It records each violation of the call order.
-import { isSingleNode } from '../../../manager/model/claims.ts';
+import { isSingleNode } from '../../../manager/model/volumes/claims.ts';
 import type {
   ControllerCall,
   CsiController,

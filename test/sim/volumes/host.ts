@@ -1,6 +1,7 @@
 // A model of a host with its agent, containers, mounts and watchdog.
-import { usesVolume } from '../../../manager/model/claims.ts';
-import { isHeld } from '../../../manager/model/items.ts';
+
+import { isHeld } from '../../../manager/model/nodes/items.ts';
+import { usesVolume } from '../../../manager/model/volumes/claims.ts';
 import { taskStatusAction } from '../../../manager/store/tables.ts';
 import type { VolumeReport } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Task, TaskState, type VolumeClaim } from '../../../shared/gen/shoal/v1/objects.ts';

@@ -1,6 +1,6 @@
 // Checks that a `pre_start` step shares a single-writer volume only with the replica of its service, on one node.
 import test from 'ava';
-import { progressAfter } from '../../../manager/model/pre-start.ts';
+import { progressAfter } from '../../../manager/model/services/pre-start.ts';
 import { PreStart } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { World } from './world.ts';

@@ -1,6 +1,6 @@
 // Runs the leader's loops against models of a CSI driver and of three hosts, and checks the invariants after each step.
 
-import { isSingleNode, sharingOf, writesTo } from '../../../manager/model/claims.ts';
+import { isSingleNode, sharingOf, writesTo } from '../../../manager/model/volumes/claims.ts';
 import { Store } from '../../../manager/store/store.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import type { TableName, Tables, Writer } from '../../../manager/store/types.ts';

@@ -1,7 +1,6 @@
 import type { Locator } from 'playwright-core';
 import type { Engine } from '../../../cli/engine/io/engine.ts';
 import { updateAction } from '../../../manager/store/tables.ts';
-import { changeObject } from '../../../shared/compose/apply.ts';
 import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { MIB } from '../../../shared/docker/units.ts';
 import {
@@ -10,6 +9,7 @@ import {
   type Cluster,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { changeObject } from '../../../shared/project/plan/apply.ts';
 import type { EngineHost } from '../../support/engine-host.ts';
 import { until } from '../../support/until.ts';
 import { createService, type Job, MARKUP, opened, row } from './job.ts';

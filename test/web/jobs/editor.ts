@@ -1,6 +1,6 @@
-import { removeStack } from '../../../shared/compose/apply.ts';
-import { readDeployed } from '../../../shared/stack-edit/deployed.ts';
-import { sourceWith } from '../../../shared/stack-edit/source.ts';
+import { readDeployed } from '../../../shared/project/edit/deployed.ts';
+import { sourceWith } from '../../../shared/project/edit/source.ts';
+import { removeStack } from '../../../shared/project/plan/apply.ts';
 import { editStack, FAST } from '../../support/stack-edit.ts';
 import { type Job, opened, row } from './job.ts';
 

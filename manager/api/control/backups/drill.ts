@@ -1,6 +1,6 @@
 import type { Cluster } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
-import { drillSpec } from '../../../model/drill.ts';
+import { drillSpec } from '../../../model/volumes/drill.ts';
 import { updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 

@@ -6,9 +6,9 @@ import type {
 } from '../../../../shared/gen/shoal/v1/recovery.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../../shared/ids.ts';
-import { isReplicated } from '../../../model/claims.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
+import { isReplicated } from '../../../model/volumes/claims.ts';
 import { newReplication } from '../../../scheduling/volumes/replicated/admission.ts';
 import { createAction, removeAction, requireAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';

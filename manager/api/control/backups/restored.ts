@@ -6,7 +6,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import type { ManagerStart } from '../../../../shared/process/manager-start.ts';
-import { interruptReleases } from '../../../model/releases.ts';
+import { interruptReleases } from '../../../model/services/releases.ts';
 import { createAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { ownManagerNode } from '../nodes/own-node.ts';

@@ -14,10 +14,10 @@ import {
 import { formatJoinToken, newJoinSecret } from '../../../../shared/pki/join-token.ts';
 import { UNLOCK_KEY_BYTES } from '../../../../shared/pki/unlock-key.ts';
 import type { Random } from '../../../../shared/random.ts';
-import { checkDrillSpec } from '../../../model/drill.ts';
 import { outOfSequence } from '../../../model/errors.ts';
-import { knownRootsPem, signingRoot } from '../../../model/trust.ts';
+import { knownRootsPem, signingRoot } from '../../../model/nodes/trust.ts';
 import { checkVersionGates } from '../../../model/version-gates.ts';
+import { checkDrillSpec } from '../../../model/volumes/drill.ts';
 import { updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { backupStatusOf } from '../backups/backup-schedule.ts';

@@ -20,11 +20,15 @@ import {
 import { isAwaiting, skipReason } from '../../../../shared/maintenance/selection.ts';
 import { parseWindow, WINDOW_EXAMPLE } from '../../../../shared/maintenance/window.ts';
 import { isTimeZone } from '../../../../shared/model/jobs/time-zone.ts';
-import { hostnameOf } from '../../../model/claims.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
-import { maintenanceActions, resumedNodes, withState } from '../../../model/maintenance-plan.ts';
+import {
+  maintenanceActions,
+  resumedNodes,
+  withState,
+} from '../../../model/nodes/maintenance-plan.ts';
 import { checkFeature } from '../../../model/version-gates.ts';
+import { hostnameOf } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { contendedWrite } from '../contended-write.ts';
 import type { ControlDeps } from '../deps.ts';

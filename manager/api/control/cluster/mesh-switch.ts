@@ -3,7 +3,7 @@ import { activeMeshAddress, checkMeshPort } from '../../../../shared/model/netwo
 import { VERSION_GATES } from '../../../../shared/version-gates/table.ts';
 import { precondition } from '../../../model/errors.ts';
 import { displayName } from '../../../model/find.ts';
-import { takesTraffic } from '../../../model/items.ts';
+import { takesTraffic } from '../../../model/nodes/items.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 /** Throws ShoalError `failed-precondition` if turning the mesh on or off would disconnect a live node. */

@@ -2,8 +2,8 @@ import type { UpdateClusterRequest } from '../../../../shared/gen/shoal/v1/contr
 import type { ClusterSpec, ExternalCa, RootCa } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
-import { externalSigner } from '../../../model/external-signer.ts';
-import { beginRotation, type SigningRoot, signingRoot } from '../../../model/trust.ts';
+import { externalSigner } from '../../../model/nodes/external-signer.ts';
+import { beginRotation, type SigningRoot, signingRoot } from '../../../model/nodes/trust.ts';
 import type { ControlDeps } from '../deps.ts';
 
 /**

@@ -5,15 +5,15 @@ import type {
 import type { Service, ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { routesOfSpec } from '../../../../shared/model/http/service-routes.ts';
-import { eabKeyOf, secretCertificate } from '../../../model/certificate-secret.ts';
+import { invalid, notFound, precondition } from '../../../model/errors.ts';
+import { trustedRootsPem } from '../../../model/nodes/trust.ts';
+import { eabKeyOf, secretCertificate } from '../../../model/routes/certificate-secret.ts';
 import {
   acmeSettingsOf,
   CERTIFICATES_FEATURE,
   certificateState,
   INGRESS_CA_ID,
-} from '../../../model/certificates.ts';
-import { invalid, notFound, precondition } from '../../../model/errors.ts';
-import { trustedRootsPem } from '../../../model/trust.ts';
+} from '../../../model/routes/certificates.ts';
 import { ANY_ROUTE } from '../../../store/route-keys.ts';
 import { requireAction, toStoreObject, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';

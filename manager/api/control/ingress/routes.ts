@@ -19,7 +19,7 @@ import { routesOfSpec, unroutableReason } from '../../../../shared/model/http/se
 import { CONTROL_PORT, IMAGE_PORT, RAFT_PORT } from '../../../../shared/process/manager-start.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { displayName } from '../../../model/find.ts';
-import { proxyNodeFilter, usersLoadMs } from '../../../model/routes.ts';
+import { proxyNodeFilter, usersLoadMs } from '../../../model/routes/routes.ts';
 import { secretData } from '../../../model/secret-data.ts';
 import { FIRST_DYNAMIC_PORT, LAST_DYNAMIC_PORT } from '../../../scheduling/allocator/ports.ts';
 import { publishedPorts } from '../../../store/indexes.ts';

@@ -16,7 +16,7 @@ import { isNodeLocal } from '../../../../shared/model/network/node-local.ts';
 import { missingCapability } from '../../../../shared/version-gates/support.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
-import { networkNeeds } from '../../../model/network-needs.ts';
+import { networkNeeds } from '../../../model/services/network-needs.ts';
 import { createAction, removeAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';

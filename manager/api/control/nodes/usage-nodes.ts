@@ -5,8 +5,8 @@ import type {
 } from '../../../../shared/gen/shoal/v1/advice.ts';
 import { type Node, type Service, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { failureCause } from '../../../../shared/model/service/task-failure.ts';
-import { serverOf } from '../../../model/node-server.ts';
-import { isDown } from '../../../model/node-state.ts';
+import { serverOf } from '../../../model/nodes/node-server.ts';
+import { isDown } from '../../../model/nodes/node-state.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 /** Maximum number of nodes that one request queries. */

@@ -1,7 +1,7 @@
 // Rules for names and labels that the scheduler or the stack commands relate to other objects.
 import { isInScope } from '../../../../shared/access/scope.ts';
 import { STACK_LABEL } from '../../../../shared/labels/names.ts';
-import { placementOf } from '../../../model/placement-labels.ts';
+import { placementOf } from '../../../model/services/placement-labels.ts';
 import { type Context, ownsService, type Restriction, setting } from './rules.ts';
 
 /**

@@ -102,8 +102,8 @@ import {
 } from '../../../../shared/model/network/network-options.ts';
 import type { RolloutLabel } from '../../../../shared/model/service/rollout-labels.ts';
 import { REPLICATED_DRIVER } from '../../../../shared/model/volume/cluster-mounts.ts';
-import type { PlacementRules } from '../../../model/placement-labels.ts';
-import type { RebalanceLabel } from '../../../model/rebalance-labels.ts';
+import type { PlacementRules } from '../../../model/services/placement-labels.ts';
+import type { RebalanceLabel } from '../../../model/services/rebalance-labels.ts';
 import { capturedAuthentication } from './forward-auth.ts';
 import { logDriver, logOptions, subnet, sysctls, ulimit } from './hosts.ts';
 import { capturedConnections, clusterSecret, metricSource, sourceSecret } from './managers.ts';

@@ -11,7 +11,7 @@ import { replicasOf } from '../../../../shared/model/service/replicas.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
 import { invalid } from '../../../model/errors.ts';
 import { displayName, type Kind } from '../../../model/find.ts';
-import { isUpToDate } from '../../../model/spec-change.ts';
+import { isUpToDate } from '../../../model/services/spec-change.ts';
 import { sortedById } from '../../../store/id-buckets.ts';
 import { toStoreObject } from '../../../store/tables.ts';
 import type { ReadView, TableName, Tables } from '../../../store/types.ts';

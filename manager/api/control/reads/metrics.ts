@@ -7,7 +7,7 @@ import { taskStateName } from '../../../../shared/model/service/task-state.ts';
 import { SEVERITIES } from '../../../../shared/problems/kinds.ts';
 import { type Problem, problemOf } from '../../../../shared/problems/problem.ts';
 import { volumeHealth } from '../../../../shared/volumes/health.ts';
-import { expiryAlertAtMs, servedCertificate } from '../../../model/certificates.ts';
+import { expiryAlertAtMs, servedCertificate } from '../../../model/routes/certificates.ts';
 import type { ConsensusStatus } from '../../../raft/client/consensus.ts';
 import { isPending } from '../../../store/task-index.ts';
 import type { ReadView, TableName } from '../../../store/types.ts';

@@ -6,7 +6,7 @@ import type {
 } from '../../../../shared/gen/shoal/v1/control.ts';
 import type { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { slotName, taskName } from '../../../../shared/model/service/task-name.ts';
-import { serverOf } from '../../../model/node-server.ts';
+import { serverOf } from '../../../model/nodes/node-server.ts';
 import type { Consensus } from '../../../raft/client/consensus.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { AuditTrail } from '../../audit/audit-log.ts';

@@ -16,7 +16,7 @@ import { type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts
 import { shownDesiredState, shownSlot } from '../../../../shared/model/jobs/jobs.ts';
 import { taskStateName } from '../../../../shared/model/service/task-state.ts';
 import { invalid } from '../../../model/errors.ts';
-import { isDown } from '../../../model/node-state.ts';
+import { isDown } from '../../../model/nodes/node-state.ts';
 import { toStoreObject } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { countTasks, isListed, type VisibilityFilter } from './list.ts';

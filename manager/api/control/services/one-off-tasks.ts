@@ -19,8 +19,8 @@ import { isOneOff, ONE_OFF_STEP } from '../../../../shared/model/service/one-off
 import { stepTaskSpec } from '../../../../shared/model/service/pre-start.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
-import { nameOf } from '../../../model/locations/volume-set.ts';
 import { checkFeature } from '../../../model/version-gates.ts';
+import { nameOf } from '../../../model/volumes/locations/volume-set.ts';
 import { stepObstacle } from '../../../safety/steps.ts';
 import { ServiceDraft } from '../../../scheduling/orchestrator/draft.ts';
 import { newStepTask } from '../../../scheduling/orchestrator/pre-start.ts';

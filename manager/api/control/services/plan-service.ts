@@ -20,7 +20,7 @@ import { newestFirst } from '../../../../shared/model/service/task-order.ts';
 import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
 import { invalid } from '../../../model/errors.ts';
 import { displayName } from '../../../model/find.ts';
-import { isUpdating, updatePolicyOf } from '../../../model/service-policy.ts';
+import { isUpdating, updatePolicyOf } from '../../../model/services/service-policy.ts';
 import type { ClusterContext, TaskLifetime } from '../../../scheduling/orchestrator/context.ts';
 import { isOnNode, stateOf } from '../../../scheduling/orchestrator/draft.ts';
 import { reconcileService } from '../../../scheduling/orchestrator/reconcile.ts';

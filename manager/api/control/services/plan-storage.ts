@@ -1,7 +1,7 @@
 import { type Task, VolumeClaim } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState } from '../../../../shared/gen/shoal/v1/storage.ts';
-import { claimId, isLost, type StorageView, usesVolume } from '../../../model/claims.ts';
-import { isHeld } from '../../../model/items.ts';
+import { isHeld } from '../../../model/nodes/items.ts';
+import { claimId, isLost, type StorageView, usesVolume } from '../../../model/volumes/claims.ts';
 import type { ReadView, TableName, Tables } from '../../../store/types.ts';
 
 /**

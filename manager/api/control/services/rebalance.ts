@@ -1,7 +1,7 @@
 import { newId } from '../../../../shared/ids.ts';
 import { invalid, outOfSequence, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
-import { MOVE_TIMEOUT_MS } from '../../../model/move-timeouts.ts';
+import { MOVE_TIMEOUT_MS } from '../../../model/volumes/move-timeouts.ts';
 import { immovableReason, movesFor } from '../../../scheduling/rebalancer/decide.ts';
 import { Mirror } from '../../../scheduling/scheduler/mirror.ts';
 import { updateAction } from '../../../store/tables.ts';

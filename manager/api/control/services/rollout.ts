@@ -1,13 +1,13 @@
 import type { Service, UpdateStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { invalid, outOfSequence, precondition } from '../../../model/errors.ts';
+import { find } from '../../../model/find.ts';
 import {
   analysisStatus,
   awaitingStatus,
   isUnderAnalysis,
   pendingCanaryOf,
-} from '../../../model/canary.ts';
-import { invalid, outOfSequence, precondition } from '../../../model/errors.ts';
-import { find } from '../../../model/find.ts';
-import { progressAfter } from '../../../model/pre-start.ts';
+} from '../../../model/services/canary.ts';
+import { progressAfter } from '../../../model/services/pre-start.ts';
 import { updateAction } from '../../../store/tables.ts';
 import type { ControlDeps } from '../deps.ts';
 

@@ -10,7 +10,7 @@ import { slotName } from '../../../../shared/model/service/task-name.ts';
 import { newestFirst } from '../../../../shared/model/service/task-order.ts';
 import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { displayName } from '../../../model/find.ts';
-import { restartPolicyOf } from '../../../model/service-policy.ts';
+import { restartPolicyOf } from '../../../model/services/service-policy.ts';
 import { stateOf } from '../../../scheduling/orchestrator/draft.ts';
 import type { ReadView } from '../../../store/types.ts';
 

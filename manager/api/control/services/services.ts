@@ -21,7 +21,6 @@ import {
 } from '../../../../shared/model/service/replicas.ts';
 import { canaryRulesOf } from '../../../../shared/model/service/rollout-labels.ts';
 import { blockingNode, missingCapability } from '../../../../shared/version-gates/support.ts';
-import { pendingCanaryOf } from '../../../model/canary.ts';
 import {
   invalid,
   notFound,
@@ -30,8 +29,9 @@ import {
   unimplemented,
 } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
-import { progressAfter, progressAfterUpdate } from '../../../model/pre-start.ts';
-import { replacesTasks } from '../../../model/spec-change.ts';
+import { pendingCanaryOf } from '../../../model/services/canary.ts';
+import { progressAfter, progressAfterUpdate } from '../../../model/services/pre-start.ts';
+import { replacesTasks } from '../../../model/services/spec-change.ts';
 import {
   checkFeature,
   checkVersionGates,

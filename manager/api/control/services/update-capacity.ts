@@ -9,7 +9,7 @@ import { meetsConstraints, parseConstraints } from '../../../../shared/model/ser
 import { replicasOf } from '../../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { precondition } from '../../../model/errors.ts';
-import { replicaTasks } from '../../../model/replica-tasks.ts';
+import { replicaTasks } from '../../../model/services/replica-tasks.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 /**

@@ -14,7 +14,7 @@ import {
   parseNatsUrls,
   parseRedisAddresses,
 } from '../../../../shared/net/address.ts';
-import { parseJsonPath } from '../../../model/json-path.ts';
+import { parseJsonPath } from '../../../model/services/json-path.ts';
 import {
   type AutoscaleErrors,
   asPercent,

@@ -18,8 +18,8 @@ import {
   VXLAN_OPTION,
 } from '../../../../shared/model/network/network-options.ts';
 import { isNodeLocal } from '../../../../shared/model/network/node-local.ts';
-import { checkAllowFrom } from '../../../model/allow-from.ts';
 import { invalid, unimplemented } from '../../../model/errors.ts';
+import { checkAllowFrom } from '../../../model/services/allow-from.ts';
 import { checkNetworkName } from './names.ts';
 
 /** The minimum MTUs that every host must support (RFC 791, RFC 8200). `MAX_MTU` is the limit of a network interface. */

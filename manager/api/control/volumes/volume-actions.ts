@@ -6,9 +6,9 @@ import { NodeState, type Volume } from '../../../../shared/gen/shoal/v1/objects.
 import { VolumeSnapshot, VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { newStorageId } from '../../../../shared/ids.ts';
-import { claimId, hostnameOf } from '../../../model/claims.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
+import { claimId, hostnameOf } from '../../../model/volumes/claims.ts';
 import { checkGrowth, overrideActions } from '../../../scheduling/volumes/replicated/admission.ts';
 import { requireAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';

@@ -5,7 +5,7 @@ import type {
   TaskContainer,
 } from '../../../../shared/gen/shoal/v1/control.ts';
 import { find } from '../../../model/find.ts';
-import { serverOf } from '../../../model/node-server.ts';
+import { serverOf } from '../../../model/nodes/node-server.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { AuditTrail } from '../../audit/audit-log.ts';
 import { checkPermission, nameless } from '../permissions/method-permissions.ts';

@@ -13,20 +13,24 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../../shared/ids.ts';
-import { hostnameOf, isLost } from '../../../model/claims.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
-import { lossReason, placedLocations } from '../../../model/locations/home.ts';
-import { needOf, sourceObstacle } from '../../../model/locations/need.ts';
-import { locationActions, relocated, withoutMove } from '../../../model/locations/records.ts';
+import { checkFeature } from '../../../model/version-gates.ts';
+import { hostnameOf, isLost } from '../../../model/volumes/claims.ts';
+import { lossReason, placedLocations } from '../../../model/volumes/locations/home.ts';
+import { needOf, sourceObstacle } from '../../../model/volumes/locations/need.ts';
+import {
+  locationActions,
+  relocated,
+  withoutMove,
+} from '../../../model/volumes/locations/records.ts';
 import {
   activeTasks,
   nameOf,
   newLocation,
   setOfLocation,
   type VolumeSet,
-} from '../../../model/locations/volume-set.ts';
-import { checkFeature } from '../../../model/version-gates.ts';
+} from '../../../model/volumes/locations/volume-set.ts';
 import { grantStop } from '../../../safety/grant.ts';
 import { removeAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';

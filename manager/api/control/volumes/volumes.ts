@@ -14,12 +14,12 @@ import {
   REPLICATED_DRIVER,
   sourceOfGroup,
 } from '../../../../shared/model/volume/cluster-mounts.ts';
-import { hostnameOf } from '../../../model/claims.ts';
 import { invalid, notFound, outOfSequence, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
-import { storageConflict } from '../../../model/same-storage.ts';
 import { secretData } from '../../../model/secret-data.ts';
 import { checkVersionGates } from '../../../model/version-gates.ts';
+import { hostnameOf } from '../../../model/volumes/claims.ts';
+import { storageConflict } from '../../../model/volumes/same-storage.ts';
 import { newReplication } from '../../../scheduling/volumes/replicated/admission.ts';
 import { createAction, removeAction, requireAction, updateAction } from '../../../store/tables.ts';
 import { nameConflict } from '../../../store/transaction.ts';

@@ -4,8 +4,8 @@ import type { SourceAuth } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { joinHostPort } from '../../../../shared/model/network/host-port.ts';
 import type { Address } from '../../../../shared/net/address.ts';
 import { redact } from '../../../../shared/text/redact.ts';
-import { isDrill } from '../../../model/drill.ts';
 import { secretData } from '../../../model/secret-data.ts';
+import { isDrill } from '../../../model/volumes/drill.ts';
 import type { ReadView } from '../../../store/types.ts';
 import {
   type Credentials,

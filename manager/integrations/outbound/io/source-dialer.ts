@@ -2,7 +2,7 @@ import { isIP } from 'node:net';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Address } from '../../../../shared/net/address.ts';
-import { serverOf } from '../../../model/node-server.ts';
+import { serverOf } from '../../../model/nodes/node-server.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { Credentials } from '../credentials.ts';
 import { resolveAddress } from '../resolve.ts';

@@ -18,8 +18,8 @@ import {
 import { type CertificateHolder, organizationalUnit } from '../../../../shared/pki/roles.ts';
 import { redact } from '../../../../shared/text/redact.ts';
 import { precondition } from '../../../model/errors.ts';
-import type { ExternalSigner } from '../../../model/external-signer.ts';
-import type { SigningRoot } from '../../../model/trust.ts';
+import type { ExternalSigner } from '../../../model/nodes/external-signer.ts';
+import type { SigningRoot } from '../../../model/nodes/trust.ts';
 
 type SigningRequest = Readonly<{
   csrPem: string;

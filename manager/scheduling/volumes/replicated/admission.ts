@@ -6,8 +6,8 @@ import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { isTrusted } from '../../../../shared/replication/record.ts';
 import { override } from '../../../../shared/replication/transitions.ts';
-import { hostnameOf, isLost } from '../../../model/claims.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
+import { hostnameOf, isLost } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
 import {
   addressOf,

@@ -4,8 +4,8 @@ import { formatBinarySize } from '../../../../shared/docker/size.ts';
 import { type Node, NodeAvailability, NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import { activeMeshAddress } from '../../../../shared/model/network/mesh.ts';
-import { isWithin } from '../../../model/claims.ts';
-import { isJoining } from '../../../model/node-state.ts';
+import { isJoining } from '../../../model/nodes/node-state.ts';
+import { isWithin } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 const ZONE_LABEL = 'zone';

@@ -1,7 +1,7 @@
 import type { Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
 import { holdersOf } from '../../../../shared/replication/record.ts';
-import { hostnameOf, isLost } from '../../../model/claims.ts';
+import { hostnameOf, isLost } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 /** Explains why a replicated volume is waiting or degraded. Returns an empty string if it is healthy. */

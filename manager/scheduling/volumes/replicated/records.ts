@@ -5,7 +5,7 @@ import { VolumeInfo } from '../../../../shared/gen/shoal/v1/storage.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { holdersOf } from '../../../../shared/replication/record.ts';
-import { claimId } from '../../../model/claims.ts';
+import { claimId } from '../../../model/volumes/claims.ts';
 import { removeAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { addressOf } from './placement.ts';

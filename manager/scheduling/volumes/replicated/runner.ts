@@ -1,13 +1,13 @@
 import type { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
 import { REPLICATED_DRIVER } from '../../../../shared/model/volume/cluster-mounts.ts';
-import { isLost } from '../../../model/claims.ts';
 import {
   type LeaderDeps,
   type LoopBody,
   type Round,
   runLeaderLoop,
   type Unit,
-} from '../../../model/loop.ts';
+} from '../../../model/loop/loop.ts';
+import { isLost } from '../../../model/volumes/claims.ts';
 import type { ChangeBatch } from '../../../store/types.ts';
 import { reconcile } from './reconcile.ts';
 

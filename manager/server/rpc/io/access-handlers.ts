@@ -6,7 +6,7 @@ import { handleUnary, type RpcServer } from '../../../../shared/rpc/io/server.ts
 import type { AccessControl } from '../../../api/access/access-control.ts';
 import type { AuditLog } from '../../../api/audit/audit-log.ts';
 import { mergeLines } from '../../../api/audit/entries.ts';
-import { agentClusterInfo } from '../../../model/agent-cluster-info.ts';
+import { agentClusterInfo } from '../../../model/nodes/agent-cluster-info.ts';
 import type { WatchableStore } from '../../../store/types.ts';
 import type { Admitted } from '../guard.ts';
 import type { ManagerChannels } from './manager-channels.ts';

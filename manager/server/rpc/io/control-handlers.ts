@@ -23,7 +23,7 @@ import { serviceFailures } from '../../../api/control/services/service-failures.
 import { findVolumeHost } from '../../../api/control/volumes/volume-host.ts';
 import type { LogBroker } from '../../../api/logs/broker.ts';
 import { toMessages } from '../../../api/logs/wire.ts';
-import type { Autoscaler } from '../../../integrations/autoscaler/autoscaler.ts';
+import type { Autoscaler } from '../../../autoscaler/autoscaler.ts';
 import { readDirectory } from '../../../integrations/certificates/io/directory.ts';
 import type { AlertSinks } from '../../../integrations/events/alert-sinks.ts';
 import { routeMetrics } from '../../../integrations/traffic/metrics.ts';

@@ -18,16 +18,19 @@ import type { AuditLog } from '../../../api/audit/audit-log.ts';
 import { AuthorizedControl } from '../../../api/control/authorized-control.ts';
 import type { Control } from '../../../api/control/control.ts';
 import { LogBroker } from '../../../api/logs/broker.ts';
-import { Autoscaler } from '../../../integrations/autoscaler/autoscaler.ts';
-import { decide } from '../../../integrations/autoscaler/decide.ts';
-import { createExternalReader } from '../../../integrations/autoscaler/sources/io/external-reader.ts';
+import { Autoscaler } from '../../../autoscaler/autoscaler.ts';
+import { decide } from '../../../autoscaler/decide.ts';
+import { createExternalReader } from '../../../autoscaler/sources/io/external-reader.ts';
 import { AlertSinks } from '../../../integrations/events/alert-sinks.ts';
 import { messageSender } from '../../../integrations/events/io/messages.ts';
 import { nodeClient } from '../../../integrations/outbound/io/node-get.ts';
 import { taskPortClient } from '../../../integrations/outbound/io/task-port.ts';
 import { TrafficMonitor } from '../../../integrations/traffic/monitor.ts';
-import { affectsAgentClusterInfo, agentClusterInfo } from '../../../model/agent-cluster-info.ts';
-import type { ExternalDeps } from '../../../model/external-signer.ts';
+import {
+  affectsAgentClusterInfo,
+  agentClusterInfo,
+} from '../../../model/nodes/agent-cluster-info.ts';
+import type { ExternalDeps } from '../../../model/nodes/external-signer.ts';
 import { CertificateAuthority } from '../../../nodes/ca/authority.ts';
 import { localSigner } from '../../../nodes/ca/io/signer.ts';
 import { Dispatcher } from '../../../nodes/dispatcher/dispatcher.ts';

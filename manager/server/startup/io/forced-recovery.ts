@@ -4,7 +4,7 @@ import type { Clock } from '../../../../shared/clock.ts';
 import { removeDurably } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import type { ManagerStart } from '../../../../shared/process/manager-start.ts';
-import { batchUnits } from '../../../model/loop.ts';
+import { batchUnits } from '../../../model/loop/loop.ts';
 import type { Consensus } from '../../../raft/client/consensus.ts';
 import { distrustActions } from '../../../scheduling/volumes/recovery.ts';
 import type { ReadView, Writer } from '../../../store/types.ts';

@@ -13,8 +13,8 @@ import {
   renewCertificate,
 } from '../../../../manager/api/control/ingress/certificates.ts';
 import { redact } from '../../../../manager/api/control/reads/redact.ts';
-import { hostCertificateOf } from '../../../../manager/model/certificates.ts';
-import { beginRotation, finishRotation } from '../../../../manager/model/trust.ts';
+import { beginRotation, finishRotation } from '../../../../manager/model/nodes/trust.ts';
+import { hostCertificateOf } from '../../../../manager/model/routes/certificates.ts';
 import { localRoots } from '../../../../manager/nodes/ca/io/roots.ts';
 import { Store } from '../../../../manager/store/store.ts';
 import { createAction, toStoreObject } from '../../../../manager/store/tables.ts';

@@ -3,7 +3,7 @@ import {
   type CertificateDeps,
   runCertificates,
 } from '../../../../manager/integrations/certificates/runner.ts';
-import { certificateStatus } from '../../../../manager/model/certificates.ts';
+import { certificateStatus } from '../../../../manager/model/routes/certificates.ts';
 import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
 import { AcmeSettings } from '../../../../shared/gen/shoal/v1/certificates.ts';
 import { type Cluster, ClusterSpec } from '../../../../shared/gen/shoal/v1/objects.ts';

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { renewCertificate } from '../../../../manager/api/control/ingress/certificates.ts';
 import { AcmeError } from '../../../../manager/integrations/certificates/types.ts';
-import { hostCertificateOf } from '../../../../manager/model/certificates.ts';
+import { hostCertificateOf } from '../../../../manager/model/routes/certificates.ts';
 import { trackProblems } from '../../../support/problems.ts';
 import { DAY_MS, HOUR_MS } from './fake-ca.ts';
 import { setUp } from './simulation.ts';

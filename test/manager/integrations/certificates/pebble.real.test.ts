@@ -13,7 +13,7 @@ import { AcmeTransport } from '../../../../manager/integrations/certificates/io/
 import type { CertificateDeps } from '../../../../manager/integrations/certificates/runner.ts';
 import type { OpenAcme } from '../../../../manager/integrations/certificates/types.ts';
 import { operatorProgram } from '../../../../manager/integrations/outbound/io/operator-program.ts';
-import { httpChallengeOf } from '../../../../manager/model/certificates.ts';
+import { httpChallengeOf } from '../../../../manager/model/routes/certificates.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
 import type { Writer } from '../../../../manager/store/types.ts';
 import { AcmeSettings } from '../../../../shared/gen/shoal/v1/certificates.ts';

@@ -22,7 +22,7 @@ import { freePort } from '../../../support/ports.ts';
 import { TEST_CACHE } from '../../../support/programs.ts';
 import fc from '../../../support/properties.ts';
 import { storeFixture } from '../../../support/store.ts';
-import { soon } from '../autoscaler/sources/support/servers.ts';
+import { soon } from '../../autoscaler/sources/support/servers.ts';
 import { chatServer, DISCORD_PATH, SLACK_PATH, TOKEN } from './support/chat-server.ts';
 import { hostileReport, ORIGIN } from './support/hostile-text.ts';
 

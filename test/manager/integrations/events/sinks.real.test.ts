@@ -23,7 +23,7 @@ import {
   serviceFixture,
 } from '../../../support/objects.ts';
 import { storeFixture } from '../../../support/store.ts';
-import { soon, TestServer } from '../autoscaler/sources/support/servers.ts';
+import { soon, TestServer } from '../../autoscaler/sources/support/servers.ts';
 
 const never = new AbortController().signal;
 const KEY = secretFixture({ spec: { name: 'key', data: Buffer.from('hunter2\n') } });

@@ -1,6 +1,6 @@
 // Tests the recovery of a node that was offline while its certificate expired or its root was rotated out.
 import test from 'ava';
-import { beginRotation, finishRotation } from '../../../../manager/model/trust.ts';
+import { beginRotation, finishRotation } from '../../../../manager/model/nodes/trust.ts';
 import { CertificateAuthority } from '../../../../manager/nodes/ca/authority.ts';
 import { localSigner } from '../../../../manager/nodes/ca/io/signer.ts';
 import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';

@@ -6,7 +6,7 @@ import {
   finishRotation,
   signingRoot,
   trustedRootsPem,
-} from '../../../../manager/model/trust.ts';
+} from '../../../../manager/model/nodes/trust.ts';
 import { localRoots } from '../../../../manager/nodes/ca/io/roots.ts';
 import { runRootRotation, waitingFor } from '../../../../manager/nodes/ca/rotation.ts';
 import { createAction, updateAction } from '../../../../manager/store/tables.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'ava';
-import { isHeld, needsOf } from '../../../../manager/model/items.ts';
+import { isHeld, needsOf } from '../../../../manager/model/nodes/items.ts';
 import { AssignmentIndex } from '../../../../manager/nodes/dispatcher/assignments.ts';
 import { Store } from '../../../../manager/store/store.ts';
 import { createAction, removeAction } from '../../../../manager/store/tables.ts';

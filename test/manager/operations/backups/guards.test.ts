@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
-import { backupShrunk } from '../../../../manager/integrations/problems/cluster.ts';
 import { EmptyArchiveCheck } from '../../../../manager/operations/backups/empty-archive.ts';
+import { backupShrunk } from '../../../../manager/problems/cluster.ts';
 import { parseBackupName } from '../../../../shared/backups/names.ts';
 import {
   NodeRole,

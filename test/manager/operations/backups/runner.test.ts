@@ -21,7 +21,7 @@ import { silentLog } from '../../../../shared/log.ts';
 import { controlFixture } from '../../../support/control.ts';
 import { nodeFixture, secretFixture } from '../../../support/objects.ts';
 import { B03E9246_FEATURES } from '../../../support/released-features.ts';
-import { soon } from '../../integrations/autoscaler/sources/support/servers.ts';
+import { soon } from '../../autoscaler/sources/support/servers.ts';
 import { HOUR_MS, noImages, scheduledCluster } from './support.ts';
 
 const KEY = secretFixture({ spec: { name: 'key', data: Buffer.from('correct horse\r\n') } });

@@ -6,7 +6,7 @@ import { BackupSchedule } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { controlFixture } from '../../../support/control.ts';
 import { secretFixture } from '../../../support/objects.ts';
-import { soon } from '../../integrations/autoscaler/sources/support/servers.ts';
+import { soon } from '../../autoscaler/sources/support/servers.ts';
 
 export const HOUR_MS = 3600_000;
 

@@ -2,11 +2,11 @@ import { readFile } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
-import { backupUnreadable } from '../../../../manager/integrations/problems/cluster.ts';
 import {
   runBackupVerification,
   type VerificationDeps,
 } from '../../../../manager/operations/backups/verification.ts';
+import { backupUnreadable } from '../../../../manager/problems/cluster.ts';
 import { createAction } from '../../../../manager/store/tables.ts';
 import { damaged } from '../../../../shared/backups/format.ts';
 import { sealBackup } from '../../../../shared/backups/io/sealed-backup.ts';

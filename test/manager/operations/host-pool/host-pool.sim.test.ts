@@ -3,7 +3,7 @@
 // loses or delays machines.
 
 import test, { type ExecutionContext } from 'ava';
-import { admitted, poolHostOf } from '../../../../manager/model/host-pool.ts';
+import { admitted, poolHostOf } from '../../../../manager/model/nodes/host-pool.ts';
 import type { HostProgram } from '../../../../manager/operations/host-pool/program.ts';
 import { runHostPool } from '../../../../manager/operations/host-pool/runner.ts';
 import { createAction, updateAction } from '../../../../manager/store/tables.ts';

@@ -1,9 +1,9 @@
 // Scripted plans in the simulated cluster of test/sim/operations.
 import test from 'ava';
-import { planStopped } from '../../../../manager/integrations/problems/cluster.ts';
 import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
 import { abandonActions } from '../../../../manager/operations/maintenance/actions.ts';
 import { checksOf } from '../../../../manager/operations/maintenance/checks.ts';
+import { planStopped } from '../../../../manager/problems/cluster.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
 import { NodeMaintenance } from '../../../../shared/gen/shoal/v1/maintenance.ts';
 import {

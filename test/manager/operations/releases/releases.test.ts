@@ -1,8 +1,8 @@
 // Tests releases through their API, with the real runner and control plane on fake hosts.
 import anyTest, { type TestFn } from 'ava';
-import { releaseFailed } from '../../../../manager/integrations/problems/services.ts';
-import { interruptReleases } from '../../../../manager/model/releases.ts';
+import { interruptReleases } from '../../../../manager/model/services/releases.ts';
 import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
+import { releaseFailed } from '../../../../manager/problems/services.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import {

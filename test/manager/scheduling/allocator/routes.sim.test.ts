@@ -1,5 +1,5 @@
 import test from 'ava';
-import { vipOf } from '../../../../manager/model/items.ts';
+import { vipOf } from '../../../../manager/model/nodes/items.ts';
 import { createAction } from '../../../../manager/store/tables.ts';
 import { TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { SimulatedCluster } from '../../../support/leader.ts';

@@ -1,8 +1,8 @@
 // Checks the default update order of services with an HTTP route, and that an update keeps their routes served.
 
 import test, { type ExecutionContext } from 'ava';
-import { servesRoutes } from '../../../../manager/model/route-readiness.ts';
-import { serviceRoutesOf } from '../../../../manager/model/routes.ts';
+import { servesRoutes } from '../../../../manager/model/routes/route-readiness.ts';
+import { serviceRoutesOf } from '../../../../manager/model/routes/routes.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
 import { ServiceSpec, type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { type Behaviour, SimulatedCluster } from '../../../support/leader.ts';

@@ -3,7 +3,7 @@
 
 import test from 'ava';
 import { explainService } from '../../../../manager/api/control/services/explain-service.ts';
-import { agentClusterInfo } from '../../../../manager/model/agent-cluster-info.ts';
+import { agentClusterInfo } from '../../../../manager/model/nodes/agent-cluster-info.ts';
 import { createAction } from '../../../../manager/store/tables.ts';
 import {
   NodeAvailability,

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { restartPolicyOf } from '../../../../manager/model/service-policy.ts';
+import { restartPolicyOf } from '../../../../manager/model/services/service-policy.ts';
 import { Slot } from '../../../../manager/scheduling/orchestrator/draft.ts';
 import {
   restartDelayMs,

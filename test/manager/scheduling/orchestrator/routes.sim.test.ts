@@ -1,7 +1,7 @@
 // Checks the port and protocol with which the proxies reach each task while a route changes.
 
 import test, { type ExecutionContext } from 'ava';
-import { previousTargetsOf } from '../../../../manager/model/route-targets.ts';
+import { previousTargetsOf } from '../../../../manager/model/routes/route-targets.ts';
 import { Slot } from '../../../../manager/scheduling/orchestrator/draft.ts';
 import { newTask } from '../../../../manager/scheduling/orchestrator/tasks.ts';
 import { type ServiceSpec, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';

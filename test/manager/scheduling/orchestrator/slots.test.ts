@@ -1,6 +1,6 @@
 import { deepStrictEqual, ok } from 'node:assert';
 import test from 'ava';
-import type { Round } from '../../../../manager/model/loop.ts';
+import type { Round } from '../../../../manager/model/loop/loop.ts';
 import { Orchestrator } from '../../../../manager/scheduling/orchestrator/runner.ts';
 import { Store } from '../../../../manager/store/store.ts';
 import {

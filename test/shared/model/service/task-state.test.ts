@@ -1,5 +1,9 @@
 import test from 'ava';
-import { isUpToDate, replacesTasks, sameTaskSpec } from '../../../../manager/model/spec-change.ts';
+import {
+  isUpToDate,
+  replacesTasks,
+  sameTaskSpec,
+} from '../../../../manager/model/services/spec-change.ts';
 import { msToNs, nsToMs } from '../../../../shared/docker/units.ts';
 import { TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { taskName } from '../../../../shared/model/service/task-name.ts';

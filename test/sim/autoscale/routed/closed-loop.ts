@@ -1,10 +1,10 @@
-import { decide } from '../../../../manager/integrations/autoscaler/decide.ts';
-import { Learner } from '../../../../manager/integrations/autoscaler/forecast/learner.ts';
-import { EMPTY_MEMORY } from '../../../../manager/integrations/autoscaler/memory.ts';
-import { withInputs } from '../../../../manager/integrations/autoscaler/recorded-inputs.ts';
-import { truncateRecord } from '../../../../manager/integrations/autoscaler/records.ts';
-import { routedInput } from '../../../../manager/integrations/autoscaler/routed/input.ts';
-import type { DecisionInput, TaskView } from '../../../../manager/integrations/autoscaler/types.ts';
+import { decide } from '../../../../manager/autoscaler/decide.ts';
+import { Learner } from '../../../../manager/autoscaler/forecast/learner.ts';
+import { EMPTY_MEMORY } from '../../../../manager/autoscaler/memory.ts';
+import { withInputs } from '../../../../manager/autoscaler/recorded-inputs.ts';
+import { truncateRecord } from '../../../../manager/autoscaler/records.ts';
+import { routedInput } from '../../../../manager/autoscaler/routed/input.ts';
+import type { DecisionInput, TaskView } from '../../../../manager/autoscaler/types.ts';
 import { TrafficTable } from '../../../../manager/integrations/traffic/table.ts';
 import type { TrafficReader } from '../../../../manager/integrations/traffic/types.ts';
 import type { LoadModel, ScaleRecord } from '../../../../shared/gen/shoal/v1/autoscale.ts';

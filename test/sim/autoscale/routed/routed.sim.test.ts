@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
-import { replay } from '../../../../manager/integrations/autoscaler/replay.ts';
+import { replay } from '../../../../manager/autoscaler/replay.ts';
 import { type Run, runScenario, summarize } from './closed-loop.ts';
 import { SCENARIOS } from './scenarios.ts';
 

@@ -1,5 +1,5 @@
 // Histories of a stack with a database, a migration job, a web server and a worker, each depending on the one before.
-import { isRunning } from '../../../../manager/model/releases.ts';
+import { isRunning } from '../../../../manager/model/services/releases.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { type ServiceSpec, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';

@@ -3,7 +3,7 @@ import type {
   MaintainedHost,
   MaintenanceFollower,
 } from '../../../../agent/cluster/maintenance/follower.ts';
-import { agentClusterInfo, updateFor } from '../../../../manager/model/agent-cluster-info.ts';
+import { agentClusterInfo, updateFor } from '../../../../manager/model/nodes/agent-cluster-info.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import type { NodeMaintenance } from '../../../../shared/gen/shoal/v1/maintenance.ts';
 import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';

@@ -1,8 +1,8 @@
 // Runs the production list of leader loops on the simulated ports.
 import type { AuditTrail } from '../../../../manager/api/audit/audit-log.ts';
 import type { Control } from '../../../../manager/api/control/control.ts';
-import { decide } from '../../../../manager/integrations/autoscaler/decide.ts';
-import type { ExternalReader } from '../../../../manager/integrations/autoscaler/sources.ts';
+import { decide } from '../../../../manager/autoscaler/decide.ts';
+import type { ExternalReader } from '../../../../manager/autoscaler/sources.ts';
 import { certificateTools } from '../../../../manager/integrations/certificates/io/tools.ts';
 import { localRoots } from '../../../../manager/nodes/ca/io/roots.ts';
 import { superviseLeadership } from '../../../../manager/server/leader/leadership.ts';

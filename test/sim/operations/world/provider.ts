@@ -1,4 +1,4 @@
-import { admitted } from '../../../../manager/model/host-pool.ts';
+import { admitted } from '../../../../manager/model/nodes/host-pool.ts';
 import type { HostProgram } from '../../../../manager/operations/host-pool/program.ts';
 import { createAction, updateAction } from '../../../../manager/store/tables.ts';
 import { sleep } from '../../../../shared/clock.ts';

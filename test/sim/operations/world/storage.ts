@@ -1,6 +1,6 @@
 // Models of cluster volumes, as far as other operations depend on them. `test/sim/volumes` and `test/sim/replication`
 // simulate their protocols in depth.
-import { usesVolume } from '../../../../manager/model/claims.ts';
+import { usesVolume } from '../../../../manager/model/volumes/claims.ts';
 import { volumeItem } from '../../../../manager/nodes/dispatcher/volume-items.ts';
 import type { CsiController } from '../../../../manager/scheduling/volumes/controller.ts';
 import { reportVolume } from '../../../../manager/scheduling/volumes/node-calls.ts';

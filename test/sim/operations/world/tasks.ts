@@ -1,5 +1,5 @@
 // A model of an agent's task runners and their containers.
-import { isHeld } from '../../../../manager/model/items.ts';
+import { isHeld } from '../../../../manager/model/nodes/items.ts';
 import { taskStatusAction } from '../../../../manager/store/tables.ts';
 import type { Timer } from '../../../../shared/clock.ts';
 import { type Task, TaskState, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';

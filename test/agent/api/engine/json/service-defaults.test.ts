@@ -3,11 +3,11 @@
 import test from 'ava';
 import { serviceJson, serviceSpec } from '../../../../../agent/api/engine/json/service.ts';
 import { withStoredParts } from '../../../../../agent/api/engine/json/service-defaults.ts';
-import { planOf } from '../../../../../shared/compose/plan.ts';
-import { writeStack } from '../../../../../shared/compose/write-stack.ts';
 import type { ServiceSpecJson } from '../../../../../shared/docker/api/service-spec.ts';
 import type { Service } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { type UpdateOrder, updateOrderOf } from '../../../../../shared/model/http/update-order.ts';
+import { writeStack } from '../../../../../shared/project/compose/write-stack.ts';
+import { planOf } from '../../../../../shared/project/plan/plan.ts';
 import { stackOf } from '../../../../support/compose.ts';
 import { serviceFixture } from '../../../../support/objects.ts';
 

@@ -1,9 +1,9 @@
 import test from 'ava';
 import { updateCluster } from '../../../../../manager/api/control/cluster/cluster.ts';
 import { Dialer, dialerDeps } from '../../../../../manager/integrations/outbound/io/dialer.ts';
-import { agentClusterInfo } from '../../../../../manager/model/agent-cluster-info.ts';
-import { acmeSettingsOf } from '../../../../../manager/model/certificates.ts';
-import { hostOf } from '../../../../../manager/model/items.ts';
+import { agentClusterInfo } from '../../../../../manager/model/nodes/agent-cluster-info.ts';
+import { hostOf } from '../../../../../manager/model/nodes/items.ts';
+import { acmeSettingsOf } from '../../../../../manager/model/routes/certificates.ts';
 import { unsupportedFeatureInUse } from '../../../../../manager/model/version-gates.ts';
 import { itemOf } from '../../../../../manager/nodes/dispatcher/item-of.ts';
 import { filtersOf } from '../../../../../manager/scheduling/scheduler/filters.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { bootstrapObjects } from '../../../../../manager/api/control/cluster/bootstrap.ts';
-import { finishRotation } from '../../../../../manager/model/trust.ts';
+import { finishRotation } from '../../../../../manager/model/nodes/trust.ts';
 import { Store } from '../../../../../manager/store/store.ts';
 import { createAction, removeAction, updateAction } from '../../../../../manager/store/tables.ts';
 import {

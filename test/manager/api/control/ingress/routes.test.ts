@@ -2,7 +2,7 @@ import test from 'ava';
 import { AuditLog } from '../../../../../manager/api/audit/audit-log.ts';
 import { AuthorizedControl } from '../../../../../manager/api/control/authorized-control.ts';
 import { listRoutes } from '../../../../../manager/integrations/traffic/route-status.ts';
-import { listensOnNoRoute } from '../../../../../manager/model/route-readiness.ts';
+import { listensOnNoRoute } from '../../../../../manager/model/routes/route-readiness.ts';
 import { createAction } from '../../../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../../shared/access/caller.ts';
 import { CreateRequest, UpdateClusterRequest } from '../../../../../shared/gen/shoal/v1/control.ts';

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { endpointOf } from '../../../../../manager/model/items.ts';
+import { endpointOf } from '../../../../../manager/model/nodes/items.ts';
 import { runAllocator } from '../../../../../manager/scheduling/allocator/runner.ts';
 import { runOrchestrator } from '../../../../../manager/scheduling/orchestrator/runner.ts';
 import { removeAction, updateAction } from '../../../../../manager/store/tables.ts';

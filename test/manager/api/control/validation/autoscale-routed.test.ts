@@ -5,12 +5,15 @@ import {
   checkServiceSpec,
   completeServiceSpec,
 } from '../../../../../manager/api/control/validation/service-spec.ts';
-import { labelsOfCompose, settingsOfTree } from '../../../../../shared/compose/x-autoscale.ts';
 import { AutoscaleSpec } from '../../../../../shared/gen/shoal/v1/autoscale.ts';
 import { ServiceSpec } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { withAutoscaleDefaults } from '../../../../../shared/model/autoscale/autoscale.ts';
 import { parseSettings, type Settings } from '../../../../../shared/model/autoscale/settings.ts';
 import { settingsOf } from '../../../../../shared/model/autoscale/settings-of.ts';
+import {
+  labelsOfCompose,
+  settingsOfTree,
+} from '../../../../../shared/project/compose/x-autoscale.ts';
 import { usedFeatures } from '../../../../../shared/version-gates/usage.ts';
 
 const ROUTE = { 'shoal.http.host': 'shop.example.com', 'shoal.http.port': '8080' };

@@ -1,6 +1,6 @@
 import test, { type ExecutionContext } from 'ava';
-import { claimId } from '../../../../../manager/model/claims.ts';
-import { replicatedRefusal } from '../../../../../manager/model/replicated-placement.ts';
+import { claimId } from '../../../../../manager/model/volumes/claims.ts';
+import { replicatedRefusal } from '../../../../../manager/model/volumes/replicated-placement.ts';
 import { distrustActions } from '../../../../../manager/scheduling/volumes/recovery.ts';
 import {
   checkGrowth,

@@ -1,0 +1,134 @@
+import { messageOf } from '../../../../shared/errors.ts';
+import type {
+  RedisListMetric,
+  RedisStreamMetric,
+} from '../../../../shared/gen/shoal/v1/autoscale.ts';
+import {
+  isStackServiceName,
+  parseRedisAddresses,
+  REDIS_PORT,
+  SENTINEL_PORT,
+  type Server,
+} from '../../../../shared/net/address.ts';
+import type { Credentials } from '../../../integrations/outbound/credentials.ts';
+import type { Dialer } from '../../../integrations/outbound/io/dialer.ts';
+import {
+  openRedis,
+  type RedisCall,
+  type RedisConnection,
+} from '../../../integrations/outbound/io/redis.ts';
+import type { Destination } from '../../../integrations/outbound/io/task-port.ts';
+import type { Connections } from '../connections.ts';
+import type { Source } from '../poller.ts';
+import { backlogOf, elementsOf, masterOf, movedTo, type Redirect } from '../redis.ts';
+import { poolKey } from './pool-key.ts';
+
+type RedisMetric = RedisListMetric | RedisStreamMetric;
+
+/** Returns a source for a Redis list or stream. */
+export function redisSource(
+  metric: RedisMetric,
+  dialer: Dialer,
+  connections: Connections<RedisConnection>,
+): Source {
+  const lease = connections.lease();
+  let attempt = 0;
+  /** The server that a Sentinel or cluster node redirected to. It is used until a read fails. */
+  let found: Server | undefined;
+
+  async function readAt(
+    server: Server,
+    declared: Server,
+    known: Credentials,
+    signal: AbortSignal,
+  ): Promise<number> {
+    const dial = await dialer.resolve(server, declared);
+    const options = { database: metric.database, tls: usesTls(metric, server, known) };
+    const id = poolKey(dial, ...Object.values(options), ...Object.values(known));
+    const connection = await lease.use(id, () => openRedis(options, dial, known));
+    return await connection.whileOpen(signal, (call) => readLength(metric, call));
+  }
+
+  return {
+    kind: 'queue',
+    where: metric.address.includes('@') ? 'redis' : metric.address,
+    close: () => lease.close(),
+    async read(signal) {
+      const isSentinel = metric.sentinel !== '';
+      const servers = parseRedisAddresses(metric.address, isSentinel ? SENTINEL_PORT : REDIS_PORT);
+      // Try one server per read and move on after a failure, because an unresponsive server uses the whole timeout.
+      const declared = servers[attempt % servers.length];
+      if (declared === undefined)
+        throw new TypeError('a Redis metric must have at least one address');
+      let server = found ?? declared;
+      let credentials: Credentials | undefined;
+      try {
+        const known = dialer.credentials(metric.auth);
+        credentials = known;
+        if (found === undefined && isSentinel) {
+          const tls = usesTls(metric, declared, known);
+          const dial = await dialer.resolve(declared);
+          found = { ...(await querySentinel(metric.sentinel, tls, dial, known, signal)), tls };
+          server = found;
+        }
+        try {
+          return await readAt(server, declared, known, signal);
+        } catch (error) {
+          const elsewhere = movedTo(messageOf(error));
+          // Do not follow a redirect from a stack service. Its operator controls the responses, and must not be able to
+          // direct a manager to another address.
+          if (elsewhere === undefined || (!isSentinel && isStackServiceName(declared.host)))
+            throw error;
+          const { port } = elsewhere;
+          found = { ...server, host: elsewhere.host || server.host, port };
+          server = found;
+          return await readAt(server, declared, known, signal);
+        }
+      } catch (error) {
+        attempt += 1;
+        found = undefined;
+        throw dialer.errorFor(error, server, credentials);
+      }
+    },
+  };
+}
+
+/** Reports whether to use TLS. Configuring a CA or client certificate implies it. */
+function usesTls(metric: RedisMetric, server: Server, { ca, certificate }: Credentials): boolean {
+  return metric.tls || server.tls || ca !== '' || certificate !== '';
+}
+
+/**
+ * Asks a Sentinel for the master. It tries without a password first, because many Sentinels have none, and then with
+ * the master's credentials.
+ */
+async function querySentinel(
+  name: string,
+  tls: boolean,
+  dial: Destination,
+  known: Credentials,
+  signal: AbortSignal,
+): Promise<Redirect> {
+  const query = async (credentials: Credentials) => {
+    const connection = await openRedis({ database: 0, tls }, dial, credentials);
+    const close = () => connection.close(); // this connection is not pooled
+    signal.addEventListener('abort', close, { once: true });
+    try {
+      return await connection.whileOpen(signal, (call) => masterOf(call, name));
+    } finally {
+      signal.removeEventListener('abort', close);
+      close();
+    }
+  };
+  try {
+    return await query({ ...known, username: '', password: '' });
+  } catch (error) {
+    if (known.password === '' || !messageOf(error).startsWith('NOAUTH')) throw error;
+    return await query(known);
+  }
+}
+
+function readLength(metric: RedisMetric, call: RedisCall): Promise<number> {
+  if ('stream' in metric) return backlogOf(call, metric.stream, metric.group);
+  return elementsOf(call, metric.key);
+}

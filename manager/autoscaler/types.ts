@@ -1,0 +1,109 @@
+import type {
+  AutoscaleSpec,
+  CapacityState,
+  MetricReading,
+  ScaleMemory,
+  ScaleRecord,
+} from '../../shared/gen/shoal/v1/autoscale.ts';
+import type { Outlook, Situation } from './forecast/outlook.ts';
+import type { Unit } from './format.ts';
+import type { Proposal } from './ratio.ts';
+import type { RouteWindows } from './routed/windows.ts';
+
+/** A task of the service whose desired state is at most RUNNING. */
+export type TaskView = Readonly<{
+  /** An `unplaced` task has no suitable node. A `ready` task is running, and healthy if it has a health check. */
+  phase: 'unplaced' | 'starting' | 'ready';
+  /** When the task became ready, in Unix milliseconds, or 0 if it is not ready. */
+  readySinceMs: number;
+}>;
+
+/**
+ * Means over the stable and fast windows. A mean is undefined if its window has no sample since the task became ready.
+ */
+export type Windowed = Readonly<{ stable: number | undefined; fast: number | undefined }>;
+
+/** The reading of one metric, in the unit of its target. */
+export type MetricInput =
+  /** One load per task, in the order of `DecisionInput.tasks`. */
+  | Readonly<{ kind: 'tasks'; loads: readonly Windowed[] }>
+  | Readonly<{ kind: 'value'; value: Windowed }>
+  /** The proxies' measurements, or undefined if the proxies have not reported. */
+  | Readonly<{ kind: 'routed'; windows: RouteWindows | undefined }>
+  /** `failures` is the number of consecutive failed reads. */
+  | Readonly<{ kind: 'error'; error: string; failures: number }>;
+
+/**
+ * The inputs of a decision besides the spec and the scaling history. They are plain JSON so that they can be stored and
+ * replayed.
+ */
+export type DecisionInput = Readonly<{
+  /** The current replica count in the service's spec. */
+  replicas: number;
+  /** The replica count that the autoscaler last set, if any. */
+  setReplicas: number | undefined;
+  tasks: readonly TaskView[];
+  /** The readings, in the order of the spec's metrics. */
+  metrics: readonly MetricInput[];
+  /** The per-task resources that utilization is relative to: the reservation, or the limit if there is none. */
+  request: Readonly<{ cores: number | undefined; memoryBytes: number | undefined }>;
+  /** True while a rolling update or rollback is in progress or paused. */
+  updating: boolean;
+  /** Number of connections held since the last decision because the service has no task. */
+  knocks: number;
+  /** Set if a service with a route has traffic that its metrics may not show, or if that cannot be determined. */
+  usage?: 'in-use' | 'unknown' | undefined;
+  /** What the service's model predicts. Absent while there is no forecast. */
+  outlook?: Outlook | undefined;
+}>;
+
+/**
+ * The evaluation of one metric. It holds the reading for the decision record and the values that the decision needs.
+ */
+export type Read = Readonly<{
+  reading: MetricReading;
+  unit: Unit;
+  /** `unmeasured` means that there are no samples. `failed` means that the metric could not be read. */
+  state: 'ok' | 'unmeasured' | 'failed';
+  stable: Proposal | undefined;
+  fast: Proposal | undefined;
+  /** Whether there is any load, or undefined if this metric cannot determine that. */
+  active: boolean | undefined;
+  /** Whether this kind of metric can show that a service is idle. */
+  indicatesActivity: boolean;
+  /** The replica count to use because the metric keeps failing, if the metric's error policy sets one. */
+  fallback: number | undefined;
+  /** True if the proxies measure the metric. Its ratio is then not proportional to the replicas that it needs. */
+  isRouted?: true;
+  /** For a routed metric, the fractional replica count that the load needs, if it is known. */
+  demand?: number | undefined;
+  /** For a routed metric, the descriptions of its load. */
+  summary?: Readonly<{ stable: string; fast: string }>;
+  /** The state of a latency or concurrency metric for the next decision. */
+  capacity?: CapacityState | undefined;
+  finding?: Finding | undefined;
+}>;
+
+/** Explains why a metric that misses its target proposes no more replicas. */
+export type Finding = Readonly<{ reason: 'evaluating' | 'bottleneck'; message: string }>;
+
+export type Decision = Readonly<{
+  /** The replica count to set. It equals the current count if nothing changes. */
+  replicas: number;
+  /**
+   * Explains the decision, even if nothing changes. The caller adds `inputJson` before storing it (recorded-inputs.ts).
+   */
+  record: ScaleRecord;
+  /** The scaling history to pass to the next decision. */
+  memory: ScaleMemory;
+  /** The measured load, from which the model learns. Absent if the load is unknown. */
+  situation?: Situation | undefined;
+}>;
+
+/** The scaling algorithm. It is a pure function. */
+export type Decide = (
+  spec: AutoscaleSpec,
+  memory: ScaleMemory,
+  input: DecisionInput,
+  nowMs: number,
+) => Decision;

@@ -1,0 +1,147 @@
+import type { TaskSample } from '../../shared/gen/shoal/v1/autoscale.ts';
+import { type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
+import type { Signal } from '../model/services/scaling.ts';
+import { SampleRing, type Windows } from './signals.ts';
+import type { MetricInput, TaskView, Windowed } from './types.ts';
+
+/** One instant on both clocks. Wall time is for storage and display, and monotonic time is for intervals. */
+export type Moment = Readonly<{ nowMs: number; monotonicMs: number }>;
+
+type WatchedTask = {
+  readonly nodeId: string;
+  view: TaskView;
+  /** The monotonic time at which the task became ready. */
+  readyAtMs: number;
+  /** The monotonic time since which the task has been starting, if that was observed. */
+  startingAtMs: number | undefined;
+  ring: SampleRing | undefined;
+};
+
+const NOTHING: Windowed = { stable: undefined, fast: undefined };
+
+/** Tracks a service's desired tasks and their samples. */
+export class WatchedTasks {
+  readonly #tasks = new Map<string, WatchedTask>();
+  #views: readonly TaskView[] | undefined;
+  #ready = 0;
+  readonly #onStarted: (afterMs: number) => void;
+
+  /** `onStarted` is called with the time that a task needed to become ready, excluding any wait for capacity. */
+  constructor(onStarted: (afterMs: number) => void = () => undefined) {
+    this.#onStarted = onStarted;
+  }
+
+  /**
+   * Adds a task that existed before tracking started. The time at which it became ready comes from its status, which
+   * uses its node's clock.
+   */
+  found(task: Task, at: Moment): void {
+    if (!concerns(task)) return;
+    const readyForMs = Math.max(0, at.nowMs - (task.status?.atMs ?? at.nowMs));
+    this.#put(task, {
+      nowMs: at.nowMs - readyForMs,
+      monotonicMs: at.monotonicMs - readyForMs,
+    });
+  }
+
+  changed(task: Task, at: Moment): void {
+    if (!concerns(task)) {
+      this.removed(task.id);
+      return;
+    }
+    const before = this.#tasks.get(task.id);
+    const watched = this.#put(task, at);
+    const { phase } = watched.view;
+    if (phase === 'ready' && before?.startingAtMs !== undefined)
+      this.#onStarted(at.monotonicMs - before.startingAtMs);
+    // Only a start that is observed from before the task has a node is timed. A task that is held in the desired
+    // state READY, such as a replacement during the restart delay, is not timed.
+    const isStarting = phase === 'starting' && task.desiredState === TaskState.RUNNING;
+    const isBeginning = (task.status?.state ?? TaskState.NEW) <= TaskState.PENDING;
+    watched.startingAtMs = isStarting
+      ? (before?.startingAtMs ?? (isBeginning ? at.monotonicMs : undefined))
+      : undefined;
+  }
+
+  removed(taskId: string): void {
+    const known = this.#tasks.get(taskId);
+    if (known === undefined) return;
+    if (known.view.phase === 'ready') this.#ready -= 1;
+    this.#tasks.delete(taskId);
+    this.#views = undefined;
+  }
+
+  /** Adds a sample, unless the task is not tracked or is not on the reporting node. */
+  sampled(nodeId: string, sample: TaskSample, endMs: number): void {
+    const task = this.#tasks.get(sample.taskId);
+    if (task === undefined || task.nodeId !== nodeId) return;
+    task.ring ??= new SampleRing();
+    task.ring.add(sample, endMs);
+  }
+
+  get ready(): number {
+    return this.#ready;
+  }
+
+  /** Returns the tasks. The list is cached until a task changes. */
+  views(): readonly TaskView[] {
+    this.#views ??= Array.from(this.#tasks.values(), ({ view }) => view);
+    return this.#views;
+  }
+
+  /** Returns each task's load, in the order of `views`. */
+  metric(signal: Signal, windows: Windows, monotonicMs: number): MetricInput {
+    const loads: Windowed[] = [];
+    for (const task of this.#tasks.values()) {
+      loads.push(
+        task.ring === undefined || task.view.phase !== 'ready'
+          ? NOTHING
+          : task.ring.windowed(signal, monotonicMs, windows, task.readyAtMs),
+      );
+    }
+    return { kind: 'tasks', loads };
+  }
+
+  /** Reports whether any task has received a request in the stable window. */
+  hasRequests(windows: Windows, monotonicMs: number): boolean {
+    return this.#tasks
+      .values()
+      .some(
+        ({ ring, readyAtMs }) => ring?.windowed('requests', monotonicMs, windows, readyAtMs).stable,
+      );
+  }
+
+  #put(task: Task, readyAt: Moment): WatchedTask {
+    const { id, nodeId } = task;
+    const known = this.#tasks.get(id);
+    const phase = phaseOf(task);
+    if (known !== undefined && known.view.phase === phase && known.nodeId === nodeId) return known;
+    const isReady = phase === 'ready';
+    const wasReady = known?.view.phase === 'ready';
+    if (isReady !== wasReady) this.#ready += isReady ? 1 : -1;
+    const watched: WatchedTask = {
+      nodeId,
+      view: { phase, readySinceMs: isReady ? readyAt.nowMs : 0 },
+      readyAtMs: isReady ? readyAt.monotonicMs : Number.POSITIVE_INFINITY,
+      startingAtMs: undefined,
+      ring: known?.ring,
+    };
+    this.#tasks.set(id, watched);
+    this.#views = undefined;
+    return watched;
+  }
+}
+
+function concerns(task: Task): boolean {
+  const hasEnded = isTerminal(task.status?.state ?? TaskState.NEW);
+  return isWanted(task.desiredState) && !hasEnded && !isPreStart(task);
+}
+
+function phaseOf({ nodeId, status }: Task): TaskView['phase'] {
+  if (status?.state === TaskState.RUNNING && status.healthy) return 'ready';
+  // A new task has no node either. It counts as unplaced only after the scheduler has reported an error.
+  const isRefused = nodeId === '' && status !== undefined && status.err !== '';
+  return isRefused ? 'unplaced' : 'starting';
+}

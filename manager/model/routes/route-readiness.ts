@@ -1,0 +1,58 @@
+// Which tasks can serve their HTTP routes. A task can be healthy without listening on a route's port, because its health
+// check does not test that port, or because the agent has stopped waiting for it.
+
+import { type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { routePorts } from '../../../shared/model/http/routes.ts';
+import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
+
+export function closedPortsOf({ status }: Task): readonly number[] {
+  return status?.closedPorts?.ports ?? [];
+}
+
+export function listensOnNoRoute(task: Task): boolean {
+  const closed = closedPortsOf(task);
+  return closed.length > 0 && routePorts(routesOfTask(task)).every((port) => closed.includes(port));
+}
+
+/** Reports whether the proxies send requests to the task. */
+export function servesRoutes(task: Task): boolean {
+  return isHealthy(task) && routesOfTask(task).length > 0 && !listensOnNoRoute(task);
+}
+
+/** Reports whether replacing `old` with `next` now would break a route. */
+export function servesMoreRoutes(old: Task, next: Task): boolean {
+  if (!servesRoutes(old) || routesOfTask(next).length === 0) return false;
+  return !servesRoutes(next) || closedPortsOf(next).length > closedPortsOf(old).length;
+}
+
+/** Returns the IDs of the tasks that have a ready endpoint, but would refuse every request. */
+export function notListeningIds(tasks: readonly Task[]): string[] {
+  const refusing = tasks.filter((task) => listensOnNoRoute(task) && isHealthy(task));
+  return refusing.map(({ id }) => id).sort();
+}
+
+/** Reports whether no task serves requests, but one has started and can be expected to open its port. */
+export function awaitsFirstListener(tasks: readonly Task[]): boolean {
+  const isStarting = (task: Task) =>
+    isRunning(task) && task.status?.closedPorts?.listensElsewhere === false;
+  return tasks.some(isStarting) && !tasks.some(servesRoutes);
+}
+
+/** Returns the agent's explanation if a running task has not opened the port in time. Without `port`, published ports count too. */
+export function portProblemOf(task: Task, port?: number): string | undefined {
+  const closed = closedPortsOf(task);
+  const isClosed =
+    port === undefined
+      ? closed.length > 0 || task.status?.closedTargets !== undefined
+      : closed.includes(port);
+  return (isClosed && isRunning(task) && task.status?.err) || undefined;
+}
+
+function isRunning({ status, desiredState }: Task): boolean {
+  return status?.state === TaskState.RUNNING && isWanted(desiredState);
+}
+
+function isHealthy(task: Task): boolean {
+  return isRunning(task) && task.status?.healthy === true;
+}

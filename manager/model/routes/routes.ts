@@ -1,0 +1,115 @@
+import { isShoalError } from '../../../shared/errors.ts';
+import type { HttpRoute, ServiceRoutes } from '../../../shared/gen/shoal/v1/ingress.ts';
+import type { ClusterSpec, Node, Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import { MovePhase, type Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { estimatedLoadMs, parseHtpasswd } from '../../../shared/model/http/htpasswd.ts';
+import { ingressSettingsOf } from '../../../shared/model/http/ingress-settings.ts';
+import { ROUTE_GATES, type RouteGate } from '../../../shared/model/http/route-options.ts';
+import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
+import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
+import { newestFirst } from '../../../shared/model/service/task-order.ts';
+import { supports } from '../../../shared/version-gates/support.ts';
+import { gateKey } from '../../store/route-keys.ts';
+import type { ReadView } from '../../store/types.ts';
+import { canarySplitOf } from '../services/canary.ts';
+import { holdsConnections } from '../services/scaling.ts';
+import { wasStoppedForMove } from '../volumes/locations/home.ts';
+import { isActive, nameOf } from '../volumes/locations/volume-set.ts';
+import { awaitsFirstListener, notListeningIds, servesRoutes } from './route-readiness.ts';
+import { previousTargetsOf } from './route-targets.ts';
+
+type Hashes = Record<string, string>;
+
+const parsedSecrets = new WeakMap<Uint8Array, Hashes>();
+
+/**
+ * Returns the features that a node needs to run a proxy. An older proxy would ignore the options that it lacks, and
+ * leaving out only their routes would let a route with a shorter path serve their requests.
+ */
+export function proxyGates(view: ReadView): RouteGate[] {
+  return ROUTE_GATES.filter(
+    (gate) => gate === 'http-routes' || view.countByKey('service', 'route', gateKey(gate)) > 0,
+  );
+}
+
+/** Returns a function that reports whether a node runs a proxy while the cluster has routes. */
+export function proxyNodeFilter(
+  view: ReadView,
+  cluster: ClusterSpec | undefined = view.cluster()?.spec,
+): (node: Node) => boolean {
+  const constraints = parseConstraints(ingressSettingsOf(cluster).constraints);
+  const gates = proxyGates(view);
+  return (node) =>
+    gates.every((gate) => supports(node.description?.features, gate)) &&
+    meetsConstraints(constraints, node);
+}
+
+/** Returns the assignment item `routes/SERVICE`, or undefined if the service has no routes. */
+export function serviceRoutesOf(view: ReadView, service: Service): ServiceRoutes | undefined {
+  const routes = routesOfSpec(service.spec);
+  if (routes.length === 0) return undefined;
+  const state = service.updateStatus?.state;
+  const canary = canarySplitOf(view, service);
+  const tasks = [...view.tasksOfService(service.id)];
+  const taskIds = notListeningIds(tasks);
+  return {
+    serviceId: service.id,
+    serviceName: service.spec?.name ?? '',
+    routes: routes.map((route) => withHashes(view, route)),
+    // An update or a move that stops a task before it starts the new one can leave the service without a backend.
+    hold:
+      holdsConnections(service) ||
+      state === 'updating' ||
+      state === 'rollback_started' ||
+      awaitsFirstListener(tasks) ||
+      movesWithVolume(view, service, tasks),
+    ...(canary && { canary }),
+    previousTargets: previousTargetsOf(service, tasks),
+    ...(taskIds.length > 0 && { notListening: { taskIds } }),
+  };
+}
+
+/** Reports whether a volume of the service is being copied, or the task that follows it does not serve yet. */
+function movesWithVolume(view: ReadView, service: Service, tasks: readonly Task[]): boolean {
+  const locations = view.byKey('location', 'service', nameOf(service));
+  if (locations.length === 0) return false;
+  if (locations.some(({ move }) => move !== undefined && move.phase !== MovePhase.WAITING))
+    return true;
+  return [...Map.groupBy(tasks, ({ slot }) => slot).values()].some((ofSlot) => {
+    const [next, previous] = ofSlot.sort(newestFirst);
+    const isStarting = next !== undefined && isActive(next) && !servesRoutes(next);
+    return isStarting && previous !== undefined && wasStoppedForMove(previous);
+  });
+}
+
+/** Returns the time in which a proxy loads the users of these routes. Routes with the same users share one list. */
+export function usersLoadMs(view: ReadView, routes: readonly HttpRoute[]): number {
+  const secrets = new Set(routes.flatMap(({ basicAuth }) => basicAuth?.secret ?? []));
+  const lists = new Map<string, Hashes>();
+  for (const secret of secrets) {
+    const hashes = hashesOfSecret(view, secret);
+    lists.set(Object.entries(hashes).sort().join(), hashes);
+  }
+  return [...lists.values()].reduce((sum, hashes) => sum + estimatedLoadMs(hashes), 0);
+}
+
+function withHashes(view: ReadView, route: HttpRoute): HttpRoute {
+  if (route.basicAuth === undefined) return route;
+  const { secret } = route.basicAuth;
+  return { ...route, basicAuth: { secret, hashes: hashesOfSecret(view, secret) } };
+}
+
+/** Returns no hashes for a missing or invalid file, which makes the proxies reject all requests. */
+function hashesOfSecret(view: ReadView, name: string): Hashes {
+  const data = view.byName('secret', name)?.spec?.data;
+  if (data === undefined) return {};
+  let hashes = parsedSecrets.get(data);
+  try {
+    hashes ??= parseHtpasswd(data);
+  } catch (error) {
+    if (!isShoalError(error, 'invalid-argument')) throw error;
+    hashes = {};
+  }
+  parsedSecrets.set(data, hashes);
+  return hashes;
+}

@@ -1,0 +1,44 @@
+import type { ReleaseKind, ReleaseState } from '../../../shared/docker/api/release.ts';
+import type { Release, ReleaseService } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
+import { requireAction, updateAction } from '../../store/tables.ts';
+import type { ReadView } from '../../store/types.ts';
+
+const RUNNING_STATES: readonly ReleaseState[] = ['deploying', 'paused'];
+
+/** The action that starts every Raft entry with a release. */
+export const REQUIRE_RELEASES: StoreAction = requireAction('stack-releases');
+
+export const stateOf = ({ state }: Release) => state as ReleaseState;
+export const kindOf = ({ kind }: Release) => kind as ReleaseKind;
+
+/** Reports whether the leader still executes a release. */
+export function isRunning(release: Release): boolean {
+  return RUNNING_STATES.includes(stateOf(release));
+}
+
+/** Returns the write that changes the state of a release. */
+export function stateAction(release: Release, state: ReleaseState, message: string): StoreAction {
+  return updateAction('release', { ...release, state, message });
+}
+
+/** Reports whether a release has removed a service in order to create it again with its new spec. */
+export function isRecreation({ action, baseSpecId }: ReleaseService): boolean {
+  return action === 'create' && baseSpecId !== '';
+}
+
+export function runningReleases(view: ReadView): Release[] {
+  return RUNNING_STATES.flatMap((state) => view.byKey('release', 'state', state));
+}
+
+/**
+ * Returns the writes that end the releases that were in progress when a backup was taken. The restored cluster must
+ * neither run their migrations nor roll them back, because its volumes are from another moment.
+ */
+export function interruptReleases(view: ReadView): StoreAction[] {
+  const message = 'the cluster was restored from a backup that was taken during this release';
+  return runningReleases(view).flatMap((release) => [
+    REQUIRE_RELEASES,
+    stateAction(release, 'failed', message),
+  ]);
+}

@@ -1,0 +1,208 @@
+import {
+  CopyStart,
+  MovePhase,
+  type Node,
+  NodeAvailability,
+  NodeState,
+  type Service,
+  type Task,
+  TaskState,
+  type VolumeLocation,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { PLACE_GROUP_LABEL } from '../../../../shared/labels/names.ts';
+import { isCordoned, phaseOf } from '../../../../shared/maintenance/plan.ts';
+import { hasComposeLifecycle } from '../../../../shared/model/service/lifecycle.ts';
+import { usesOfVolume } from '../../../../shared/model/volume/service-volumes.ts';
+import { mountsDerivedVolume, unwrittenOn } from '../../../../shared/model/volume/unwritten.ts';
+import { hostnameOf, isLost } from '../claims.ts';
+import { restartsInPlace } from '../reboot.ts';
+import {
+  activeTasks,
+  isPinned,
+  type LocationView,
+  policyOf,
+  setOfTask,
+  type VolumeSet,
+} from './volume-set.ts';
+
+/** Where the tasks of a set can start. */
+export type Home =
+  | Readonly<{ kind: 'anywhere' }>
+  /** `reason` completes "no suitable node (...)". */
+  | Readonly<{ kind: 'node'; nodeId: string; reason: string; note: string; ignoresDrain: boolean }>
+  | Readonly<{ kind: 'wait'; reason: string }>;
+
+/** How the local volumes of a task affect whether it stays on its node. */
+export type Tie = Readonly<{ kind: 'stay' } | { kind: 'leave'; reason: string }>;
+
+const MOVES = 'moves to another node';
+
+/** Returns where the next task of a set can start. */
+export function homeOf(view: LocationView, set: VolumeSet): Home {
+  const placed = placedLocations(set);
+  const reason = heldReason(view, set, placed) ?? lossReason(view, set);
+  if (reason !== undefined) return { kind: 'wait', reason };
+  const [first, ...others] = placed.filter(({ nodeId }) => !isLost(view.get('node', nodeId)));
+  if (first === undefined) return homeOfGroup(view, set);
+  const { nodeId, volume, move } = first;
+  const here = `volume ${volume} is on ${hostnameOf(view, nodeId)}`;
+  const note = move === undefined ? '' : `; ${moveText(view, first)}`;
+  const apart = others.find((other) => other.nodeId !== nodeId);
+  if (apart !== undefined) {
+    const there = `volume ${apart.volume} is on ${hostnameOf(view, apart.nodeId)}`;
+    return { kind: 'wait', reason: `${here}, but ${there}${note}` };
+  }
+  const node = view.get('node', nodeId);
+  const ignoresDrain = move?.isInUse === true && isLeaving(node) && !isCordoned(node);
+  return { kind: 'node', nodeId, reason: here, note, ignoresDrain };
+}
+
+/** Returns how a task's volumes tie it to its node. Returns undefined if the ordinary rules apply. */
+export function tieOf(view: LocationView, service: Service, task: Task): Tie | undefined {
+  const set = task.nodeId === '' ? undefined : setOfTask(view, service, task);
+  const node = view.get('node', task.nodeId);
+  if (set === undefined || node === undefined) return undefined;
+  const placed = placedLocations(set);
+  const moving = placed.find(({ move }) => move?.phase === MovePhase.STOPPING);
+  if (moving !== undefined && moving.move?.toNodeId !== task.nodeId) {
+    return { kind: 'leave', reason: `its volume ${moving.volume} ${MOVES}` };
+  }
+  const uses = task.localVolumes?.uses ?? [];
+  const replaced = set.locations.find(
+    ({ volume, nodeId }) => nodeId !== task.nodeId && uses.some(({ name }) => name === volume),
+  );
+  if (replaced !== undefined) {
+    return { kind: 'leave', reason: `another copy of its volume ${replaced.volume} is now in use` };
+  }
+  const isWithoutVolumes = set.members.some(
+    ({ tasks, volumes }) => volumes.length === 0 && tasks.some(({ id }) => id === task.id),
+  );
+  const home = isWithoutVolumes && placed.length > 0 ? homeOf(view, set) : undefined;
+  if (home?.kind === 'node' && home.nodeId !== task.nodeId) {
+    return { kind: 'leave', reason: `its group runs on ${hostnameOf(view, home.nodeId)}` };
+  }
+  if (leavesForReboot(set, node)) return { kind: 'stay' };
+  const hasVolumes = placed.length > 0 || !isWithoutVolumes;
+  const moves = hasVolumes && set.policy !== 'require' && isLeaving(node);
+  return moves && !isPinned(view, set, node.id) ? { kind: 'stay' } : undefined;
+}
+
+/** Reports whether a node is drained, and its volumes are to move to other nodes. */
+export function isLeaving(node: Node | undefined): boolean {
+  return node?.spec?.availability === NodeAvailability.DRAIN && !node.spec.keepVolumes;
+}
+
+/**
+ * Reports whether a set moves off a node that is being emptied for a reboot, as a task without data does. Its unwritten
+ * volumes are copied, because the task can still write to them, for example when it stops.
+ */
+export function leavesForReboot(set: VolumeSet, node: Node | undefined): boolean {
+  if (node === undefined || phaseOf(node.maintenance) !== 'moving') return false;
+  const [member, other] = set.members;
+  if (member === undefined || other !== undefined) return false;
+  if (!mountsDerivedVolume(member.service.spec?.task)) return false;
+  if (set.locations.some(({ move }) => move?.phase === MovePhase.STOPPING)) return true;
+  const pinnedIds = node.maintenance?.pinnedServiceIds ?? [];
+  return activeTasks(set).some((task) => !restartsInPlace(member.service, task, node, pinnedIds));
+}
+
+/** Reports whether a task was stopped for the final pass of a move. */
+export function wasStoppedForMove({ stopReason }: Task): boolean {
+  return stopReason?.endsWith(MOVES) === true;
+}
+
+/** Returns the records of a set that bind it to a node. */
+export function placedLocations(set: VolumeSet): VolumeLocation[] {
+  return set.locations.filter((location) => location.nodeId !== '' && !isVoid(set, location));
+}
+
+/** Returns why a set waits for a node that is down or was removed, and the operator's choices. */
+export function lossReason(view: LocationView, set: VolumeSet): string | undefined {
+  const awaited = placedLocations(set).find((location) => {
+    const { nodeId, move, isArriving } = location;
+    const node = view.get('node', nodeId);
+    if (!isLost(node)) return false;
+    const isExpected =
+      move !== undefined || isArriving || node?.spec?.keepVolumes === true || isCordoned(node);
+    return !failsOver(view, set, location) || (node !== undefined && isExpected);
+  });
+  if (awaited === undefined) return undefined;
+  const { volume, nodeId, nodeName } = awaited;
+  const [state, wait] = view.get('node', nodeId)
+    ? ['is down', 'wait for the node, ']
+    : ['was removed', ''];
+  return `volume ${volume} is on ${nodeName}, which ${state}: ${wait}restore a backup on another node with "shoal backup restore volume", or start without the data with "shoal volume use ${volume} --empty"`;
+}
+
+/**
+ * Reports whether tasks continue without a volume when its node is lost. A deployment sets the policy `follow` for the
+ * volumes and binds in the file, so that policy covers neither an unwritten bind nor the image's volumes beside them.
+ */
+function failsOver(view: LocationView, set: VolumeSet, location: VolumeLocation): boolean {
+  const { volume, nodeId, copyId } = location;
+  if (set.policy !== 'follow') return set.policy === 'prefer';
+  const isUnwritten = unwrittenOn(view.get('node', nodeId), volume, copyId) !== undefined;
+  if (isUnwritten && set.members.every(({ service }) => hasComposeLifecycle(service.spec?.labels)))
+    return true;
+  const users = set.members.filter(({ volumes }) => volumes.includes(volume));
+  return (
+    users.length > 0 &&
+    users.every(({ service, volumes }) => {
+      const kindOf = (name: string) =>
+        usesOfVolume({ services: [service], locations: [] }, name)[0]?.kind;
+      const isChosenByUser =
+        policyOf(service) === 'follow' && volumes.every((name) => kindOf(name) === 'image');
+      return kindOf(volume) === 'image' && !isChosenByUser;
+    })
+  );
+}
+
+/** Describes the state of a record's move. */
+export function moveText(view: LocationView, { volume, move }: VolumeLocation): string {
+  if (move?.problem) return `volume ${volume} cannot move yet: ${move.problem}`;
+  const to = move?.toNodeId ? hostnameOf(view, move.toNodeId) : 'another node';
+  return `volume ${volume} is being moved to ${to}`;
+}
+
+/** Returns why no task can start while a volume is copied, by the leader or by the client of an earlier release. */
+function heldReason(
+  view: LocationView,
+  { members }: VolumeSet,
+  placed: readonly VolumeLocation[],
+): string | undefined {
+  const stopping = placed.find(({ move }) => move?.phase === MovePhase.STOPPING);
+  if (stopping !== undefined) return moveText(view, stopping);
+  const held = members.find(({ service, volumes }) =>
+    volumes.includes(service.volumeMove?.volume ?? ''),
+  )?.service.volumeMove;
+  return held && `volume ${held.volume} is being moved to ${hostnameOf(view, held.toNodeId)}`;
+}
+
+/**
+ * A group without data runs where one of its tasks already runs. Tasks that are older than the group can be on several
+ * nodes, so they count only until a task has been placed as a member.
+ */
+function homeOfGroup(view: LocationView, set: VolumeSet): Home {
+  const isMember = ({ serviceId, serviceLabels }: Task) =>
+    serviceLabels[PLACE_GROUP_LABEL] ===
+    view.get('service', serviceId)?.spec?.labels[PLACE_GROUP_LABEL];
+  const [other] = activeTasks(set)
+    .filter((task) => {
+      const node = view.get('node', task.nodeId);
+      const isUsable = node !== undefined && node.status?.state !== NodeState.DOWN;
+      return isUsable && node.spec?.availability !== NodeAvailability.DRAIN;
+    })
+    .sort((a, b) => Number(isMember(b)) - Number(isMember(a)) || (a.id < b.id ? -1 : 1));
+  if (other === undefined || set.members.length === 1) return { kind: 'anywhere' };
+  const reason = `its group runs on ${hostnameOf(view, other.nodeId)}`;
+  return { kind: 'node', nodeId: other.nodeId, reason, note: '', ignoresDrain: false };
+}
+
+/** Reports whether the node rejected every task that was to create the volume, so that the volume has no data there. */
+function isVoid({ members }: VolumeSet, { start, copyId, move }: VolumeLocation): boolean {
+  if ((start !== CopyStart.REUSE && start !== CopyStart.EMPTY) || move !== undefined) return false;
+  const tried = members
+    .flatMap(({ tasks }) => tasks)
+    .filter(({ localVolumes }) => localVolumes?.uses.some((use) => use.copyId === copyId));
+  return tried.length > 0 && tried.every(({ status }) => status?.state === TaskState.REJECTED);
+}

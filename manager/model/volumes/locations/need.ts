@@ -1,0 +1,45 @@
+import { TaskState, type VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { supports, unsupportedMessage } from '../../../../shared/version-gates/support.ts';
+import { isLost } from '../claims.ts';
+import { isLeaving, leavesForReboot, placedLocations } from './home.ts';
+import { activeTasks, isPinned, type LocationView, type VolumeSet } from './volume-set.ts';
+
+/** Why a set has to leave its node. `capacity` means only that one of its tasks cannot be scheduled. */
+export type Need = 'request' | 'drain' | 'split' | 'capacity';
+
+export function needOf(view: LocationView, set: VolumeSet): Need | undefined {
+  const placed = placedLocations(set);
+  if (placed.some(({ move }) => move?.isRequested)) return 'request';
+  if (set.members.length === 0 || set.policy === 'require') return undefined;
+  // A recovery is about to restore the data on the recorded node.
+  if (set.members.some(({ service }) => service.hold !== undefined)) return undefined;
+  const nodes = [...new Set(placed.map(({ nodeId }) => nodeId))].map((id) => view.get('node', id));
+  if (nodes.length === 0 || nodes.some((node) => node?.spec?.keepVolumes)) return undefined;
+  const drained = nodes.find(isLeaving);
+  if (drained !== undefined) return isPinned(view, set, drained.id) ? undefined : 'drain';
+  if (nodes.some((node) => leavesForReboot(set, node))) return 'drain';
+  if (nodes.length > 1) return 'split';
+  const active = activeTasks(set);
+  const isStuck = active.some(
+    ({ status, fallbackFor }) =>
+      status?.state === TaskState.PENDING &&
+      status.err !== '' &&
+      !active.some(({ id }) => id === fallbackFor),
+  );
+  return isStuck ? 'capacity' : undefined;
+}
+
+/** Returns why the nodes of the records cannot send their data. */
+export function sourceObstacle(
+  view: LocationView,
+  placed: readonly VolumeLocation[],
+): string | undefined {
+  for (const { nodeId, nodeName } of placed) {
+    const node = view.get('node', nodeId);
+    if (node === undefined || isLost(node)) return `${nodeName} is down`;
+    if (!supports(node.description?.features, 'volume-copies')) {
+      return unsupportedMessage(node, 'volume-copies');
+    }
+  }
+  return undefined;
+}

@@ -1,0 +1,195 @@
+import {
+  CopyStart,
+  type LocalVolumeUse,
+  type Task,
+  type VolumeLocation,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
+import { unwrittenOn } from '../../../../shared/model/volume/unwritten.ts';
+import { createAction, requireAction, updateAction } from '../../../store/tables.ts';
+import { hostnameOf, isLost } from '../claims.ts';
+import { placedLocations } from './home.ts';
+import { slotVolumes } from './slot-volumes.ts';
+import { type LocationView, nameOf, newLocation, type VolumeSet } from './volume-set.ts';
+
+const MAX_LEFT = 8;
+
+/** A task with the copies that it uses, and the records to write in the same transaction. */
+export type Recorded = Readonly<{ task: Task; locations: readonly VolumeLocation[] }>;
+
+/**
+ * Returns the actions that store records. An unchanged record is written too, so that the transaction fails if the record
+ * has changed since it was read.
+ */
+export function locationActions(locations: readonly VolumeLocation[]): StoreAction[] {
+  if (locations.length === 0) return [];
+  const write = (one: VolumeLocation) =>
+    one.meta === undefined ? createAction('location', one) : updateAction('location', one);
+  return [requireAction('volume-copies'), ...locations.map(write)];
+}
+
+/** Records that a task starts on a node. Volumes whose node is lost start anew there, and their data is listed as left. */
+export function recordAssignment(
+  view: LocationView,
+  set: VolumeSet,
+  task: Task,
+  nodeId: string,
+): Recorded {
+  const placed = placedLocations(set);
+  const locations = set.locations.map((location): VolumeLocation => {
+    if (location.nodeId === nodeId) return location;
+    const isLeft = placed.includes(location) && isLost(view.get('node', location.nodeId));
+    const start = isLeft ? CopyStart.REUSE : location.start;
+    const moved = relocated(view, location, { nodeId, copyId: task.id, start });
+    return isLeft ? failedOver(view, moved, location) : moved;
+  });
+  return withUses(view, set, { ...task, nodeId }, locations, CopyStart.REUSE);
+}
+
+/** Records the volumes of a task that was assigned without records. Its node has the current data. */
+export function recordRunning(view: LocationView, set: VolumeSet, task: Task): Recorded {
+  const { nodeId } = task;
+  const locations = set.locations.flatMap((location): VolumeLocation[] => {
+    if (location.nodeId === nodeId) return [location];
+    const hasOtherCopy = view
+      .byKey('location', 'volume', location.volume)
+      .some((other) => other.nodeId === nodeId);
+    const isOwn = set.members.length === 1 && location.meta !== undefined && !hasOtherCopy;
+    if (!isOwn) return [];
+    const moved = relocated(view, location, { nodeId, copyId: task.id, start: CopyStart.REUSE });
+    return [location.nodeId === '' ? moved : withLeft(moved, location)];
+  });
+  return withUses(view, set, task, locations, CopyStart.KEEP);
+}
+
+/** Returns a record that names another copy. The staged copy of its unfinished move is discarded. */
+export function relocated(
+  view: LocationView,
+  location: VolumeLocation,
+  to: Readonly<{ nodeId: string; copyId: string; start: CopyStart }>,
+): VolumeLocation {
+  const ended = withoutMove(location);
+  return {
+    ...ended,
+    ...to,
+    nodeName: to.nodeId === '' ? '' : hostnameOf(view, to.nodeId),
+    isArriving: false,
+    left: ended.left.filter(({ nodeId }) => nodeId !== to.nodeId),
+    cleanups: ended.cleanups.filter(
+      ({ kind, nodeId }) => !['retire', 'check'].includes(kind) || nodeId !== to.nodeId,
+    ),
+  };
+}
+
+/** Ends a record's move without changing its node. */
+export function withoutMove({ move, ...location }: VolumeLocation): VolumeLocation {
+  if (!move?.toNodeId || move.toNodeId === location.nodeId) return location;
+  const discard = { kind: 'discard', nodeId: move.toNodeId, copyId: move.id, movedTo: '' };
+  return { ...location, cleanups: [...location.cleanups, discard] };
+}
+
+/** Returns a record after its data was copied to another node. The source is marked as outdated when it is reachable. */
+export function movedTo(
+  view: LocationView,
+  { move: _, ...location }: VolumeLocation,
+  to: Readonly<{ nodeId: string; copyId: string; start: CopyStart }>,
+): VolumeLocation {
+  const moved = relocated(view, location, to);
+  const retire = { kind: 'retire', nodeId: location.nodeId, copyId: '', movedTo: moved.nodeName };
+  return { ...moved, isArriving: true, moveError: '', cleanups: [...moved.cleanups, retire] };
+}
+
+/**
+ * Returns why a set cannot use a node, by node id. A node has only one volume with a name, so it cannot take the set's
+ * copy while it has another record's copy, or an outdated copy that is not marked yet.
+ */
+export function avoidedNodes(view: LocationView, set: VolumeSet): Map<string, string> {
+  const avoided = new Map<string, string>();
+  for (const volume of new Set(set.members.flatMap(({ volumes }) => volumes))) {
+    const own = set.locations.find((location) => location.volume === volume);
+    for (const { id, nodeId, move, cleanups } of view.byKey('location', 'volume', volume)) {
+      for (const cleanup of cleanups) {
+        if (cleanup.nodeId === own?.nodeId) continue;
+        avoided.set(cleanup.nodeId, `a move of volume ${volume} is being cleaned up`);
+      }
+      if (id === own?.id || (own === undefined && move === undefined)) continue;
+      for (const taken of [nodeId, move?.toNodeId ?? '']) {
+        if (taken !== own?.nodeId) avoided.set(taken, `has another volume named ${volume}`);
+      }
+    }
+  }
+  avoided.delete('');
+  return avoided;
+}
+
+/**
+ * Lists the copy on a lost node as left, unless it was an unwritten file. A directory can have received files since the
+ * node's last report. Either way, an unwritten copy is checked when the node returns.
+ */
+function failedOver(
+  view: LocationView,
+  moved: VolumeLocation,
+  lost: VolumeLocation,
+): VolumeLocation {
+  const { volume, nodeId, copyId } = lost;
+  const unwritten = unwrittenOn(view.get('node', nodeId), volume, copyId);
+  if (unwritten === undefined) return withLeft(moved, lost);
+  const check = { kind: 'check', nodeId, copyId, movedTo: '' };
+  const checked = { ...moved, cleanups: [...moved.cleanups, check] };
+  return unwritten.isDirectory ? withLeft(checked, lost) : checked;
+}
+
+export function withLeft(
+  location: VolumeLocation,
+  { nodeId, nodeName }: Pick<VolumeLocation, 'nodeId' | 'nodeName'>,
+): VolumeLocation {
+  const left = [{ nodeId, nodeName }, ...location.left.filter((one) => one.nodeId !== nodeId)];
+  // The oldest entry is the data from before the first failover, so it is never dropped.
+  return { ...location, left: left.length > MAX_LEFT ? left.toSpliced(-2, 1) : left };
+}
+
+/** Adds the task's service to the records of its volumes, creates the missing ones, and sets the task's copies. */
+function withUses(
+  view: LocationView,
+  set: VolumeSet,
+  task: Task,
+  onNode: readonly VolumeLocation[],
+  start: CopyStart,
+): Recorded {
+  const { nodeId } = task;
+  const service = set.members.find((one) => one.service.id === task.serviceId)?.service;
+  if (service === undefined) return { task, locations: onNode };
+  const name = nameOf(service);
+  const locations = new Map(onNode.map((location) => [location.id, location]));
+  const uses = slotVolumes(service, task.spec, task.slot).map((volume): LocalVolumeUse => {
+    const records = view.byKey('location', 'volume', volume);
+    let own = [...onNode, ...records].find(
+      (one) => one.volume === volume && one.nodeId === nodeId,
+    ) ?? {
+      ...newLocation(view, { volume, service: name, nodeId }),
+      copyId: task.id,
+      start,
+    };
+    for (const other of records) {
+      if (other.id === own.id || !other.services.includes(name)) continue;
+      // The service had a separate copy until it joined a group.
+      locations.set(other.id, { ...other, services: other.services.filter((one) => one !== name) });
+      if (other.nodeId !== '') own = withLeft(own, other);
+    }
+    const others = own.services.filter((one) => one !== name && view.byName('service', one));
+    locations.set(
+      own.id,
+      own.services.includes(name) ? own : { ...own, services: [...others, name] },
+    );
+    return {
+      name: volume,
+      copyId: own.copyId,
+      start: own.start,
+      leftOn: own.left.at(-1)?.nodeName ?? '',
+    };
+  });
+  return {
+    task: uses.length === 0 ? task : { ...task, localVolumes: { uses } },
+    locations: [...locations.values()],
+  };
+}

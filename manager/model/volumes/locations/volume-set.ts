@@ -1,0 +1,263 @@
+import {
+  CopyStart,
+  type Service,
+  type Task,
+  TaskState,
+  VolumeLocation,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { PLACE_GROUP_LABEL, STACK_LABEL } from '../../../../shared/labels/names.ts';
+import { meetsConstraints, parseConstraints } from '../../../../shared/model/service/constraint.ts';
+import { newestFirst } from '../../../../shared/model/service/task-order.ts';
+import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
+import { blockingNode } from '../../../../shared/version-gates/support.ts';
+import { labelFilterKey } from '../../../store/indexes.ts';
+import type { ReadView } from '../../../store/types.ts';
+import { placementOf } from '../../services/placement-labels.ts';
+import { hostnameOf } from '../claims.ts';
+import {
+  hasOneSlot,
+  hasPlainVolumes,
+  placementGroupOf,
+  slotCount,
+  slotVolumes,
+} from './slot-volumes.ts';
+
+export type LocationView = Pick<
+  ReadView,
+  'get' | 'all' | 'count' | 'byKey' | 'byName' | 'tasksOfNode' | 'tasksOfService'
+>;
+
+/** One slot of a service, with its tasks and the names of its local volumes. */
+export type Member = Readonly<{
+  service: Service;
+  slot: number;
+  tasks: readonly Task[];
+  volumes: readonly string[];
+}>;
+
+/** The slots that share local volumes or a placement group, and their volumes. A set runs on one node and moves as one. */
+export type VolumeSet = Readonly<{
+  members: readonly Member[];
+  /** Sorted by id. A record without `meta` is not stored yet, and was derived from a task's history. */
+  locations: readonly VolumeLocation[];
+  /** The strictest value of `shoal.place-volume` among the members. */
+  policy: 'prefer' | 'follow' | 'require';
+}>;
+
+/** Reports whether the managers record the nodes of local volumes, which they do once all of them support it. */
+export function recordsLocations(view: LocationView): boolean {
+  // A manager that has just joined has not announced its features yet, but only a current one can join now.
+  if (view.count('location') > 0) return true;
+  const managers = [
+    ...view.byKey('node', 'role', 'manager'),
+    ...view.byKey('node', 'raft', 'member'),
+  ];
+  return blockingNode(managers, 'volume-copies') === undefined;
+}
+
+/** Returns the set of a task, or undefined if the task has no volume of its own and is in no placement group. */
+export function setOfTask(view: LocationView, service: Service, task: Task): VolumeSet | undefined {
+  const isGrouped = placementGroupOf(service) !== undefined;
+  if (!isGrouped && !hasPlainVolumes(task.spec)) return undefined;
+  const slot = task.slot || 1;
+  const volumes = slotVolumes(service, task.spec, slot);
+  if ((!isGrouped && volumes.length === 0) || !recordsLocations(view)) return undefined;
+  return closure(view, [memberOf(view, service, slot, volumes)], []);
+}
+
+/** Returns the set of a record. It has no members if no service uses the volume. */
+export function setOfLocation(view: LocationView, location: VolumeLocation): VolumeSet {
+  return closure(view, usersOf(view, location), [location]);
+}
+
+/** Reports whether the constraints of a set's members exclude every node but one. */
+export function isPinned(view: LocationView, { members }: VolumeSet, nodeId: string): boolean {
+  for (const { id } of view.all('node')) {
+    if (id !== nodeId && members.every(({ service }) => canRunOn(view, service, id))) return false;
+  }
+  return true;
+}
+
+/** Returns the members' tasks that are meant to run and have not terminated. */
+export function activeTasks({ members }: Pick<VolumeSet, 'members'>): Task[] {
+  return members.flatMap(({ tasks }) => tasks.filter(isActive));
+}
+
+export function isActive(task: Task): boolean {
+  return isWanted(task.desiredState) && !isTerminal(task.status?.state ?? TaskState.NEW);
+}
+
+/** Reports whether a task has had a container, so that it may have written to its volumes. */
+export function hasStarted({ status }: Task): boolean {
+  const state = status?.state ?? TaskState.NEW;
+  if (state === TaskState.SHUTDOWN || state === TaskState.ORPHANED)
+    return status?.container !== undefined;
+  return state >= TaskState.STARTING && state !== TaskState.REJECTED;
+}
+
+/** Returns a record that is not stored yet. */
+export function newLocation(
+  view: LocationView,
+  { volume, service, nodeId }: Readonly<{ volume: string; service: string; nodeId: string }>,
+): VolumeLocation {
+  // Concurrent first uses of a name choose the same id, so only one of their writes succeeds.
+  const ids = [volume, `${volume}/${service}`, `${volume}/${service}/${nodeId}`];
+  return VolumeLocation.fromPartial({
+    id: ids.find((id) => view.get('location', id) === undefined) ?? volume,
+    volume,
+    nodeId,
+    nodeName: hostnameOf(view, nodeId),
+    start: CopyStart.REUSE,
+    services: service === '' ? [] : [service],
+  });
+}
+
+function closure(
+  view: LocationView,
+  seeds: readonly Member[],
+  known: readonly VolumeLocation[],
+): VolumeSet {
+  const keyOf = ({ service, slot }: Member) => `${service.id}/${slot}`;
+  const members = new Map<string, Member>();
+  const add = (found: readonly Member[]) => {
+    for (const one of found) if (!members.has(keyOf(one))) members.set(keyOf(one), one);
+  };
+  add(seeds);
+  const locations = new Map(known.map((location) => [location.id, location]));
+  const grouped = new Set<string>();
+  // The iteration also visits the members that it adds.
+  for (const member of members.values()) {
+    if (!grouped.has(member.service.id)) {
+      for (const peer of peersOf(view, member.service)) {
+        grouped.add(peer.id);
+        if (peer.id !== member.service.id) add(membersOf(view, peer));
+      }
+    }
+    for (const volume of member.volumes) {
+      const location = locate(view, member, volume);
+      if (location === undefined || locations.has(location.id)) continue;
+      locations.set(location.id, location);
+      add(usersOf(view, location));
+    }
+  }
+  const policies = [...members.values()].map(({ service }) => policyOf(service));
+  return {
+    members: [...members.values()],
+    locations: [...locations.values()].sort(byId),
+    policy: (['require', 'follow'] as const).find((each) => policies.includes(each)) ?? 'prefer',
+  };
+}
+
+/**
+ * Returns the record of a member's volume. Services that Docker's clients created can have separate volumes with one
+ * name, so a service joins the record of a running service only through its group or with the policy `follow`.
+ */
+export function locate(
+  view: LocationView,
+  member: Member,
+  volume: string,
+): VolumeLocation | undefined {
+  const { service } = member;
+  const records = [...view.byKey('location', 'volume', volume)].sort(byId);
+  const names = new Set(peersOf(view, service).map(nameOf));
+  return (
+    records.find(({ services }) => services.some((name) => names.has(name))) ??
+    fromHistory(view, member, volume, records) ??
+    records.find((record) => mounters(view, record).length === 0) ??
+    (policyOf(service) === 'follow'
+      ? records.find(({ nodeId }) => canRunOn(view, service, nodeId))
+      : undefined)
+  );
+}
+
+/** Finds the volume of a slot that last ran before its managers kept records, or while it had more replicas. */
+function fromHistory(
+  view: LocationView,
+  { service, slot, tasks }: Member,
+  volume: string,
+  records: readonly VolumeLocation[],
+): VolumeLocation | undefined {
+  const [last] = tasks
+    .filter((task) => task.localVolumes === undefined && task.nodeId !== '' && hasStarted(task))
+    .filter((task) => slotVolumes(service, task.spec, slot).includes(volume))
+    .sort(newestFirst);
+  if (last === undefined) return undefined;
+  const { nodeId } = last;
+  const found = records.find((record) => record.nodeId === nodeId);
+  const derived = newLocation(view, { volume, service: nameOf(service), nodeId });
+  return found ?? { ...derived, copyId: last.id, start: CopyStart.KEEP };
+}
+
+/** Returns the slots that use a record. */
+function usersOf(view: LocationView, location: VolumeLocation): Member[] {
+  return mounters(view, location).filter(
+    (member) => locate(view, member, location.volume)?.id === location.id,
+  );
+}
+
+/** Returns the slots of the record's services that mount a volume with its name. */
+export function mounters(view: LocationView, { services, volume }: VolumeLocation): Member[] {
+  // Trying only the numbers in the name avoids expanding the template for every slot of a large service.
+  const numbers = (volume.match(/\d{1,9}/g) ?? []).flatMap((text) => [+text, +text + 1]);
+  return services
+    .flatMap((name) => view.byName('service', name) ?? [])
+    .flatMap((service) =>
+      hasOneSlot(service.spec)
+        ? membersOf(view, service)
+        : [...new Set(numbers)]
+            .filter((slot) => slotVolumes(service, service.spec?.task, slot).includes(volume))
+            .map((slot) => memberOf(view, service, slot))
+            .filter(
+              ({ slot, tasks }) => tasks.length > 0 || slot <= (slotCount(service.spec) ?? 0),
+            ),
+    )
+    .filter(({ volumes }) => volumes.includes(volume));
+}
+
+/** Returns the slots of a service with one replica. It has several only while it scales down. */
+function membersOf(view: LocationView, service: Service): Member[] {
+  const slots = new Set([...view.tasksOfService(service.id)].map(({ slot }) => slot));
+  return (slots.size === 0 ? [1] : [...slots]).map((slot) => memberOf(view, service, slot));
+}
+
+function memberOf(
+  view: LocationView,
+  service: Service,
+  slot: number,
+  known: readonly string[] = [],
+): Member {
+  const tasks = [...view.tasksOfService(service.id)].filter((task) => task.slot === slot);
+  // A task that an update has not replaced yet can mount other volumes.
+  const specs = new Set([service.spec?.task, ...tasks.filter(isActive).map(({ spec }) => spec)]);
+  const volumes = [...specs].flatMap((spec) => slotVolumes(service, spec, slot));
+  return { service, slot, tasks, volumes: [...new Set([...known, ...volumes])] };
+}
+
+/** Returns the services of a service's placement group, including the service itself. */
+export function peersOf(view: LocationView, service: Service): Service[] {
+  const group = placementGroupOf(service);
+  if (group === undefined) return [service];
+  const others = view
+    .byKey('service', 'label', labelFilterKey(`${PLACE_GROUP_LABEL}=${group}`))
+    .filter((other) => other.id !== service.id && placementGroupOf(other) === group)
+    .filter(({ spec }) => spec?.labels[STACK_LABEL] === service.spec?.labels[STACK_LABEL]);
+  return [service, ...others.sort(byId)];
+}
+
+function canRunOn(view: LocationView, { spec }: Service, nodeId: string): boolean {
+  const node = view.get('node', nodeId);
+  const constraints = spec?.task?.placement?.constraints ?? [];
+  return node === undefined || meetsConstraints(parseConstraints(constraints), node);
+}
+
+export function policyOf({ spec }: Service): string {
+  return placementOf(spec?.labels ?? {})?.volume ?? 'prefer';
+}
+
+export function nameOf({ spec }: Service): string {
+  return spec?.name ?? '';
+}
+
+function byId(a: Readonly<{ id: string }>, b: Readonly<{ id: string }>): number {
+  return a.id < b.id ? -1 : 1;
+}

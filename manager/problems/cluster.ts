@@ -1,0 +1,147 @@
+// The rules about the cluster as a whole, and about its sinks.
+import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
+import type { Cluster } from '../../shared/gen/shoal/v1/objects.ts';
+import { ORIGINAL_HEARTBEAT_LABEL } from '../../shared/maintenance/plan.ts';
+import { isAlertSink, isHeartbeat } from '../../shared/model/cluster/alert-sink.ts';
+import { nextTime, parseCron } from '../../shared/model/jobs/cron.ts';
+import { isDown } from '../model/nodes/node-state.ts';
+import { proxyNodeFilter } from '../model/routes/routes.ts';
+import type { MemberStatus } from '../raft/client/consensus.ts';
+import { ANY_ROUTE } from '../store/route-keys.ts';
+import {
+  causeIf,
+  type Evaluation,
+  type Facts,
+  type Finding,
+  type Findings,
+  isRestartingAsPlanned,
+  UNCHANGED,
+} from './finding.ts';
+
+/** Longer than a large backup takes, and than a backup waits for the restart of a node. */
+const BACKUP_OVERDUE_MS = 6 * 3_600_000;
+
+export function evaluateCluster(facts: Facts, id: string): Evaluation | undefined {
+  const { view } = facts;
+  const cluster = view.get('cluster', id);
+  if (cluster === undefined) return undefined;
+  const { spec, maintenance, recovery, rootCa } = cluster;
+  const plan = maintenance?.plan;
+  const lacksProxy =
+    view.countByKey('service', 'route', ANY_ROUTE) > 0 &&
+    ![...view.all('node')].some(proxyNodeFilter(view));
+  const findings: Findings = {
+    'quorum-at-risk': quorumFinding(facts, id),
+    'proxy-missing': causeIf(lacksProxy && 'no node runs an HTTP proxy, so no route is served'),
+    'upgrade-stopped': planStopped(cluster, 'upgrade'),
+    'reboot-stopped': planStopped(cluster, 'reboot'),
+    'maintenance-stalled': causeIf(
+      (plan?.state === 'paused' || plan?.state === 'cancelling') &&
+        `the ${plan.spec?.kind} is still ${plan.state}`,
+    ),
+    'heartbeat-extended': causeIf(
+      spec?.labels[ORIGINAL_HEARTBEAT_LABEL] !== undefined &&
+        'an upgrade over SSH has not restored the heartbeat period, so failed nodes are detected late',
+    ),
+    'recovery-unfinished': causeIf(
+      recovery?.isFinished === false && `the recovery from ${recovery.backup} has not finished`,
+    ),
+    'rotation-stalled': causeIf(
+      rootCa?.rotation && 'not all nodes have a certificate from the new root',
+    ),
+    'host-pool-failing': hostPoolFailing(cluster),
+    ...backupFindings(facts, cluster),
+  };
+  return { name: spec?.name ?? '', findings };
+}
+
+export function evaluateSink({ view }: Facts, id: string): Evaluation | undefined {
+  const spec = view.get('config', id)?.spec;
+  if (spec === undefined) return undefined;
+  const remedy =
+    isAlertSink(spec) || isHeartbeat(spec)
+      ? {}
+      : { remedy: 'check the receiver, its address and its credentials' };
+  const failure = view.get('sink', id)?.failure;
+  // A leader before version 0.4.0 drops the field, which does not mean that the sink works.
+  const finding = failure === undefined ? UNCHANGED : causeIf(failure);
+  const findings = { 'sink-failing': { ...finding, ...remedy } };
+  return { name: spec.name, findings };
+}
+
+/** Detects that losing one more manager would lose the quorum. A single-manager cluster is exempt. */
+export function quorumAtRisk(members: readonly MemberStatus[]): Finding {
+  const voters = members.filter(({ learner }) => !learner);
+  const alive = voters.filter(({ active }) => active).length;
+  const quorum = Math.floor(voters.length / 2) + 1;
+  if (voters.length < 2 || alive > quorum) return {};
+  return { cause: `${alive} of ${voters.length} managers are reachable, ${quorum} are needed` };
+}
+
+/** Detects a maintenance plan that a failure has stopped. */
+export function planStopped(cluster: Cluster | undefined, kind: 'upgrade' | 'reboot'): Finding {
+  const plan = cluster?.maintenance?.plan;
+  return plan?.state === 'stopped' && plan.spec?.kind === kind ? { cause: plan.message } : {};
+}
+
+export function backupShrunk(cluster: Cluster | undefined): Finding {
+  const [first, ...more] = cluster?.backupStatus?.shrunk ?? [];
+  if (first === undefined) return {};
+  return { cause: `${shrunkText(first)}${more.length > 0 ? ` (and ${more.length} more)` : ''}` };
+}
+
+export function backupUnreadable(cluster: Cluster | undefined): Finding {
+  return causeIf(cluster?.backupStatus?.verification?.errors.join('; '));
+}
+
+function quorumFinding(facts: Facts, clusterId: string): Finding {
+  const isActive = facts.active('quorum-at-risk', clusterId) !== undefined;
+  const members = facts.members.map((status) => {
+    const node = facts.view.get('node', status.member.nodeId);
+    const isExcused = !isActive && isRestartingAsPlanned(node);
+    return {
+      ...status,
+      active: (status.active && !(isActive && node && isDown(node))) || isExcused,
+    };
+  });
+  const finding = quorumAtRisk(members);
+  return finding.cause === undefined ? facts.ifConfirmed : finding;
+}
+
+function hostPoolFailing({ hostPool }: Cluster): Finding {
+  const { hosts = [], lastGivenUpAtMs = 0, lastJoinedAtMs = 0, note = '' } = hostPool ?? {};
+  const failing = hosts.find(({ failures, error }) => failures > 0 && error !== '');
+  if (failing !== undefined) return { cause: `host ${failing.name}: ${failing.error}` };
+  const isNeeded = note !== '' || hosts.some(({ state }) => state === 'adding');
+  return causeIf(isNeeded && lastGivenUpAtMs > lastJoinedAtMs && 'the last host never joined');
+}
+
+function backupFindings(facts: Facts, cluster: Cluster): Findings {
+  const schedule = cluster.spec?.backupSchedule;
+  if (!schedule?.target) return {};
+  const { error = '', volumes } = cluster.backupStatus ?? {};
+  // A run that fails before it reaches the volumes has not backed them up either.
+  const lacksVolumes = error !== '' && schedule.volumes !== undefined && volumes?.failed !== 0;
+  return {
+    'backup-failed': lacksVolumes ? UNCHANGED : causeIf(error),
+    'volume-backup-failed': causeIf(lacksVolumes && (volumes?.errors.join('; ') || error)),
+    'backup-overdue':
+      error !== '' || schedule.suspended ? UNCHANGED : backupOverdue(facts, cluster),
+    'backup-suspended': causeIf(schedule.suspended && SUSPENDED_TEXT),
+    'backup-shrunk': backupShrunk(cluster),
+    'backup-unreadable': backupUnreadable(cluster),
+  };
+}
+
+function backupOverdue({ nowMs }: Facts, { spec, backupStatus }: Cluster): Finding {
+  const { schedule = '', timeZone: timezone = '' } = spec?.backupSchedule ?? {};
+  const cron = schedule === '' ? undefined : parseCron(schedule);
+  const scheduledMs =
+    cron && backupStatus && nextTime({ cron, timezone }, backupStatus.doneUntilMs);
+  if (scheduledMs === undefined) return {};
+  const dueMs = scheduledMs + BACKUP_OVERDUE_MS;
+  if (dueMs > nowMs) return { recheckAtMs: dueMs };
+  const awaited = backupStatus?.run?.awaitedNode;
+  const why = awaited ? `, because it waits for ${awaited}` : '';
+  return { cause: `the backup of ${new Date(scheduledMs).toISOString()} has not ended${why}` };
+}

@@ -1,0 +1,160 @@
+// The rules about volumes and their data.
+import { parseBackupName } from '../../shared/backups/names.ts';
+import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
+import type { Service, Volume } from '../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { clusterMounts, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
+import { leftDataText } from '../../shared/model/volume/left-data.ts';
+import { usesOfVolume, volumeKindOf } from '../../shared/model/volume/service-volumes.ts';
+import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
+import { isUnselected } from '../../shared/volumes/backup-coverage.ts';
+import { volumeHealth } from '../../shared/volumes/health.ts';
+import { NEARLY_FULL_PERCENT } from '../../shared/volumes/row-text.ts';
+import { moveText } from '../model/volumes/locations/home.ts';
+import { type LocationView, nameOf } from '../model/volumes/locations/volume-set.ts';
+import type { ReadView } from '../store/types.ts';
+import {
+  causeIf,
+  type Evaluation,
+  type Facts,
+  type Finding,
+  isRestartingAsPlanned,
+  UNCHANGED,
+  UNOBSERVED,
+} from './finding.ts';
+
+const FULL_HYSTERESIS_PERCENT = 5;
+/** How long a service's data can lack a backup before the advice becomes a warning. */
+const NEW_DATA_MS = 86_400_000;
+
+/** Evaluates a cluster volume, or the record of a local volume. */
+export function evaluateVolume(facts: Facts, id: string): Evaluation | undefined {
+  const { view } = facts;
+  const volume = view.get('volume', id);
+  if (volume !== undefined) return evaluateClusterVolume(facts, volume);
+  const location = view.get('location', id);
+  if (location === undefined) return undefined;
+  const user = view.byName('service', location.services[0] ?? '');
+  const { move } = location;
+  return {
+    name: location.volume,
+    stack: user?.spec?.labels[STACK_LABEL] ?? '',
+    findings: {
+      'move-stalled': move?.problem ? { cause: moveText(view, location) } : move ? UNCHANGED : {},
+    },
+  };
+}
+
+/** Detects a service that continued without the data of a local volume. */
+export function dataLeftBehind(view: LocationView, service: Service): Finding {
+  for (const { volume, left, nodeName } of view.byKey('location', 'service', nameOf(service))) {
+    const oldest = left.at(-1);
+    if (oldest === undefined) continue;
+    const use = (node: string) => `"shoal volume use ${volume} ${node}"`;
+    return {
+      cause: leftDataText(volume, oldest.nodeName),
+      remedy: `run ${use(oldest.nodeName)} to return to that data, or ${use(nodeName)} to keep the new data`,
+    };
+  }
+  return {};
+}
+
+/** Detects the volumes of a service that the backup schedule neither selects nor excludes. */
+export function backupMissing({ view, nowMs, adjust }: Facts, service: Service): Finding {
+  const { spec, backupStatus } = view.cluster() ?? {};
+  const settings = spec?.backupSchedule?.target ? spec.backupSchedule.volumes : undefined;
+  // A volume can have a label that its service does not mention, which only its node sees.
+  const wasBackedUp = (name: string) =>
+    settings?.labeled &&
+    backupStatus?.lastOfVolumes.some((last) => parseBackupName(last)?.volume === name);
+  const names = [...localRows(view, service), ...clusterRows(view, service)]
+    .filter((row) => isUnselected(row, settings) && !wasBackedUp(row.Name))
+    .map(({ Name }) => Name);
+  if (names.length === 0) return {};
+  const cause = `no backup covers ${names.length === 1 ? 'volume' : 'the volumes'} ${names.sort().join(', ')}`;
+  const dueMs = adjust(service.meta?.createdAtMs ?? 0) + NEW_DATA_MS;
+  return dueMs > nowMs ? { cause, recheckAtMs: dueMs } : { cause, severity: 'warning' };
+}
+
+function evaluateClusterVolume(facts: Facts, volume: Volume): Evaluation {
+  const { view } = facts;
+  const { id, spec, replication } = volume;
+  const nodeOf = (nodeId: string) => view.get('node', nodeId);
+  const claims = view.byKey('claim', 'volume', id);
+  const { health, message } = volumeHealth(volume, claims, nodeOf);
+  const unhealthy = { cause: message || `the volume is ${health}` };
+  const isPlanned = replication?.copies.some((copy) => isRestartingAsPlanned(nodeOf(copy)));
+  // A degraded volume that starts waiting stays degraded.
+  const isDegraded = facts.active('volume-degraded', id)
+    ? health === 'degraded' || health === 'waiting'
+    : health === 'degraded' && !isPlanned;
+  const percent = facts.usedPercent(id);
+  const fullPercent =
+    NEARLY_FULL_PERCENT - (facts.active('volume-nearly-full', id) ? FULL_HYSTERESIS_PERCENT : 0);
+  const findings = {
+    'volume-degraded': isDegraded ? unhealthy : {},
+    'volume-waiting': health === 'waiting' ? unhealthy : {},
+    'volume-nearly-full':
+      percent === undefined
+        ? UNOBSERVED
+        : causeIf(percent >= fullPercent && `the volume is ${percent}% full`),
+  };
+  return { name: spec?.name ?? '', stack: spec?.labels[STACK_LABEL] ?? '', findings };
+}
+
+/** Returns the writable local volumes that hold data on a node's disk. */
+function localRows(view: ReadView, service: Service): VolumeRowJson[] {
+  const mounts = (service.spec?.task?.container?.mounts ?? []).filter(
+    (mount) => mount.type === 'volume' && !isClusterMount(mount) && mount.source !== '',
+  );
+  if (mounts.length === 0) return [];
+  const records = view.byKey('location', 'service', nameOf(service));
+  const isTemplate = (source: string) => source.includes('{{');
+  // The volumes of a global service have no records. Those of its binds and images may never have been written.
+  const unrecorded = mounts.filter(
+    (mount) => !isTemplate(mount.source) && ['named', 'anonymous'].includes(volumeKindOf(mount)),
+  );
+  const names = new Set(unrecorded.map(({ source }) => source));
+  for (const { volume, nodeId, copyId } of records)
+    if (nodeId !== '' && !unwrittenOn(view.get('node', nodeId), volume, copyId)) names.add(volume);
+  return [...names].flatMap((name) => {
+    const [use] = usesOfVolume({ services: [service], locations: [] }, name);
+    const mount =
+      mounts.find(({ source }) => source === name) ??
+      mounts.find(({ source }) => isTemplate(source));
+    const { driver = '', driverOptions = {}, labels = {} } = mount?.volume ?? {};
+    const isExternal = !['', 'local'].includes(driver) || Object.keys(driverOptions).length > 0;
+    if (use === undefined || mount?.readOnly || isExternal) return [];
+    return rowOf(service, name, labels, use.nameInFile);
+  });
+}
+
+function clusterRows(view: ReadView, service: Service): VolumeRowJson[] {
+  const prefix = `${service.spec?.labels[STACK_LABEL]}_`;
+  return clusterMounts(service.spec?.task).flatMap(({ source, readOnly }) => {
+    const spec = readOnly ? undefined : view.byName('volume', source)?.spec;
+    const nameInFile = source.startsWith(prefix) ? source.slice(prefix.length) : source;
+    return spec && !spec.access?.block ? rowOf(service, source, spec.labels, nameInFile) : [];
+  });
+}
+
+function rowOf(
+  service: Service,
+  Name: string,
+  Labels: VolumeRowJson['Labels'],
+  NameInFile: string,
+): VolumeRowJson {
+  const Users = [
+    { Service: nameOf(service), Stack: service.spec?.labels[STACK_LABEL] ?? '', NameInFile },
+  ];
+  return {
+    ID: '',
+    Name,
+    Driver: 'local',
+    Labels,
+    Nodes: [],
+    Health: 'healthy',
+    Message: '',
+    Users,
+  };
+}

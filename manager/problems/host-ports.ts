@@ -1,0 +1,37 @@
+import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
+import { hasHostAddress } from '../../shared/model/network/port-address.ts';
+import {
+  conflictText,
+  isGuarded,
+  type PortConflict,
+  portConflicts,
+} from '../../shared/model/service/port-conflicts.ts';
+import type { ReadView } from '../store/types.ts';
+import type { Finding } from './finding.ts';
+
+/**
+ * Detects an ingress port on which a host's own program listens. A host-mode port cannot take over a socket, because its
+ * task fails instead. The last report of a node that is down still counts.
+ */
+export function portConflict(view: ReadView, { spec, endpoint }: Service): Finding {
+  const ports = (endpoint?.ports ?? []).filter(({ publishMode }) => publishMode !== 'host');
+  if (spec === undefined || ports.length === 0) return {};
+  const nodes = [...view.all('node')].sort((a, b) => (a.id < b.id ? -1 : 1));
+  const conflicts = portConflicts(spec, ports, nodes);
+  if (conflicts.length === 0) return {};
+  const taken = conflicts.filter((conflict) => !isKeptByHost(conflict));
+  const cause =
+    taken.length > 0
+      ? `${conflictText(taken)}: the service receives its connections`
+      : `${conflictText(conflicts)}: the service cannot be reached there`;
+  const isProtected = conflicts.some(({ listener }) => listener.role !== '');
+  return { cause, ...(isProtected && { remedy: 'publish another port' }) };
+}
+
+/** A node keeps the whole port if it guards any of the port's listeners. */
+function isKeptByHost({ port, node, listener }: PortConflict): boolean {
+  const { areGuarded = false, sockets = [] } = node.description?.listeners ?? {};
+  const isSamePort = ({ protocol, port: number }: typeof listener) =>
+    protocol === listener.protocol && number === listener.port;
+  return areGuarded && !hasHostAddress(port) && sockets.filter(isSamePort).some(isGuarded);
+}

@@ -1,0 +1,134 @@
+// The rules about nodes.
+import { MeshPhase, type Node, NodeState } from '../../shared/gen/shoal/v1/objects.ts';
+import { displayName } from '../model/find.ts';
+import { isDown, isDrained, isJoining } from '../model/nodes/node-state.ts';
+import { isOutwardOnly, isUnreachable } from '../model/nodes/outward-only.ts';
+import type { ReadView } from '../store/types.ts';
+import {
+  causeIf,
+  type Evaluation,
+  type Facts,
+  type Finding,
+  type Findings,
+  isRestartingAsPlanned,
+  UNCHANGED,
+  UNOBSERVED,
+} from './finding.ts';
+import { isRunning } from './slots.ts';
+
+const DAY_MS = 86_400_000;
+const REBOOT_OVERDUE_DAYS = 14;
+
+export function evaluateNode(facts: Facts, id: string): Evaluation | undefined {
+  const node = facts.view.get('node', id);
+  if (node === undefined) return undefined;
+  const reported = reportedFindings(facts, node);
+  // The last report of a node that is not ready neither starts nor ends a problem.
+  const findings =
+    node.status?.state === NodeState.READY
+      ? reported
+      : {
+          ...Object.fromEntries(Object.keys(reported).map((kind) => [kind, UNOBSERVED])),
+          'node-down': isDown(node) ? nodeDown(facts, node) : UNCHANGED,
+        };
+  return { name: displayName('node', node), findings };
+}
+
+function nodeDown({ view }: Facts, node: Node): Finding {
+  const pooled = view.cluster()?.hostPool?.hosts.find(({ nodeId }) => nodeId === node.id);
+  if (pooled?.state === 'removing') return UNCHANGED;
+  const cause = node.status?.message || 'the node is not responding';
+  if (node.status?.downRule !== 'left')
+    return { cause, ...(isDrained(node) && { severity: 'warning' }) };
+  return {
+    cause,
+    severity: 'warning',
+    remedy: `run "shoal node rm --force ${displayName('node', node)}"`,
+  };
+}
+
+function reportedFindings(facts: Facts, node: Node): Findings {
+  const { id, description } = node;
+  const { diskPressure, diskWarning } = description ?? {};
+  // A daemon that has just started has not checked its network and its proxy yet.
+  const unlessRestarting = (finding: Finding) =>
+    isRestartingAsPlanned(node) ? UNCHANGED : finding;
+  const isSilent = facts.members.some(({ member, active }) => member.nodeId === id && !active);
+  const proxyProblem = facts.proxyProblem(id);
+  return {
+    'disk-pressure': causeIf(diskPressure && `${diskPressure}: the node receives no new tasks`),
+    'disk-nearly-full': diskPressure ? UNCHANGED : causeIf(diskWarning),
+    'manager-unreachable': unlessRestarting(
+      isSilent ? { cause: 'the manager does not respond to the leader' } : facts.ifConfirmed,
+    ),
+    'join-incomplete': causeIf(description?.joinProblem),
+    'node-unreachable': isJoining(node) ? {} : unlessRestarting(nodeUnreachable(node)),
+    'mesh-path-failing': isJoining(node) ? {} : unlessRestarting(meshPathFailing(facts, node)),
+    'proxy-failing': unlessRestarting(proxyProblem ? { cause: proxyProblem } : facts.ifConfirmed),
+    'address-collision': causeIf(description?.addressCollision),
+    'reboot-overdue': rebootOverdue(facts, node),
+    'drain-stalled': isDrained(node) ? drainStalled(facts, node) : {},
+  };
+}
+
+function usesMesh({ mesh }: Node): boolean {
+  return (mesh?.phase ?? MeshPhase.OFF) >= MeshPhase.SENDING;
+}
+
+function nodeUnreachable(node: Node): Finding {
+  const problem = node.description?.inboundProblem;
+  if (problem) return usesMesh(node) ? {} : { cause: problem };
+  if (isUnreachable(node)) return { cause: 'overlay traffic does not reach the node' };
+  return isOutwardOnly(node) ? UNCHANGED : {};
+}
+
+function meshPathFailing({ view }: Facts, node: Node): Finding {
+  if (node.mesh === undefined) return {};
+  const { inboundProblem, mesh } = node.description ?? {};
+  if (mesh?.meshProblem)
+    return { cause: `the mesh cannot be switched on: the node ${mesh.meshProblem}` };
+  if (!usesMesh(node)) return {};
+  if (mesh?.underlayProblem && !view.cluster()?.spec?.mesh)
+    return { cause: `the mesh cannot be switched off: the node ${mesh.underlayProblem}` };
+  return inboundProblem ? { cause: inboundProblem } : unrelayedPath(view, node);
+}
+
+/** Detects a pair of nodes without a direct path, for which no manager can relay. Only one of them lists the other. */
+function unrelayedPath(view: ReadView, node: Node): Finding {
+  if (!node.mesh?.blocked.length) return {};
+  const lists = (a: Node, b: Node) => a.mesh?.blocked.includes(b.mesh?.number ?? 0) === true;
+  const isBlocked = (a: Node, b: Node) => lists(a, b) || lists(b, a);
+  const relays = view
+    .byKey('node', 'raft', 'member')
+    .filter((relay) => !isDown(relay) && !isBlocked(node, relay));
+  const cutOff = [...view.sorted('node', (peer) => lists(node, peer) && !isJoining(peer))].filter(
+    (peer) => relays.every((relay) => isBlocked(peer, relay)),
+  );
+  const peer = cutOff.find((one) => !isDown(one));
+  if (peer === undefined) return cutOff.length > 0 ? UNOBSERVED : {};
+  return { cause: `neither a direct path nor a relay leads to ${displayName('node', peer)}` };
+}
+
+function rebootOverdue({ nowMs }: Facts, { description }: Node): Finding {
+  const { needsReboot, needsRebootSinceMs } = description?.maintenance ?? {};
+  if (!needsReboot || needsRebootSinceMs === undefined) return {};
+  const dueMs = needsRebootSinceMs + REBOOT_OVERDUE_DAYS * DAY_MS;
+  if (dueMs > nowMs) return { recheckAtMs: dueMs };
+  const day = new Date(needsRebootSinceMs).toISOString().slice(0, 10);
+  return { cause: `installed updates have needed a reboot since ${day}` };
+}
+
+/** The cause names no service, because every role can read the problems of nodes. */
+function drainStalled({ view }: Facts, { id }: Node): Finding {
+  const staying = [...view.tasksOfNode(id)].filter(
+    (task) => task.slot > 0 && task.jobIteration === undefined && isRunning(view, task),
+  ).length;
+  if (staying === 0) return {};
+  const isCopying = view
+    .byKey('location', 'node', id)
+    .some(({ nodeId, move }) => nodeId === id && move?.problem === '');
+  if (isCopying) return UNCHANGED;
+  return {
+    cause: `the node is drained, but still runs ${staying === 1 ? '1 task' : `${staying} tasks`}`,
+  };
+}

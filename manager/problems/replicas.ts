@@ -1,0 +1,211 @@
+// The rules about tasks that do not run. Each missing replica is reported by the most specific rule.
+import {
+  MovePhase,
+  type Service,
+  type Task,
+  TaskState,
+} from '../../shared/gen/shoal/v1/objects.ts';
+import { isJob } from '../../shared/model/jobs/jobs.ts';
+import { replicasOf } from '../../shared/model/service/replicas.ts';
+import { isWanted, taskStateName } from '../../shared/model/service/task-state.ts';
+import { isDown } from '../../shared/volumes/health.ts';
+import { displayName } from '../model/find.ts';
+import { isDrained, meets } from '../model/nodes/node-state.ts';
+import { lossReason } from '../model/volumes/locations/home.ts';
+import {
+  isActive,
+  type LocationView,
+  nameOf,
+  setOfTask,
+} from '../model/volumes/locations/volume-set.ts';
+import type { ReadView } from '../store/types.ts';
+import { crashLoop, jobFailed } from './failures.ts';
+import {
+  type Facts,
+  type Finding,
+  type Findings,
+  isRestartingAsPlanned,
+  UNCHANGED,
+} from './finding.ts';
+import { isFailure, isRunning, nameOfTask, type Slot, slotsOf, stateOf } from './slots.ts';
+
+/** Time for a task to start if it replaces no lost task. It covers the pull of a large image. */
+const PLANNED_START_MS = 5 * 60_000;
+
+export function taskFindings(facts: Facts, service: Service, tasks: readonly Task[]): Findings {
+  const { view } = facts;
+  const slots = slotsOf(tasks, facts.deletedFailures(service.id));
+  const lost = dataUnavailable(view, service, tasks);
+  const isPlanned = plannedAbsence(view, service);
+  const pending = facts.active('task-pending', service.id)
+    ? pendingTasks(facts, tasks, true)
+    : lost.cause
+      ? {}
+      : pendingTasks(
+          facts,
+          tasks.filter((task) => !isPlanned(task)),
+          false,
+        );
+  if (isJob(service.spec)) {
+    const failed = jobFailed(facts, service, slots);
+    return { 'job-failed': failed, 'task-pending': pending, 'data-unavailable': lost };
+  }
+  const replicas = slots.filter((slot) => isReplica(view, service, slot));
+  const { finding, crashed } = crashLoop(facts, service, replicas);
+  const wanted = replicasOf(service.spec) ?? replicas.filter(({ live }) => live).length;
+  const present = new Set(replicas.filter((slot) => isPresent(view, slot)));
+  const missing = replicas.filter((slot) => !present.has(slot) && !crashed.has(slot));
+  const shortage: Finding =
+    present.size >= wanted ? {} : shortageOf(view, service, missing[0], present.size, wanted);
+  // A problem whose own condition has ended stays until the tasks run, unless they crash instead.
+  const lasting = (kind: 'task-pending' | 'data-unavailable', own: Finding) =>
+    own.cause === undefined &&
+    shortage.cause &&
+    missing.length > 0 &&
+    facts.active(kind, service.id)
+      ? shortage
+      : own;
+  const isOutage = pending.cause !== undefined && shortage.severity === 'critical';
+  const specific = {
+    'task-pending': lasting(
+      'task-pending',
+      isOutage ? { ...pending, severity: 'critical' } : pending,
+    ),
+    'data-unavailable': lasting('data-unavailable', lost),
+  };
+  const isExplained = Object.values(specific).some(({ cause }) => cause !== undefined);
+  const incomplete = (): Finding => {
+    if (shortage.cause === undefined || facts.active('service-incomplete', service.id))
+      return shortage;
+    if (isExplained || service.preStart?.failed === false) return {};
+    if (replicas.length < wanted) return shortage;
+    const dueMs = missing.reduce(
+      (min, slot) => Math.min(min, dueMsOf(facts, slot, isPlanned)),
+      Infinity,
+    );
+    if (dueMs <= facts.nowMs) return shortage;
+    return dueMs < Infinity ? { recheckAtMs: dueMs } : {};
+  };
+  // A new leader can lack the failed tasks, so their absence does not prove a recovery.
+  const isUnproven =
+    finding.cause === undefined &&
+    shortage.cause !== undefined &&
+    !isExplained &&
+    !facts.active('service-incomplete', service.id);
+  const crashes = isUnproven ? { ...UNCHANGED, ...finding } : finding;
+  return { 'crash-loop': crashes, ...specific, 'service-incomplete': incomplete() };
+}
+
+/** Detects a task that waits for the lost node of its local volume. */
+export function dataUnavailable(
+  view: LocationView,
+  service: Service,
+  tasks: readonly Task[],
+): Finding {
+  for (const task of tasks) {
+    const set = isActive(task) && task.nodeId === '' ? setOfTask(view, service, task) : undefined;
+    const cause = set && lossReason(view, set);
+    if (cause !== undefined) return { cause };
+  }
+  return {};
+}
+
+/** Detects long-pending tasks. While the problem is active, the tasks that replace them count at once. */
+function pendingTasks(facts: Facts, tasks: readonly Task[], hasStarted: boolean): Finding {
+  const { nowMs, pendingMs, adjust } = facts;
+  const createdMs = ({ meta }: Task) => adjust(meta?.createdAtMs ?? 0);
+  const waiting = tasks
+    .filter(isWaiting)
+    .sort((a, b) => createdMs(a) - createdMs(b) || (a.id < b.id ? -1 : 1));
+  const [oldest] = waiting;
+  if (oldest === undefined) return {};
+  const dueMs = createdMs(oldest) + pendingMs;
+  if (!hasStarted && dueMs > nowMs) return { recheckAtMs: dueMs };
+  const why = oldest.status?.err || oldest.status?.message || 'not scheduled yet';
+  const count = waiting.length === 1 ? '1 task is' : `${waiting.length} tasks are`;
+  return { cause: `${count} pending: ${why}` };
+}
+
+/** Reports whether a task has no node, or keeps running although it has never passed its health check. */
+function isWaiting(task: Task): boolean {
+  const state = stateOf(task);
+  const isUnhealthy = state === TaskState.STARTING && task.status?.err !== '';
+  return isWanted(task.desiredState) && (state < TaskState.ASSIGNED || isUnhealthy);
+}
+
+/** Returns a test for the tasks that wait for a planned restart of their node, or for the move of their data. */
+function plannedAbsence(view: ReadView, service: Service): (task: Task) => boolean {
+  const isRestarting = (nodeId: string) => isRestartingAsPlanned(view.get('node', nodeId));
+  const awaitsData =
+    service.volumeMove !== undefined ||
+    view
+      .byKey('location', 'service', nameOf(service))
+      .some(
+        ({ nodeId, move }) =>
+          (move?.phase === MovePhase.STOPPING && move.problem === '') || isRestarting(nodeId),
+      );
+  return ({ nodeId }) => (nodeId === '' ? awaitsData : isRestarting(nodeId));
+}
+
+/** A global service keeps the history of the nodes that no longer qualify for it. */
+function isReplica(view: ReadView, { spec }: Service, { newest, live }: Slot): boolean {
+  if (newest.slot > 0 || live !== undefined) return true;
+  const node = view.get('node', newest.nodeId);
+  return (
+    node !== undefined && !isDrained(node) && meets(spec?.task?.placement?.constraints ?? [], node)
+  );
+}
+
+/** Reports whether a replica runs, or has finished its work and at most waits for its restart delay. */
+function isPresent(view: ReadView, { tasks, live }: Slot): boolean {
+  if (tasks.some((task) => isRunning(view, task) && !isKept(task, tasks))) return true;
+  const last = tasks.find((task) => task !== live);
+  if (last === undefined || stateOf(last) !== TaskState.COMPLETE || isFailure(last)) return false;
+  return (
+    live === undefined ||
+    (live.desiredState === TaskState.READY && stateOf(live) === TaskState.READY)
+  );
+}
+
+/** Reports whether a task was kept while its node was down. Its status can date from before, even if the node has returned. */
+function isKept({ id }: Task, tasks: readonly Task[]): boolean {
+  return tasks.some((task) => task.fallbackFor === id && isActive(task));
+}
+
+/** Returns when a replica that does not run starts to count as missing. */
+function dueMsOf(
+  { view, adjust }: Facts,
+  { tasks, live }: Slot,
+  isPlanned: (task: Task) => boolean,
+): number {
+  if (live === undefined) return tasks[0]?.slot === 0 ? Infinity : 0;
+  if (isPlanned(live) || isWaiting(live)) return Infinity;
+  const isLost = ({ nodeId }: Task) => nodeId !== '' && isDown(view.get('node', nodeId));
+  const previous = tasks.find((task) => task !== live);
+  if (isLost(live) || (previous && (isFailure(previous) || isLost(previous)))) return 0;
+  return adjust(live.meta?.createdAtMs ?? 0) + PLANNED_START_MS;
+}
+
+function shortageOf(
+  view: ReadView,
+  service: Service,
+  example: Slot | undefined,
+  present: number,
+  wanted: number,
+): Finding {
+  const why = example ? absenceText(view, example) : service.allocationError;
+  return {
+    cause: `${present} of ${wanted} replicas are running${why && `: ${why}`}`,
+    ...(present === 0 && { severity: 'critical' }),
+  };
+}
+
+function absenceText(view: ReadView, { tasks, newest, live = newest }: Slot): string {
+  const name = nameOfTask(view, live);
+  const node = view.get('node', live.nodeId);
+  if (node && isDown(node)) return `${name} is on ${displayName('node', node)}, which is down`;
+  if (isKept(live, tasks)) return `the node of ${name} has only just returned`;
+  if (!isActive(live)) return `${name} has stopped and is not replaced`;
+  const detail = live.status?.err ? ` (${live.status.err})` : '';
+  return `${name} is in the state ${taskStateName(stateOf(live))}${detail}`;
+}

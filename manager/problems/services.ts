@@ -1,0 +1,166 @@
+// The rules about services and stacks.
+import { nsToMs } from '../../shared/docker/units.ts';
+import {
+  type Autoscaling,
+  type Release,
+  type Service,
+  type Task,
+  TaskState,
+} from '../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { isMeasuredPerTask, metricName } from '../../shared/model/autoscale/autoscale.ts';
+import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
+import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
+import { isWanted } from '../../shared/model/service/task-state.ts';
+import { routeStatuses } from '../integrations/traffic/route-status.ts';
+import { portProblemOf } from '../model/routes/route-readiness.ts';
+import { isRunning, kindOf, stateOf } from '../model/services/releases.ts';
+import type { ReadView } from '../store/types.ts';
+import { backupMissing, dataLeftBehind } from './data.ts';
+import {
+  causeIf,
+  type Evaluation,
+  type Facts,
+  type Finding,
+  type Findings,
+  UNCHANGED,
+  UNOBSERVED,
+} from './finding.ts';
+import { portConflict } from './host-ports.ts';
+import { taskFindings } from './replicas.ts';
+import { nameOfTask } from './slots.ts';
+
+const STALLED_MS = 3_600_000;
+const MAX_ERROR_RATIO = 0.05;
+
+export function evaluateService(facts: Facts, id: string): Evaluation | undefined {
+  const { view } = facts;
+  const service = view.get('service', id);
+  if (service === undefined) return undefined;
+  const tasks = [...view.tasksOfService(id)];
+  const stack = service.spec?.labels[STACK_LABEL] ?? '';
+  const findings = {
+    ...taskFindings(facts, service, tasks),
+    ...routeFindings(facts, service, tasks),
+    'update-stalled': updateStalled(facts, service, tasks),
+    'port-conflict': portConflict(view, service),
+    'metric-unreadable': unreadableMetric(view.get('autoscaling', id), service),
+    'data-left-behind': dataLeftBehind(view, service),
+    'backup-missing': isPreview(view, stack) ? {} : backupMissing(facts, service),
+  };
+  return { name: service.spec?.name ?? '', stack, findings };
+}
+
+export function evaluateStack({ view }: Facts, name: string): Evaluation {
+  const releases = view.byKey('release', 'stack', name);
+  const paused = releases.find((release) => stateOf(release) === 'paused');
+  const findings = {
+    'release-failed': releaseFailed(releases),
+    'release-stalled': causeIf(paused && `release ${paused.number} is paused: ${paused.message}`),
+  };
+  return { name, stack: name, findings };
+}
+
+/** Reports whether a stack expires. */
+export function isPreview(view: ReadView, stack: string): boolean {
+  const [newest] = newestFirst(view.byKey('release', 'stack', stack));
+  return (newest?.expiresAtMs ?? 0) > 0;
+}
+
+/** Detects a stack whose last release has failed. Each further failure gives the problem a new start. */
+export function releaseFailed(releases: readonly Release[]): Finding {
+  const sorted = newestFirst(releases);
+  const at = sorted.findIndex(
+    (one) => stateOf(one) === 'failed' || (stateOf(one) === 'deployed' && kindOf(one) !== 'undo'),
+  );
+  const last = sorted[at];
+  if (last === undefined || stateOf(last) !== 'failed') return {};
+  const undo = sorted[at - 1]?.kind === 'undo' ? ' and is rolled back' : '';
+  return {
+    cause: `release ${last.number} failed${undo}: ${last.message}`,
+    sinceMs: last.finishedAtMs || (last.meta?.createdAtMs ?? 0),
+  };
+}
+
+/**
+ * Detects a metric error in the autoscaler's last recorded decision. At zero replicas, per-task metrics are ignored,
+ * because there is no task to measure.
+ */
+export function unreadableMetric(scaling: Autoscaling | undefined, { spec }: Service): Finding {
+  const record = scaling?.records.at(-1);
+  const metrics = record?.from === 0 && spec !== undefined ? effectiveAutoscale(spec)?.metrics : [];
+  const ignored = new Set(metrics?.filter(isMeasuredPerTask).map(metricName));
+  const failed = record?.metrics.find(({ name, error }) => error !== '' && !ignored.has(name));
+  return causeIf(failed && `${failed.name}: ${failed.error}`);
+}
+
+function newestFirst(releases: readonly Release[]): Release[] {
+  return releases.toSorted((a, b) => b.number - a.number);
+}
+
+function updateStalled(facts: Facts, service: Service, tasks: readonly Task[]): Finding {
+  const { view, nowMs, adjust } = facts;
+  const { id, spec, specVersion, updateStatus } = service;
+  const { state = 'completed', message = '', heldBy, startedAtMs = 0 } = updateStatus ?? {};
+  if (state.endsWith('completed')) return {};
+  // The problems of the stack already cover an update that a release has started.
+  const releases = view.byKey('release', 'stack', spec?.labels[STACK_LABEL] ?? '');
+  const isCovered = releases.some(isRunning) || releaseFailed(releases).cause !== undefined;
+  if (isCovered && !facts.active('update-stalled', id)) return {};
+  if (state.endsWith('paused') && heldBy === undefined)
+    return { cause: message || 'the update is paused' };
+  const progressMs = tasks
+    .filter((task) => task.specVersion === specVersion)
+    .reduce((max, { meta }) => Math.max(max, meta?.createdAtMs ?? 0), startedAtMs);
+  const dueMs = adjust(progressMs) + nsToMs(spec?.update?.delayNs ?? 0) + STALLED_MS;
+  if (dueMs > nowMs) return { recheckAtMs: dueMs };
+  const cause = `the update has not advanced for an hour: ${message}`;
+  if (heldBy === undefined) return { cause };
+  const command = `shoal rollout ${heldBy === 'canary' ? 'promote' : 'resume'} ${spec?.name}`;
+  return { cause, remedy: `run "${command}", or "shoal rollout abort ${spec?.name}"` };
+}
+
+/** Detects a task that does not listen on the target of a published port. */
+function closedPort(view: ReadView, tasks: readonly Task[]): Finding {
+  const closed = tasks.filter((task) => portProblemOf(task) !== undefined);
+  const [first] = closed.sort((a, b) => a.slot - b.slot || (a.id < b.id ? -1 : 1));
+  if (first !== undefined) return { cause: `${nameOfTask(view, first)}: ${portProblemOf(first)}` };
+  // A replacement reports its error only after it has had time to open the port.
+  const isUnproven = ({ desiredState, status }: Task) =>
+    isWanted(desiredState) &&
+    (status?.state !== TaskState.RUNNING ||
+      (status.closedPorts ?? status.closedTargets) !== undefined);
+  return tasks.some(isUnproven) ? UNCHANGED : {};
+}
+
+function routeFindings(
+  { view, traffic }: Facts,
+  service: Service,
+  tasks: readonly Task[],
+): Findings {
+  if (routesOfSpec(service.spec).length === 0) return { 'route-failing': closedPort(view, tasks) };
+  const routes = routeStatuses(view, traffic, service);
+  const broken = routes.find(({ portProblem }) => portProblem !== undefined);
+  const backed = routes.filter(({ redirectTo }) => redirectTo === undefined);
+  // Other rules report a service without tasks. Whether its routes work is unknown meanwhile.
+  const isDown = backed.some((route) => route.desiredBackends > 0 && route.readyBackends === 0);
+  const measured = backed.filter((route) => (route.traffic?.requestsPerSecond ?? 0) > 0);
+  const erring = measured.find(
+    ({ traffic: { errorsPerSecond = 0, requestsPerSecond = 0 } = {} }) =>
+      errorsPerSecond > MAX_ERROR_RATIO * requestsPerSecond,
+  );
+  const address = erring && `${erring.hosts[0]?.host ?? ''}${erring.path}`;
+  return {
+    'route-failing': broken?.portProblem
+      ? { cause: broken.portProblem, ...(broken.readyBackends === 0 && { severity: 'critical' }) }
+      : isDown
+        ? UNOBSERVED
+        : closedPort(view, tasks),
+    'route-errors':
+      isDown || (backed.length > 0 && measured.length === 0)
+        ? UNOBSERVED
+        : causeIf(
+            erring && `more than ${100 * MAX_ERROR_RATIO}% of the requests to ${address} fail`,
+          ),
+  };
+}

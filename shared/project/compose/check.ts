@@ -1,0 +1,184 @@
+import { messageOf } from '../../errors.ts';
+import { isOneTypo, nearest } from '../../text/nearest.ts';
+import { printable } from '../../text/text.ts';
+import { ALL_COMPOSE, type Meaning, type MeaningOf } from './meaning.ts';
+import { below, isList, isMapping, type Node, type Place, placeText } from './node.ts';
+import { Entry } from './reader.ts';
+import { COMPOSE } from './schema.ts';
+import type { Shape, Word } from './shape.ts';
+
+/** A message about a location in a Compose file. */
+export type Note = Readonly<{ place: Place; path: string; text: string }>;
+
+export const noteText = ({ place, path, text }: Note) =>
+  printable(`${placeText(place)}: ${path === '' ? '' : `${path} `}${text}`);
+
+/**
+ * The result of validating a Compose file. `faults` are errors. `idle` are warnings about keys that have no effect and
+ * values that are likely to be misread.
+ */
+export type Findings = Readonly<{ faults: readonly Note[]; idle: readonly Note[] }>;
+
+/**
+ * Validates a Compose file against the specification. Reports all problems, so that the user can fix them in one pass.
+ */
+export function check(file: Node, meaningOf: MeaningOf = ALL_COMPOSE): Findings {
+  const faults: Note[] = [];
+  const idle: Note[] = [];
+  /** The meaning of the service that is being visited. */
+  let meaning: Meaning = 'compose';
+
+  const visit = (node: Node, shape: Shape, path: string): void => {
+    const { value, place } = node;
+    const fault = (text: string) => faults.push({ place, path, text });
+    if (shape.kind === 'idle') {
+      const instead = shape.instead === '' ? '' : `: ${shape.instead}`;
+      idle.push({ place, path, text: `has no effect in a cluster${instead}` });
+      return;
+    }
+    if (value === null || shape.kind === 'anything') return;
+    switch (shape.kind) {
+      case 'by-meaning':
+        visit(node, meaning === 'swarm' ? shape.swarm : shape.compose, path);
+        return;
+      case 'either': {
+        const fitting = shape.of.find((each) => kindOf(each) === kindOfValue(value));
+        if (fitting) visit(node, fitting, path);
+        else fault(`is ${describeValue(value)}: expected ${shape.of.map(nameOf).join(' or ')}`);
+        return;
+      }
+      case 'list':
+        if (!isList(value)) fault(`is ${describeValue(value)}: expected ${nameOf(shape)}`);
+        else for (const [at, item] of value.entries()) visit(item, shape.of, `${path}[${at}]`);
+        return;
+      case 'map':
+        if (!isMapping(value)) fault(`is ${describeValue(value)}: expected ${nameOf(shape)}`);
+        else {
+          for (const [key, each] of value) {
+            if (path === 'services') meaning = meaningOf(key);
+            visit(each, shape.of, below(path, key));
+          }
+        }
+        return;
+      case 'keys':
+        if (!isMapping(value)) {
+          fault(`is ${describeValue(value)}: expected ${nameOf(shape)}`);
+          return;
+        }
+        for (const [key, each] of value) {
+          const known = Object.hasOwn(shape.keys, key) ? shape.keys[key] : undefined;
+          if (known) visit(each, known, below(path, key));
+          else if (!key.startsWith('x-')) {
+            faults.push({
+              place: each.place,
+              path: below(path, key),
+              text: unknownKey(key, shape.keys),
+            });
+          } else {
+            const meant = misspelledExtension(key, shape.keys);
+            const text = `is ignored: did you mean "${meant}"?`;
+            if (meant) idle.push({ place: each.place, path: below(path, key), text });
+          }
+        }
+        return;
+      case 'choice':
+        if (!shape.words.includes(String(value))) {
+          fault(`is ${describeValue(value)}: expected ${shape.words.join(', ')}`);
+        }
+        return;
+      case 'word': {
+        if (isList(value) || isMapping(value)) {
+          fault(`is ${describeValue(value)}: expected ${nameOf(shape)}`);
+          return;
+        }
+        if (shape.word === 'text' && node.written !== undefined) {
+          idle.push({
+            place,
+            path,
+            text: `is the number ${value}: put "${node.written}" in quotes to keep it as written`,
+          });
+        }
+        const remark = shape.remark?.(String(value));
+        if (remark !== undefined) idle.push({ place, path, text: remark });
+        try {
+          READERS[shape.word](new Entry(value, ''));
+        } catch (error) {
+          fault(`is invalid: ${messageOf(error).replace(/^: /, '')}`);
+        }
+      }
+    }
+  };
+  visit(file, COMPOSE, '');
+  return { faults: once(faults), idle: once(idle) };
+}
+
+/** Removes duplicate notes, which occur when services share a section through a YAML anchor. */
+function once(notes: readonly Note[]): readonly Note[] {
+  const keyOf = ({ place, path, text }: Note) =>
+    `${placeText(place)} ${path.slice(path.lastIndexOf('.') + 1)} ${text}`;
+  return [...new Map(notes.toReversed().map((note) => [keyOf(note), note])).values()].toReversed();
+}
+
+const READERS: Readonly<Record<Word, (entry: Entry) => unknown>> = {
+  text: (entry) => entry.text,
+  flag: (entry) => entry.flag,
+  number: (entry) => entry.number,
+  count: (entry) => entry.count,
+  mode: (entry) => entry.mode,
+  duration: (entry) => entry.durationNs,
+  bytes: (entry) => entry.bytes,
+};
+
+type Kind = 'word' | 'list' | 'mapping';
+
+function kindOf(shape: Shape): Kind {
+  const { kind } = shape.kind === 'by-meaning' ? shape.compose : shape;
+  if (kind === 'list') return 'list';
+  return kind === 'map' || kind === 'keys' ? 'mapping' : 'word';
+}
+
+function kindOfValue(value: Node['value']): Kind {
+  if (isList(value)) return 'list';
+  return isMapping(value) ? 'mapping' : 'word';
+}
+
+function describeValue(value: Node['value']): string {
+  if (isList(value)) return 'a list';
+  return isMapping(value) ? 'a mapping' : JSON.stringify(value);
+}
+
+function nameOf(shape: Shape): string {
+  if (shape.kind === 'choice') return shape.words.join(', ');
+  if (shape.kind === 'keys')
+    return `a mapping with ${Object.keys(shape.keys).slice(0, 3).join(', ')}`;
+  return { list: 'a list', mapping: 'a mapping', word: 'a scalar' }[kindOf(shape)];
+}
+
+function unknownKey(key: string, known: Readonly<Record<string, Shape>>): string {
+  const suggestion = nearest(key, Object.keys(known));
+  return `is unknown${suggestion === undefined ? ': see the Compose Specification for its keys' : `: did you mean "${suggestion}"?`}`;
+}
+
+/** Returns the known extension that `key` resembles. Only near misses count, because other tools have extensions too. */
+function misspelledExtension(
+  key: string,
+  known: Readonly<Record<string, Shape>>,
+): string | undefined {
+  const names = Object.keys(known).flatMap((each) => (each.startsWith('x-') ? each.slice(2) : []));
+  const given = key.slice(2).toLowerCase();
+  const name = names.find((each) => isOneTypo(given, each) || isOtherForm(given, each));
+  if (name !== undefined) return `x-${name}`;
+  // `nearest` allows two edits, which would turn `x-icon` into `x-cron`.
+  const near = nearest(given, names);
+  return near && given.startsWith(near.slice(0, 3)) ? `x-${near}` : undefined;
+}
+
+/** Reports whether `given` is `name` with another ending, such as `autoscaling` or `cronjob`. */
+function isOtherForm(given: string, name: string): boolean {
+  const stem = name.replace(/[ey]$/, '');
+  return (
+    given.replace(/[-_]/g, '').startsWith(stem) &&
+    given.length <= name.length + 4 &&
+    stem.length > 3
+  );
+}

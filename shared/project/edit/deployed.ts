@@ -1,0 +1,97 @@
+// Reads what an edit of a stack starts from.
+
+import type { ClusterVolumeBody } from '../../docker/api/cluster-volume.ts';
+import type { NetworkJson, VolumeJson } from '../../docker/api/engine.ts';
+import type { ReleaseJson } from '../../docker/api/release.ts';
+import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import type { FileJson } from '../../docker/api/swarm.ts';
+import { yamlText } from '../compose/io/yaml.ts';
+import { meaningOfSpec } from '../compose/meaning.ts';
+import { isTree, type Tree } from '../compose/reader.ts';
+import { writeStack } from '../compose/write-stack.ts';
+import type { ClusterApi } from '../plan/apply.ts';
+import { clusterFeatures } from '../plan/check-steps.ts';
+import { liveSpecs } from '../plan/io/rollback-preview.ts';
+import { clusterVolumesIn } from '../plan/plan-volumes.ts';
+import { stackPath } from '../plan/release.ts';
+import { type Source, sourceWith } from './source.ts';
+
+export type Deployed = Readonly<{
+  stack: string;
+  features: ReadonlySet<string>;
+  /** The newest release, with its specs. */
+  release: ReleaseJson | undefined;
+  live: readonly ServiceSpecJson[];
+  /** The files of the newest release, if they still describe the stack. */
+  stored: Source | undefined;
+  /** The names of the networks by their IDs. */
+  networks: ReadonlyMap<string, string>;
+  files: Readonly<Record<'secret' | 'config', readonly FileJson[]>>;
+  volumes: readonly ClusterVolumeBody[];
+}>;
+
+export async function readDeployed(api: ClusterApi, stack: string): Promise<Deployed> {
+  const features = await clusterFeatures(api);
+  const [release, live, networks, secret, config, { Volumes }] = await Promise.all([
+    features.has('stack-releases') ? newestRelease(api, stack) : undefined,
+    liveSpecs(api, stack),
+    api.get<NetworkJson[]>('/networks'),
+    api.get<FileJson[]>('/secrets'),
+    api.get<FileJson[]>('/configs'),
+    api.get<{ Volumes: VolumeJson[] }>('/volumes'),
+  ]);
+  return {
+    stack,
+    features,
+    release,
+    live,
+    stored: release && !isReplaced(release, live) ? release.Source : undefined,
+    networks: new Map(networks.map(({ Id, Name }) => [Id, Name])),
+    files: { secret, config },
+    volumes: clusterVolumesIn(Volumes),
+  };
+}
+
+async function newestRelease(api: ClusterApi, stack: string): Promise<ReleaseJson | undefined> {
+  const path = `${stackPath(stack)}/releases`;
+  const [newest] = await api.get<ReleaseJson[]>(path);
+  return newest && api.get(`${path}/${newest.Number}?specs=1&source=1`);
+}
+
+/** Reports whether `docker stack deploy` has applied other files since a release, which removes the label of the meaning. */
+function isReplaced(
+  { Services, Modified }: ReleaseJson,
+  live: readonly ServiceSpecJson[],
+): boolean {
+  return live.some((spec) => {
+    const recorded = Services.find(({ Name }) => Name === spec.Name)?.Spec;
+    const wasCompose = recorded !== undefined && meaningOfSpec(recorded) !== 'swarm';
+    return wasCompose && meaningOfSpec(spec) === 'swarm' && Modified.includes(spec.Name);
+  });
+}
+
+const CONDITIONS: Readonly<Record<string, string>> = {
+  started: 'service_started',
+  healthy: 'service_healthy',
+  completed: 'service_completed_successfully',
+};
+
+/** Returns a source that describes the running services, with the dependencies of the newest release. */
+export function generatedSource({ stack, live, networks, volumes, release }: Deployed): Source {
+  const file = writeStack(live, stack, (id) => networks.get(id) ?? id, volumes);
+  const services = isTree(file.services) ? file.services : {};
+  const keyOf = (name: string) => name.slice(stack.length + 1);
+  const withNeeds = (key: string, service: unknown): unknown => {
+    const needs = (release?.Needs ?? [])
+      .filter(({ Service, On }) => keyOf(Service) === key && Object.hasOwn(services, keyOf(On)))
+      .map(({ On, Until, Optional }) => [
+        keyOf(On),
+        { condition: CONDITIONS[Until], ...(Optional && { required: false }) },
+      ]);
+    return needs.length === 0
+      ? service
+      : { ...(service as Tree), depends_on: Object.fromEntries(needs) };
+  };
+  const entries = Object.entries(services).map(([key, service]) => [key, withNeeds(key, service)]);
+  return sourceWith(yamlText({ ...file, services: Object.fromEntries(entries) }), true);
+}

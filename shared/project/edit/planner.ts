@@ -1,0 +1,316 @@
+import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import { isShoalError, messageOf } from '../../errors.ts';
+import { SHIPPED_LABEL } from '../../labels/names.ts';
+import { emptyDirectory } from '../../shipped/archive.ts';
+import { noteText } from '../compose/check.ts';
+import {
+  LIFECYCLE_GATE,
+  type MeaningOf,
+  meaningOfSpec,
+  writableMeanings,
+} from '../compose/meaning.ts';
+import { absolutePath, mountPathOf } from '../compose/paths.ts';
+import type { Need, Stack } from '../compose/stack.ts';
+import { MAX_SOURCE_BYTES, sourceBytes } from '../deploy/limits.ts';
+import { type ClusterApi, type FoundImage, findImage, withFoundImage } from '../plan/apply.ts';
+import { type DifferenceLine, specDifference } from '../plan/io/difference.ts';
+import type { Step } from '../plan/plan.ts';
+import { planVolumes } from '../plan/plan-volumes.ts';
+import { recordsOf } from '../stack/bind-records.ts';
+import type { BindFiles, Project } from '../stack/client.ts';
+import { type ConvertedStack, StackConverter } from '../stack/converter.ts';
+import { namesOfFiles, withFileVersions } from '../stack/desired-files.ts';
+import type { Adoption } from '../stack/existing-volumes.ts';
+import type { ContentVersion } from '../stack/file-version.ts';
+import { withLiveSettings } from '../stack/live-settings.ts';
+import { publishedServices, withoutBuilds } from '../stack/published-images.ts';
+import { shipmentCreations } from '../stack/shipments.ts';
+import { socketNotes } from '../stack/socket-notes.ts';
+import type { Deployed } from './deployed.ts';
+import { buildErrors, keptBuilds } from './edit-builds.ts';
+import { editedFiles, type Version } from './edit-files.ts';
+import { pendingSpecs, serviceSteps } from './edit-steps.ts';
+import { readSource } from './read-source.ts';
+import type { Source } from './source.ts';
+
+/** The hashes that name secrets. The CLI computes the same values with Node's modules. */
+export type Hashes = Pick<BindFiles, 'pack'> & Readonly<{ contentVersion: ContentVersion }>;
+
+export type EditPlan = Readonly<{
+  stack: string;
+  steps: readonly Step[];
+  /** The services that must be ready. */
+  services: readonly string[];
+  needs: readonly Need[];
+  adoptions: readonly Adoption[];
+  /** The source to store. Absent if the cluster cannot store it. */
+  source: Source | undefined;
+  hasReleases: boolean;
+  difference: readonly DifferenceLine[];
+  /** What happens to binds and volumes. */
+  summary: readonly string[];
+  notes: readonly string[];
+}>;
+
+export type EditResult = Readonly<{
+  /** Absent if there are errors. */
+  plan?: EditPlan;
+  errors: readonly string[];
+  /** The names of the files that the errors ask for. */
+  missingFiles: readonly string[];
+}>;
+
+/** Plans the edits of one stack. It caches what it looks up, so it serves one state of the cluster. */
+export class EditPlanner {
+  readonly #api: ClusterApi;
+  readonly #hashes: Hashes;
+  readonly #deployed: Deployed;
+  readonly #base: Source | undefined;
+  readonly #pending: readonly ServiceSpecJson[];
+  /** The last known spec of each service that is running or part of the release. */
+  readonly #specs: readonly ServiceSpecJson[];
+  readonly #images = new Map<string, Promise<FoundImage | undefined>>();
+  #converter: StackConverter | undefined;
+
+  /** `base` is the source before the edit. It is undefined for a new stack. */
+  constructor(api: ClusterApi, hashes: Hashes, deployed: Deployed, base: Source | undefined) {
+    this.#api = api;
+    this.#hashes = hashes;
+    this.#deployed = deployed;
+    this.#base = base;
+    const isStored = base !== undefined && base === deployed.stored;
+    this.#pending = isStored ? pendingSpecs(deployed) : [];
+    const recorded = isStored
+      ? (deployed.release?.Services ?? []).flatMap(({ Spec }) => Spec ?? [])
+      : [];
+    const all = [...recorded, ...deployed.live, ...this.#pending];
+    this.#specs = [...new Map(all.map((spec) => [spec.Name, spec])).values()];
+  }
+
+  async plan(source: Source): Promise<EditResult> {
+    // Messages name files as the editor does.
+    const prefix = absolutePath(source.Directory, 'x').slice(0, -1);
+    const shown = (text: string) => (prefix === '/' ? text : text.replaceAll(prefix, ''));
+    try {
+      const { plan, errors, missingFiles } = await this.#plan(source);
+      return {
+        ...(plan && { plan: { ...plan, notes: plan.notes.map(shown) } }),
+        errors: errors.map(shown),
+        missingFiles,
+      };
+    } catch (error) {
+      if (!isShoalError(error, 'invalid-argument')) throw error;
+      return { errors: shown(messageOf(error)).split('\n'), missingFiles: [] };
+    }
+  }
+
+  async #plan(source: Source): Promise<EditResult> {
+    const { stack, features, files: objects } = this.#deployed;
+    const base = this.#base && (await this.#read(this.#base));
+    if (base && base.errors.length > 0) {
+      const errors = base.errors.map((error) => `the deployed file cannot be read: ${error}`);
+      return { errors, missingFiles: [] };
+    }
+    const [old, read] = [base?.version, await this.#read(source)];
+    const edited = read.version;
+    const context = { objects, specs: this.#specs, contentVersion: this.#hashes.contentVersion };
+    const files = edited && (await editedFiles(old, edited, context));
+    const errors = [
+      ...read.errors,
+      ...(edited ? buildErrors(old?.project, edited.project) : []),
+      ...(files?.errors ?? []),
+      ...(sourceBytes(source) > MAX_SOURCE_BYTES
+        ? [`the files and variables exceed ${MAX_SOURCE_BYTES >> 10} KiB`]
+        : []),
+    ];
+    if (!edited || !files || errors.length > 0) {
+      const isNamed = (name: string) => errors.some((error) => error.includes(name));
+      return {
+        errors,
+        missingFiles: [...read.missingFiles, ...(files?.missingFiles ?? [])].filter(isNamed),
+      };
+    }
+
+    const before = old && (await this.#convert(old, files.before));
+    const after = await this.#convert(edited, files.after);
+    const pinned = await this.#withDigests(before, after, edited.project);
+    const services = serviceSteps(
+      this.#deployed,
+      this.#pending,
+      [before, pinned],
+      this.#meaningOf(source),
+    );
+    if (services.errors.length > 0) return { errors: services.errors, missingFiles: [] };
+    const volumes = planVolumes(after.volumes, this.#deployed.volumes);
+    const names = after.services
+      .map(({ Name }) => Name)
+      .filter((name) => services.specs.some(({ Name }) => Name === name));
+    const needs = after.needs.filter(
+      ({ service, on }) => names.includes(service) && names.includes(on),
+    );
+    const isNew = (lines: (one: ConvertedStack) => readonly string[]) =>
+      lines(after).filter((line) => !(before ? lines(before) : []).includes(line));
+    const plan: EditPlan = {
+      stack,
+      steps: [
+        ...files.steps,
+        ...shipmentCreations(stack, after.storage.shipments, objects.secret).filter(({ name }) =>
+          services.specs.flatMap(namesOfFiles).includes(`secret ${name}`),
+        ),
+        ...volumes.steps,
+        ...services.steps,
+      ],
+      services: names,
+      needs,
+      adoptions: after.storage.adoptions,
+      source: features.has('stack-sources') ? withFileKinds(source, read.composeFiles) : undefined,
+      hasReleases: features.has('stack-releases'),
+      difference: specDifference(
+        this.#deployed.live,
+        services.specs,
+        stack,
+        this.#deployed.networks,
+      ),
+      summary: isNew(({ storage }) => storage.summary),
+      notes: [
+        ...edited.project.notes.map(noteText),
+        ...isNew(({ storage }) => storage.notes),
+        ...isNew(missingFileNotes),
+        ...isNew((one) => socketNotes(one.services)),
+        ...volumes.notes,
+        ...services.notes,
+        ...this.#clusterNotes(edited.project, needs),
+      ],
+    };
+    return { plan, errors: [], missingFiles: [] };
+  }
+
+  #clusterNotes(project: Project, needs: readonly Need[]): string[] {
+    const { stack, features, release } = this.#deployed;
+    const pending = this.#pending.map(({ Name }) => Name).join(', ');
+    const built = keptBuilds(project, stack, this.#specs)
+      .builds.map(({ service }) => service)
+      .join(', ');
+    const notes = [
+      pending &&
+        `release ${release?.Number} has not applied its changes to ${pending}, so they are included`,
+      built &&
+        `these services keep their built images, also if you change a build argument: ${built}`,
+      !features.has('stack-sources') &&
+        'the files and variables are not stored until all managers are upgraded',
+      !features.has('stack-releases') &&
+        needs.length > 0 &&
+        'depends_on is ignored until all managers are upgraded',
+    ];
+    return notes.filter((note) => typeof note === 'string').filter(Boolean);
+  }
+
+  /** An existing service keeps the meaning with which its file was written. */
+  #meaningOf({ Generated }: Source): MeaningOf {
+    const { stack, features } = this.#deployed;
+    const newest = features.has(LIFECYCLE_GATE) ? 'compose' : 'compose-0.3';
+    return (key) => {
+      const spec = this.#specs.find(({ Name }) => Name === `${stack}_${key}`);
+      if (spec === undefined) return newest;
+      return Generated ? writableMeanings([spec], stack)(key) : meaningOfSpec(spec);
+    };
+  }
+
+  async #read(source: Source) {
+    const { stack } = this.#deployed;
+    const { valid, ...rest } = readSource(source, { stack, meaningOf: this.#meaningOf(source) });
+    if (valid === undefined) return { ...rest, version: undefined };
+    const exists = async (image: string) =>
+      image.includes('@') || (await this.#findImage(image)) !== undefined;
+    const published = await publishedServices(valid.project, stack, this.#specs, exists);
+    const version: Version = {
+      source,
+      stack: valid.stack,
+      project: withoutBuilds(valid.project, published),
+    };
+    return { ...rest, version };
+  }
+
+  async #convert(
+    { source, project }: Version,
+    versions: ReadonlyMap<string, string>,
+  ): Promise<ConvertedStack> {
+    const { stack, features } = this.#deployed;
+    const live = this.#specs;
+    const directory = source.Directory;
+    this.#converter ??= new StackConverter(this.#api, {
+      stack,
+      directory,
+      files: this.#bindFiles(directory),
+      updatesImages: false,
+    });
+    const conversion = {
+      ...keptBuilds(project, stack, live),
+      meaningOf: this.#meaningOf(source),
+      live,
+      isUnbuilt: false,
+    };
+    const { storage, ...converted } = await this.#converter.convert(project, conversion);
+    return { ...withLiveSettings(withFileVersions(converted, versions), live, features), storage };
+  }
+
+  /** Returns a project directory that has the deployed bind sources, and no other files. */
+  #bindFiles(directory: string): BindFiles {
+    const inUse = this.#specs.flatMap(namesOfFiles);
+    const paths = this.#specs
+      .flatMap(recordsOf)
+      .filter(({ kind }) => kind === 'shipped')
+      .map(({ source }) => absolutePath(mountPathOf(directory), source));
+    return {
+      isRemote: false,
+      exists: (path) => paths.includes(path),
+      read: () => ({ entries: [emptyDirectory('')], notes: [] }),
+      pack: this.#hashes.pack,
+      deployedSecret: (source) =>
+        this.#deployed.files.secret.find(
+          ({ Spec }) =>
+            Spec.Labels?.[SHIPPED_LABEL] === source && inUse.includes(`secret ${Spec.Name}`),
+        )?.Spec.Name,
+    };
+  }
+
+  /** Pins the images that the edit introduces. The other services keep their digests. */
+  async #withDigests(before: Stack | undefined, after: Stack, project: Project): Promise<Stack> {
+    const imageOf = (spec?: ServiceSpecJson) => spec?.TaskTemplate.ContainerSpec?.Image ?? '';
+    const built = [...keptBuilds(project, this.#deployed.stack, this.#specs).images.values()];
+    const services = after.services.map(async (spec) => {
+      const image = imageOf(spec);
+      const isKept = image === imageOf(before?.services.find(({ Name }) => Name === spec.Name));
+      const found = isKept || built.includes(image) ? undefined : await this.#findImage(image);
+      return found ? withFoundImage(spec, found) : spec;
+    });
+    return { ...after, services: await Promise.all(services) };
+  }
+
+  #findImage(image: string): Promise<FoundImage | undefined> {
+    const lookup = this.#images.get(image) ?? findImage(this.#api, image);
+    this.#images.set(image, lookup);
+    return lookup;
+  }
+}
+
+/** Warns about the read-only sources that the dashboard has no files for. */
+function missingFileNotes({ services, storage }: ConvertedStack): string[] {
+  const shipped = services.flatMap(recordsOf).filter(({ kind }) => kind === 'shipped');
+  return storage.shipments
+    .filter(
+      (each) => each.package !== undefined && shipped.some(({ source }) => source === each.source),
+    )
+    .map(
+      ({ source }) =>
+        `${source} is mounted as an empty directory, because the dashboard cannot ship files: use "shoal deploy", or a config with inline content`,
+    );
+}
+
+/** Moves each file to the part of the source that protects it. Only Compose files are stored outside of the secret. */
+function withFileKinds(source: Source, composeFiles: ReadonlySet<string>): Source {
+  const all = Object.entries({ ...source.EnvFiles, ...source.Files });
+  const part = (isCompose: boolean) =>
+    Object.fromEntries(all.filter(([name]) => composeFiles.has(name) === isCompose));
+  return { ...source, Files: part(true), EnvFiles: part(false) };
+}

@@ -1,0 +1,114 @@
+import type { ClusterVolumeBody } from '../../docker/api/cluster-volume.ts';
+import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import { sameValue } from '../../model/equal.ts';
+import { routeAddresses, routesOf } from '../../model/http/routes.ts';
+import { type Meaning, withMeaning } from '../compose/meaning.ts';
+import type { Tree } from '../compose/reader.ts';
+import type { NetworkBody, Stack, StackFile } from '../compose/stack.ts';
+import { withoutDefaults, withoutUpdateDefaults } from '../compose/without-defaults.ts';
+import { merged } from './merge.ts';
+
+/** The body of `POST /secrets/create` and of `POST /configs/create`. */
+export type FileBody = Readonly<{
+  Name: string;
+  Labels: Readonly<Record<string, string>>;
+  /** The content in base64. */
+  Data: string;
+  Driver?: StackFile['driver'];
+  Templating?: Readonly<{ Name: string }>;
+}>;
+
+/** One step of a deployment. The variants are listed in execution order. */
+export type Step =
+  | Readonly<{ kind: 'create-network'; name: string; network: NetworkBody }>
+  | Readonly<{ kind: 'create-secret' | 'create-config'; name: string; file: FileBody }>
+  | Readonly<{ kind: 'create-volume'; name: string; volume: ClusterVolumeBody }>
+  | Readonly<{ kind: 'expand-volume'; name: string; bytes: number }>
+  | Readonly<{ kind: 'create'; name: string; spec: ServiceSpecJson }>
+  /** `replaces` is set if the update replaces the tasks. `change` computes the new spec from the live spec. */
+  | Readonly<{
+      kind: 'update';
+      name: string;
+      replaces: boolean;
+      change: (live: ServiceSpecJson) => ServiceSpecJson;
+    }>
+  | Readonly<{ kind: 'remove'; name: string }>;
+
+/**
+ * Returns the steps that turn one version of a stack into the next. `before` is the Compose representation of the
+ * running services. Only the differences are applied to the live specs, so settings that Compose cannot express are
+ * preserved.
+ */
+export function planOf(
+  before: Stack | undefined,
+  after: Stack,
+  existingNetworks: ReadonlySet<string>,
+  merge = merged,
+): readonly Step[] {
+  const old = new Map((before?.services ?? []).map((spec) => [spec.Name, withoutDefaults(spec)]));
+  const wanted = new Set(after.services.map(({ Name }) => Name));
+  return [
+    ...after.networks
+      .filter(({ Name }) => !existingNetworks.has(Name))
+      .map((network): Step => ({ kind: 'create-network', name: network.Name, network })),
+    // Remove obsolete services before creating or updating others, to free their published ports.
+    ...[...old.keys()]
+      .filter((name) => !wanted.has(name))
+      .map((name): Step => ({ kind: 'remove', name })),
+    ...releasingFirst(after.services, old).flatMap((given): readonly Step[] => {
+      const was = old.get(given.Name);
+      if (was === undefined) return [{ kind: 'create', name: given.Name, spec: given }];
+      const spec = withoutDefaults(given);
+      if (sameValue(was, spec)) return [];
+      // With a route, a default that is sent back would become a setting.
+      const base = (live: ServiceSpecJson) =>
+        addressesOf(spec).length > 0 ? withoutUpdateDefaults(live) : live;
+      // An update that omits the steps would keep them.
+      const next = was.PreStart ? { PreStart: [], ...spec } : spec;
+      const change = (live: ServiceSpecJson) =>
+        merge(base(live) as unknown as Tree, was as unknown as Tree, next as unknown as Tree);
+      return [
+        {
+          kind: 'update',
+          name: spec.Name,
+          replaces:
+            !sameValue(was.TaskTemplate, spec.TaskTemplate) ||
+            (addressesOf(was).length === 0 && addressesOf(spec).length > 0),
+          change: change as unknown as (live: ServiceSpecJson) => ServiceSpecJson,
+        },
+      ];
+    }),
+  ];
+}
+
+/**
+ * Returns a step that also records the meaning of its service. The label never causes an update of its own, because
+ * that update would replace the service's rollback target.
+ */
+export function recordingMeaning(step: Step, meaning: Meaning): Step {
+  if (step.kind === 'create') return { ...step, spec: withMeaning(step.spec, meaning) };
+  if (step.kind !== 'update') return step;
+  return { ...step, change: (live) => withMeaning(step.change(live), meaning) };
+}
+
+function addressesOf(spec: ServiceSpecJson | undefined): string[] {
+  return routeAddresses(routesOf(spec?.Labels ?? {}));
+}
+
+/** Returns the HTTP routes and published ports of a service, which no other service can use. */
+function claimsOf(spec: ServiceSpecJson | undefined): string[] {
+  const ports = (spec?.EndpointSpec?.Ports ?? []).filter(({ PublishedPort }) => PublishedPort);
+  return [...addressesOf(spec), ...ports.map((port) => `${port.PublishedPort}/${port.Protocol}`)];
+}
+
+/** Puts the services that give up a route or a port first, so that another service of the stack can take it over. */
+function releasingFirst(
+  services: readonly ServiceSpecJson[],
+  old: ReadonlyMap<string, ServiceSpecJson>,
+): ServiceSpecJson[] {
+  const releasing = services.filter((spec) => {
+    const kept = new Set(claimsOf(spec));
+    return claimsOf(old.get(spec.Name)).some((address) => !kept.has(address));
+  });
+  return [...new Set([...releasing, ...services])];
+}

@@ -1,0 +1,115 @@
+// Submits the steps of a deployment as a release, and compares releases.
+import type { CreatedReleaseJson, ReleaseJson, StackSourceJson } from '../../docker/api/release.ts';
+import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import type { ServiceJson } from '../../docker/api/swarm.ts';
+import type { Need } from '../compose/stack.ts';
+import type { ClusterApi } from './apply.ts';
+import type { Step } from './plan.ts';
+
+export type ReleaseRequest = Readonly<{
+  /** Only the steps that change services are submitted. The caller applies the others first. */
+  steps: readonly Step[];
+  /** The services that must be ready, in addition to the changed ones. */
+  services: readonly string[];
+  needs: readonly Need[];
+  /** The files to store with the release. The cluster must have the feature `stack-sources`. */
+  source?: StackSourceJson | undefined;
+  note?: string | undefined;
+  atomic?: boolean | undefined;
+  allowDowntime?: boolean | undefined;
+  /** If undefined, the managers use a default that leaves time for the `pre_start` steps. */
+  timeoutMs?: number | undefined;
+  /** 0 makes the stack permanent. If undefined, the stack keeps its expiry. */
+  expiresInMs?: number | undefined;
+  /** Returns the credentials for an image's registry. */
+  loginFor?: (image: string) => Promise<string | undefined>;
+}>;
+
+const MAX_LISTED_SERVICES = 3;
+
+export const stackPath = (stack: string): string => `/stacks/${encodeURIComponent(stack)}`;
+
+export function changesService({ kind }: Step): boolean {
+  return kind === 'create' || kind === 'update' || kind === 'remove';
+}
+
+/** Records a release, which the leader then executes. The cluster must have the feature `stack-releases`. */
+export async function submitRelease(
+  api: Pick<ClusterApi, 'getForUpdate' | 'post'>,
+  stack: string,
+  request: ReleaseRequest,
+): Promise<CreatedReleaseJson> {
+  return api.post(`${stackPath(stack)}/releases`, await bodyOf(api, request));
+}
+
+/**
+ * Returns the reasons why a release would be refused because of its volumes and binds. Its other objects need not exist
+ * yet. Returns no reasons if a manager predates this check.
+ */
+export async function checkRelease(
+  api: ClusterApi,
+  stack: string,
+  request: Pick<ReleaseRequest, 'steps' | 'services' | 'expiresInMs'>,
+): Promise<readonly string[]> {
+  const body = await bodyOf(api, { ...request, needs: [] });
+  if (!body.Changes.some(({ Spec }) => Spec?.TaskTemplate.ContainerSpec?.Mounts?.length)) return [];
+  try {
+    return (await api.post<{ Refusals: string[] }>(`${stackPath(stack)}/check`, body)).Refusals;
+  } catch (error) {
+    const status = error instanceof Error && 'status' in error ? error.status : undefined;
+    if (status === 404 || status === 501) return [];
+    throw error;
+  }
+}
+
+async function bodyOf(
+  api: Pick<ClusterApi, 'getForUpdate'>,
+  { steps, services, needs, loginFor, ...options }: ReleaseRequest,
+) {
+  const Changes = [];
+  for (const step of steps.filter(changesService)) {
+    const Spec = await specAfter(api, step);
+    const RegistryAuth = Spec && (await loginFor?.(Spec.TaskTemplate.ContainerSpec?.Image ?? ''));
+    Changes.push({ Action: step.kind, Name: step.name, Spec, RegistryAuth });
+  }
+  return {
+    Changes,
+    Watch: services,
+    Needs: needs.map(({ service, on, until, isOptional }) => ({
+      Service: service,
+      On: on,
+      Until: until,
+      Optional: isOptional,
+    })),
+    Source: options.source,
+    Note: options.note,
+    Atomic: options.atomic,
+    TimeoutMs: options.timeoutMs,
+    ExpiresInMs: options.expiresInMs,
+    ...(options.allowDowntime && { AllowDowntime: true }),
+  };
+}
+
+async function specAfter(
+  api: Pick<ClusterApi, 'getForUpdate'>,
+  step: Step,
+): Promise<ServiceSpecJson | undefined> {
+  if (step.kind === 'create') return step.spec;
+  if (step.kind !== 'update') return undefined;
+  const { Spec } = await api.getForUpdate<ServiceJson>(
+    `/services/${encodeURIComponent(step.name)}`,
+  );
+  return step.change(Spec);
+}
+
+/** Summarizes the changes of a release for its row in the history. */
+export function changesText({ Stack, Kind, RollbackTo, Services }: ReleaseJson): string {
+  if (Kind === 'baseline') return 'existing services';
+  const target = RollbackTo ? ` to ${RollbackTo}` : '';
+  if (Kind !== 'deploy') return `${Kind === 'undo' ? 'automatic ' : ''}rollback${target}`;
+  const names = Services.filter(({ Action }) => Action !== 'keep').map(({ Name }) =>
+    Name.startsWith(`${Stack}_`) ? Name.slice(Stack.length + 1) : Name,
+  );
+  if (names.length > MAX_LISTED_SERVICES) return `${names.length} services`;
+  return names.join(', ') || 'none';
+}

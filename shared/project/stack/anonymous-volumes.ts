@@ -1,0 +1,52 @@
+// Names the anonymous volumes of a stack, because Compose keeps their data when it recreates a container.
+
+import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import { STACK_LABEL } from '../../labels/names.ts';
+import { anonymousVolumeSource } from '../../model/volume/derived-volumes.ts';
+import { hasOneTask } from '../compose/one-task.ts';
+import { absolutePath } from '../compose/paths.ts';
+import { mountsOf } from './bind-records.ts';
+
+const isAnonymous = ({ Type, Source }: MountJson) => Type === 'volume' && !Source;
+
+/**
+ * Returns the spec with a named volume in place of each anonymous one, if the service has a single replica. The name
+ * contains the slot, so the service keeps its data when it is scaled up later. Other services keep anonymous volumes,
+ * which usually hold scratch data and must not tie their tasks to nodes.
+ */
+export function withNamedVolumes(
+  spec: ServiceSpecJson,
+  stack: string,
+  live: readonly ServiceSpecJson[],
+): Readonly<{ spec: ServiceSpecJson; summary: readonly string[]; notes: readonly string[] }> {
+  const { Name, Mode, TaskTemplate } = spec;
+  const [summary, notes]: [string[], string[]] = [[], []];
+  if (!mountsOf(spec).some(isAnonymous)) return { spec, summary, notes };
+  const deployed = live.filter((each) => each.Name === Name).flatMap(mountsOf);
+  const Mounts = mountsOf(spec).map((mount) => {
+    if (!isAnonymous(mount)) return mount;
+    const { Target = '' } = mount;
+    const Source = anonymousVolumeSource(
+      stack,
+      Name.slice(stack.length + 1),
+      absolutePath('/', Target),
+    );
+    const isKept = hasOneTask(spec) || deployed.some((each) => each.Source === Source);
+    if (Mode.Replicated === undefined || !isKept) {
+      notes.push(
+        `${Name}: the anonymous volume ${Target} starts empty in every new task. To keep its data, use a named volume`,
+      );
+      return mount;
+    }
+    if (deployed.some((each) => isAnonymous(each) && each.Target === Target)) {
+      notes.push(
+        `${Name}: the current data of the anonymous volume ${Target} is deleted with its task. To keep that data, save it with "shoal cp" before you deploy`,
+      );
+    }
+    summary.push(`anonymous volume ${Target} of ${Name}: volume ${Source}`);
+    const VolumeOptions = { ...mount.VolumeOptions, Labels: { [STACK_LABEL]: stack } };
+    return { ...mount, Source, VolumeOptions };
+  });
+  const ContainerSpec = { ...TaskTemplate.ContainerSpec, Mounts };
+  return { spec: { ...spec, TaskTemplate: { ...TaskTemplate, ContainerSpec } }, summary, notes };
+}

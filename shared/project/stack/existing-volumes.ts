@@ -1,0 +1,121 @@
+// Finds the volumes that exist before a stack first mounts them, such as those that `docker compose up` created.
+
+import type { BindSourcesJson } from '../../docker/api/bind-sources.ts';
+import type { VolumeJson } from '../../docker/api/engine.ts';
+import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import { ShoalError } from '../../errors.ts';
+import { PLACE_GROUP_LABEL, PLACE_VOLUME_LABEL, STACK_LABEL } from '../../labels/names.ts';
+import { hasOneTask } from '../compose/one-task.ts';
+import { mountsOf } from './bind-records.ts';
+import type { ClusterReader } from './client.ts';
+import { readLocations } from './volume-locations.ts';
+
+/** A local volume whose node the deployment records, so that its tasks start there. */
+export type Adoption = Readonly<{ volume: string; nodeId: string }>;
+
+export type ExistingVolumes = Readonly<{
+  adoptions: readonly Adoption[];
+  summary: readonly string[];
+  notes: readonly string[];
+}>;
+
+/** Nodes expand templates, so a name with a template cannot be looked up. */
+function isPlainVolume({ Type, Source = '', VolumeOptions }: MountJson): boolean {
+  const { Name = 'local', Options = {} } = VolumeOptions?.DriverConfig ?? {};
+  const isLocal = Name === 'local' && Object.keys(Options).length === 0;
+  return Type === 'volume' && Source !== '' && !Source.includes('{{') && isLocal;
+}
+
+const mountSourcesOf = (services: readonly ServiceSpecJson[]) =>
+  new Set(services.flatMap(mountsOf).map(({ Source }) => Source));
+
+const staysWithVolume = (spec: ServiceSpecJson) =>
+  hasOneTask(spec) && spec.Labels?.[PLACE_VOLUME_LABEL] !== 'ignore';
+
+/**
+ * Looks up the volumes that no deployed service of the stack mounts. Throws ShoalError `invalid-argument` if an external
+ * volume exists on no node. Without the hosts permission, the nodes cannot be asked and nothing is found.
+ */
+export async function findExistingVolumes(
+  engine: ClusterReader,
+  services: readonly ServiceSpecJson[],
+  live: readonly ServiceSpecJson[],
+  lookUp: (names: readonly string[]) => Promise<BindSourcesJson>,
+): Promise<ExistingVolumes> {
+  const deployed = mountSourcesOf(live);
+  const uses = services.flatMap((spec) =>
+    mountsOf(spec)
+      .filter((mount) => isPlainVolume(mount) && !deployed.has(mount.Source))
+      .map((mount) => ({ spec, mount })),
+  );
+  const byVolume = Map.groupBy(uses, ({ mount }) => mount.Source ?? '');
+  const [adoptions, summary, notes]: [Adoption[], string[], string[]] = [[], [], []];
+  if (byVolume.size === 0) return { adoptions, summary, notes };
+  const { Nodes = [], Features } = await lookUp([...byVolume.keys()]);
+  for (const [volume, all] of byVolume) {
+    const inState = (...states: string[]) =>
+      Nodes.filter(({ Sources }) => states.includes(Sources[volume] ?? ''));
+    const having = inState('present', 'written');
+    const [first] = having;
+    if (first === undefined) {
+      const isExternal = all.some(({ mount }) => !mount.VolumeOptions?.Labels?.[STACK_LABEL]);
+      if (isExternal && Nodes.length > 0 && inState('missing').length === Nodes.length)
+        await requireClusterVolume(engine, volume);
+      continue;
+    }
+    const where = `volume ${volume} exists on ${having.map(({ Hostname }) => Hostname).join(', ')}`;
+    if (!Features.includes('volume-copies') || !all.every(({ spec }) => staysWithVolume(spec))) {
+      if (having.length < Nodes.length)
+        notes.push(`${where}, and a task on another node starts with an empty volume`);
+      continue;
+    }
+    if ((await readLocations(engine, { volume })).length > 0) continue;
+    if (having.length > 1) {
+      notes.push(`${where}. To choose a copy, run "shoal volume use ${volume} NODE"`);
+    } else {
+      adoptions.push({ volume, nodeId: first.ID });
+      summary.push(`${where}, and its services start with that data`);
+    }
+  }
+  return { adoptions, summary, notes };
+}
+
+/**
+ * Adds the new volumes of each group that has an adopted volume. `depends_on` can make a deployment create another member
+ * first, which would otherwise create these volumes on any node.
+ */
+export async function withGroupVolumes(
+  engine: ClusterReader,
+  adoptions: readonly Adoption[],
+  services: readonly ServiceSpecJson[],
+  live: readonly ServiceSpecJson[],
+): Promise<Adoption[]> {
+  const deployed = mountSourcesOf(live);
+  const all = new Map(adoptions.map((adoption) => [adoption.volume, adoption]));
+  for (const [group, members] of Map.groupBy(services, (one) => one.Labels?.[PLACE_GROUP_LABEL])) {
+    if (group === undefined) continue;
+    const volumes = members
+      .flatMap(mountsOf)
+      .filter(({ Source }) => !deployed.has(Source))
+      .map((mount) => ({ ...mount, Source: mount.Source?.replace('{{.Task.Slot}}', '1') ?? '' }))
+      .filter(isPlainVolume)
+      .map(({ Source }) => Source);
+    const nodeId = adoptions.find(({ volume }) => volumes.includes(volume))?.nodeId;
+    if (nodeId === undefined) continue;
+    for (const volume of volumes) {
+      if (all.has(volume) || (await readLocations(engine, { volume })).length > 0) continue;
+      all.set(volume, { volume, nodeId });
+    }
+  }
+  return [...all.values()];
+}
+
+/** A cluster volume exists without being on a node. */
+async function requireClusterVolume(engine: ClusterReader, volume: string): Promise<void> {
+  const { Volumes } = await engine.get<{ Volumes: VolumeJson[] }>('/volumes');
+  if (Volumes.some(({ Name }) => Name === volume)) return;
+  throw new ShoalError(
+    'invalid-argument',
+    `external volume "${volume}" not found on any node: create it with "shoal volume create ${volume}", or remove "external"`,
+  );
+}

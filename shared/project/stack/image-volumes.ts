@@ -1,0 +1,191 @@
+// Gives each `VOLUME` of a service's image a named volume, because Compose keeps its data when it recreates a container.
+
+import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import { isSameImageName, withoutDigest } from '../../docker/reference.ts';
+import { messageOf } from '../../errors.ts';
+import { IMAGE_VOLUME_LABEL, STACK_LABEL } from '../../labels/names.ts';
+import { anonymousVolumeSource } from '../../model/volume/derived-volumes.ts';
+import type { MeaningOf } from '../compose/meaning.ts';
+import { hasTmpfsOptions } from '../compose/mount-options.ts';
+import { hasOneTask } from '../compose/one-task.ts';
+import { absolutePath } from '../compose/paths.ts';
+import { mountsOf } from './bind-records.ts';
+import { type ClusterReader, statusOfError } from './client.ts';
+
+/** The paths that an image declares, or why they are unknown. An empty problem causes no warning. */
+type Declared = Readonly<{ paths: readonly string[] } | { problem: string }>;
+
+type Situation = Readonly<{
+  meaningOf: MeaningOf;
+  live: readonly ServiceSpecJson[];
+  unbuilt: Pick<ReadonlySet<string>, 'has'>;
+}>;
+
+type Lines = Readonly<{ summary: readonly string[]; notes: readonly string[] }>;
+type Converted = Lines & Readonly<{ spec: ServiceSpecJson }>;
+type Resolved = Lines & Readonly<{ services: readonly ServiceSpecJson[] }>;
+
+const imageOf = (spec?: ServiceSpecJson) => spec?.TaskTemplate.ContainerSpec?.Image ?? '';
+const targetOf = ({ Target = '' }: MountJson) => absolutePath('/', Target);
+const isOfImage = ({ VolumeOptions }: MountJson) =>
+  VolumeOptions?.Labels?.[IMAGE_VOLUME_LABEL] !== undefined;
+
+/** Returns the paths at which a service mounts the volumes of its image. */
+export function imageVolumePaths(spec: ServiceSpecJson): string[] {
+  return mountsOf(spec).filter(isOfImage).map(targetOf);
+}
+
+/** Adds the volumes of images to a stack. A deployment converts its file several times, so each image is read once. */
+export class ImageVolumes {
+  readonly #engine: ClusterReader;
+  readonly #stack: string;
+  readonly #updatesImages: boolean;
+  readonly #lookups = new Map<string, Promise<Declared>>();
+
+  /** `updatesImages` is false if a service whose image name is unchanged keeps its digest. */
+  constructor(engine: ClusterReader, stack: string, updatesImages: boolean) {
+    this.#engine = engine;
+    this.#stack = stack;
+    this.#updatesImages = updatesImages;
+  }
+
+  /** `unbuilt` has the keys of the services whose image the deployment is yet to build. */
+  async resolve(
+    services: readonly ServiceSpecJson[],
+    { meaningOf, live, unbuilt }: Situation,
+  ): Promise<Resolved> {
+    const converted = await Promise.all(
+      services.map(async (spec): Promise<Converted> => {
+        const key = spec.Name.slice(this.#stack.length + 1);
+        if (meaningOf(key) !== 'compose') return { spec, summary: [], notes: [] };
+        const deployed = live.find(({ Name }) => Name === spec.Name);
+        const declared =
+          unbuilt.has(key) && deployed === undefined
+            ? { problem: '' }
+            : await this.#declared(imageOf(spec), imageOf(deployed));
+        return withImageVolumes(spec, this.#stack, declared, deployed);
+      }),
+    );
+    return {
+      services: converted.map(({ spec }) => spec),
+      summary: converted.flatMap(({ summary }) => summary),
+      notes: converted.flatMap(({ notes }) => notes),
+    };
+  }
+
+  /** Reads the image that the service will run. That is its current one if the name cannot be resolved. */
+  async #declared(wanted: string, current: string): Promise<Declared> {
+    const isSame =
+      current !== '' &&
+      [current, withoutDigest(current)].some((one) => isSameImageName(one, wanted));
+    const found = await this.#lookUp(isSame && !this.#updatesImages ? current : wanted);
+    if (!isSame || 'paths' in found) return found;
+    const running = await this.#lookUp(current);
+    // The deployment that introduced the image has already reported the problem.
+    return 'paths' in running ? running : { problem: '' };
+  }
+
+  #lookUp(image: string): Promise<Declared> {
+    const lookup =
+      this.#lookups.get(image) ??
+      this.#engine.get<{ Volumes: string[] }>(`/distribution/${image}/volumes`).then(
+        ({ Volumes }) => ({ paths: Volumes }),
+        (error: unknown) => {
+          if (statusOfError(error) === undefined) throw error;
+          return { problem: messageOf(error) };
+        },
+      );
+    this.#lookups.set(image, lookup);
+    return lookup;
+  }
+}
+
+/**
+ * Returns the spec with a volume for each declared path at which the file mounts nothing. As with anonymous volumes, only
+ * a service with one replica gets one, and it keeps the volume when it is scaled up. If the paths are unknown, the service
+ * keeps the volumes that it has.
+ */
+function withImageVolumes(
+  spec: ServiceSpecJson,
+  stack: string,
+  declared: Declared,
+  live: ServiceSpecJson | undefined,
+): Converted {
+  const { Name, Mode, TaskTemplate } = spec;
+  const [summary, notes]: [string[], string[]] = [[], []];
+  const own = mountsOf(spec);
+  const deployed = live === undefined ? [] : mountsOf(live);
+  const earlier = deployed.filter(isOfImage);
+  if ('problem' in declared && declared.problem !== '' && earlier.length === 0) {
+    notes.push(
+      `${Name}: cannot read its image, so a VOLUME of that image starts empty in every new task: ${declared.problem}`,
+    );
+  }
+  const paths = 'paths' in declared ? declared.paths : earlier.map(targetOf);
+  const targets = [...new Set(paths.map((path) => absolutePath('/', path)))]
+    .filter((path) => path !== '/' && !own.some((mount) => targetOf(mount) === path))
+    .sort();
+  const added = targets.flatMap((Target): MountJson[] => {
+    const Source = anonymousVolumeSource(stack, Name.slice(stack.length + 1), Target);
+    const isDeployed = deployed.some((mount) => mount.Source === Source);
+    // The agent would expand a template in the path.
+    if (
+      Mode.Replicated === undefined ||
+      !(hasOneTask(spec) || isDeployed) ||
+      Target.includes('{{')
+    ) {
+      notes.push(
+        `${Name}: the VOLUME ${Target} of its image starts empty in every new task. To keep its data, mount a named volume there`,
+      );
+      return [];
+    }
+    if (live !== undefined && !deployed.some((one) => one.Source && targetOf(one) === Target)) {
+      notes.push(
+        `${Name}: any current data in the VOLUME ${Target} of its image is deleted with its task. To keep that data, save it with "shoal cp" before you deploy`,
+      );
+    }
+    summary.push(`VOLUME ${Target} of the image of ${Name}: volume ${Source}`);
+    const Labels = { [IMAGE_VOLUME_LABEL]: 'true', [STACK_LABEL]: stack };
+    return [{ Type: 'volume', Source, Target, VolumeOptions: { Labels } }];
+  });
+  for (const mount of earlier) {
+    // An anonymous volume at the same path has the same name.
+    const isKept = [...own, ...added].some(
+      (one) =>
+        one.Source === mount.Source ||
+        (one.Type === 'volume' && !one.Source && targetOf(one) === targetOf(mount)),
+    );
+    if (isKept) continue;
+    notes.push(
+      `${Name}: the volume ${mount.Source} is no longer mounted at ${mount.Target}. It keeps its data until you remove it`,
+    );
+  }
+  if (added.length === 0) return { spec, summary, notes };
+  // Order the mounts as `readMounts` does, so that a running service compares equal to its Compose file.
+  const Mounts = [
+    ...own.filter((mount) => !hasTmpfsOptions(mount)),
+    ...added,
+    ...own.filter(hasTmpfsOptions),
+  ];
+  const ContainerSpec = { ...TaskTemplate.ContainerSpec, Mounts };
+  const configs = stopFirstConfigs(spec);
+  if (Object.keys(configs).length > 0) {
+    notes.push(
+      `${Name}: uses stop-first instead of start-first, because two tasks would write to the VOLUME ${added.map(targetOf).join(', ')} of its image. If that path has no data, mount a tmpfs there`,
+    );
+  }
+  return {
+    spec: { ...spec, ...configs, TaskTemplate: { ...TaskTemplate, ContainerSpec } },
+    summary,
+    notes,
+  };
+}
+
+/** Returns the update and rollback configs that have the order start-first, with stop-first instead. */
+function stopFirstConfigs(spec: ServiceSpecJson): Partial<ServiceSpecJson> {
+  return Object.fromEntries(
+    (['UpdateConfig', 'RollbackConfig'] as const)
+      .filter((key) => spec[key]?.Order === 'start-first')
+      .map((key) => [key, { ...spec[key], Order: 'stop-first' }]),
+  );
+}

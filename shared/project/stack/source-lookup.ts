@@ -1,0 +1,46 @@
+import {
+  type BindSourcesJson,
+  MAX_BIND_SOURCES,
+  type NodeSourcesJson,
+} from '../../docker/api/bind-sources.ts';
+import { type ClusterReader, statusOfError } from './client.ts';
+
+/** Keeps a request below the server's limit for the size of HTTP headers. */
+const MAX_QUERY_CHARS = 8_000;
+
+/** Asks a manager which nodes have the given paths and volumes. An older manager counts as supporting no feature. */
+export async function lookUpSources(
+  engine: ClusterReader,
+  sources: readonly string[],
+): Promise<BindSourcesJson> {
+  let batch: string[] = [];
+  const batches = [batch];
+  for (const source of sources) {
+    const parameter = `source=${encodeURIComponent(source)}`;
+    const isTooLong = batch.join('&').length + parameter.length > MAX_QUERY_CHARS;
+    if (batch.length === MAX_BIND_SOURCES || isTooLong) {
+      batch = [];
+      batches.push(batch);
+    }
+    batch.push(parameter);
+  }
+  const responses: BindSourcesJson[] = [];
+  try {
+    for (const each of batches)
+      responses.push(await engine.get(`/cluster/bind-sources?${each.join('&')}`));
+  } catch (error) {
+    if (statusOfError(error) === 404) return { Features: [] };
+    throw error;
+  }
+  const byNode = Map.groupBy(
+    responses.flatMap(({ Nodes = [] }) => Nodes),
+    ({ ID }) => ID,
+  );
+  const Nodes = [...byNode.values()].map(
+    (parts): NodeSourcesJson =>
+      Object.assign({}, ...parts, {
+        Sources: Object.assign({}, ...parts.map(({ Sources }) => Sources)),
+      }),
+  );
+  return { Features: responses[0]?.Features ?? [], ...(responses[0]?.Nodes && { Nodes }) };
+}

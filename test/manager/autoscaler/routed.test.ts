@@ -1,0 +1,141 @@
+import test, { type ExecutionContext } from 'ava';
+import { recallState } from '../../../manager/autoscaler/routed/state.ts';
+import { emptyCounts } from '../../../manager/integrations/traffic/counts.ts';
+import type { TrafficReader } from '../../../manager/integrations/traffic/types.ts';
+import { samplingOf } from '../../../manager/model/services/scaling.ts';
+import type { Writer } from '../../../manager/store/types.ts';
+import { type AutoscaleMetric, CapacityState } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { lead, PUBLISHED, readyTasks, scaledService } from './leader-fixture.ts';
+
+const LATENCY: AutoscaleMetric = { name: '', kind: { $case: 'latency', value: { targetNs: 2e8 } } };
+const REQUESTS: AutoscaleMetric = {
+  name: '',
+  kind: { $case: 'requests', value: { perReplica: 10 } },
+};
+
+type Options = Readonly<{
+  replicas?: number;
+  isPublished?: boolean;
+  writer?: (writer: Writer) => Writer;
+}>;
+
+function routedService(metric: AutoscaleMetric, { replicas = 1, isPublished }: Options = {}) {
+  return scaledService({
+    replicas,
+    autoscale: { min: 0, metrics: [metric], cooldownToZeroNs: 10e9 },
+    spec: {
+      labels: { 'shoal.http.host': 'shop.example.com' },
+      ...(isPublished && { endpoint: { ports: PUBLISHED.ports } }),
+    },
+    endpoint: { virtualIps: PUBLISHED.virtualIps },
+  });
+}
+
+async function start(t: ExecutionContext, metric: AutoscaleMetric, options: Options = {}) {
+  const service = routedService(metric, options);
+  const tasks = readyTasks(service, options.replicas ?? 1);
+  const proxies = { isReporting: true, requestsPerSecond: 0, concurrent: 0 };
+  const traffic: TrafficReader = {
+    recent: (_id, windowMs) =>
+      proxies.isReporting
+        ? { ...proxies, windowMs, errorsPerSecond: 0, counts: emptyCounts() }
+        : undefined,
+  };
+  const leader = await lead(t, [service], tasks, { ...options, traffic });
+  return {
+    proxies,
+    replicas: () => leader.replicas(service.id),
+    knock: () => leader.knock(service.id),
+    async pass(seconds: number, directRequests = 0) {
+      for (let second = 0; second < seconds; second++) {
+        leader.sample(tasks, { requests: directRequests });
+        await leader.clock.advance(1_000);
+      }
+    },
+    advance: (ms: number) => leader.clock.advance(ms),
+  };
+}
+
+for (const [name, metric, isPublished] of [
+  ['latency', LATENCY, false],
+  ['requests counted per task', REQUESTS, true],
+] as const) {
+  test(`${name}: an open WebSocket or silent proxies prevent scaling to zero`, async (t) => {
+    const { proxies, pass, replicas } = await start(t, metric, { isPublished });
+    proxies.concurrent = 1;
+    await pass(30);
+    t.is(replicas(), 1);
+    Object.assign(proxies, { concurrent: 0, isReporting: false });
+    await pass(30);
+    t.is(replicas(), 1);
+    proxies.isReporting = true;
+    await pass(12);
+    t.is(replicas(), 0);
+  });
+}
+
+test('clients that bypass the proxies prevent scaling to zero', async (t) => {
+  const { pass, replicas } = await start(t, LATENCY, { isPublished: true });
+  await pass(30, 1);
+  t.is(replicas(), 1);
+  await pass(30);
+  t.is(replicas(), 0);
+});
+
+test('agents count requests only if clients can bypass the proxies', (t) => {
+  for (const metric of [LATENCY, REQUESTS]) {
+    t.is(samplingOf(routedService(metric)), undefined);
+    t.like(samplingOf(routedService(metric, { isPublished: true })), { requests: true });
+  }
+});
+
+test('requests come from the proxies if there is no other path to the service', async (t) => {
+  const { proxies, pass, replicas } = await start(t, REQUESTS);
+  proxies.requestsPerSecond = 35;
+  await pass(2);
+  t.is(replicas(), 4);
+});
+
+test('a held request wakes the service, and a request that the proxy answers does not', async (t) => {
+  const { proxies, pass, replicas, knock, advance } = await start(t, LATENCY, { replicas: 0 });
+  Object.assign(proxies, { requestsPerSecond: 5, concurrent: 0.001 });
+  await pass(5);
+  t.is(replicas(), 0);
+  knock();
+  await advance(20);
+  t.is(replicas(), 1);
+});
+
+test('a request that is held while the service is being scaled to zero wakes it in the next round', async (t) => {
+  let knock: () => void = () => undefined;
+  let hasRaced = false;
+  const writer = (inner: Writer): Writer => ({
+    write(actions, signal) {
+      // A change of the count consists of the service and the decision.
+      if (actions.length === 2 && !hasRaced) {
+        hasRaced = true;
+        knock();
+      }
+      return inner.write(actions, signal);
+    },
+  });
+  const started = await start(t, LATENCY, { writer });
+  knock = started.knock;
+  for (let second = 0; second < 15 && !hasRaced; second++) await started.pass(1);
+  t.true(hasRaced);
+  await started.advance(20);
+  t.is(started.replicas(), 1);
+});
+
+test('after the clock steps back, a trial is dropped and the learned limit is kept', (t) => {
+  const state = CapacityState.fromPartial({
+    metric: 'latency',
+    limitRate: 50,
+    trial: { startedAtMs: 9_000 },
+  });
+  t.is(recallState({ metrics: [state] }, 'latency', 2, 9_000), state);
+  t.like(recallState({ metrics: [state] }, 'latency', 2, 1_000), {
+    limitRate: 50,
+    trial: undefined,
+  });
+});

@@ -1,0 +1,44 @@
+import test from 'ava';
+import type { ServiceJson, TaskJson } from '../../../../shared/docker/api/swarm.ts';
+import { monitor, type Observations } from '../../../../shared/project/deploy/monitor.ts';
+import { serviceState } from '../../../../shared/project/deploy/service-state.ts';
+
+/** Rejects a task on each of the nodes in turn. Returns the number of rejections at which the wait fails, and why. */
+function failureAfter(nodeIds: string, Mode: ServiceJson['Spec']['Mode']) {
+  const Spec = { Name: 'web', Mode, TaskTemplate: {} };
+  const ServiceStatus = { RunningTasks: 0, DesiredTasks: 1, CompletedTasks: 0 };
+  const service = { ID: 's', Version: { Index: 1 }, Spec, ServiceStatus };
+  const tasks: TaskJson[] = [];
+  let seen: Observations = new Map();
+  for (const [index, NodeID] of [...nodeIds].entries()) {
+    const atMs = 5_000 * index;
+    const Timestamp = new Date(atMs).toISOString();
+    const Err = 'invalid mount config for type "bind": bind source path does not exist: /srv';
+    tasks.push({
+      ID: `t${index}`,
+      ServiceID: 's',
+      NodeID,
+      ...(Mode.Replicated && { Slot: 1 }),
+      Spec: {},
+      DesiredState: 'shutdown',
+      Status: { State: 'rejected', Timestamp, Message: '', Err },
+    });
+    const found = new Map([['web', serviceState(service, tasks.slice(-5))]]);
+    const { states, observations } = monitor(found, seen, { monotonicMs: atMs, wallMs: atMs });
+    seen = observations;
+    const failure = states.get('web')?.failure;
+    if (failure !== undefined) return { count: index + 1, failure };
+  }
+  return undefined;
+}
+
+const REPLICATED = { Replicated: { Replicas: 1 } };
+
+test('a missing bind source fails a wait once the scheduler has no other node to try', (t) => {
+  const pinned = failureAfter('aaaaaaaa', REPLICATED);
+  t.is(pinned?.count, 6);
+  t.regex(pinned?.failure ?? '', /^a task cannot start: .* exist: \/srv\nCreate the path/);
+  t.is(failureAfter('aaaaabbbbb', REPLICATED), undefined);
+  t.is(failureAfter('aaaaabbbbbab', REPLICATED)?.count, 11);
+  t.is(failureAfter('aaaaaaaa', { Global: {} })?.count, 3);
+});
