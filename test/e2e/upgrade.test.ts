@@ -32,6 +32,7 @@ const RELEASES: readonly Release[] = [
   // The upgraded managers record the database's volume, and this release cannot read that record.
   { commit: '2ad154a9', hasSchedules: true, hasDatabase: true, hasDowngrade: false },
   { commit: '16ae15a1', hasSchedules: true, hasDatabase: true, hasDowngrade: true, hasStack: true },
+  { commit: '7149fa48', hasSchedules: true, hasDatabase: true, hasDowngrade: true, hasStack: true },
 ];
 
 /** Writes a random value to an empty volume, so that a task that starts without its data has another value. */

@@ -8,58 +8,14 @@ import {
 } from '../../../shared/version-gates/support.ts';
 import { FEATURES, VERSION_GATES } from '../../../shared/version-gates/table.ts';
 import { nodeFixture } from '../../support/objects.ts';
-import { B03E9246_FEATURES } from '../../support/released-features.ts';
+import { B03E9246_FEATURES, FEATURES_OF_7149FA48 } from '../../support/released-features.ts';
 
 const MANAGER = { role: NodeRole.MANAGER };
 const CURRENT = { features: [...FEATURES], shoalVersion: '0.2.0' };
 
 test('every name that was ever announced is still announced', (t) => {
-  const later = [
-    's3-options',
-    'volume-backups',
-    'backup-selection',
-    'backup-guards',
-    'drills',
-    'backup-verification',
-    'recovery',
-    'provider-accounts',
-    'extended-specs',
-    'subnet-growth',
-    'paced-sessions',
-    'canary-traffic',
-    'route-certificates',
-    'acme-profiles',
-    'default-routes',
-    'load-forecasts',
-    'http-autoscaling',
-    'http-routes',
-    'route-options',
-    'automatic-update-order',
-    'access-log',
-    'stack-binds',
-    'stack-releases',
-    'stack-sources',
-    'volume-copies',
-    'port-addresses',
-    'container-options',
-    'compose-lifecycle',
-    'pre-start',
-    'one-off-tasks',
-    'cluster-volumes',
-    'alert-sinks',
-    'sink-options',
-    'existing-volumes',
-    'maintenance',
-    'move-images',
-    'problems',
-    'restic-targets',
-    'token-api',
-    'cluster-dashboard',
-    'mesh',
-    'address-ranges',
-  ];
-  const of020 = ['scheduled-jobs', 'event-sinks', 'backup-schedules', 'image-policy'];
-  t.deepEqual([...FEATURES].sort(), [...B03E9246_FEATURES, ...later, ...of020].sort());
+  const unreleased: readonly string[] = [];
+  t.deepEqual([...FEATURES].sort(), [...FEATURES_OF_7149FA48, ...unreleased].sort());
 });
 
 test('supports() accepts commit b03e9246 for the features that it has, and faa161a for none', (t) => {

@@ -15,9 +15,9 @@ test('the manual and scheduled volume backups of every release are fully restore
   const host = await backupHost(t);
   const trees = await randomTrees(host.root);
   const archives = new Map<string, Buffer>();
-  for (const commit of ['b03e9246', '2ad154a9', '16ae15a1'])
+  for (const commit of ['b03e9246', '2ad154a9', '16ae15a1', '7149fa48'])
     archives.set(commit, await readFile(released(`${commit}-volume.tar.gz`)));
-  for (const commit of ['2ad154a9', '16ae15a1']) {
+  for (const commit of ['2ad154a9', '16ae15a1', '7149fa48']) {
     const open = () => createReadStream(released(`${commit}-volume.backup`));
     const { labels, header, archive } = await openVolumeBackup(
       open()[Symbol.asyncIterator](),
