@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { IMAGE, TestCluster, until } from '../../e2e/support/cluster.ts';
 import { machineMounts } from '../../e2e/support/machine-mounts.ts';
-import { testProgram } from '../../support/programs.ts';
+import { TEST_CACHE, testProgram } from '../../support/programs.ts';
 import { cpuSeconds, descendantsOf, median } from '../scale/measure.ts';
 
 const ROUNDS = 15;
@@ -38,7 +38,7 @@ function pidsMatching(pattern: string): number[] {
 }
 
 async function createService(name: string, flags: string, ...command: string[]): Promise<void> {
-  const common = `--network bench --no-healthcheck ${machineMounts(directory)}`;
+  const common = `--network bench --no-healthcheck ${machineMounts(directory, TEST_CACHE)}`;
   await cluster.ok(
     cluster.host(1),
     `service create -d --name ${name} ${common} ${flags}`,
