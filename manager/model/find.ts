@@ -1,4 +1,4 @@
-import { NodeState } from '../../shared/gen/shoal/v1/objects.ts';
+import { isDown } from '../../shared/model/node/down.ts';
 import { taskName } from '../../shared/model/service/task-name.ts';
 import type { ReadView, Tables } from '../store/types.ts';
 import { invalid, notFound } from './errors.ts';
@@ -70,7 +70,7 @@ export function find<K extends Kind>(view: ReadView, kind: K, reference: string)
  */
 function checkOneHost(view: ReadView, hostname: string): void {
   const nodes = view.byKey('node', 'name', hostname);
-  const live = nodes.filter(({ status }) => status?.state !== NodeState.DOWN).length;
+  const live = nodes.filter((node) => !isDown(node)).length;
   if (live < 2) return;
   throw invalid(`node ${hostname} is ambiguous (${live} matches found): use the node ID`);
 }

@@ -4,7 +4,7 @@ import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { jobIterationOf } from '../../shared/model/jobs/jobs.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
-import { isDown } from '../../shared/volumes/health.ts';
+import { isDown } from '../model/nodes/node-state.ts';
 import { type Facts, type Finding, UNCHANGED, UNOBSERVED } from './finding.ts';
 import {
   changedAtMs,

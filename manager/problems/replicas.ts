@@ -8,9 +8,8 @@ import {
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { isWanted, taskStateName } from '../../shared/model/service/task-state.ts';
-import { isDown } from '../../shared/volumes/health.ts';
 import { displayName } from '../model/find.ts';
-import { isDrained, meets } from '../model/nodes/node-state.ts';
+import { isDown, isDrained, meets } from '../model/nodes/node-state.ts';
 import { lossReason } from '../model/volumes/locations/home.ts';
 import {
   isActive,

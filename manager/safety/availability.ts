@@ -16,7 +16,7 @@ import type { Presence } from '../model/loop/presence.ts';
 import { isDown, isDrained, meets } from '../model/nodes/node-state.ts';
 import { replicaTasks, type SlotId, slotIdOf } from '../model/services/replica-tasks.ts';
 import { currentPolicyOf } from '../model/services/service-policy.ts';
-import { hostnameOf, isLost } from '../model/volumes/claims.ts';
+import { hostnameOf } from '../model/volumes/claims.ts';
 import { nameOf, setOfLocation } from '../model/volumes/locations/volume-set.ts';
 import { hasData } from '../model/volumes/task-data.ts';
 import { updateAction } from '../store/tables.ts';
@@ -46,7 +46,7 @@ export function isReady(
     isWanted(desiredState) &&
     status?.state === TaskState.RUNNING &&
     status.healthy &&
-    !isLost(view.get('node', nodeId))
+    !isDown(view.get('node', nodeId))
   );
 }
 

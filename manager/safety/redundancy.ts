@@ -1,7 +1,8 @@
 // Whether the managers' quorum and the replicated volumes survive a restart of a node.
 import type { Node } from '../../shared/gen/shoal/v1/objects.ts';
 import { isTrusted } from '../../shared/replication/record.ts';
-import { hostnameOf, isLost } from '../model/volumes/claims.ts';
+import { isDown } from '../model/nodes/node-state.ts';
+import { hostnameOf } from '../model/volumes/claims.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 import type { ReadView } from '../store/types.ts';
 
@@ -19,7 +20,7 @@ export function quorumHazard(
   const others = voters.filter(({ member }) => member.nodeId !== node.id);
   if (others.length === voters.length || others.length === 0) return undefined;
   const isReachable = ({ active, member }: MemberStatus) =>
-    active && !isLost(view.get('node', member.nodeId));
+    active && !isDown(view.get('node', member.nodeId));
   if (others.filter(isReachable).length > voters.length / 2) return undefined;
   const missing = others.find((other) => !isReachable(other));
   if (missing !== undefined)
@@ -31,7 +32,7 @@ export function volumeHazard(view: ReadView, { id }: Node): string | undefined {
   const exposed = view.byKey('volume', 'copy', id).find(({ replication: record }) => {
     if (!record?.formatted || !record.copies.includes(id)) return false;
     return !record.copies.some(
-      (other) => other !== id && isTrusted(record, other) && !isLost(view.get('node', other)),
+      (other) => other !== id && isTrusted(record, other) && !isDown(view.get('node', other)),
     );
   });
   return exposed && `volume ${exposed.spec?.name} has no current copy on another node`;

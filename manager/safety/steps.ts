@@ -6,8 +6,9 @@ import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { phaseOf, stopsAllTasks } from '../../shared/maintenance/plan.ts';
 import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { isPreStart, preStartSteps } from '../../shared/model/service/pre-start.ts';
+import { isDown } from '../model/nodes/node-state.ts';
 import { replicaTasks } from '../model/services/replica-tasks.ts';
-import { hostnameOf, isLost } from '../model/volumes/claims.ts';
+import { hostnameOf } from '../model/volumes/claims.ts';
 import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady, slotsOfStoppingMoves } from './availability.ts';
@@ -69,7 +70,7 @@ function interruptionOf(view: ReadView, service: Service, user: Service): string
   const tasks = replicaTasks(view, service.id).filter(isActive);
   for (const task of tasks) {
     const node = view.get('node', task.nodeId);
-    if (node === undefined || isLost(node) || node.maintenance?.error) continue;
+    if (node === undefined || isDown(node) || node.maintenance?.error) continue;
     const { maintenance: record } = node;
     const isReturning = record?.kind === 'reboot' && phaseOf(record) === 'verifying';
     // The step can be what repairs its own service.
@@ -78,7 +79,7 @@ function interruptionOf(view: ReadView, service: Service, user: Service): string
   }
   const isArriving = view
     .byKey('location', 'service', nameOf(service))
-    .some(({ isArriving, nodeId }) => isArriving && !isLost(view.get('node', nodeId)));
+    .some(({ isArriving, nodeId }) => isArriving && !isDown(view.get('node', nodeId)));
   const isStarting = service.id !== user.id && tasks.some((task) => !isReady(view, task));
   return isArriving && isStarting ? 'is moving to another node' : undefined;
 }

@@ -13,8 +13,9 @@ import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { isDataPath, isWithin } from '../../shared/model/volume/bind-paths.ts';
 import { groupOfSource, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
 import { expandedName } from '../../shared/model/volume/expanded-name.ts';
+import { isDown } from '../model/nodes/node-state.ts';
 import { isRecreation } from '../model/services/releases.ts';
-import { hostnameOf, isLost } from '../model/volumes/claims.ts';
+import { hostnameOf } from '../model/volumes/claims.ts';
 import { slotCount } from '../model/volumes/locations/slot-volumes.ts';
 import type { ReadView } from '../store/types.ts';
 
@@ -235,7 +236,7 @@ function overlap(data: readonly Data[], others: readonly Data[]): Data | undefin
 }
 
 function isOnLostNode(view: ReadView, { nodeId }: Task): boolean {
-  return nodeId !== '' && isLost(view.get('node', nodeId));
+  return nodeId !== '' && isDown(view.get('node', nodeId));
 }
 
 function lostNodeText(view: ReadView, { nodeId }: Task): string {

@@ -1,10 +1,10 @@
 import {
   type Node,
-  NodeState,
   type Task,
   type TaskSpec,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { isDown } from '../../shared/model/node/down.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import type { TaskCounts, TaskGroup } from './types.ts';
@@ -68,13 +68,13 @@ export class TaskIndex {
 
   /** Adjusts the running counts when a node goes down or returns. `node` is undefined if it was removed. */
   replaceNode(id: string, node: Node | undefined): void {
-    const isDown = node?.status?.state === NodeState.DOWN;
-    if (isDown === this.#downNodes.has(id)) return;
-    if (isDown) this.#downNodes.add(id);
+    const isMarked = node !== undefined && isDown(node);
+    if (isMarked === this.#downNodes.has(id)) return;
+    if (isMarked) this.#downNodes.add(id);
     else this.#downNodes.delete(id);
     for (const task of this.ofNode(id)) {
       const counts = this.#groups.get(task.serviceId)?.counts.get(task.jobIteration);
-      if (counts !== undefined && isRunning(task)) counts.running += isDown ? -1 : 1;
+      if (counts !== undefined && isRunning(task)) counts.running += isMarked ? -1 : 1;
     }
   }
 

@@ -1,12 +1,9 @@
 import type { VolumeHealth } from '../docker/api/volume-overview.ts';
-import { type Node, NodeState, type Volume, type VolumeClaim } from '../gen/shoal/v1/objects.ts';
+import type { Node, Volume, VolumeClaim } from '../gen/shoal/v1/objects.ts';
 import type { Replication } from '../gen/shoal/v1/replication.ts';
+import { isDown } from '../model/node/down.ts';
 
 type NodeLookup = (id: string) => Node | undefined;
-
-export function isDown(node: Node | undefined): boolean {
-  return node === undefined || node.status?.state === NodeState.DOWN;
-}
 
 /** Classifies a cluster volume. Tasks can use a `degraded` volume, but not a `waiting` one. */
 export function volumeHealth(

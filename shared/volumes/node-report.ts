@@ -7,7 +7,7 @@ import { flag, int64, list, maybe, struct, text, textMap, texts } from '../json/
 import { asString, jsonFields, parseJson } from '../json/fields.ts';
 import { joinHostPort } from '../model/network/host-port.ts';
 import { peerAddress } from '../model/network/mesh.ts';
-import { isDown } from './health.ts';
+import { isDown } from '../model/node/down.ts';
 
 /** The route on which a node reports its volumes to managers. */
 export const VOLUME_REPORT_PATH = '/volume-report';

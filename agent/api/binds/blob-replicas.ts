@@ -1,9 +1,10 @@
 import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { type Node, NodeRole, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type Node, NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
 import { SHIPPED_BLOB_LABEL } from '../../../shared/labels/names.ts';
 import type { Log } from '../../../shared/log.ts';
+import { isDown } from '../../../shared/model/node/down.ts';
 import { checkResponse, locationOf } from '../../../shared/volumes/node-report.ts';
 import type { Blobs } from '../../containers/shipped/types.ts';
 import { withDeadline } from '../engine/routes/common.ts';
@@ -137,7 +138,7 @@ export class BlobReplicas {
     read: (reply: Reply) => Promise<void>,
   ): Promise<void> {
     const { blobs, hosts, clock } = this.#deps;
-    if (node.status?.state === NodeState.DOWN) throw new Error('it is down');
+    if (isDown(node)) throw new Error('it is down');
     const body = method === 'POST' ? () => blobs.read(digest) : undefined;
     const call = { caller: SOCKET_CALLER, method, target: `${NODE_PATH}/${digest}`, body };
     await withDeadline(clock, TRANSFER_TIMEOUT_MS, outer, async (signal) =>

@@ -8,9 +8,10 @@ import {
   type SourceStatesJson,
 } from '../../../shared/docker/api/bind-sources.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
 import { isString, recordOf } from '../../../shared/json/shape.ts';
+import { isDown } from '../../../shared/model/node/down.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
 import { blockingNode, supports } from '../../../shared/version-gates/support.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
@@ -72,7 +73,7 @@ async function nodeSources(
   if (node.id === deps.nodeId()) return { ...base, Sources: await deps.probe.states(sources) };
   if (!supports(node.description?.features, 'stack-binds'))
     return { ...base, Problem: 'it runs an older version of Shoal', Outdated: true };
-  if (node.status?.state === NodeState.DOWN) return { ...base, Problem: 'it is down' };
+  if (isDown(node)) return { ...base, Problem: 'it is down' };
   try {
     const states = await withDeadline(deps.clock, NODE_TIMEOUT_MS, call.signal, async (signal) => {
       const relayed = toRelayedCall({ ...call, signal }, '', NODE_SOURCES_PATH, undefined);

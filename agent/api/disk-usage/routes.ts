@@ -12,7 +12,7 @@ import type { LocationStatus } from '../../../shared/gen/shoal/v1/locations.ts';
 import { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
 import { arrayOf, isNumber, isString, objectWith } from '../../../shared/json/shape.ts';
-import { isDown } from '../../../shared/volumes/health.ts';
+import { isDown } from '../../../shared/model/node/down.ts';
 import { bodyOf, checkResponse, locationOf } from '../../../shared/volumes/node-report.ts';
 import { type ClusterVolumeDeps, readNodesWithLocations } from '../engine/cluster-volumes.ts';
 import { checkHostUse, usesHosts } from '../engine/permissions.ts';

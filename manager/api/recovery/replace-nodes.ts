@@ -15,7 +15,8 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { BINDS_LABEL, SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { invalid, precondition } from '../../model/errors.ts';
-import { hostnameOf, isLost } from '../../model/volumes/claims.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
+import { hostnameOf } from '../../model/volumes/claims.ts';
 import { locationActions } from '../../model/volumes/locations/records.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -28,7 +29,7 @@ export function checkReplacements(view: ReadView, pairs: readonly NodeReplacemen
     throw invalid('each lost node needs exactly one replacement');
   for (const { lostId, newId } of pairs) {
     const lost = view.get('node', lostId);
-    if (lost !== undefined && !isLost(lost))
+    if (lost !== undefined && !isDown(lost))
       throw precondition(`node ${hostnameOf(view, lostId)} cannot be replaced: it is not down`);
     if (view.get('node', newId)?.status?.state !== NodeState.READY)
       throw precondition(`node ${hostnameOf(view, newId)} is not ready`);

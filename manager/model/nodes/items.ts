@@ -7,7 +7,6 @@ import type {
 import {
   type Network,
   type Node,
-  NodeState,
   type PortConfig,
   type Service,
   type Task,
@@ -27,7 +26,7 @@ import { taskName } from '../../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { allowedServices } from '../services/allow-from.ts';
 import { holdsConnections } from '../services/scaling.ts';
-import { isJoining } from './node-state.ts';
+import { isDown, isJoining } from './node-state.ts';
 
 /** Length of a short container ID. */
 const SHORT_ID = 12;
@@ -90,7 +89,7 @@ export function needsOf(task: Task): TaskNeeds {
  * does.
  */
 export function takesTraffic(node: Node | undefined): boolean {
-  return node !== undefined && node.status?.state !== NodeState.DOWN;
+  return !isDown(node);
 }
 
 /**

@@ -2,9 +2,7 @@ import { type Node, NodeAvailability, NodeState } from '../../../shared/gen/shoa
 import { isCordoned, phaseOf } from '../../../shared/maintenance/plan.ts';
 import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
 
-export function isDown(node: Node): boolean {
-  return node.status?.state === NodeState.DOWN;
-}
+export { isDown } from '../../../shared/model/node/down.ts';
 
 export function isDrained(node: Node): boolean {
   return node.spec?.availability === NodeAvailability.DRAIN;

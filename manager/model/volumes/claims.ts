@@ -1,15 +1,10 @@
-import {
-  type Node,
-  NodeState,
-  type Task,
-  type Volume,
-  type VolumeClaim,
-} from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Node, Task, Volume, VolumeClaim } from '../../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState, type CsiDriver, type Topology } from '../../../shared/gen/shoal/v1/storage.ts';
 import { CSI_ID_LABEL, CSI_TYPE_LABEL } from '../../../shared/labels/names.ts';
 import { isClusterMount, REPLICATED_DRIVER } from '../../../shared/model/volume/cluster-mounts.ts';
 import type { ReadView } from '../../store/types.ts';
 import { isHeld } from '../nodes/items.ts';
+import { isDown } from '../nodes/node-state.ts';
 
 /** The part of the store that decisions about claims read. */
 export type StorageView = Pick<ReadView, 'get' | 'byKey' | 'tasksOfNode' | 'tasksOfService'>;
@@ -44,11 +39,6 @@ export function isSingleNode(volume: Volume): boolean {
 
 export function sharingOf({ spec }: Volume): string {
   return spec?.access?.sharing || 'none';
-}
-
-/** Reports whether a node is down or was removed, so that it cannot report on its claims. */
-export function isLost(node: Node | undefined): boolean {
-  return node === undefined || node.status?.state === NodeState.DOWN;
 }
 
 export function hostnameOf(view: Pick<StorageView, 'get'>, nodeId: string): string {
@@ -116,12 +106,12 @@ export function claimObstacle(view: StorageView, claim: VolumeClaim): string | u
     case ClaimState.PENDING_PUBLISH:
       return `volume ${name} is being attached to ${host}${because}`;
     case ClaimState.PUBLISHED:
-      if (isLost(view.get('node', claim.nodeId))) {
+      if (isDown(view.get('node', claim.nodeId))) {
         return `volume ${name} is mounted on ${host}, which is down: ${fenceAdvice(view, claim)}`;
       }
       return because === '' ? undefined : `volume ${name} has a problem on ${host}${because}`;
     case ClaimState.PENDING_NODE_UNPUBLISH:
-      if (!isLost(view.get('node', claim.nodeId))) {
+      if (!isDown(view.get('node', claim.nodeId))) {
         return `volume ${name} is still mounted on ${host}${because}`;
       }
       return isUnverified(claim)

@@ -1,4 +1,5 @@
-import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { NodeChange } from './liveness.ts';
 
@@ -22,7 +23,6 @@ export function changedNodes(view: ReadView, changes: readonly NodeChange[]): No
     }
   }
   const withKey = [...candidates.values()].filter(({ description }) => description?.wireguardKey);
-  const isDown = ({ status }: Node) => status?.state === NodeState.DOWN;
   const live = new Set(
     withKey.filter((node) => !isDown(node)).map((node) => node.description?.dataPathAddress),
   );

@@ -5,7 +5,6 @@ import type {
   AgentMessage,
   LogSubscriptionChange,
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
-import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
   AwaitAppliedRequest,
   AwaitAppliedResponse,
@@ -30,6 +29,7 @@ import {
   updateFor,
 } from '../../model/nodes/agent-cluster-info.ts';
 import { MISSED_HEARTBEATS } from '../../model/nodes/heartbeat.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
 import { unknownNode } from '../../model/nodes/unknown-node.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import type { ChangeBatch, WatchableStore } from '../../store/types.ts';
@@ -446,10 +446,6 @@ export class Dispatcher {
   #notifySessionListeners(nodeId: string, isOpen: boolean): void {
     for (const listener of this.#sessionListeners) listener(nodeId, isOpen);
   }
-}
-
-function isDown(node: Node | undefined): boolean {
-  return node === undefined || node.status?.state === NodeState.DOWN;
 }
 
 function leaderless(): ShoalError {

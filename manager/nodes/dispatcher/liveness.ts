@@ -15,6 +15,7 @@ import {
   MISSED_HEARTBEATS,
   type SessionTiming,
 } from '../../model/nodes/heartbeat.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Contact, confirms, heardAt } from './contact.ts';
 import { SeriesReader } from './digest-series.ts';
@@ -416,10 +417,6 @@ function forgetStallsBefore(seen: Seen, heartbeatAtMs: number): void {
 /** Returns the time from which the node's silence is measured. */
 function lastSignMs(seen: Seen): number {
   return Math.max(seen.restartedAtMs, seen.heard?.atMs ?? seen.restartedAtMs);
-}
-
-function isDown(node: Node): boolean {
-  return node.status?.state === NodeState.DOWN;
 }
 
 function heartbeatFailure(node: Node, seen: Seen, rule: DeadlineRule, nowMs: number): NodeChange {

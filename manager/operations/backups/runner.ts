@@ -8,8 +8,7 @@ import { type BackupDeps, backup } from '../../api/control/backups/backup.ts';
 import { isSameTarget } from '../../api/control/backups/backup-schedule.ts';
 import { displayName } from '../../model/find.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
-import { disruptionOf } from '../../model/nodes/node-state.ts';
-import { isLost } from '../../model/volumes/claims.ts';
+import { disruptionOf, isDown } from '../../model/nodes/node-state.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Attempt, nextAttempt } from './attempt.ts';
 import type { OpenBackupStore } from './backup-store.ts';
@@ -78,7 +77,7 @@ async function beginRun(deps: BackupsDeps, signal: AbortSignal): Promise<boolean
 function awaitedNode(view: ReadView): string {
   const node = [...view.all('node')].find(
     (one) =>
-      !isLost(one) &&
+      !isDown(one) &&
       !one.maintenance?.error &&
       (disruptionOf(one) !== undefined || phaseOf(one.maintenance) === 'verifying'),
   );

@@ -24,7 +24,7 @@ import {
   type Unit,
 } from '../../model/loop/loop.ts';
 import { TaskScan } from '../../model/loop/task-scan.ts';
-import { isJoining } from '../../model/nodes/node-state.ts';
+import { isDown, isJoining } from '../../model/nodes/node-state.ts';
 import { isReady as isReadyTask } from '../../safety/availability.ts';
 import { Blockers } from '../../safety/blockers.ts';
 import { isPending } from '../../scheduling/scheduler/mirror.ts';
@@ -283,11 +283,10 @@ class PoolLoop implements LoopBody {
     for (const { nodeId } of pool.hosts) {
       const node = nodeId === '' ? undefined : store.get('node', nodeId);
       if (node === undefined) continue;
-      const isDown = node.status?.state === NodeState.DOWN;
       const tasks = [...store.tasksOfNode(nodeId)].filter(
         // A down node cannot report exits, so treat its tasks as stopped once they have been asked to stop.
         ({ status, desiredState }) =>
-          !isTerminal(status?.state ?? 0) && (!isDown || isWanted(desiredState)),
+          !isTerminal(status?.state ?? 0) && (!isDown(node) || isWanted(desiredState)),
       );
       const keepReason = keepReasons.get(nodeId);
       const moving = tasks.filter(({ serviceId }) => !this.#isEverywhere(serviceId));
@@ -296,7 +295,7 @@ class PoolLoop implements LoopBody {
       nodes.set(nodeId, {
         node,
         isReady: isReady(node),
-        isDown,
+        isDown: isDown(node),
         idleSinceMs,
         tasks: tasks.length,
         servingTasks: moving.filter((task) => isReadyTask(store, task)).length,

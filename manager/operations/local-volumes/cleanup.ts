@@ -3,7 +3,8 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { supports } from '../../../shared/version-gates/support.ts';
-import { hostnameOf, isLost } from '../../model/volumes/claims.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
+import { hostnameOf } from '../../model/volumes/claims.ts';
 import { locationActions, withLeft } from '../../model/volumes/locations/records.ts';
 import { activeTasks, isActive, mounters } from '../../model/volumes/locations/volume-set.ts';
 import { removeAction, updateAction } from '../../store/tables.ts';
@@ -20,7 +21,7 @@ export async function cleanUp(deps: MoverDeps, id: string, signal: AbortSignal):
   for (const cleanup of store.get('location', id)?.cleanups ?? []) {
     const node = store.get('node', cleanup.nodeId);
     const location = store.get('location', id);
-    if (location === undefined || (node !== undefined && isLost(node))) continue;
+    if (location === undefined || (node !== undefined && isDown(node))) continue;
     let verdict: Verdict | undefined;
     if (supports(node?.description?.features, 'volume-copies')) {
       if (cleanup.kind === 'check') verdict = await check(deps, location, cleanup, signal);
@@ -50,7 +51,7 @@ export async function forgetIfRemoved(
   if (move || cleanups.length + left.length > 0 || mounters(store, location).length > 0) return;
   if (nodeId !== '') {
     const node = store.get('node', nodeId);
-    if (isLost(node) || !supports(node?.description?.features, 'volume-copies')) return;
+    if (isDown(node) || !supports(node?.description?.features, 'volume-copies')) return;
     let facts = await copier.inspect(nodeId, volume, signal);
     if (facts.isPresent && facts.isEmpty && isAnonymousVolumeName(volume)) {
       await copier.collect(nodeId, volume, signal);

@@ -3,11 +3,10 @@ import {
   LocationMove,
   MovePhase,
   NodeAvailability,
-  NodeState,
   type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { disruptionOf } from '../../model/nodes/node-state.ts';
-import { hostnameOf, isLost } from '../../model/volumes/claims.ts';
+import { disruptionOf, isDown } from '../../model/nodes/node-state.ts';
+import { hostnameOf } from '../../model/volumes/claims.ts';
 import { leavesForReboot, placedLocations } from '../../model/volumes/locations/home.ts';
 import { needOf, sourceObstacle } from '../../model/volumes/locations/need.ts';
 import { withoutMove } from '../../model/volumes/locations/records.ts';
@@ -44,7 +43,7 @@ export function nextStep(view: LocationView, set: VolumeSet): Step {
       .map(({ nodeId }) => disrupted(nodeId))
       .find(Boolean);
   if (move === undefined) {
-    if (need === undefined || placed.some(({ nodeId }) => isLost(view.get('node', nodeId)))) {
+    if (need === undefined || placed.some(({ nodeId }) => isDown(view.get('node', nodeId)))) {
       return { kind: 'idle' };
     }
     return need === 'capacity' ? { kind: 'consider' } : { kind: 'begin', problem: '' };
@@ -52,8 +51,8 @@ export function nextStep(view: LocationView, set: VolumeSet): Step {
   const isWaiting = move.phase === MovePhase.WAITING;
   if (placed.some(({ nodeId }) => view.get('node', nodeId) === undefined)) return { kind: 'drop' };
   // A move whose source is down stays, so that no task starts without the data in the meantime.
-  const isDown = placed.some(({ nodeId }) => isLost(view.get('node', nodeId)));
-  if (need === undefined && !isDown) return { kind: 'drop' };
+  const isUnreachable = placed.some(({ nodeId }) => isDown(view.get('node', nodeId)));
+  if (need === undefined && !isUnreachable) return { kind: 'drop' };
   if (placed.some((one) => one.move?.id !== move.id || one.move.phase !== move.phase)) {
     return { kind: 'begin', problem: 'the services that share the volume have changed' };
   }
@@ -113,7 +112,7 @@ export function hasData(location: VolumeLocation, facts: VolumeFacts): boolean {
 function destinationObstacle(view: LocationView, { toNodeId }: LocationMove): string | undefined {
   const node = view.get('node', toNodeId);
   const name = hostnameOf(view, toNodeId);
-  if (node === undefined || node.status?.state === NodeState.DOWN) return `${name} is down`;
+  if (node === undefined || isDown(node)) return `${name} is down`;
   const isActive = node.spec?.availability === NodeAvailability.ACTIVE;
   return isActive ? undefined : `${name} accepts no new tasks`;
 }

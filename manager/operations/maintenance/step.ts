@@ -63,7 +63,7 @@ export function step(plan: MaintenancePlan, facts: Facts): Step {
 
 function advance(plan: MaintenancePlan, node: Node, record: NodeMaintenance, facts: Facts) {
   // A node that is restarting keeps its extended deadline. Otherwise a cancellation would replace its tasks.
-  const isRestarting = ['installing', 'rebooting'].includes(record.phase) && !isDown(node);
+  const isRestarting = ['installing', 'rebooting'].includes(record.phase) && !isAway(node);
   if (stateOf(plan) === 'cancelling' && !isRestarting) return enter(record, 'cancelled');
   return stepNode(node, record, facts);
 }
@@ -169,7 +169,7 @@ function blocked(plan: MaintenancePlan, delays: readonly Delay[], facts: Facts):
 /** Spreads the downloads over the nodes that already have the package. */
 function sourcesOf(plan: MaintenancePlan, node: Node, nodes: readonly Node[]): string[] {
   const serving = nodes.filter(
-    (other) => other.id !== node.id && other.description?.imagePort && !isDown(other),
+    (other) => other.id !== node.id && other.description?.imagePort && !isAway(other),
   );
   const holders = serving.filter(
     (other) =>
@@ -209,7 +209,7 @@ function isManager({ managerStatus }: Node): boolean {
   return managerStatus !== undefined;
 }
 
-function isDown({ status }: Node): boolean {
+function isAway({ status }: Node): boolean {
   return status?.state !== NodeState.READY;
 }
 

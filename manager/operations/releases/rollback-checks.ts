@@ -6,8 +6,9 @@ import {
   type ServiceSpec,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
 import { replacesTasks } from '../../model/services/spec-change.ts';
-import { hostnameOf, isLost } from '../../model/volumes/claims.ts';
+import { hostnameOf } from '../../model/volumes/claims.ts';
 import { slotCount, slotVolumes } from '../../model/volumes/locations/slot-volumes.ts';
 import { handoversOf, undeclaredSharing, unreachableWriter } from '../../safety/writers.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -68,7 +69,7 @@ export function usableNodes(view: ReadView, expressions: readonly string[]): Nod
   const constraints = parseConstraints(expressions);
   return [...view.all('node')].filter(
     (node) =>
-      !isLost(node) &&
+      !isDown(node) &&
       node.spec?.availability === NodeAvailability.ACTIVE &&
       meetsConstraints(constraints, node),
   );
@@ -87,7 +88,7 @@ function sourceProblem(
   const record = records.find(({ services }) => services.includes(spec.name)) ?? records[0];
   // The operator has chosen to start without the data.
   if (record?.nodeId === '') return undefined;
-  if (record !== undefined && isLost(view.get('node', record.nodeId))) {
+  if (record !== undefined && isDown(view.get('node', record.nodeId))) {
     const canWait = isUndo && view.byName('service', spec.name) === undefined;
     return canWait
       ? undefined

@@ -18,7 +18,7 @@ import {
   locationOf,
   type NodeGet,
 } from '../../../shared/volumes/node-report.ts';
-import { isLost } from '../../model/volumes/claims.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
 import { sourcesOf } from '../../safety/writers.ts';
 import type { ReadView } from '../../store/types.ts';
 
@@ -55,7 +55,7 @@ export async function lookUpSources(
   const sources = [...new Set(regained)];
   if (sources.length === 0 || getFromNode === undefined) return new Map();
   const nodes = [...store.all('node')].filter(
-    (node) => !isLost(node) && supports(node.description?.features, 'stack-binds'),
+    (node) => !isDown(node) && supports(node.description?.features, 'stack-binds'),
   );
   const limiter = new Limiter(CONCURRENT_NODES);
   const deadline = new AbortController();

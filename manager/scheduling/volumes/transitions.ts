@@ -4,9 +4,9 @@ import { ClaimState } from '../../../shared/gen/shoal/v1/storage.ts';
 import { isCordoned } from '../../../shared/maintenance/plan.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { fenceDelayMs } from '../../../shared/model/volume/lease.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
 import {
   ANY_GENERATION,
-  isLost,
   isReleased,
   isReplicated,
   isUnverified,
@@ -62,7 +62,7 @@ function ofCsi(view: ReadView, volume: Volume, claim: VolumeClaim): Transition |
     const released = advanced({ ...claim, generation }, ClaimState.PENDING_NODE_UNPUBLISH);
     return releaseOf(view, volume, claim, released);
   }
-  if (!isLost(view.get('node', claim.nodeId))) return undefined;
+  if (!isDown(view.get('node', claim.nodeId))) return undefined;
   if (controllersOf(view, volume).some(({ driver }) => fencesByDetach(driver))) {
     return { kind: 'update', claim: { ...detaching, fencedBy: 'detach' } };
   }
@@ -80,10 +80,10 @@ function releaseOf(
 ): Transition | undefined {
   const node = view.get('node', claim.nodeId);
   const users = usersOn(view, volume.id, claim.nodeId);
-  if (users.some(({ desiredState }) => !isLost(node) || isWanted(desiredState))) return undefined;
+  if (users.some(({ desiredState }) => !isDown(node) || isWanted(desiredState))) return undefined;
   const canReturn =
     !isUnverified(claim) &&
-    !isLost(node) &&
+    !isDown(node) &&
     node?.spec?.availability === NodeAvailability.ACTIVE &&
     !isCordoned(node) &&
     (volume.spec?.availability || 'active') === 'active' &&

@@ -1,16 +1,11 @@
 // Finds the published ports on which a host's own program listens. An ingress port redirects the connections to that
 // program, and a host-mode port cannot be bound.
 
-import {
-  type HostListener,
-  type Node,
-  NodeState,
-  type PortConfig,
-  type ServiceSpec,
-} from '../../gen/shoal/v1/objects.ts';
+import type { HostListener, Node, PortConfig, ServiceSpec } from '../../gen/shoal/v1/objects.ts';
 import { usesHostNetwork } from '../network/host-network.ts';
 import { hasHostAddress, hostAddressesOf, isLoopbackAddress } from '../network/port-address.ts';
 import { portKey } from '../network/port-key.ts';
+import { isDown } from '../node/down.ts';
 import { meetsConstraints, parseConstraints } from './constraint.ts';
 
 export const SSH_PORT = 22;
@@ -66,7 +61,7 @@ export function addedConflicts(
 ): PortConflict[] {
   // The listeners can be the service's own tasks, which the change replaces.
   if (usesHostNetwork(before?.task)) return [];
-  const live = nodes.filter(({ status }) => status?.state !== NodeState.DOWN);
+  const live = nodes.filter((node) => !isDown(node));
   return portConflicts(spec, addedPorts(spec, before), live);
 }
 

@@ -94,7 +94,7 @@ const ROWS: readonly Row[] = [
   ['a replica on a silent node counts as ready', BUDGET, 'presence?.isConfirmed(task) === false', 'false', UNAVAILABLE, story('an election delays marking a member as down')],
   ['a replica counts as ready at the first heartbeat of its node', 'manager/nodes/dispatcher/contact.ts', 'nowMs - contact.returnedAtMs >= SETTLE_MS', 'true', UNAVAILABLE, story('a host restarts before it is marked as down, and reports the exit of its member late')],
   ['a permission is not recorded', BUDGET, "this.#isUsed ? [updateAction('service', this.#service)] : []", '[]', UNAVAILABLE, story('a move is decided while the permission of another is in flight')],
-  ['a replica on a node that is down counts as ready', BUDGET, "!isLost(view.get('node', nodeId))", 'true', UNAVAILABLE, story('a move is decided before the task of a lost node is replaced')],
+  ['a replica on a node that is down counts as ready', BUDGET, "!isDown(view.get('node', nodeId))", 'true', UNAVAILABLE, story('a move is decided before the task of a lost node is replaced')],
   ['an update needs no permission', `${ORCHESTRATOR}/update.ts`, 'if (!permit.isGranted) return permit;', '', UNAVAILABLE, story('an update continues after its first task has failed')],
   ['an eviction needs no permission', `${ORCHESTRATOR}/move.ts`, 'if (!isGranted) continue;', '', UNAVAILABLE, story('both nodes of a service with a bind are drained at once')],
   ['a handover needs no permission', `${ORCHESTRATOR}/handover.ts`, 'if (isGranted) draft', 'if (true) draft', UNAVAILABLE, story('a replica crashes while the replacement of another is prepared')],

@@ -19,6 +19,7 @@ import {
   words,
 } from '../../../../shared/json/codec.ts';
 import { meshAddress } from '../../../../shared/model/network/mesh.ts';
+import { isDown } from '../../../../shared/model/node/down.ts';
 import { csiInfoJson } from './cluster-volume.ts';
 import { metaFields } from './meta.ts';
 import { platform, resources } from './task-spec.ts';
@@ -115,7 +116,7 @@ export function nodeJson(node: Node, tls?: ClusterTls) {
  * not wait for such a node, but `docker swarm ca --rotate` waits until every node shows these values.
  */
 function tlsOf(node: Node, { info, rootDigest, issuerDigest }: ClusterTls): TlsInfo {
-  if (node.status?.state === NodeState.DOWN && rootDigest === issuerDigest) return info;
+  if (isDown(node) && rootDigest === issuerDigest) return info;
   const own = node.description?.tls;
   if (own === undefined) return { TrustRoot: '', CertIssuerSubject: '', CertIssuerPublicKey: '' };
   const trustsOnly = own.rootDigests.length === 1 && own.rootDigests[0] === rootDigest;

@@ -1,7 +1,8 @@
 import { type Task, VolumeClaim } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState } from '../../../../shared/gen/shoal/v1/storage.ts';
 import { isHeld } from '../../../model/nodes/items.ts';
-import { claimId, isLost, type StorageView, usesVolume } from '../../../model/volumes/claims.ts';
+import { isDown } from '../../../model/nodes/node-state.ts';
+import { claimId, type StorageView, usesVolume } from '../../../model/volumes/claims.ts';
 import type { ReadView, TableName, Tables } from '../../../store/types.ts';
 
 /**
@@ -22,10 +23,10 @@ export function rehearsedStorage(
   for (const claim of view.all('claim')) {
     const { id, nodeId, volumeId } = claim;
     const isUsed = tasksOfNode(nodeId).some((task) => isHeld(task) && usesVolume(task, volumeId));
-    if (isUsed || isLost(view.get('node', nodeId))) claims.set(id, claim);
+    if (isUsed || isDown(view.get('node', nodeId))) claims.set(id, claim);
   }
   for (const { nodeId, volumes } of tasks.filter(isHeld)) {
-    if (isLost(view.get('node', nodeId))) continue;
+    if (isDown(view.get('node', nodeId))) continue;
     for (const { volumeId } of volumes?.attachments ?? []) {
       const id = claimId(volumeId, nodeId);
       claims.set(

@@ -15,8 +15,9 @@ import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../../shared/ids.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
+import { isDown } from '../../../model/nodes/node-state.ts';
 import { checkFeature } from '../../../model/version-gates.ts';
-import { hostnameOf, isLost } from '../../../model/volumes/claims.ts';
+import { hostnameOf } from '../../../model/volumes/claims.ts';
 import { lossReason, placedLocations } from '../../../model/volumes/locations/home.ts';
 import { needOf, sourceObstacle } from '../../../model/volumes/locations/need.ts';
 import {
@@ -75,11 +76,11 @@ function changesOf(view: ReadView, request: ChangeVolumeLocationRequest, id: str
   const location = chosen(view, request);
   if (action === 'use' || action === 'restored') {
     const node = find(view, 'node', request.node);
-    if (isLost(node)) throw precondition(`node ${hostnameOf(view, node.id)} is down`);
+    if (isDown(node)) throw precondition(`node ${hostnameOf(view, node.id)} is down`);
     const stored = location ?? newLocation(view, { volume, service: '', nodeId: '' });
     const set = setOfLocation(view, stored);
     const isInUse =
-      !isLost(view.get('node', stored.nodeId)) &&
+      !isDown(view.get('node', stored.nodeId)) &&
       activeTasks(set).some(({ nodeId }) => nodeId === stored.nodeId);
     return action === 'restored' && isInUse ? { locations: [] } : used(view, set, stored, node, id);
   }
@@ -87,7 +88,7 @@ function changesOf(view: ReadView, request: ChangeVolumeLocationRequest, id: str
   const set = setOfLocation(view, location);
   switch (action) {
     case 'empty': {
-      if (location.nodeId !== '' && !isLost(view.get('node', location.nodeId))) {
+      if (location.nodeId !== '' && !isDown(view.get('node', location.nodeId))) {
         throw precondition(
           `volume ${volume} is on ${location.nodeName}, which is up: to start empty, stop its tasks and remove the volume there`,
         );
@@ -188,7 +189,7 @@ function requested(
   if (allowDowntime && placed.every(({ move }) => move?.toNodeId === to.id))
     return placed.map((one) => ({ ...one, move: one.move && { ...one.move, allowDowntime } }));
   for (const { volume, nodeId, nodeName, move } of placed) {
-    if (isLost(view.get('node', nodeId))) {
+    if (isDown(view.get('node', nodeId))) {
       throw precondition(`volume ${volume} is on ${nodeName}, which is down`);
     }
     if (move !== undefined && move.toNodeId !== '') {

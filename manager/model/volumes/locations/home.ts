@@ -3,7 +3,6 @@ import {
   MovePhase,
   type Node,
   NodeAvailability,
-  NodeState,
   type Service,
   type Task,
   TaskState,
@@ -14,7 +13,8 @@ import { isCordoned, phaseOf } from '../../../../shared/maintenance/plan.ts';
 import { hasComposeLifecycle } from '../../../../shared/model/service/lifecycle.ts';
 import { usesOfVolume } from '../../../../shared/model/volume/service-volumes.ts';
 import { mountsDerivedVolume, unwrittenOn } from '../../../../shared/model/volume/unwritten.ts';
-import { hostnameOf, isLost } from '../claims.ts';
+import { isDown } from '../../nodes/node-state.ts';
+import { hostnameOf } from '../claims.ts';
 import { restartsInPlace } from '../reboot.ts';
 import {
   activeTasks,
@@ -42,7 +42,7 @@ export function homeOf(view: LocationView, set: VolumeSet): Home {
   const placed = placedLocations(set);
   const reason = heldReason(view, set, placed) ?? lossReason(view, set);
   if (reason !== undefined) return { kind: 'wait', reason };
-  const [first, ...others] = placed.filter(({ nodeId }) => !isLost(view.get('node', nodeId)));
+  const [first, ...others] = placed.filter(({ nodeId }) => !isDown(view.get('node', nodeId)));
   if (first === undefined) return homeOfGroup(view, set);
   const { nodeId, volume, move } = first;
   const here = `volume ${volume} is on ${hostnameOf(view, nodeId)}`;
@@ -121,7 +121,7 @@ export function lossReason(view: LocationView, set: VolumeSet): string | undefin
   const awaited = placedLocations(set).find((location) => {
     const { nodeId, move, isArriving } = location;
     const node = view.get('node', nodeId);
-    if (!isLost(node)) return false;
+    if (!isDown(node)) return false;
     const isExpected =
       move !== undefined || isArriving || node?.spec?.keepVolumes === true || isCordoned(node);
     return !failsOver(view, set, location) || (node !== undefined && isExpected);
@@ -189,7 +189,7 @@ function homeOfGroup(view: LocationView, set: VolumeSet): Home {
   const [other] = activeTasks(set)
     .filter((task) => {
       const node = view.get('node', task.nodeId);
-      const isUsable = node !== undefined && node.status?.state !== NodeState.DOWN;
+      const isUsable = node !== undefined && !isDown(node);
       return isUsable && node.spec?.availability !== NodeAvailability.DRAIN;
     })
     .sort((a, b) => Number(isMember(b)) - Number(isMember(a)) || (a.id < b.id ? -1 : 1));

@@ -1,6 +1,6 @@
 import { TaskState, type VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { supports, unsupportedMessage } from '../../../../shared/version-gates/support.ts';
-import { isLost } from '../claims.ts';
+import { isDown } from '../../nodes/node-state.ts';
 import { isLeaving, leavesForReboot, placedLocations } from './home.ts';
 import { activeTasks, isPinned, type LocationView, type VolumeSet } from './volume-set.ts';
 
@@ -36,7 +36,7 @@ export function sourceObstacle(
 ): string | undefined {
   for (const { nodeId, nodeName } of placed) {
     const node = view.get('node', nodeId);
-    if (node === undefined || isLost(node)) return `${nodeName} is down`;
+    if (node === undefined || isDown(node)) return `${nodeName} is down`;
     if (!supports(node.description?.features, 'volume-copies')) {
       return unsupportedMessage(node, 'volume-copies');
     }

@@ -7,7 +7,8 @@ import {
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { unwrittenOn } from '../../../../shared/model/volume/unwritten.ts';
 import { createAction, requireAction, updateAction } from '../../../store/tables.ts';
-import { hostnameOf, isLost } from '../claims.ts';
+import { isDown } from '../../nodes/node-state.ts';
+import { hostnameOf } from '../claims.ts';
 import { placedLocations } from './home.ts';
 import { slotVolumes } from './slot-volumes.ts';
 import { type LocationView, nameOf, newLocation, type VolumeSet } from './volume-set.ts';
@@ -38,7 +39,7 @@ export function recordAssignment(
   const placed = placedLocations(set);
   const locations = set.locations.map((location): VolumeLocation => {
     if (location.nodeId === nodeId) return location;
-    const isLeft = placed.includes(location) && isLost(view.get('node', location.nodeId));
+    const isLeft = placed.includes(location) && isDown(view.get('node', location.nodeId));
     const start = isLeft ? CopyStart.REUSE : location.start;
     const moved = relocated(view, location, { nodeId, copyId: task.id, start });
     return isLeft ? failedOver(view, moved, location) : moved;

@@ -7,7 +7,8 @@ import type { Random } from '../../../../shared/random.ts';
 import { isTrusted } from '../../../../shared/replication/record.ts';
 import { override } from '../../../../shared/replication/transitions.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
-import { hostnameOf, isLost } from '../../../model/volumes/claims.ts';
+import { isDown } from '../../../model/nodes/node-state.ts';
+import { hostnameOf } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
 import {
   addressOf,
@@ -78,9 +79,9 @@ export function overrideActions(
       `cannot promote the copy of volume ${spec?.name} on ${hostnameOf(view, nodeId)}: ${reason}`,
     );
   if (!record.formatted) throw refuse('the volume has not been created yet');
-  if (isLost(view.get('node', nodeId))) throw refuse('the node is down');
+  if (isDown(view.get('node', nodeId))) throw refuse('the node is down');
   if (isTrusted(record, nodeId)) throw refuse('it is already current');
-  const peer = record.copies.find((id) => isTrusted(record, id) && !isLost(view.get('node', id)));
+  const peer = record.copies.find((id) => isTrusted(record, id) && !isDown(view.get('node', id)));
   if (peer !== undefined) {
     throw refuse(`the current copy on ${hostnameOf(view, peer)} is available`);
   }

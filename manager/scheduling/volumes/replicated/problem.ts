@@ -1,7 +1,8 @@
 import type { Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
 import { holdersOf } from '../../../../shared/replication/record.ts';
-import { hostnameOf, isLost } from '../../../model/volumes/claims.ts';
+import { isDown } from '../../../model/nodes/node-state.ts';
+import { hostnameOf } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 /** Explains why a replicated volume is waiting or degraded. Returns an empty string if it is healthy. */
@@ -21,14 +22,14 @@ export function problemOf(
 }
 
 function deletionProblem(view: ReadView, record: Replication, name: string): string {
-  const lost = holdersOf(record).find((id) => isLost(view.get('node', id)));
+  const lost = holdersOf(record).find((id) => isDown(view.get('node', id)));
   if (lost === undefined) return '';
   return `waiting for ${hostnameOf(view, lost)} to delete its copy: start or remove the node, or run "shoal volume rm --force ${name}" to leave the data there`;
 }
 
 function stateProblem(view: ReadView, record: Replication, name: string): string {
   const host = (id: string) => hostnameOf(view, id);
-  const lost = record.copies.filter((id) => isLost(view.get('node', id)));
+  const lost = record.copies.filter((id) => isDown(view.get('node', id)));
   const [firstLost] = lost;
   if (!record.formatted) {
     if (record.unverified)

@@ -8,7 +8,8 @@ import { type Facts, plan, planDeletion } from '../../../../shared/replication/p
 import { holdersOf, isTrusted, peerOf } from '../../../../shared/replication/record.ts';
 import { advance, resize } from '../../../../shared/replication/transitions.ts';
 import type { Unit } from '../../../model/loop/loop.ts';
-import { claimId, isLost, isReleased } from '../../../model/volumes/claims.ts';
+import { isDown } from '../../../model/nodes/node-state.ts';
+import { claimId, isReleased } from '../../../model/volumes/claims.ts';
 import { removeAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { addressOf, bestNode, hasWireguard } from './placement.ts';
@@ -43,7 +44,7 @@ function factsOf({ view, random, overdue }: Context, volume: Volume, record: Rep
   const needs = { spec: volume.spec ?? VolumeSpec.fromPartial({}), sizeBytes, encrypted };
   return {
     claimant: view.byKey('claim', 'volume', volume.id).find((claim) => !isReleased(claim))?.nodeId,
-    isLost: (id) => isLost(view.get('node', id)),
+    isLost: (id) => isDown(view.get('node', id)),
     isRemoved: (id) => view.get('node', id) === undefined,
     isDue: (id) =>
       overdue.includes(id) || view.get('node', id)?.spec?.availability === NodeAvailability.DRAIN,
@@ -88,7 +89,7 @@ function evictDisklessPrimary(
     return [];
   const canMove =
     isTrusted(record, peer) &&
-    !isLost(view.get('node', peer)) &&
-    !isLost(view.get('node', primary));
+    !isDown(view.get('node', peer)) &&
+    !isDown(view.get('node', primary));
   return canMove ? [removeAction('claim', claim.id, claim.meta?.version)] : [];
 }

@@ -7,7 +7,7 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../../../model/loop/loop.ts';
-import { isLost } from '../../../model/volumes/claims.ts';
+import { isDown } from '../../../model/nodes/node-state.ts';
 import type { ChangeBatch } from '../../../store/types.ts';
 import { reconcile } from './reconcile.ts';
 
@@ -70,6 +70,6 @@ class ReplicationLoop implements LoopBody {
   /** A copy that is only resynchronizing is available, however long that takes. */
   #unavailable({ copies, current, failed, errors }: Replication): string[] {
     const isStuck = (id: string) => failed.includes(id) || (id in errors && !current.includes(id));
-    return copies.filter((id) => isStuck(id) || isLost(this.#deps.store.get('node', id)));
+    return copies.filter((id) => isStuck(id) || isDown(this.#deps.store.get('node', id)));
   }
 }
