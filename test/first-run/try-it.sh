@@ -27,15 +27,18 @@ check_service() {
 }
 # The command serves the dashboard until it is interrupted.
 check_dashboard() {
-  local output pid page
+  local output pid url path page
   output=$(mktemp)
   eval "exec $1" >"$output" &
   pid=$!
   eventually 'the dashboard prints its URL' grep -q 'http://' "$output"
-  page=$(curl -fsSL --max-time 30 --cookie '' "$(grep -om 1 'http://[^ ]*' "$output")") || page=''
+  url=$(grep -om 1 'http://[^ ]*' "$output")
+  # The URL sets a cookie, and redirects with a Refresh header, which curl does not follow.
+  path=$(curl -fsS --max-time 30 --include --cookie-jar "$output.cookies" "$url" | sed -nE 's/^refresh:.*url=([^\r]*).*/\1/Ip') || true
+  page=$(curl -fsS --max-time 30 --cookie "$output.cookies" "${url%%/\?*}$path") || page=''
   kill "$pid"
   wait "$pid" || true
-  rm "$output"
+  rm -f "$output" "$output.cookies"
   [[ ${page,,} == *'<script'* ]] || fail "the dashboard's URL did not return its page"
 }
 
