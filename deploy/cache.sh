@@ -120,6 +120,7 @@ unpack_packages() {
 
 # unpack_runnable DIRECTORY PACKAGE...: extracts packages with their libraries, and links their programs to those libraries.
 # The programs use the C library of this machine, unless it is too old. DIRECTORY must be absolute, and cannot be moved.
+# The programs look for their libraries in $OTHER_LIBRARIES next.
 unpack_runnable() {
   local directory=$1 required libraries file needed search; shift
   required=$(required_packages "$@") || exit 1
@@ -133,7 +134,7 @@ unpack_runnable() {
     (use_machine_sources && unpack_packages "$directory/.patchelf" patchelf) || exit 1
   fi
   # Some packages have private libraries in a subdirectory.
-  search=$(find "$directory/usr/lib" -maxdepth 3 -name 'lib*.so*' -printf '%h\n' | sort -u | paste -sd:)
+  search=$(find "$directory/usr/lib" -maxdepth 3 -name 'lib*.so*' -printf '%h\n' | sort -u | paste -sd:)${OTHER_LIBRARIES:+:$OTHER_LIBRARIES}
   # A library's own search path would disable that of the program.
   while read -r file; do
     [ -z "$(patchelf --print-rpath "$file" 2>/dev/null)" ] || attempt "cannot link $file to its libraries" patchelf --remove-rpath "$file"

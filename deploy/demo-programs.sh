@@ -7,7 +7,17 @@ here=$(dirname "$0")
 . "$here/cache.sh"
 . "$here/capabilities.sh"
 
-fetch() { use_machine_sources; unpack_runnable "$1" "$package"; }
+fetch() {
+  use_machine_sources
+  if [ "$package" = haproxy ]; then fetch_haproxy "$1"; else unpack_runnable "$1" "$package"; fi
+}
+# Also creates the directory that mount-haproxy.sh mounts.
+fetch_haproxy() {
+  OTHER_LIBRARIES=/usr/local/sbin/haproxy-libraries unpack_runnable "$1" haproxy
+  mkdir -p "$1/sbin-layer/haproxy-libraries"
+  cp -al "$1/usr/sbin/haproxy" "$1/sbin-layer"
+  cp -al "$1"/usr/lib/*-linux-gnu/*.so* "$1/sbin-layer/haproxy-libraries"
+}
 works() { PATH=$1/usr/sbin:$1/usr/bin "${probe[@]}"; }
 
 supply() { # supply PACKAGE MACHINE_CHECK PROBE PROGRAM...

@@ -8,11 +8,7 @@ hostname "$name"
 awk '$5 ~ /^\/run\/netns/ {print $5}' /proc/self/mountinfo | sort -ru | xargs -r umount -l 2>/dev/null
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/lock /run/netns
-# shoald looks for HAProxy only in the system's directories, so add the programs that setup.sh has unpacked to one of them.
-. "${0%/*}/program-path.sh"
-if [ -x "$cache/bin/haproxy" ] && [[ $(readlink "$cache/bin/haproxy") == "$cache"/* ]]; then
-  mount -t overlay -o "ro,lowerdir=/usr/local/sbin:$cache/bin" overlay /usr/local/sbin
-fi
+sh "${0%/*}/mount-haproxy.sh"
 resolv_conf=$dir/../site/resolv.conf
 if [ ! -f "$resolv_conf" ] && [ -n "${SHOAL_LOCAL_RESOLVER:-}" ]; then
   resolv_conf=/run/resolv.conf

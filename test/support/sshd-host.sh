@@ -17,10 +17,11 @@ if [ ! -d $own ]; then
   mount -t overlay -o "lowerdir=/etc,upperdir=$own/etc/upper,workdir=$own/etc/work" overlay /etc
   mount -t overlay -o "lowerdir=$layers:/usr,upperdir=$own/usr/upper,workdir=$own/usr/work" overlay /usr
 
-  # The new overlay hides the programs that deploy/host-init.sh has added.
+  # A login has only the system's PATH, and the new overlay hides the HAProxy that deploy/host-init.sh has mounted.
   for program in "${packages%/*}"/bin/*; do
     [ -e "/usr/local/sbin/${program##*/}" ] || cp -P "$program" /usr/local/sbin/
   done
+  sh "$(dirname "$0")/../../deploy/mount-haproxy.sh"
 
   getent group docker >/dev/null || echo 'docker:x:61000:' >>/etc/group
   sed -i -E '/^(root|sshd|member|admin|guest):/d' /etc/passwd /etc/shadow

@@ -32,16 +32,16 @@ function replaceable(t: ExecutionContext, target: string) {
   };
   // The master must execute this script again, so it gets the script's path as its first argument.
   const run = (binary: string) =>
-    binary.startsWith('/usr/')
+    binary === haproxyBinary('2.6')
       ? `exec -a "$0" ${binary} "$@"`
       : `lib=${binary.replace(/haproxy$/, 'lib')}\nexec $lib/ld-linux-*.so.? --argv0 "$0" --library-path $lib $lib/haproxy "$@"`;
   install(run(target));
   return { path, install, run };
 }
 
-/** Returns a program that runs HAProxy 2.6 with the libraries in a directory. It is static, so the linker reports only HAProxy's. */
+/** Returns a program that runs HAProxy 2.6 with the libssl in a directory. It is static, so the linker reports only HAProxy's. */
 function withLibraries(directory: string): string {
-  const script = `export LD_LIBRARY_PATH=${directory}\nexec -a "$0" ${haproxyBinary('2.6')} "$@"`;
+  const script = `export LD_PRELOAD=${directory}/libssl.so.3\nexec -a "$0" ${haproxyBinary('2.6')} "$@"`;
   writeFileSync(`${directory}/haproxy`, `#!${testProgram('busybox')} sh\n${script}\n`, {
     mode: 0o755,
   });

@@ -19,6 +19,10 @@ import { sh } from '../../support/underlay.ts';
 
 const PROGRAM = await sanitized('shoal-proxy');
 const HOST = new URL('../../support/launcher-host.ts', import.meta.url).pathname;
+const MOUNT = new URL('../../../../../deploy/mount-haproxy.sh', import.meta.url).pathname;
+const WITH_HAPROXY = ['unshare', '--mount', 'sh', '-c', 'sh "$0" && exec "$@"', MOUNT];
+const IS_UNPACKED = !testProgram('haproxy').startsWith('/usr/');
+const HAPROXY = IS_UNPACKED ? '/usr/local/sbin/haproxy' : testProgram('haproxy');
 const CONFIG = `global
   maxconn 100
   nbthread 1
@@ -39,7 +43,7 @@ async function createHost(t: ExecutionContext) {
   const directory = join(tmpdir(), name, 'proxy');
   const inHost = (...command: string[]) => sh('nsenter', `--net=/run/netns/${name}-h`, ...command);
   const call = async (...args: string[]) =>
-    JSON.parse(await inHost(process.execPath, HOST, PROGRAM, directory, ...args));
+    JSON.parse(await inHost(...WITH_HAPROXY, process.execPath, HOST, PROGRAM, directory, ...args));
   await mkdir(join(directory, 'config'), { recursive: true });
   for (const suffix of ['h', 'p']) await sh('ip', 'netns', 'add', `${name}-${suffix}`);
   t.teardown(async () => {
@@ -59,7 +63,7 @@ async function createHost(t: ExecutionContext) {
     call,
     start,
     launcher,
-    startHaproxy: () => start(testProgram('haproxy'), '-W', '-f', config),
+    startHaproxy: () => start(HAPROXY, '-W', '-f', config),
     processes: () => descendants([launcher()]),
     get: (address: string) => inHost('curl', '-s', '--noproxy', '*', `http://${address}/`),
     listeners: () => inHost('ss', '-Hltn'),
@@ -121,7 +125,7 @@ test('a missing binary and a port in use are reported', async (t) => {
 
 test('the ports are freed if the proxy rejects its first configuration', async (t) => {
   const host = await createHost(t);
-  await host.start(testProgram('haproxy'), '-f', '/missing.cfg');
+  await host.start(HAPROXY, '-f', '/missing.cfg');
   await until(() => !isAlive(host.launcher()));
   t.is(await host.listeners(), '');
   t.regex(readTextOrEmpty(join(host.directory, 'proxy.log')), /missing\.cfg/);
