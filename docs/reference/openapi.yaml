@@ -8547,6 +8547,24 @@ components:
           required:
             - Replicas
             - SetByHand
+        UpdateStatus:
+          type: object
+          properties:
+            Reason:
+              description: The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none.
+              type: object
+              properties:
+                Code:
+                  description: Such as `exited` or `no-suitable-node`.
+                  type: string
+                Fields:
+                  type: object
+                  properties: {}
+                  additionalProperties: true
+              required:
+                - Code
+                - Fields
+          additionalProperties: true
         PreStartStatus:
           description: Present until all `PreStart` steps have succeeded.
           type: object
@@ -8675,6 +8693,20 @@ components:
         Status:
           type: object
           properties:
+            Reason:
+              description: The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none.
+              type: object
+              properties:
+                Code:
+                  description: Such as `exited` or `no-suitable-node`.
+                  type: string
+                Fields:
+                  type: object
+                  properties: {}
+                  additionalProperties: true
+              required:
+                - Code
+                - Fields
             ClosedPorts:
               description: The ports of HTTP routes that the task does not listen on.
               type: object

@@ -1,3 +1,4 @@
+import type { ReasonJson } from '../../reasons/encoding.ts';
 import type { ClosedPortFields } from './closed-ports.ts';
 import type { DriverJson, StringMap, SwarmObjectJson } from './common.ts';
 import type { PortJson, ResourcesJson, ServiceSpecJson, TaskSpecJson } from './service-spec.ts';
@@ -61,7 +62,7 @@ export type ServiceJson = SwarmObjectJson &
     Spec: ServiceSpecJson;
     PreviousSpec?: ServiceSpecJson;
     Endpoint?: Readonly<{ Ports?: readonly PortJson[] | null }>;
-    UpdateStatus?: Readonly<{ State?: string; Message?: string }>;
+    UpdateStatus?: Readonly<{ State?: string; Message?: string; Reason?: ReasonJson }>;
     /** Set until all `pre_start` steps of the spec have succeeded. */
     PreStartStatus?: Readonly<{ Completed: number; Failed: boolean; TaskID?: string }>;
     /** Run times of a job. `LastExecution` is set if it has run, and `NextExecution` if it has a schedule. */
@@ -93,6 +94,8 @@ export type TaskJson = Readonly<{
     State: string;
     Message?: string;
     Err?: string;
+    /** The code of `Err`, or of `Message` if there is no error. */
+    Reason?: ReasonJson;
     ContainerStatus?: Readonly<{ ContainerID?: string }>;
   }> &
     ClosedPortFields;

@@ -2,6 +2,7 @@
 
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import type { TaskJson } from '../../docker/api/swarm.ts';
+import { taskJsonReason } from '../../reasons/read.ts';
 import { printable } from '../../text/text.ts';
 import { type Cause, taskCause } from './causes.ts';
 
@@ -41,7 +42,7 @@ export function causeOf(task: TaskJson, { TaskTemplate }: ServiceSpecJson): Caus
     };
   }
   const targets = (TaskTemplate.ContainerSpec?.Mounts ?? []).flatMap(({ Target }) => Target || []);
-  return taskCause(printable(Err), State === 'rejected', targets);
+  return taskCause(printable(Err), taskJsonReason(task.Status), State === 'rejected', targets);
 }
 
 /**

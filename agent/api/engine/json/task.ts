@@ -10,6 +10,8 @@ import { words } from '../../../../shared/json/codec.ts';
 import { shownDesiredState, shownSlot } from '../../../../shared/model/jobs/jobs.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
 import { leftDataText } from '../../../../shared/model/volume/left-data.ts';
+import { reasonJson } from '../../../../shared/reasons/encoding.ts';
+import { stopReasonOf, taskReason } from '../../../../shared/reasons/read.ts';
 import { metaFields, rfc3339 } from './meta.ts';
 import { driverStateJson, swarmIpamConfigs, swarmNetworkSpecJson } from './network.ts';
 import { portConfig } from './service.ts';
@@ -71,11 +73,14 @@ function statusJson(task: Task) {
   const container = status?.container;
   const left = task.localVolumes?.uses.find(({ leftOn }) => leftOn !== '');
   const err = status?.err || task.stopReason || (left && leftDataText(left.name, left.leftOn));
+  const reason = err && !status?.err ? stopReasonOf(task) : taskReason(status);
   return {
     Timestamp: rfc3339(status?.atMs ?? 0),
     State: taskState.encode(status?.state ?? TaskState.NEW),
     ...(status?.message && { Message: status.message }),
     ...(err && { Err: err }),
+    // Not in Docker's API.
+    ...(reason && { Reason: reasonJson(reason) }),
     ...(container && {
       ContainerStatus: {
         // A rejected task has a container id, but that container was never created.

@@ -282,7 +282,7 @@ export interface ScaleRecord {
   atMs: number;
   from: number;
   to: number;
-  /** A code from manager/integrations/autoscaler/reasons.ts, such as above-target, within-tolerance or stabilized-down. */
+  /** A code from manager/autoscaler/reasons.ts, such as above-target, within-tolerance or stabilized-down. */
   reason: string;
   /** A human-readable sentence that includes the numbers. */
   message: string;
@@ -405,7 +405,7 @@ export interface ScaleEvent {
 }
 
 /**
- * What the autoscaler has learned about a service (manager/integrations/autoscaler/forecast/README.md). A load is the number of tasks
+ * What the autoscaler has learned about a service (manager/autoscaler/forecast/README.md). A load is the number of tasks
  * that it needs at the target, as a fraction.
  */
 export interface LoadModel {

@@ -211,7 +211,20 @@ export interface TaskStatus {
    * Set while a task without HTTP routes listens on none of the targets of its published ports. Unlike `closed_ports`,
    * it does not affect updates.
    */
-  closedTargets?: ClosedPorts | undefined;
+  closedTargets?:
+    | ClosedPorts
+    | undefined;
+  /** The code of `err`, or of `message` if there is no error. */
+  reason?: StoredReason | undefined;
+}
+
+/** The code of a text in another field. Read it only through shared/reasons, which lists the codes. */
+export interface StoredReason {
+  code: string;
+  /** A JSON object with the fields of the code. */
+  fields: string;
+  /** The hash of the text. If it differs, a writer has changed the text without the code, and the code is ignored. */
+  textHash: string;
 }
 
 export interface ClosedPorts {
@@ -258,6 +271,10 @@ export interface Task {
   /** Why the task was stopped, if the cause is not its service's spec (for example, preemption). */
   stopReason?:
     | string
+    | undefined;
+  /** The code of `stop_reason`. */
+  stopCode?:
+    | StoredReason
     | undefined;
   /** The node that has the slot's local volumes, which is where the previous task ran. */
   volumeNodeId?:
@@ -690,7 +707,11 @@ export interface UpdateStatus {
     | boolean
     | undefined;
   /** The result of the automatic canary analysis, with its figures. */
-  canaryResult?: string | undefined;
+  canaryResult?:
+    | string
+    | undefined;
+  /** The code of `message`. */
+  reason?: StoredReason | undefined;
 }
 
 export interface Service {
@@ -1239,6 +1260,10 @@ export interface LocationMove {
   isInUse: boolean;
   /** Why the move does not advance. Empty if there is no problem. */
   problem: string;
+  /** The code of `problem`. */
+  reason?:
+    | StoredReason
+    | undefined;
   /** The volume's size when the destination was chosen. */
   sizeBytes: number;
   /** Bytes transferred in the current pass. It is updated every few seconds. */
@@ -2154,6 +2179,7 @@ function createBaseTaskStatus(): TaskStatus {
     silent: undefined,
     closedPorts: undefined,
     closedTargets: undefined,
+    reason: undefined,
   };
 }
 
@@ -2188,6 +2214,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     }
     if (message.closedTargets !== undefined) {
       ClosedPorts.encode(message.closedTargets, writer.uint32(82).fork()).join();
+    }
+    if (message.reason !== undefined) {
+      StoredReason.encode(message.reason, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -2285,6 +2314,14 @@ export const TaskStatus: MessageFns<TaskStatus> = {
             message.closedTargets = ClosedPorts.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.reason = StoredReason.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2318,6 +2355,88 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     message.closedTargets = (object.closedTargets !== undefined && object.closedTargets !== null)
       ? ClosedPorts.fromPartial(object.closedTargets)
       : undefined;
+    message.reason = (object.reason !== undefined && object.reason !== null)
+      ? StoredReason.fromPartial(object.reason)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseStoredReason(): StoredReason {
+  return { code: "", fields: "", textHash: "" };
+}
+
+export const StoredReason: MessageFns<StoredReason> = {
+  encode(message: StoredReason, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.code !== "") {
+      writer.uint32(10).string(message.code);
+    }
+    if (message.fields !== "") {
+      writer.uint32(18).string(message.fields);
+    }
+    if (message.textHash !== "") {
+      writer.uint32(26).string(message.textHash);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StoredReason {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStoredReason();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.code = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.fields = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.textHash = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StoredReason>): StoredReason {
+    return StoredReason.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StoredReason>): StoredReason {
+    const message = createBaseStoredReason();
+    message.code = object.code ?? "";
+    message.fields = object.fields ?? "";
+    message.textHash = object.textHash ?? "";
     return message;
   },
 };
@@ -2501,6 +2620,7 @@ function createBaseTask(): Task {
     jobIteration: undefined,
     assignedResources: [],
     stopReason: undefined,
+    stopCode: undefined,
     volumeNodeId: undefined,
     sequence: undefined,
     preStart: undefined,
@@ -2562,6 +2682,9 @@ export const Task: MessageFns<Task> = {
     }
     if (message.stopReason !== undefined) {
       writer.uint32(138).string(message.stopReason);
+    }
+    if (message.stopCode !== undefined) {
+      StoredReason.encode(message.stopCode, writer.uint32(402).fork()).join();
     }
     if (message.volumeNodeId !== undefined) {
       writer.uint32(146).string(message.volumeNodeId);
@@ -2736,6 +2859,14 @@ export const Task: MessageFns<Task> = {
             message.stopReason = reader.string();
             continue;
           }
+          case 50: {
+            if (tag !== 402) {
+              break;
+            }
+
+            message.stopCode = StoredReason.decode(reader, reader.uint32());
+            continue;
+          }
           case 18: {
             if (tag !== 146) {
               break;
@@ -2828,6 +2959,9 @@ export const Task: MessageFns<Task> = {
     message.jobIteration = object.jobIteration ?? undefined;
     message.assignedResources = object.assignedResources?.map((e) => GenericResource.fromPartial(e)) || [];
     message.stopReason = object.stopReason ?? undefined;
+    message.stopCode = (object.stopCode !== undefined && object.stopCode !== null)
+      ? StoredReason.fromPartial(object.stopCode)
+      : undefined;
     message.volumeNodeId = object.volumeNodeId ?? undefined;
     message.sequence = object.sequence ?? undefined;
     message.preStart = (object.preStart !== undefined && object.preStart !== null)
@@ -7515,6 +7649,7 @@ function createBaseUpdateStatus(): UpdateStatus {
     heldBy: undefined,
     promoted: undefined,
     canaryResult: undefined,
+    reason: undefined,
   };
 }
 
@@ -7540,6 +7675,9 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     }
     if (message.canaryResult !== undefined) {
       writer.uint32(58).string(message.canaryResult);
+    }
+    if (message.reason !== undefined) {
+      StoredReason.encode(message.reason, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -7613,6 +7751,14 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
             message.canaryResult = reader.string();
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.reason = StoredReason.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7637,6 +7783,9 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     message.heldBy = object.heldBy ?? undefined;
     message.promoted = object.promoted ?? undefined;
     message.canaryResult = object.canaryResult ?? undefined;
+    message.reason = (object.reason !== undefined && object.reason !== null)
+      ? StoredReason.fromPartial(object.reason)
+      : undefined;
     return message;
   },
 };
@@ -12067,6 +12216,7 @@ function createBaseLocationMove(): LocationMove {
     isRequested: false,
     isInUse: false,
     problem: "",
+    reason: undefined,
     sizeBytes: 0,
     copiedBytes: 0,
     allowDowntime: undefined,
@@ -12092,6 +12242,9 @@ export const LocationMove: MessageFns<LocationMove> = {
     }
     if (message.problem !== "") {
       writer.uint32(50).string(message.problem);
+    }
+    if (message.reason !== undefined) {
+      StoredReason.encode(message.reason, writer.uint32(162).fork()).join();
     }
     if (message.sizeBytes !== 0) {
       writer.uint32(56).int64(message.sizeBytes);
@@ -12166,6 +12319,14 @@ export const LocationMove: MessageFns<LocationMove> = {
             message.problem = reader.string();
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.reason = StoredReason.decode(reader, reader.uint32());
+            continue;
+          }
           case 7: {
             if (tag !== 56) {
               break;
@@ -12213,6 +12374,9 @@ export const LocationMove: MessageFns<LocationMove> = {
     message.isRequested = object.isRequested ?? false;
     message.isInUse = object.isInUse ?? false;
     message.problem = object.problem ?? "";
+    message.reason = (object.reason !== undefined && object.reason !== null)
+      ? StoredReason.fromPartial(object.reason)
+      : undefined;
     message.sizeBytes = object.sizeBytes ?? 0;
     message.copiedBytes = object.copiedBytes ?? 0;
     message.allowDowntime = object.allowDowntime ?? undefined;

@@ -42,7 +42,7 @@ export interface RouteStatus {
   redirectTo?: string | undefined;
 }
 
-/** A host name of a route, with its certificate. See CertificateStatus in manager/model/certificates.ts. */
+/** A host name of a route, with its certificate. See CertificateStatus in manager/model/routes/certificates.ts. */
 export interface RouteHost {
   host: string;
   source: string;

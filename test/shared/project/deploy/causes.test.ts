@@ -1,5 +1,6 @@
 import test from 'ava';
 import { logRemedy, taskCause } from '../../../../shared/project/deploy/causes.ts';
+import { taskJsonReason } from '../../../../shared/reasons/read.ts';
 
 const pinned = (error: string) =>
   `No such image: web@sha256:00 (no cluster node has the image, and the registry pull failed: ${error})`;
@@ -15,20 +16,23 @@ for (const [error, kind] of [
   ['bind source path does not exist: /srv', 'node'],
 ] as const) {
   test(`a rejection is ${kind}: ${error}`, (t) => {
-    t.like(taskCause(error, true), { kind, reason: error });
+    t.like(causeOf(error, true), { kind, reason: error });
   });
 }
 
 const START =
   'failed to create task for container: OCI runtime create failed: runc create failed: unable to start container process';
 
+const causeOf = (Err: string, isRejected: boolean, mountTargets?: string[]) =>
+  taskCause(Err, taskJsonReason({ Err }), isRejected, mountTargets);
+
 test('a missing command is permanent, unless a mount can still provide it', (t) => {
   const error = `${START}: exec: "/app/run": stat /app/run: no such file or directory: unknown`;
-  t.like(taskCause(error, false, ['/data']), {
+  t.like(causeOf(error, false, ['/data']), {
     kind: 'permanent',
     reason: 'the command "/app/run" is not in the image',
   });
-  t.like(taskCause(error, false, ['/app']), { kind: 'crash' });
+  t.like(causeOf(error, false, ['/app']), { kind: 'crash' });
 });
 
 for (const [output, kind] of [
@@ -43,7 +47,7 @@ for (const [output, kind] of [
   ['GET /health: not found', 'crash'],
 ] as const) {
   test(`a failed health check is ${kind}: ${output}`, (t) => {
-    t.is(taskCause(`task: unhealthy container: ${output}`, false).kind, kind);
+    t.is(causeOf(`task: unhealthy container: ${output}`, false).kind, kind);
   });
 }
 

@@ -1,0 +1,177 @@
+// The codes of all reasons, with their fields. Codes and fields are stored, so a released one never changes.
+
+/** The placement rules by which the scheduler counts the nodes that it cannot use. */
+const RULES = [
+  'availability',
+  'disk',
+  'resources',
+  'plugin',
+  'network',
+  'inbound',
+  'version',
+  'constraint',
+  'inventory',
+  'platform',
+  'affinity',
+  'anti-affinity',
+  'host-port',
+  'max-replicas',
+  'volume-mounts',
+  'volume-copy',
+] as const;
+export type PlacementRule = (typeof RULES)[number];
+
+/** The type of a field. `?` marks an optional field, and a list contains the allowed strings. */
+export type FieldType =
+  | `${'string' | 'number' | 'boolean' | 'reason'}${'' | '?'}`
+  | 'reasons'
+  | readonly string[];
+
+export const FIELDS = {
+  /** The error of an outside program, or a text that no decision depends on. */
+  other: { text: 'string' },
+
+  // The statuses that agents report.
+  /** The process has exited with a code other than 0. `error` is set if something else than the process caused that. */
+  exited: { exitCode: 'number', error: 'string?' },
+  'out-of-memory': { exitCode: 'number' },
+  /** The task was stopped because its health check failed. */
+  unhealthy: { output: 'string' },
+  /** The health check fails, but the task keeps running. */
+  initializing: { output: 'string' },
+  restarted: {},
+  'container-lost': {},
+  'host-shutdown': {},
+  /** `error` is the registry's error. It is absent if the registry has answered that it has no such image. */
+  'image-missing': { image: 'string', error: 'string?' },
+  'bind-missing': { text: 'string' },
+  'preparation-slow': { steps: 'string' },
+  'awaits-writer': {},
+  'not-listening': { ports: 'string' },
+  /** The task runs, but `closed_ports` or `closed_targets` of its status is set. */
+  'port-closed': { text: 'string' },
+  /** The task is about to stop, and waits until no node sends connections to it. */
+  'drain-slow': { nodes: 'string' },
+  'data-incomplete': { text: 'string' },
+
+  // The statuses of tasks whose node will not report again.
+  'node-removed': {},
+  'node-expired': {},
+
+  // The statuses of pending tasks.
+  /** `summary` has an entry for each rule that a node failed first. `details` has the most frequent detailed reasons. */
+  'no-suitable-node': { summary: 'reasons', details: 'reasons' },
+  /** The task is bound to one node, as `home` describes, and `cause` keeps it from running there. */
+  'home-unsuitable': { home: 'string', cause: 'reason', move: 'reason?' },
+  'awaits-volumes': { text: 'string' },
+  'held-for-recovery': { hold: 'string?' },
+  'rule-unmet': { rule: RULES, nodes: 'number', subject: 'string?' },
+  'on-nodes': { nodes: 'number', cause: 'reason' },
+
+  // Why one node cannot run a task.
+  'node-unavailable': { state: ['down', 'rebooting', 'drained', 'paused'] },
+  'node-joining': { problem: 'string' },
+  'disk-pressure': { pressure: 'string' },
+  'insufficient-cpu': { cpus: 'number' },
+  'insufficient-memory': { mebibytes: 'number' },
+  'insufficient-generic': { kind: 'string', needed: 'number', free: 'number' },
+  'resource-unavailable': { name: 'string', isInUse: 'boolean' },
+  'plugin-missing': { plugin: 'string' },
+  'inbound-needed': {},
+  'constraint-unmet': { constraint: 'string' },
+  'inventory-missing': { item: 'string' },
+  'platform-unmet': { platforms: 'string' },
+  'affinity-unmet': { service: 'string', where: 'string', isApart: 'boolean' },
+  'port-in-use': { port: 'string' },
+  'max-replicas': { limit: 'number' },
+  'not-in-drill': { obstacle: 'string' },
+  /** `cause` applies to another member of the task's placement group, or to the whole group. */
+  'for-member': { member: 'string', cause: 'reason' },
+
+  // Stop reasons.
+  'volume-moving': { volume: 'string' },
+  'volume-replaced': { volume: 'string' },
+  'volume-lost': {},
+  'group-elsewhere': { node: 'string' },
+  'node-rebooting': {},
+  'node-outward-only': {},
+  'node-down': { node: 'string', mayHaveRun: 'boolean' },
+  'node-overbooked': {},
+  preempted: { by: 'string', priority: 'number', ownPriority: 'number' },
+  rebalanced: { text: 'string' },
+  'step-timeout': { timeout: 'string', error: 'string?' },
+
+  // Update statuses.
+  'update-running': { canaryResult: 'string?' },
+  /** The update or rollback that `progress` describes cannot continue until `obstacle` is gone. */
+  'update-waiting': { progress: 'reason', obstacle: 'reason' },
+  'update-completed': { isRollback: 'boolean', canaryResult: 'string?' },
+  /** The failure action has paused the update. */
+  'update-failed': { isRollback: 'boolean', cause: 'reason' },
+  'update-rolled-back': { cause: 'reason' },
+  'paused-by-request': { isRollback: 'boolean', service: 'string' },
+  'rollback-requested': {},
+  'rollback-resumed': {},
+  'canary-analysis': { period: 'string' },
+  'canary-rolled-back': { canaryResult: 'string' },
+  'awaits-promotion': { service: 'string', progress: 'string' },
+  /** `step` is the title of a `pre_start` step. */
+  'step-active': { step: 'string', isRunning: 'boolean' },
+  'step-waiting': { step: 'string', obstacle: 'string?' },
+  'step-failed': { step: 'string', error: 'string' },
+
+  // Why an update has failed or waits.
+  'task-failed': { taskId: 'string' },
+  'no-progress': { seconds: 'number', task: 'string', error: 'string' },
+  'task-delayed': { task: 'string', cause: 'reason' },
+  'node-disk-pressure': { node: 'string', pressure: 'string' },
+  'stop-refused': { cause: 'reason' },
+
+  // Refusals of the safety rules. `override` completes "to override, ...".
+  'too-few-ready': {
+    service: 'string',
+    ready: 'number',
+    replicas: 'number',
+    minimum: 'number',
+    missing: 'reason?',
+    override: 'string',
+  },
+  'replica-unavailable': { task: 'string', isInDoubt: 'boolean' },
+  'node-in-doubt': { task: 'string', override: 'string' },
+  /** A refusal of the availability rule, as an older manager has worded it. */
+  'availability-rule': { text: 'string' },
+  'step-unfinished': { service: 'string', oneOffTaskId: 'string?' },
+  'service-initializing': { service: 'string' },
+  'service-updating': { service: 'string' },
+
+  // The moves of local volumes.
+  'move-running': { volume: 'string', to: 'string?' },
+  'move-blocked': { volume: 'string', cause: 'reason' },
+} as const satisfies Record<string, Record<string, FieldType>>;
+
+export type Code = keyof typeof FIELDS;
+
+type ValueOf<T> = T extends readonly (infer Word)[]
+  ? Word
+  : T extends 'reasons'
+    ? readonly Reason[]
+    : T extends `reason${string}`
+      ? Reason
+      : T extends `string${string}`
+        ? string
+        : T extends `number${string}`
+          ? number
+          : boolean;
+
+type FieldsOf<F> = {
+  readonly [K in keyof F as F[K] extends `${string}?` ? never : K]: ValueOf<F[K]>;
+} & {
+  readonly [K in keyof F as F[K] extends `${string}?` ? K : never]?: ValueOf<F[K]> | undefined;
+};
+
+export type ReasonOf<C extends Code> = { readonly code: C } & FieldsOf<(typeof FIELDS)[C]>;
+
+/** Why a task, an update or a request is in its state. Decisions read the code and the fields, never the text. */
+export type Reason = { [C in Code]: ReasonOf<C> }[Code];
+
+export const other = (text: string): Reason => ({ code: 'other', text });

@@ -1,0 +1,176 @@
+// Renders reasons. Older nodes and clients match some of these texts, which test/shared/reasons pins.
+import type { Code, PlacementRule, Reason, ReasonOf } from './codes.ts';
+
+const PENDING = 'pending task scheduling';
+const IN_DOUBT = 'has missed a heartbeat, or has only just reached the leader';
+
+const nodesText = (count: number) => (count === 1 ? '1 node' : `${count} nodes`);
+const suffix = (detail: string | undefined) => (detail === undefined ? '' : `: ${detail}`);
+const operation = (isRollback: boolean) => (isRollback ? 'rollback' : 'update');
+const listText = (reasons: readonly Reason[]) => reasons.map(reasonText).join('; ');
+
+/** Swarm's messages, where Swarm has the rule. */
+const RULE_TEXTS: Readonly<Record<PlacementRule, (nodes: string, subject?: string) => string>> = {
+  availability: (nodes) => `${nodes} not available for new tasks`,
+  disk: (nodes) => `disk pressure on ${nodes}`,
+  resources: (nodes, name) => `insufficient resources on ${nodes}${suffix(name)}`,
+  plugin: (nodes) => `missing plugin on ${nodes}`,
+  network: (nodes) => `unsupported network feature on ${nodes}`,
+  inbound: (nodes) => `${nodes} can only connect outward`,
+  version: (nodes, version) => `Shoal is older than ${version} on ${nodes}`,
+  constraint: (nodes) => `scheduling constraints not satisfied on ${nodes}`,
+  inventory: (nodes, item) => `no ${item} on ${nodes}`,
+  platform: (nodes) => `unsupported platform on ${nodes}`,
+  affinity: (nodes, service) => `affinity to ${service} not satisfied on ${nodes}`,
+  'anti-affinity': (nodes, service) => `anti-affinity to ${service} not satisfied on ${nodes}`,
+  'host-port': (nodes) => `host-mode port already in use on ${nodes}`,
+  'max-replicas': () => 'max replicas per node limit exceed',
+  'volume-mounts': (nodes) => `cannot fulfill requested volume mounts on ${nodes}`,
+  'volume-copy': (nodes) => `another copy of a volume on ${nodes}`,
+};
+
+const NODE_STATES = {
+  down: 'not ready',
+  rebooting: 'being rebooted',
+  drained: 'drained',
+  paused: 'paused',
+};
+
+const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
+  other: ({ text }) => text,
+
+  exited: ({ exitCode, error }) => `task: non-zero exit (${exitCode})${suffix(error)}`,
+  'out-of-memory': ({ exitCode }) => `task: non-zero exit (${exitCode}): out of memory`,
+  unhealthy: ({ output }) => `task: unhealthy container: ${output}`,
+  initializing: ({ output }) =>
+    `its health check fails, but it keeps running because it may be initializing its data: ${output || 'no output'}`,
+  restarted: () => 'task: stopped by "docker restart"',
+  'container-lost': () => 'its container was lost, so its result is unknown',
+  'host-shutdown': () => 'the host was shut down',
+  'image-missing': ({ image, error }) =>
+    `No such image: ${image}${error === undefined ? '' : ` (${error})`}`,
+  'bind-missing': ({ text }) => text,
+  'preparation-slow': ({ steps }) => steps,
+  'awaits-writer': () => 'waiting for an earlier task with the same data to exit',
+  'not-listening': ({ ports }) =>
+    `started: waiting for the container to listen on ${ports || 'a port'}`,
+  'port-closed': ({ text }) => text,
+  'drain-slow': ({ nodes }) => `cannot stop yet: ${nodes} may still send connections to this task`,
+  'data-incomplete': ({ text }) => text,
+
+  'node-removed': () => "the task's node was removed from the cluster",
+  'node-expired': () => "the task's node has been down for a day",
+
+  'no-suitable-node': ({ summary }) =>
+    summary.length === 0 ? 'no suitable node' : `no suitable node (${listText(summary)})`,
+  'home-unsuitable': ({ home, cause, move }) =>
+    `no suitable node (${home}: ${reasonText(cause)})${move ? `; ${reasonText(move)}` : ''}`,
+  'awaits-volumes': ({ text }) => text,
+  'held-for-recovery': ({ hold }) =>
+    hold === undefined
+      ? 'held for recovery'
+      : `held for recovery: ${hold} (to continue, run "shoal backup recover")`,
+  'rule-unmet': ({ rule, nodes, subject }) => RULE_TEXTS[rule](nodesText(nodes), subject),
+  'on-nodes': ({ nodes, cause }) => `${nodesText(nodes)}: ${reasonText(cause)}`,
+
+  'node-unavailable': ({ state }) => NODE_STATES[state],
+  'node-joining': ({ problem }) => `still joining: ${problem}`,
+  'disk-pressure': ({ pressure }) => `disk pressure: ${pressure}`,
+  'insufficient-cpu': ({ cpus }) => `insufficient cpu (needs ${cpus})`,
+  'insufficient-memory': ({ mebibytes }) => `insufficient memory (needs ${mebibytes} MiB)`,
+  'insufficient-generic': ({ kind, needed, free }) =>
+    `insufficient ${kind} (needs ${needed}, ${free} free)`,
+  'resource-unavailable': ({ name, isInUse }) =>
+    isInUse ? `${name} is in use` : `no resource ${name}`,
+  'plugin-missing': ({ plugin }) => `plugin ${plugin} is missing`,
+  'inbound-needed': () =>
+    'can only connect outward, but the routing mesh, HTTP routes, overlay networks and CSI controllers need inbound traffic',
+  'constraint-unmet': ({ constraint }) => `constraint ${constraint}`,
+  'inventory-missing': ({ item }) => `no ${item}`,
+  'platform-unmet': ({ platforms }) => `needs platform ${platforms}`,
+  'affinity-unmet': ({ service, where, isApart }) =>
+    isApart ? `tasks of ${service} ${where}` : `no task of ${service} ${where}`,
+  'port-in-use': ({ port }) => `port ${port} in use`,
+  'max-replicas': ({ limit }) => `already runs the maximum of ${limit} replicas per node`,
+  'not-in-drill': ({ obstacle }) => `a drill does not run a task with ${obstacle}`,
+  'for-member': ({ member, cause }) => `${reasonText(cause)} for ${member}`,
+
+  'volume-moving': ({ volume }) => `its volume ${volume} moves to another node`,
+  'volume-replaced': ({ volume }) => `another copy of its volume ${volume} is now in use`,
+  'volume-lost': () => 'its node has lost a cluster volume',
+  'group-elsewhere': ({ node }) => `its group runs on ${node}`,
+  'node-rebooting': () => 'its node reboots',
+  'node-outward-only': () => 'its node can only connect outward',
+  'node-down': ({ node, mayHaveRun }) =>
+    `its node ${node} is down${mayHaveRun ? ', so its result is unknown' : ''}`,
+  'node-overbooked': () => "task reservations exceed the node's capacity",
+  preempted: ({ by, priority, ownPriority }) =>
+    `preempted by ${by}: priority ${priority} is higher than ${ownPriority}`,
+  rebalanced: ({ text }) => text,
+  'step-timeout': ({ timeout, error }) => `timed out after ${timeout}${suffix(error)}`,
+
+  'update-running': ({ canaryResult }) => `update in progress${suffix(canaryResult)}`,
+  'update-waiting': ({ progress, obstacle }) =>
+    `${reasonText(progress)}; waiting for ${reasonText(obstacle)}`,
+  'update-completed': ({ isRollback, canaryResult }) =>
+    `${operation(isRollback)} completed${suffix(canaryResult)}`,
+  'update-failed': ({ isRollback, cause }) =>
+    `${operation(isRollback)} paused due to ${reasonText(cause)}`,
+  'update-rolled-back': ({ cause }) => `update rolled back due to ${reasonText(cause)}`,
+  'paused-by-request': ({ isRollback, service }) =>
+    `${operation(isRollback)} paused by request: use "shoal rollout resume ${service}"`,
+  'rollback-requested': () => 'manually requested rollback',
+  'rollback-resumed': () => 'rollback resumed',
+  'canary-analysis': ({ period }) => `comparing the canary with the old version for ${period}`,
+  'canary-rolled-back': ({ canaryResult }) => `update rolled back: ${canaryResult}`,
+  'awaits-promotion': ({ service, progress }) =>
+    `${progress}: use "shoal rollout promote ${service}" to update the rest, or "shoal rollout abort ${service}"`,
+  'step-active': ({ step, isRunning }) => `${step} is ${isRunning ? 'running' : 'starting'}`,
+  'step-waiting': ({ step, obstacle }) =>
+    obstacle === undefined
+      ? `${step} is waiting for the step of an earlier update`
+      : `${step} is waiting: ${obstacle}`,
+  'step-failed': ({ step, error }) => `${step} failed: ${error}`,
+
+  'task-failed': ({ taskId }) => `failure or early termination of task ${taskId}`,
+  'no-progress': ({ seconds, task, error }) =>
+    `no progress for ${seconds} s: task ${task}: ${error}`,
+  'task-delayed': ({ task, cause }) => `task ${task}: ${reasonText(cause)}`,
+  'node-disk-pressure': ({ node, pressure }) => `node ${node}: disk pressure: ${pressure}`,
+  'stop-refused': ({ cause }) => `more ready replicas: ${reasonText(cause)}`,
+
+  'too-few-ready': ({ service, ready, replicas, minimum, missing, override }) =>
+    `service ${service} would have ${ready} of ${replicas} replicas ready, but needs ${minimum}${missing ? `, and ${reasonText(missing)}` : ''} (to override, ${override})`,
+  'replica-unavailable': ({ task, isInDoubt }) =>
+    isInDoubt ? `the node of ${task} ${IN_DOUBT}` : `${task} is unavailable`,
+  'node-in-doubt': ({ task, override }) =>
+    `the node of task ${task} ${IN_DOUBT} (to override, ${override})`,
+  'availability-rule': ({ text }) => text,
+  'step-unfinished': ({ service, oneOffTaskId }) =>
+    oneOffTaskId === undefined
+      ? `a pre_start step of service ${service} has not finished`
+      : `a one-off task of service ${service} has not finished (to override, run "shoal run --stop ${oneOffTaskId}")`,
+  'service-initializing': ({ service }) =>
+    `service ${service} has not been healthy yet, and may be initializing its data (to override, run "shoal service scale ${service}=0")`,
+  'service-updating': ({ service }) =>
+    `service ${service} is being updated (to override, run "shoal rollout pause ${service}")`,
+
+  'move-running': ({ volume, to = 'another node' }) => `volume ${volume} is being moved to ${to}`,
+  'move-blocked': ({ volume, cause }) => `volume ${volume} cannot move yet: ${reasonText(cause)}`,
+};
+
+/** Returns the text that users see for a reason. */
+export function reasonText(reason: Reason): string {
+  return (TEXTS[reason.code] as (reason: Reason) => string)(reason);
+}
+
+/** Returns the scheduler's detailed reasons for a pending task, if it has any. */
+export function placementDetails(reason: Reason | undefined): string | undefined {
+  const hasDetails = reason?.code === 'no-suitable-node' && reason.details.length > 0;
+  return hasDetails ? listText(reason.details) : undefined;
+}
+
+/** Returns the `message` of a pending task. Its `err` has only Swarm's summary. */
+export function pendingMessage(reason: Reason): string {
+  return `${PENDING}${suffix(placementDetails(reason))}`;
+}
