@@ -557,7 +557,7 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     setBy: 'Shoal',
     format: '`true`',
     description:
-      'Marks a stack service without a restart policy. Unless it has a port or a route, a task that exits with 0 is not restarted.',
+      'Marks a stack service that can [finish](compose.md#life-cycle). Unless it has a port or a route, a task that exits with 0 is not restarted.',
   },
   [names.SINGLE_NODE_LABEL]: {
     topic: 'internal',

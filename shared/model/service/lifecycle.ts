@@ -15,7 +15,7 @@ export function hasComposeLifecycle(labels: Labels = {}): boolean {
   return labels[LIFECYCLE_LABEL] === LIFECYCLE_LABELS[LIFECYCLE_LABEL];
 }
 
-/** Reports whether a service has the label that stands for a Compose file without a restart policy. */
+/** Reports whether a service has the label that stands for a Compose service that has no restart policy and is no server. */
 export function mayFinish(labels: Labels = {}): boolean {
   return labels[MAY_FINISH_LABEL] === LIFECYCLE_LABELS[MAY_FINISH_LABEL];
 }
@@ -27,6 +27,21 @@ export function mayFinish(labels: Labels = {}): boolean {
 export function finishesOnSuccess(labels: Labels = {}, ports: readonly unknown[] = []): boolean {
   if (!mayFinish(labels) || ports.length > 0) return false;
   return !Object.keys(labels).some((label) => label.startsWith(HTTP_PREFIX));
+}
+
+/** Reports whether a spec's health check exists and is not disabled. */
+export function declaresHealthcheck(
+  check: Readonly<{ test?: readonly string[] | undefined }> | undefined,
+): boolean {
+  return check !== undefined && check.test?.[0] !== 'NONE';
+}
+
+/**
+ * Reports whether a stack's service is a server, which has not finished if it exits with 0. `waits` has the conditions
+ * for which other services wait.
+ */
+export function isServer(hasHealthcheck: boolean, waits: readonly string[]): boolean {
+  return !waits.includes('completed') && (hasHealthcheck || waits.includes('healthy'));
 }
 
 /** Returns an error message for each of the labels that has an invalid value. */

@@ -1,6 +1,6 @@
-import type { TaskSpecJson } from '../../docker/api/service-spec.ts';
+import type { ContainerSpecJson, TaskSpecJson } from '../../docker/api/service-spec.ts';
 import { LIFECYCLE_LABEL } from '../../labels/names.ts';
-import { LIFECYCLE_LABELS } from '../../model/service/lifecycle.ts';
+import { declaresHealthcheck, LIFECYCLE_LABELS } from '../../model/service/lifecycle.ts';
 import type { Meaning } from './meaning.ts';
 import { type Entry, invalidValue } from './reader.ts';
 
@@ -11,12 +11,19 @@ type Role = Readonly<{
   isAwaited: boolean;
 }>;
 
-/** Returns the labels of the Compose life cycle. A service without a restart policy is allowed to finish. */
-export function lifecycleLabels(service: Entry, isJob: boolean): Readonly<Record<string, string>> {
+/** Returns the labels of the Compose life cycle. `canFinish` applies only to a service without a restart policy. */
+export function lifecycleLabels(
+  service: Entry,
+  canFinish: boolean,
+): Readonly<Record<string, string>> {
   const hasPolicy = service.at('deploy').at('restart_policy').isGiven || restartOf(service) !== '';
-  return isJob || hasPolicy
+  return !canFinish || hasPolicy
     ? { [LIFECYCLE_LABEL]: LIFECYCLE_LABELS[LIFECYCLE_LABEL] }
     : LIFECYCLE_LABELS;
+}
+
+export function hasHealthcheck({ Healthcheck: check }: ContainerSpecJson = {}): boolean {
+  return declaresHealthcheck(check ? { test: check.Test } : undefined);
 }
 
 /** Reads `deploy.restart_policy`, or else converts `restart`. A service without either key gets no policy. */

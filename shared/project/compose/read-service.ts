@@ -9,6 +9,7 @@ import { withTag } from '../../docker/reference.ts';
 import { messageOf } from '../../errors.ts';
 import { CRON_SCHEDULE_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../../labels/names.ts';
 import { INTERFACE_OPTION } from '../../model/network/endpoint-options.ts';
+import { isServer } from '../../model/service/lifecycle.ts';
 import { capabilities } from './capabilities.ts';
 import { readOptionLabels } from './container-options.ts';
 import { withReservedGpus } from './gpus.ts';
@@ -18,7 +19,7 @@ import { readPrivileges, readSwap } from './privileges.ts';
 import { readMounts } from './read-mounts.ts';
 import { readPorts } from './read-ports.ts';
 import { preStopLabels, readCommand, readEnvironment } from './read-process.ts';
-import { isOneShot, lifecycleLabels, readRestart } from './read-restart.ts';
+import { hasHealthcheck, isOneShot, lifecycleLabels, readRestart } from './read-restart.ts';
 import { Entry, filled, invalidValue, isFilled, PlaceError } from './reader.ts';
 import type { StackContext } from './stack-context.ts';
 import { httpLabels } from './x-http.ts';
@@ -32,7 +33,8 @@ export function readService(name: string, service: Entry, around: StackContext):
   const image = service.at('image');
   if (!image.isGiven) throw invalidValue(image.path, 'an image name');
   const own = ownLabels(service);
-  const isAwaited = around.isAwaited(name);
+  const waits = around.waitsFor(name);
+  const isAwaited = waits.includes('completed');
   const mode = modeOf(service, isAwaited || CRON_SCHEDULE_LABEL in own);
   const isJob = 'ReplicatedJob' in mode || 'GlobalJob' in mode;
   const limits = {
@@ -47,11 +49,13 @@ export function readService(name: string, service: Entry, around: StackContext):
     ...service.at('mem_reservation').as('MemoryBytes', ({ bytes }) => bytes),
     ...withReservedGpus(resources(deploy.at('resources').at('reservations')), service, around),
   };
+  const ContainerSpec = container(service, ofStack, around);
+  const canFinish = !isJob && !isServer(hasHealthcheck(ContainerSpec), waits);
   return {
     Name: stack === '' ? name : `${stack}_${name}`,
     Labels: {
       ...preStopLabels(service, meaning),
-      ...(meaning === 'compose' && stack !== '' && lifecycleLabels(service, isJob)),
+      ...(meaning === 'compose' && stack !== '' && lifecycleLabels(service, canFinish)),
       ...(deploy.at('labels').isGiven && deploy.at('labels').words),
       ...own,
       ...httpLabels(service, {
@@ -63,7 +67,7 @@ export function readService(name: string, service: Entry, around: StackContext):
     },
     Mode: mode,
     TaskTemplate: {
-      ContainerSpec: container(service, ofStack, around),
+      ContainerSpec,
       // In a stack, send `Resources` even if it is empty. Otherwise the next `docker stack deploy` would replace all
       // tasks.
       ...((stack !== '' || [limits, reservations, swap].some(isFilled)) && {

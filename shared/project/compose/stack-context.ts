@@ -13,8 +13,8 @@ export type StackContext = Readonly<{
    * declared.
    */
   nameOf: (kind: 'networks' | 'volumes' | 'secrets' | 'configs', entry: Entry) => string;
-  /** Reports whether another service waits for this one to complete. */
-  isAwaited: (service: string) => boolean;
+  /** Returns the conditions for which other services wait for this one. */
+  waitsFor: (service: string) => readonly string[];
   /** Returns the DNS names of a service besides its key and the aliases under `networks`. */
   extraNames: (service: string) => readonly string[];
   /** Reports whether the file publishes a port, such as `tcp/80`, on several host addresses. */

@@ -214,12 +214,13 @@ function stackContext(
   needs: readonly Need[],
   meaningOf: MeaningOf,
 ): Omit<StackContext, 'meaning'> {
-  const awaited = new Set(needs.filter(({ until }) => until === 'completed').map(({ on }) => on));
+  const awaited = Map.groupBy(needs, ({ on }) => on);
   return {
     stack,
     hasSeveralAddresses: portsWithSeveralAddresses(file.at('services')),
     hasService: (key) => file.at('services').entries.some(([name]) => name === key),
-    isAwaited: (name) => awaited.has(stack === '' ? name : `${stack}_${name}`),
+    waitsFor: (name) =>
+      awaited.get(stack === '' ? name : `${stack}_${name}`)?.map(({ until }) => until) ?? [],
     extraNames: (name) =>
       meaningOf(name) !== 'swarm' ? extraNames(name, file.at('services')) : [],
     nameOf: (kind, entry) => {

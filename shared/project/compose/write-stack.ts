@@ -12,7 +12,12 @@ import type {
 import { formatSingleUnitDuration } from '../../docker/duration.ts';
 import { isSameImageName, withoutDigest, withTag } from '../../docker/reference.ts';
 import { formatExactSize } from '../../docker/size.ts';
-import { STACK_IMAGE_LABEL, STACK_LABEL, STACK_MEANING_LABEL } from '../../labels/names.ts';
+import {
+  MAY_FINISH_LABEL,
+  STACK_IMAGE_LABEL,
+  STACK_LABEL,
+  STACK_MEANING_LABEL,
+} from '../../labels/names.ts';
 import { hostAddressesOf } from '../../model/network/port-address.ts';
 import { mayFinish } from '../../model/service/lifecycle.ts';
 import { groupOfSource } from '../../model/volume/cluster-mounts.ts';
@@ -22,6 +27,7 @@ import { type MeaningOf, withoutLifecycle, writableMeanings } from './meaning.ts
 import { BIND_RECURSIVE, hasTmpfsOptions } from './mount-options.ts';
 import { writePreStart } from './pre-start.ts';
 import { writePrivilegesAndSwap } from './privileges.ts';
+import { hasHealthcheck } from './read-restart.ts';
 import { isTree, type Tree } from './reader.ts';
 import { withoutDefaults } from './without-defaults.ts';
 import { writeClusterVolume } from './x-cluster-spec.ts';
@@ -137,9 +143,13 @@ function deepTree(fields: Tree): Tree {
 function lifecycleTree(...[name, spec, ...others]: Parameters<typeof serviceTree>): Tree {
   const { Labels, Mode, TaskTemplate } = spec;
   const isJob = Mode.ReplicatedJob !== undefined || Mode.GlobalJob !== undefined;
-  const restartsAlways = !isJob && !TaskTemplate.RestartPolicy && !mayFinish(Labels);
+  const isChecked = hasHealthcheck(TaskTemplate.ContainerSpec);
+  const restartsAlways = !isJob && !TaskTemplate.RestartPolicy && !mayFinish(Labels) && !isChecked;
+  const plain = withoutLifecycle(spec);
+  // Version 0.4.0 also gave the label to a service with a health check, which a file has to state explicitly.
+  const kept = isChecked && mayFinish(Labels) && { [MAY_FINISH_LABEL]: 'true' };
   return {
-    ...serviceTree(name, withoutLifecycle(spec), ...others),
+    ...serviceTree(name, { ...plain, Labels: { ...plain.Labels, ...kept } }, ...others),
     ...(restartsAlways && { restart: 'always' }),
   };
 }

@@ -135,3 +135,24 @@ test('only a service without a restart policy is allowed to finish, also after a
     t.is(having('shoal.lifecycle').length, 4);
   }
 });
+
+test('a server is not allowed to finish, also after an export', (t) => {
+  const { services } = stackOf(`services:
+  checked: {image: a, healthcheck: {test: "true"}}
+  tuned: {image: a, healthcheck: {interval: 1s}}
+  disabled: {image: a, healthcheck: {disable: true}}
+  awaited: {image: a}
+  started: {image: a}
+  migration: {image: a, healthcheck: {test: "true"}, deploy: {mode: replicated}}
+  web:
+    image: a
+    depends_on:
+      awaited: {condition: service_healthy}
+      started: {condition: service_started}
+      migration: {condition: service_completed_successfully}`);
+  const exported = stackOf(writeStack(services, 'shop', (id) => id)).services;
+  for (const specs of [services, exported]) {
+    const names = specs.flatMap(({ Name, Labels }) => (Labels?.['shoal.may-finish'] ? Name : []));
+    t.deepEqual(names.sort(), ['shop_disabled', 'shop_migration', 'shop_started', 'shop_web']);
+  }
+});
