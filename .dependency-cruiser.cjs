@@ -37,18 +37,7 @@ const subsystemRules = Object.entries(subsystems).flatMap(([program, names]) => 
     to: { path: `^${program}/`, pathNot: `^${program}/(${names.join('|')})/` },
   },
 ]);
-// The only files that can stop a task. Each of them must use the rules of manager/safety.
-const stoppers =
-  '^manager/(scheduling/orchestrator/draft|scheduling/scheduler/occupancy|api/control/volumes/volume-move)\\.ts$';
 module.exports = {
-  required: [
-    {
-      name: 'stoppers-use-the-safety-rules',
-      severity: 'error',
-      module: { path: stoppers },
-      to: { path: '^manager/safety/' },
-    },
-  ],
   forbidden: [
     {
       name: 'programs-apart',
@@ -122,11 +111,11 @@ module.exports = {
     },
     ...subsystemRules,
     {
-      // test/modules.test.ts rejects code that builds such an action itself.
-      name: 'only-stoppers-stop-tasks',
+      // The store's writer rejects the stop of a running task unless safety/stop.ts has approved it.
+      name: 'only-safety-approves-stops',
       severity: 'error',
-      from: { path: '^manager/', pathNot: stoppers },
-      to: { path: '^manager/store/desired-state\\.ts$' },
+      from: { path: '^manager/', pathNot: '^manager/(safety/stop|store/writer)\\.ts$' },
+      to: { path: '^manager/store/stop-gate\\.ts$' },
     },
     {
       // An operation records a permission, and the orchestrator then stops the tasks.

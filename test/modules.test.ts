@@ -110,11 +110,3 @@ for (const [a, b, isCycle] of [
     );
   });
 }
-
-test('only the store builds the action that stops a task', (t) => {
-  const stops = /desiredState: TaskState\.(COMPLETE|SHUTDOWN|REMOVE)|\$case: 'taskDesiredState'/;
-  const files = [...FILE_IMPORTS.keys()].filter(
-    (file) => file.startsWith('manager/') && stops.test(readFileSync(join(ROOT, file), 'utf8')),
-  );
-  t.deepEqual(files, ['manager/store/desired-state.ts']);
-});

@@ -1,10 +1,21 @@
-// The planned causes for which a ready task stops, and how the availability rule applies to each.
-import { NodeAvailability, type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
+// Every cause for which a running task stops. A planned cause needs a permit from the budget, and an exemption does not.
+import {
+  NodeAvailability,
+  type Service,
+  type Task,
+  TaskState,
+} from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
-import { isOpen } from '../../shared/maintenance/plan.ts';
-import { isDrained, meets } from '../model/nodes/node-state.ts';
+import { isOpen, stopsAllTasks } from '../../shared/maintenance/plan.ts';
+import { isJob } from '../../shared/model/jobs/jobs.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
+import { replicasOf } from '../../shared/model/service/replicas.ts';
+import { isOnNode, isWanted } from '../../shared/model/service/task-state.ts';
+import { isDown, isDrained, meets } from '../model/nodes/node-state.ts';
+import { runnableVersion } from '../model/services/pre-start.ts';
 import { runningReleases } from '../model/services/releases.ts';
-import { hostnameOf } from '../model/volumes/claims.ts';
+import { hostnameOf, losesVolume, type StorageView } from '../model/volumes/claims.ts';
+import { tieOf } from '../model/volumes/locations/home.ts';
 import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
 
@@ -80,6 +91,122 @@ export const CAUSES: Readonly<Record<StopCause, Cause>> = {
       'add --allow-downtime to "shoal cluster reboot" or "shoal cluster maintenance resume"',
   },
 };
+
+export type Exemption =
+  | 'exited'
+  | 'not-started'
+  | 'duplicate'
+  | 'fallback'
+  | 'node-lost'
+  | 'volume-lost'
+  | 'data-elsewhere'
+  | 'reboot-granted'
+  | 'forced-volume-move'
+  | 'scale-down'
+  | 'service-removed'
+  | 'job'
+  | 'step'
+  | 'recovery';
+
+/** The state against which an exemption is checked. `service` and `tasks` include the caller's uncommitted changes. */
+export type StopFacts = Readonly<{
+  view: ReadView;
+  /** The cluster volumes and their claims, if they differ from those of `view`, as in a dry run. */
+  storage?: StorageView | undefined;
+  service: Service | undefined;
+  /** Returns the service's replica tasks, or only those in the slot of `task`. */
+  tasks(task?: Task): readonly Task[];
+}>;
+
+type ExemptionRule = Readonly<{
+  /** Reports whether the exemption covers `task`, which may be running and is one of the `stopping` tasks. */
+  applies(facts: StopFacts, task: Task, stopping: readonly Task[]): boolean;
+  /** If true, the result is the same for all of the tasks, so it is computed only once. */
+  isOfService?: boolean;
+  /** If true, the task can also be deleted before its node has reported its exit. */
+  allowsDeletion?: boolean;
+}>;
+
+/** The stops that the budget does not delay, each with its reason. */
+export const EXEMPTIONS: Readonly<Record<Exemption, ExemptionRule>> = {
+  /** The task has terminated, so the stop interrupts nothing. */
+  exited: { applies: (_, task) => !isOnNode(task) },
+  /** The task's process has not started. */
+  'not-started': { applies: (_, task) => stateOf(task) < TaskState.STARTING },
+  /** The slot keeps another task that has advanced as far. A write with an unknown outcome can create both. */
+  duplicate: {
+    applies: (facts, task, stopping) =>
+      othersInSlot(facts, task, stopping).some(
+        (other) => isOnNode(other) && stateOf(other) >= stateOf(task),
+      ),
+  },
+  /** The task was to replace one on a down node, which has returned and still runs that task. */
+  fallback: {
+    applies: (facts, task, stopping) =>
+      othersInSlot(facts, task, stopping).some(({ id }) => id === task.fallbackFor),
+  },
+  /** The node is down or was removed, so the task already counts as unavailable. */
+  'node-lost': {
+    applies: ({ view }, { nodeId }) => isDown(view.get('node', nodeId)),
+    allowsDeletion: true,
+  },
+  /** A cluster volume was drained by the operator or taken from the node, so the task must not write to it any more. */
+  'volume-lost': {
+    applies: ({ view, storage = view }, task) => losesVolume(storage, task),
+  },
+  /** The local volumes of the task or of its group are on another node, or their move has obtained its permit. */
+  'data-elsewhere': {
+    applies: ({ view, service }, task) =>
+      service !== undefined && tieOf(view, service, task)?.kind === 'leave',
+  },
+  /** The reboot of the node has obtained the permit for all tasks that are still on it. */
+  'reboot-granted': {
+    applies: ({ view }, { nodeId }) => stopsAllTasks(view.get('node', nodeId)),
+  },
+  /** The operator has allowed downtime for a volume that a client copies from the task's node. */
+  'forced-volume-move': {
+    applies: ({ service }, { nodeId }) =>
+      service?.volumeMove?.allowDowntime === true && service.volumeMove.fromNodeId === nodeId,
+  },
+  /** The operator or the autoscaler has lowered the replica count, and that many slots remain. */
+  'scale-down': {
+    isOfService: true,
+    applies: ({ service, tasks }, _, stopping) => {
+      const replicas = replicasOf((service && runnableVersion(service))?.spec);
+      const slots = new Set(
+        tasks().flatMap(({ slot, desiredState }) => (desiredState < TaskState.REMOVE ? slot : [])),
+      );
+      for (const { slot } of stopping) slots.delete(slot);
+      return replicas !== undefined && slots.size >= replicas;
+    },
+  },
+  /** The operator has removed the service. */
+  'service-removed': {
+    applies: ({ view }, { serviceId }) => view.get('service', serviceId) === undefined,
+  },
+  /** A job has no replicas that must stay available. */
+  job: {
+    applies: ({ service }) => isJob(service?.spec),
+  },
+  /** A `pre_start` step or a one-off task is not a replica. */
+  step: { applies: (_, task) => isPreStart(task) },
+  /** The cluster is being restored from a backup, so the stored task describes a node of the lost cluster. */
+  recovery: {
+    applies: ({ service }) => service?.hold !== undefined,
+    allowsDeletion: true,
+  },
+};
+
+function stateOf({ status }: Task): TaskState {
+  return status?.state ?? TaskState.NEW;
+}
+
+/** Returns the tasks of a slot that are still meant to run after `stopping` have stopped. */
+function othersInSlot({ tasks }: StopFacts, task: Task, stopping: readonly Task[]): Task[] {
+  return tasks(task).filter(
+    (other) => isWanted(other.desiredState) && !stopping.some(({ id }) => id === other.id),
+  );
+}
 
 function locationsOf(view: ReadView, { localVolumes, nodeId }: Task) {
   return (localVolumes?.uses ?? [])

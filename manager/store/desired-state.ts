@@ -1,4 +1,4 @@
-// The actions that start and stop tasks. The layer check limits which files can import them.
+// The actions that start and stop tasks. The writer accepts a stop only with an approval from `safety/stop.ts`.
 import { type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { updateAction } from './tables.ts';

@@ -51,6 +51,8 @@ export async function loadEdited(
       const inside = context.parentURL?.endsWith(mark) === true && isCopied(resolved.url);
       // Do not duplicate this module. The simulated disk throws its error class, which `instanceof` must recognize.
       if (resolved.url === `${RAFT}node/ports.ts`) return resolved;
+      // The test's writer must see the approvals of the edited code.
+      if (resolved.url.endsWith('/manager/store/stop-gate.ts')) return resolved;
       return inside ? { ...resolved, url: `${resolved.url}${mark}` } : resolved;
     },
     load(url: string, context: LoadHookContext, next) {

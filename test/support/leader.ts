@@ -85,7 +85,7 @@ export class SimulatedCluster {
     this.behaviour = options.behaviour ?? (() => ({}));
     this.#loop = options.loop;
     this.#orchestrator = options.orchestrator ?? runOrchestrator;
-    this.#faulty = options.faults && new FaultyWriter(fixture.writer, options.faults);
+    this.#faulty = options.faults && new FaultyWriter(fixture.checkedWriter, options.faults);
     const error = (message: string, fields?: LogFields) => {
       this.#errors.push(`${message} ${JSON.stringify(fields)}`);
     };
@@ -135,7 +135,7 @@ export class SimulatedCluster {
   /** Starts the control loops on the existing store, as a new leader does. */
   lead(): void {
     const { store, clock, random } = this.fixture;
-    const writer = this.#faulty ?? this.fixture.writer;
+    const writer = this.#faulty ?? this.fixture.checkedWriter;
     const deps: LeaderDeps = { store, writer, clock, random, log: this.log };
     const stop = new AbortController();
     const ended = Promise.all([

@@ -5,6 +5,7 @@ import type {
   ConsensusStatus,
   StateMachine,
 } from '../../manager/raft/client/consensus.ts';
+import { approveStop } from '../../manager/store/stop-gate.ts';
 import { Store } from '../../manager/store/store.ts';
 import { createAction } from '../../manager/store/tables.ts';
 import type { TableName, Tables } from '../../manager/store/types.ts';
@@ -94,11 +95,23 @@ export class InMemoryConsensus implements Consensus {
 
 export type StoreFixture = Readonly<{
   store: Store;
+  /** Writes any state that a test needs, including the stop of a running task without a cause. */
   writer: StoreWriter;
+  /** The writer of a real manager, for the code under test. */
+  checkedWriter: StoreWriter;
   consensus: InMemoryConsensus;
   clock: ManualClock;
   random: SeededRandom;
 }>;
+
+class SetupWriter extends StoreWriter {
+  override write(actions: readonly StoreAction[], signal?: AbortSignal): Promise<number> {
+    return super.write(
+      actions.map((action) => approveStop({ ...action }, [])),
+      signal,
+    );
+  }
+}
 
 /** Returns a store with a connected writer. Each of `objects` is created up front in its own transaction. */
 export async function storeFixture(
@@ -110,11 +123,17 @@ export async function storeFixture(
   const { historyChanges } = options;
   const store = new Store(historyChanges === undefined ? {} : { historyChanges });
   const consensus = new InMemoryConsensus(store);
-  const writer = new StoreWriter({ consensus, store, clock, random });
+  const writer = new SetupWriter({ consensus, store, clock, random });
+  const checkedWriter = new StoreWriter({
+    consensus,
+    store,
+    clock,
+    random: new SeededRandom(987_654_321),
+  });
   for (const [table, list] of Object.entries(objects) as [TableName, Tables[TableName][]][]) {
     for (const object of list) await writer.write([createAction(table, object)]);
   }
-  return { store, writer, consensus, clock, random };
+  return { store, writer, checkedWriter, consensus, clock, random };
 }
 
 /** Applies one transaction directly to a store, bypassing the writer and consensus. */

@@ -12,6 +12,7 @@ import { progressAfter, runnableVersion, withFailedStep } from '../../model/serv
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { slotVolumes } from '../../model/volumes/locations/slot-volumes.ts';
 import { isActive, locate } from '../../model/volumes/locations/volume-set.ts';
+import { claimExemption } from '../../safety/stop.ts';
 import { Slot } from '../../scheduling/orchestrator/draft.ts';
 import { newTask } from '../../scheduling/orchestrator/tasks.ts';
 import { createAction, removeAction, updateAction } from '../../store/tables.ts';
@@ -41,7 +42,7 @@ export function beginRecovery(
         moves: undefined,
         volumeMove: undefined,
       }),
-      ...restartSlots(view, service, context),
+      ...restartSlots(view, { ...service, hold }, context),
     ]),
   ];
 }
@@ -89,7 +90,11 @@ function restartSlots(view: ReadView, service: Service, context: Context): Store
     const slot = new Slot('', number, '');
     for (const task of tasks) slot.entries.push({ task, stored: task, removed: false });
     const task = newTask(creation, runnable, { slot, desiredState: TaskState.RUNNING });
-    return [...tasks.map(({ id }) => removeAction('task', id)), createAction('task', task)];
+    const approval = claimExemption({ view, service, tasks: () => tasks }, 'recovery', tasks);
+    return [
+      ...tasks.map(({ id }) => approval.approve(removeAction('task', id))),
+      createAction('task', task),
+    ];
   });
 }
 

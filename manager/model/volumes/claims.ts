@@ -130,3 +130,16 @@ function fenceAdvice(view: StorageView, { volumeId, nodeId, leaseMs }: VolumeCla
   if (leaseMs > 0) return "waiting for the lease of the node's watchdog to expire";
   return `bring the node back, or power it off and run "shoal volume detach ${volume?.spec?.name} ${hostnameOf(view, nodeId)}"`;
 }
+
+/** Reports whether a task must stop because one of its cluster volumes is drained, or was taken from its node. */
+export function losesVolume(storage: StorageView | undefined, { volumes, nodeId }: Task): boolean {
+  if (volumes === undefined || storage === undefined) return false;
+  return volumes.attachments.some(({ volumeId }) => {
+    const claim = storage.get('claim', claimId(volumeId, nodeId));
+    if (claim === undefined || isReleased(claim)) return true;
+    const volume = storage.get('volume', volumeId);
+    // A claim from before a restore admits no task, so the tasks that share it would block each other's replacements.
+    if (volume && isUnverified(claim) && sharingOf(volume) !== 'none') return true;
+    return volume?.spec?.availability === 'drain';
+  });
+}

@@ -85,7 +85,7 @@ function runsOf(
         dirty: new DirtyCheck(asOfRun),
         leaving: () => undefined,
       };
-      const draft = new ServiceDraft(service.id, asOfRun, own);
+      const draft = new ServiceDraft(service.id, asOfRun, own, cluster);
       return { index, draft, service: asOfRun, context };
     });
 }

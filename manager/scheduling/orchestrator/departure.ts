@@ -7,6 +7,7 @@ import {
   type Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isDown, isDrained } from '../../model/nodes/node-state.ts';
+import { losesVolume } from '../../model/volumes/claims.ts';
 import { MOVE_TIMEOUT_MS } from '../../model/volumes/move-timeouts.ts';
 import { isReplicatedService, rebootEffect } from '../../model/volumes/reboot.ts';
 import { hasData } from '../../model/volumes/task-data.ts';
@@ -14,7 +15,7 @@ import type { ClusterContext, Departure } from './context.ts';
 import type { DirtyCheck } from './dirty.ts';
 import { breaksConstraints } from './eviction-reason.ts';
 import { leavesUnreachableNode } from './outward-only.ts';
-import { isNeededPlugin, localTie, losesVolume } from './volumes.ts';
+import { isNeededPlugin, localTie } from './volumes.ts';
 
 /** A move for a reboot ends with the maintenance plan, and a move from an unreachable node has no deadline. */
 const NO_DEADLINE = Number.POSITIVE_INFINITY;
@@ -56,7 +57,7 @@ export function leavingCheck(
     if (node === undefined || isDown(node)) return undefined;
     const departure = departureOf(task, node);
     if (departure === undefined || localTie(cluster, service, task) !== undefined) return undefined;
-    return losesVolume(cluster, task) || isNeededPlugin(cluster, service, node.id)
+    return losesVolume(cluster.storage, task) || isNeededPlugin(cluster, service, node.id)
       ? undefined
       : departure;
   };

@@ -3,9 +3,11 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
-import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import { isOnNode, isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import type { Unit } from '../../model/loop/loop.ts';
 import type { StopBudget } from '../../safety/availability.ts';
+import type { Exemption, StopFacts } from '../../safety/causes.ts';
+import { claimExemption, type StopApproval } from '../../safety/stop.ts';
 import { taskDesiredStateAction } from '../../store/desired-state.ts';
 import { createAction, removeAction, taskStatusAction, updateAction } from '../../store/tables.ts';
 
@@ -15,7 +17,12 @@ export type Entry = {
   /** The task in the store, or undefined if this round creates it. */
   readonly stored: Task | undefined;
   removed: boolean;
+  /** The cause of the task's stop or deletion. The store rejects either without one, if the task may be running. */
+  approval?: StopApproval | undefined;
 };
+
+type StoppedState = (typeof TaskState)['COMPLETE' | 'SHUTDOWN' | 'REMOVE'];
+type Stores = Pick<StopFacts, 'view' | 'storage'>;
 
 /** All tasks with one slot number, or all tasks of a global service on one node. */
 export class Slot {
@@ -57,12 +64,6 @@ export function stateOf(task: Task): TaskState {
   return task.status?.state ?? TaskState.NEW;
 }
 
-/** Reports whether the task is assigned and has not terminated, so it may be running on its node. */
-export function isOnNode(task: Task): boolean {
-  const state = stateOf(task);
-  return state >= TaskState.ASSIGNED && !isTerminal(state);
-}
-
 export function isRunning(entry: Entry): boolean {
   return observed(entry) === TaskState.RUNNING;
 }
@@ -80,6 +81,7 @@ export class ServiceDraft {
   readonly serviceId: string;
   service: Service | undefined;
   readonly #storedService: Service | undefined;
+  readonly #cluster: Stores;
   readonly slots = new Map<string, Slot>();
   /** The tasks of `pre_start` steps, which belong to no slot. */
   readonly steps = new Slot('', 0, '');
@@ -89,6 +91,8 @@ export class ServiceDraft {
   hasClients: boolean | undefined;
   /** The service's budget for planned stops. `permit.ts` creates it on demand. */
   budget: StopBudget | undefined;
+  /** Whether the safety rules have limited a stop. Their decision is valid only if the draft has all slots. */
+  dependsOnBudget = false;
   /** The slots whose stops use the budget. They are written in one transaction with the service. */
   readonly permitted = new Set<Slot>();
   /** Why a task that has to move to another node keeps running. */
@@ -96,7 +100,13 @@ export class ServiceDraft {
   /** When to reconcile again even if nothing changes. */
   wakeAtMs: number | undefined;
 
-  constructor(serviceId: string, service: Service | undefined, tasks: Iterable<Task>) {
+  constructor(
+    serviceId: string,
+    service: Service | undefined,
+    tasks: Iterable<Task>,
+    cluster: Stores,
+  ) {
+    this.#cluster = cluster;
     this.serviceId = serviceId;
     this.service = service;
     this.#storedService = service;
@@ -128,11 +138,37 @@ export class ServiceDraft {
     slot.entries.unshift({ task, stored: undefined, removed: false });
   }
 
-  /** Advances a task's desired state. Stopping a task that was never assigned deletes it immediately. */
-  setDesiredState(entry: Entry, desiredState: TaskState): void {
-    if (entry.task.desiredState >= desiredState) return;
-    entry.task = { ...entry.task, desiredState };
-    if (!isWanted(desiredState) && observed(entry) < TaskState.ASSIGNED) entry.removed = true;
+  /** Returns the replica tasks that this draft does not delete, or only those in the slot of `task`. */
+  tasks(task?: Task): Task[] {
+    const slots = task ? [this.slot(task.slot, task.nodeId)] : [...this.slots.values()];
+    return slots.flatMap(({ entries }) => entries.flatMap((one) => (one.removed ? [] : one.task)));
+  }
+
+  start(entry: Entry): void {
+    if (entry.task.desiredState < TaskState.RUNNING)
+      entry.task = { ...entry.task, desiredState: TaskState.RUNNING };
+  }
+
+  /**
+   * Stops tasks with a permit from `permit.ts`, or with an exemption. Throws if the exemption does not apply. A task that
+   * was never assigned is deleted immediately.
+   */
+  stop(
+    entries: readonly Entry[],
+    cause: StopApproval | Exemption,
+    desiredState: StoppedState = TaskState.SHUTDOWN,
+  ): void {
+    const wanted = entries.filter(({ task }) => isWanted(task.desiredState));
+    if (wanted.length > 0) {
+      const tasks = wanted.map(({ task }) => task);
+      const approval = typeof cause === 'string' ? this.#claim(cause, tasks) : cause;
+      for (const entry of wanted) entry.approval = approval;
+    }
+    for (const entry of entries) {
+      if (entry.task.desiredState >= desiredState) continue;
+      entry.task = { ...entry.task, desiredState };
+      if (observed(entry) < TaskState.ASSIGNED) this.remove(entry);
+    }
   }
 
   /** Marks a task as ORPHANED because its node will never report on it again. */
@@ -144,8 +180,17 @@ export class ServiceDraft {
     entry.task = { ...entry.task, status: orphaned };
   }
 
+  /** Deletes a task. Throws if it may still be running on a node that is not lost. */
   remove(entry: Entry): void {
+    const { stored } = entry;
+    entry.approval = stored && isOnNode(stored) ? this.#claim('node-lost', [stored]) : undefined;
     entry.removed = true;
+  }
+
+  #claim(exemption: Exemption, stopping: readonly Task[]): StopApproval {
+    const { view, storage } = this.#cluster;
+    const tasks = (task?: Task) => this.tasks(task);
+    return claimExemption({ view, storage, service: this.service, tasks }, exemption, stopping);
   }
 
   wakeAt(atMs: number): void {
@@ -178,7 +223,13 @@ function isUnchanged({ task, stored, removed }: Entry): boolean {
   return task === stored && !removed;
 }
 
-function actionsOf({ task, stored, removed }: Entry): StoreAction[] {
+function actionsOf(entry: Entry): StoreAction[] {
+  const { approval } = entry;
+  const actions = changesOf(entry);
+  return approval === undefined ? actions : actions.map((action) => approval.approve(action));
+}
+
+function changesOf({ task, stored, removed }: Entry): StoreAction[] {
   if (stored === undefined) return removed ? [] : [createAction('task', task)];
   // Include the version, because the scheduler may be assigning the task concurrently.
   if (removed) return [removeAction('task', task.id, stored.meta?.version ?? 0)];

@@ -5,12 +5,13 @@ import {
   type Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { stopsAllTasks } from '../../../shared/maintenance/plan.ts';
+import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { isDown, isDrained, meets } from '../../model/nodes/node-state.ts';
+import { losesVolume } from '../../model/volumes/claims.ts';
 import { rebootEffect } from '../../model/volumes/reboot.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import type { DirtyCheck } from './dirty.ts';
-import { isOnNode } from './draft.ts';
-import { awaitsFailover, isNeededPlugin, localTie, losesVolume } from './volumes.ts';
+import { awaitsFailover, isNeededPlugin, localTie } from './volumes.ts';
 
 /** The reason why a task cannot stay on its node. */
 export type EvictionReason = 'gone' | 'down' | 'drained' | 'constraint' | 'volume' | 'reboot';
@@ -24,7 +25,7 @@ export function evictionReasonOf(
   if (task.nodeId === '') return undefined;
   const node = nodeOf(context, task);
   if (node === undefined) return 'gone';
-  if (losesVolume(context.cluster, task)) return 'volume';
+  if (losesVolume(context.cluster.storage, task)) return 'volume';
   if (rebootEffect(node, service, task) === 'restart') {
     // The replacement waits for the node, even if the node is marked as down.
     if (!isOnNode(task)) return undefined;

@@ -48,5 +48,5 @@ export function removeFallback(draft: ServiceDraft, slot: Slot, context: Service
   const returnedAtMs = node.meta?.updatedAtMs ?? 0;
   const dueMs = adjustDeadline(context.cluster.adjust, returnedAtMs + REPORT_MS, returnedAtMs);
   if (dueMs > context.nowMs) draft.wakeAt(dueMs);
-  else draft.setDesiredState(pair.fallback, TaskState.REMOVE);
+  else draft.stop([pair.fallback], 'fallback', TaskState.REMOVE);
 }

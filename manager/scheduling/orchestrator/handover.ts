@@ -35,10 +35,10 @@ export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceCont
   // Two new or two old tasks can result from a write with an unknown outcome. Keep the most advanced of each.
   const best = furthest(clean);
   const bestDirty = furthest(wanted.filter((entry) => !clean.includes(entry)));
-  for (const entry of wanted) {
-    if (entry === best || entry === bestDirty) continue;
-    draft.setDesiredState(entry, TaskState.SHUTDOWN);
-  }
+  draft.stop(
+    wanted.filter((entry) => entry !== best && entry !== bestDirty),
+    'duplicate',
+  );
   if (best === undefined || bestDirty === undefined) return;
   const dueMs = handoverAtMs(draft, slot, bestDirty, best, context);
   if (dueMs === undefined) return;
@@ -47,8 +47,8 @@ export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceCont
     return;
   }
   const cause = context.leaving(bestDirty.task)?.cause;
-  const { isGranted, refusal } = permitStop(draft, slot, [bestDirty], cause ?? 'update', context);
-  if (isGranted) draft.setDesiredState(bestDirty, TaskState.SHUTDOWN);
+  const { approval, refusal } = permitStop(draft, slot, [bestDirty], cause ?? 'update', context);
+  if (approval !== undefined) draft.stop([bestDirty], approval);
   else if (cause !== undefined) draft.moveProblem = refusal ?? draft.moveProblem;
 }
 

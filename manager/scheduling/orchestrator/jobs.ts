@@ -51,10 +51,10 @@ export function retire(draft: ServiceDraft, slot: Slot, iteration: number | unde
   for (const entry of slot.entries) {
     const isPast = entry.task.jobIteration !== iteration;
     const state = observed(entry);
-    if (isPast && !isTerminal(state)) draft.setDesiredState(entry, TaskState.REMOVE);
+    if (isPast && !isTerminal(state)) draft.stop([entry], 'job', TaskState.REMOVE);
     if (!isWanted(entry.task.desiredState)) continue;
-    if (state === TaskState.COMPLETE) draft.setDesiredState(entry, TaskState.COMPLETE);
-    else if (isPast) draft.setDesiredState(entry, TaskState.SHUTDOWN);
+    if (state === TaskState.COMPLETE) draft.stop([entry], 'exited', TaskState.COMPLETE);
+    else if (isPast) draft.stop([entry], 'exited');
   }
 }
 
@@ -66,7 +66,7 @@ function freeSlots(
 ): Slot[] {
   let freeSlots = maxConcurrent;
   for (const slot of draft.slots.values()) {
-    if (slot.number > totalCompletions) removeAll(draft, slot);
+    if (slot.number > totalCompletions) removeAll(draft, [slot], 'job');
     else if (slot.wanted.length > 0) freeSlots -= 1;
   }
   const free: Slot[] = [];
@@ -100,7 +100,6 @@ function ofIteration(slot: Slot, iteration: number): Entry[] {
 function dropSpares(draft: ServiceDraft, slot: Slot): void {
   for (const entry of slot.wanted) {
     const state = observed(entry);
-    if (state < TaskState.STARTING || isTerminal(state))
-      draft.setDesiredState(entry, TaskState.SHUTDOWN);
+    if (state < TaskState.STARTING || isTerminal(state)) draft.stop([entry], 'not-started');
   }
 }

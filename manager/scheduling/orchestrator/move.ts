@@ -19,7 +19,7 @@ import {
 import { startsFirst } from './order.ts';
 import { UNREACHABLE_REASON } from './outward-only.ts';
 import { budgetOf, permitStop, RECHECK_RULES_MS } from './permit.ts';
-import { moveAway, newReplacement } from './restart.ts';
+import { newReplacement, stopAndReplace } from './restart.ts';
 import { createdAtMs } from './tasks.ts';
 import { canOverlap } from './volumes.ts';
 
@@ -77,11 +77,11 @@ export function moveTasks(draft: ServiceDraft, service: Service, context: Servic
         }
       }
     }
-    const { isGranted, refusal } = permitStop(draft, slot, old, cause, context);
+    const { approval, refusal } = permitStop(draft, slot, old, cause, context);
     draft.moveProblem = refusal ?? draft.moveProblem;
-    if (!isGranted) continue;
+    if (approval === undefined) continue;
     busy += 1;
-    for (const entry of old) moveAway(draft, service, slot, entry, 'drained', context);
+    for (const entry of old) stopAndReplace(draft, service, slot, entry, approval, context);
   }
 }
 

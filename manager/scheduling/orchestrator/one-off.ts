@@ -28,7 +28,7 @@ function supervise(draft: ServiceDraft, entry: Entry, context: ServiceContext): 
   const { task } = entry;
   const expiryMs = expiryMsOf(task, context.cluster);
   if (service === undefined || expiryMs <= context.nowMs) {
-    draft.setDesiredState(entry, TaskState.REMOVE);
+    draft.stop([entry], 'step', TaskState.REMOVE);
     return;
   }
   draft.wakeAt(expiryMs);
@@ -38,7 +38,7 @@ function supervise(draft: ServiceDraft, entry: Entry, context: ServiceContext): 
     if (stopReason === undefined) return;
     entry.task = { ...task, stopReason };
   }
-  draft.setDesiredState(entry, TaskState.SHUTDOWN);
+  draft.stop([entry], 'step');
 }
 
 /** A new leader restarts the lease, because the client could not renew it without a leader. */

@@ -1,7 +1,7 @@
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { toleratesOverlap, type UpdateOrder } from '../../../shared/model/http/update-order.ts';
-import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { isOnNode, isWanted } from '../../../shared/model/service/task-state.ts';
 import { meets, takesNewTasks } from '../../model/nodes/node-state.ts';
 import {
   listensOnNoRoute,
@@ -10,14 +10,7 @@ import {
 } from '../../model/routes/route-readiness.ts';
 import { currentPolicyOf } from '../../model/services/service-policy.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
-import {
-  type Entry,
-  isOnNode,
-  isRunning,
-  observed,
-  type ServiceDraft,
-  type Slot,
-} from './draft.ts';
+import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { mayStillRun } from './partition.ts';
 import { permitStop } from './permit.ts';
 import { hasCapacity } from './volumes.ts';
@@ -105,8 +98,8 @@ export function stopBlockingTasks(
     );
     if (!hasCapacity(node, staying, spec)) continue;
     const slot = draft.slot(entry.task.slot, entry.task.nodeId);
-    if (permitStop(draft, slot, [entry], 'update', context).isGranted)
-      draft.setDesiredState(entry, TaskState.SHUTDOWN);
+    const { approval } = permitStop(draft, slot, [entry], 'update', context);
+    if (approval !== undefined) draft.stop([entry], approval);
   }
 }
 

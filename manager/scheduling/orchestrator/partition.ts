@@ -1,9 +1,9 @@
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { maxStopMs } from '../../../shared/model/http/stop-time.ts';
 import { partitionPolicyOf } from '../../../shared/model/service/partition.ts';
+import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
-import { isOnNode } from './draft.ts';
 
 /** Margin for a node to stop a task beyond the service's configured delays, and for clock drift. */
 const STOP_MARGIN_MS = 15_000;

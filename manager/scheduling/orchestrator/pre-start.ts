@@ -17,6 +17,7 @@ import { isTerminal, isWanted } from '../../../shared/model/service/task-state.t
 import { displayName } from '../../model/find.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { progressAfter, stepTitle, withFailedStep } from '../../model/services/pre-start.ts';
+import { losesVolume } from '../../model/volumes/claims.ts';
 import { stepObstacle } from '../../safety/steps.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, Slot, stateOf } from './draft.ts';
@@ -25,7 +26,7 @@ import { RECHECK_RULES_MS } from './permit.ts';
 import { exitedOnItsOwn } from './restart.ts';
 import { isOccupied } from './scale.ts';
 import { createdAtMs, newTask, type TaskCreationContext } from './tasks.ts';
-import { localTie, losesVolume } from './volumes.ts';
+import { localTie } from './volumes.ts';
 
 /**
  * Runs the outstanding `pre_start` steps of a service, one at a time. A step's task is created in the same transaction
@@ -39,7 +40,7 @@ export function stepPreStart(draft: ServiceDraft, context: ServiceContext): void
     const isCurrent = entry.task.id === progress?.taskId;
     // A step of a superseded update can finish once it has started, because stopping a migration can do harm.
     const isCancelled = !isCurrent && entry.task.desiredState < TaskState.RUNNING;
-    if (isCancelled || exitedOnItsOwn(entry.task)) draft.setDesiredState(entry, TaskState.SHUTDOWN);
+    if (isCancelled || exitedOnItsOwn(entry.task)) draft.stop([entry], 'step');
     else supervise(draft, service, entry, context);
   }
   if (progress === undefined || progress.failed) return;
@@ -66,7 +67,7 @@ function supervise(
     return;
   }
   entry.task = { ...task, stopReason };
-  draft.setDesiredState(entry, TaskState.SHUTDOWN);
+  draft.stop([entry], 'step');
 }
 
 /** Returns why the task of a step cannot continue on its node, if it cannot. */
@@ -83,7 +84,7 @@ export function lossReason(
     const mayHaveRun = task.desiredState === TaskState.RUNNING;
     return `its node ${displayName('node', node)} is down${mayHaveRun ? ', so its result is unknown' : ''}`;
   }
-  if (losesVolume(context.cluster, task)) return 'its node has lost a cluster volume';
+  if (losesVolume(context.cluster.storage, task)) return 'its node has lost a cluster volume';
   const tie = localTie(context.cluster, service, task);
   return tie?.kind === 'leave' ? tie.reason : undefined;
 }
@@ -159,7 +160,7 @@ function followStep(
       observed(entry) === TaskState.READY && entry.task.desiredState < TaskState.RUNNING;
     const obstacle = isDue ? stepObstacle(context.cluster.view, service) : undefined;
     if (obstacle !== undefined) draft.wakeAt(context.nowMs + RECHECK_RULES_MS);
-    else if (isDue) draft.setDesiredState(entry, TaskState.RUNNING);
+    else if (isDue) draft.start(entry);
     const activity = obstacle === undefined ? activityOf(entry.task) : `is waiting: ${obstacle}`;
     report(draft, service, `${stepTitle(service)} ${activity}`);
   }

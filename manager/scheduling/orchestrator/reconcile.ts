@@ -38,7 +38,7 @@ export function reconcileService(
   if (service !== undefined && cron !== undefined) {
     return reconcileCron(service, cron, tasks, cluster);
   }
-  const draft = new ServiceDraft(serviceId, service, tasks);
+  const draft = new ServiceDraft(serviceId, service, tasks, cluster);
   const mode = service?.spec?.mode?.$case ?? 'replicated';
   const context = contextOf(service ?? emptyService, cluster);
   for (const slot of [...draft.slots.values(), draft.steps]) orphanLost(draft, slot, context);
@@ -49,7 +49,7 @@ export function reconcileService(
     recordMayFinish(draft, service);
   }
   if (service === undefined) {
-    for (const slot of [...draft.slots.values(), draft.steps]) removeAll(draft, slot);
+    removeAll(draft, [...draft.slots.values(), draft.steps], 'service-removed');
   } else if (mode === 'replicated') {
     for (const slot of draft.slots.values()) {
       superviseSlot(draft, service, slot, context);
@@ -92,18 +92,20 @@ export function slotReconciler(
     if ((typeof id === 'number') !== (mode === 'replicated')) return undefined;
     const isReplica = typeof id === 'number' && steady.replicas[id] === 1;
     if (isReplica && isHealthyReplica(service, tasks, context)) return NOTHING_TO_DO;
-    const draft = new ServiceDraft(service.id, service, tasks);
+    const draft = new ServiceDraft(service.id, service, tasks, cluster);
     const slot = typeof id === 'number' ? draft.slot(id, '') : draft.slot(0, id);
     orphanLost(draft, slot, context);
     if (mode === 'replicated') {
       superviseSlot(draft, service, slot, context);
       replacePreempted(draft, service, slot, context);
       if (isOccupied(slot) !== isReplica) return undefined;
-      if (!isReplica) removeAll(draft, slot);
+      if (!isReplica) removeAll(draft, [slot], 'scale-down');
     } else if (mode === 'global') {
       scaleGlobal(draft, service, withOnlyNode(context, slot.nodeId));
       superviseSlot(draft, service, slot, context);
     }
+    // The budget counts the tasks of all slots.
+    if (draft.dependsOnBudget) return undefined;
     if (mode === 'globalJob') {
       if (slot.wanted.length > 1) return undefined;
       stepJob(draft, service, withOnlyNode(context, slot.nodeId));

@@ -3,12 +3,15 @@ import { isTerminal, isWanted } from '../../../shared/model/service/task-state.t
 import { isUnderAnalysis } from '../../model/services/canary.ts';
 import { type RestartPolicy, restartPolicyOf } from '../../model/services/service-policy.ts';
 import { rebootEffect } from '../../model/volumes/reboot.ts';
+import type { Exemption } from '../../safety/causes.ts';
+import type { StopApproval } from '../../safety/stop.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, isServing, observed, type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { type EvictionReason, evictionReasonOf } from './eviction-reason.ts';
 import { fallbackOf, isKept, removeFallback } from './fallback.ts';
 import { awaitsHandover } from './order.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
+import { evictionCause } from './permit.ts';
 import { type NewTask, newTask, startDueMs } from './tasks.ts';
 import { localTie } from './volumes.ts';
 
@@ -82,7 +85,7 @@ function restartExited(
   // The replacement of a task that has to move is always retried, so that it keeps its restart delay.
   const isAwaited = slot.wanted.some((other) => isServing(other) && context.leaving(other.task));
   if (hasReplacement(service, slot, entry, context) || !(isAwaited || shouldRestart(task, slot))) {
-    draft.setDesiredState(entry, TaskState.SHUTDOWN);
+    draft.stop([entry], 'exited');
     return;
   }
   // The task failed before its start time, for example while pulling its image. Wait for that time, or such tasks would
@@ -93,10 +96,11 @@ function restartExited(
     return;
   }
   const delayMs = restartDelayMs(task, restartPolicyOf(task), nowMs);
+  draft.stop([entry], 'exited');
   replace(draft, service, slot, entry, delayMs > 0 ? nowMs + delayMs : 0, context);
 }
 
-export function moveAway(
+function moveAway(
   draft: ServiceDraft,
   service: Service,
   slot: Slot,
@@ -118,21 +122,38 @@ export function moveAway(
   const tie = evictionReason === 'volume' ? localTie(cluster, service, task) : undefined;
   if (tie?.kind === 'leave') entry.task = { ...task, stopReason: tie.reason };
   if (evictionReason === 'reboot') entry.task = { ...task, stopReason: 'its node reboots' };
-  // A job must complete, so its restart policy applies only to failed tasks and not to tasks that lost their node.
-  const isNeverRestarted =
-    restartPolicyOf(task).condition === 'none' && task.jobIteration === undefined;
-  if (evictionReason === 'down' && !isNeverRestarted && isKept(service, slot, entry, context)) {
+  if (
+    evictionReason === 'down' &&
+    !isNeverRestarted(task) &&
+    isKept(service, slot, entry, context)
+  ) {
     if (fallbackOf(slot) !== undefined) return;
     const next = newReplacement(cluster, service, task, { slot, desiredState: TaskState.READY });
     draft.create(slot, { ...next, fallbackFor: task.id });
     return;
   }
-  if (hasReplacement(service, slot, entry, context) || isNeverRestarted) {
-    draft.setDesiredState(entry, TaskState.SHUTDOWN);
-    return;
-  }
-  const dueMs = startDueMs(task, context.cluster);
-  replace(draft, service, slot, entry, dueMs > nowMs ? dueMs : 0, context);
+  const cause = evictionCause(draft, slot, [entry], evictionReason, context);
+  if (cause !== undefined) stopAndReplace(draft, service, slot, entry, cause, context);
+}
+
+/** Stops a task that leaves its node, and creates its replacement unless the slot has one or needs none. */
+export function stopAndReplace(
+  draft: ServiceDraft,
+  service: Service,
+  slot: Slot,
+  entry: Entry,
+  cause: StopApproval | Exemption,
+  context: ServiceContext,
+): void {
+  draft.stop([entry], cause);
+  if (hasReplacement(service, slot, entry, context) || isNeverRestarted(entry.task)) return;
+  const dueMs = startDueMs(entry.task, context.cluster);
+  replace(draft, service, slot, entry, dueMs > context.nowMs ? dueMs : 0, context);
+}
+
+/** A job must complete, so its restart policy applies only to failed tasks and not to tasks that lost their node. */
+function isNeverRestarted(task: Task): boolean {
+  return restartPolicyOf(task).condition === 'none' && task.jobIteration === undefined;
 }
 
 function replace(
@@ -144,7 +165,6 @@ function replace(
   context: ServiceContext,
 ): void {
   const { cluster } = context;
-  draft.setDesiredState(entry, TaskState.SHUTDOWN);
   const node = nodeOf(context, entry.task);
   const staysOnNode = rebootEffect(node, service, entry.task) === 'restart';
   const isLater =

@@ -5,10 +5,12 @@ import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { isDown, isDrained, meets, takesNewTasks } from '../../model/nodes/node-state.ts';
+import type { Exemption } from '../../safety/causes.ts';
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { isRunning, type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { fallbackOf } from './fallback.ts';
 import { awaitedUntilMs } from './partition.ts';
+import { evictionCause } from './permit.ts';
 import { exitedOnItsOwn, mustStopFirst, shouldRestart } from './restart.ts';
 import { newTask } from './tasks.ts';
 import { isNeededPlugin } from './volumes.ts';
@@ -47,9 +49,11 @@ export function scaleReplicated(
   );
   const kept = new Set(occupied.filter((slot) => !victims.has(slot)));
   // This also removes the task history of slots that were scaled down earlier.
-  for (const slot of draft.slots.values()) {
-    if (!kept.has(slot)) removeAll(draft, slot);
-  }
+  removeAll(
+    draft,
+    [...draft.slots.values()].filter((slot) => !kept.has(slot)),
+    'scale-down',
+  );
   let missing = -surplus;
   // While a canary update waits for promotion, added replicas use the old version.
   const isTried = missing > 0 && service.updateStatus?.heldBy === 'canary';
@@ -116,14 +120,17 @@ export function clearNodes(draft: ServiceDraft, service: Service, context: Servi
   for (const slot of draft.slots.values()) {
     const node = cluster.node(slot.nodeId);
     if (node === undefined) {
-      removeAll(draft, slot);
+      removeAll(draft, [slot], 'node-lost');
     } else if (isDown(node)) {
       const awaitedMs = slot.wanted.map(({ task }) => awaitedUntilMs(task, context));
       const dueMs = Math.max(cluster.mayReplaceAtMs(node.id), ...awaitedMs);
       if (dueMs > nowMs) draft.wakeAt(dueMs);
-      else stopAll(draft, slot);
+      else draft.stop(slot.wanted, 'node-lost');
     } else if (!canKeep(service, node, cluster)) {
-      stopAll(draft, slot);
+      const isRebooted = stopsAllTasks(node) && !isJob(service.spec);
+      const reason = isRebooted ? 'reboot' : isDrained(node) ? 'drained' : 'constraint';
+      const cause = evictionCause(draft, slot, slot.wanted, reason, context);
+      if (cause !== undefined) draft.stop(slot.wanted, cause);
     }
   }
 }
@@ -141,10 +148,11 @@ function canKeep(service: Service, node: Node, cluster: ClusterContext): boolean
   return meets(service.spec?.task?.placement?.constraints ?? [], node);
 }
 
-function stopAll(draft: ServiceDraft, slot: Slot): void {
-  for (const entry of slot.wanted) draft.setDesiredState(entry, TaskState.SHUTDOWN);
-}
-
-export function removeAll(draft: ServiceDraft, slot: Slot): void {
-  for (const entry of slot.entries) draft.setDesiredState(entry, TaskState.REMOVE);
+/** Stops the tasks of the slots, and marks them and their history for removal. */
+export function removeAll(draft: ServiceDraft, slots: readonly Slot[], cause: Exemption): void {
+  draft.stop(
+    slots.flatMap(({ entries }) => entries),
+    cause,
+    TaskState.REMOVE,
+  );
 }

@@ -43,7 +43,7 @@ export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceC
       dueMs = Math.max(dueMs, sinceMs + limitMs);
     }
     if (dueMs > nowMs) draft.wakeAt(dueMs);
-    else draft.setDesiredState(entry, TaskState.RUNNING);
+    else draft.start(entry);
   }
 }
 

@@ -27,7 +27,7 @@ import { isRunning, isServing, type ServiceDraft, type Slot } from './draft.ts';
 import { finishSlot, hasRoutes, READY_TIMEOUT_MS, unreadyUntilMs } from './handover.ts';
 import { awaitsListener, isNeededForRoutes, startsFirst, stopBlockingTasks } from './order.ts';
 import { mayStillRun } from './partition.ts';
-import { budgetOf, type Permit, permitStop } from './permit.ts';
+import { budgetOf, permitStop, type SlotPermit } from './permit.ts';
 import { exitedOnItsOwn, isPaused } from './restart.ts';
 import { isOccupied } from './scale.ts';
 import { createdAtMs, newTask, startDueMs } from './tasks.ts';
@@ -374,7 +374,7 @@ function updateSlot(
   slot: Slot,
   policy: UpdatePolicy,
   context: ServiceContext,
-): Permit {
+): SlotPermit {
   const { cluster } = context;
   const { wanted } = slot;
   const overlaps = wanted.every(
@@ -389,11 +389,11 @@ function updateSlot(
     );
   if (overlaps && !awaitsStop && wanted.some(isRunning)) {
     draft.create(slot, newTask(cluster, service, { slot, desiredState: TaskState.RUNNING }));
-    return { isGranted: true };
+    return {};
   }
   const permit = permitStop(draft, slot, wanted, 'update', context);
-  if (!permit.isGranted) return permit;
-  for (const entry of wanted) draft.setDesiredState(entry, TaskState.SHUTDOWN);
+  if (permit.approval === undefined) return permit;
+  draft.stop(wanted, permit.approval);
   // The new task stays READY and pulls its image until the old one has stopped (see `start.ts`).
   const stopping = slot.entries.some((entry) => !entry.removed && mayStillRun(entry.task, context));
   const desiredState = stopping ? TaskState.READY : TaskState.RUNNING;

@@ -5,15 +5,13 @@ import type {
   TaskSpec,
   TaskVolumes,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import { meets, takesNewTasks } from '../../model/nodes/node-state.ts';
 import {
-  claimId,
   hasClaim,
-  isReleased,
   isReplicated,
   isSingleNode,
-  isUnverified,
   needsPlugin,
   sharingOf,
   writesTo,
@@ -22,20 +20,7 @@ import { type Tie, tieOf } from '../../model/volumes/locations/home.ts';
 import { setOfTask } from '../../model/volumes/locations/volume-set.ts';
 import { volumesOfSource } from '../../model/volumes/volumes.ts';
 import type { ClusterContext } from './context.ts';
-import { isOnNode, type Slot } from './draft.ts';
-
-/** Reports whether a task must stop because one of its cluster volumes is drained, or was taken from its node. */
-export function losesVolume({ storage }: ClusterContext, { volumes, nodeId }: Task): boolean {
-  if (volumes === undefined || storage === undefined) return false;
-  return volumes.attachments.some(({ volumeId }) => {
-    const claim = storage.get('claim', claimId(volumeId, nodeId));
-    if (claim === undefined || isReleased(claim)) return true;
-    const volume = storage.get('volume', volumeId);
-    // A claim from before a restore admits no task, so the tasks that share it would block each other's replacements.
-    if (volume && isUnverified(claim) && sharingOf(volume) !== 'none') return true;
-    return volume?.spec?.availability === 'drain';
-  });
-}
+import type { Slot } from './draft.ts';
 
 /**
  * Reports whether a task on an unreachable node might still use a cluster volume. Such a task is neither deleted nor

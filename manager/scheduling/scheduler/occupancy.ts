@@ -4,6 +4,7 @@ import type { Unit } from '../../model/loop/loop.ts';
 import type { Presence } from '../../model/loop/presence.ts';
 import { updatePolicyOf } from '../../model/services/service-policy.ts';
 import { StopBudget } from '../../safety/availability.ts';
+import { requestPermit, type StopApproval } from '../../safety/stop.ts';
 import { taskStopAction } from '../../store/desired-state.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { Mirror } from './mirror.ts';
@@ -17,7 +18,8 @@ export class StoreOccupancy implements Occupancy {
   readonly #budgets = new Map<string, StopBudget>();
   /** The number of tasks that can still stop, by service id. A task that is not ready counts too. */
   readonly #spare = new Map<string, number>();
-  readonly #stopped = new Set<string>();
+  /** The tasks that were chosen to stop, by id. The value is undefined if the budget has refused the stop. */
+  readonly #stopped = new Map<string, StopApproval | undefined>();
 
   constructor(
     store: ReadView,
@@ -65,14 +67,17 @@ export class StoreOccupancy implements Occupancy {
   stopped(task: Task): void {
     const { id, serviceId } = task;
     this.#spare.set(serviceId, this.spareOf(serviceId) - 1);
-    this.#budgets.get(serviceId)?.take('preemption', [task]);
-    this.#stopped.add(id);
+    const budget = this.#budgets.get(serviceId);
+    this.#stopped.set(id, budget && requestPermit(budget, 'preemption', [task]).approval);
   }
 
-  /** Returns the writes that stop the victims. Those of one service are atomic with the use of its budget. */
+  /** Returns the writes that stop the victims with a permit. Those of one service are atomic with the use of its budget. */
   stopUnits(victims: readonly Victim[]): Unit[] {
     return [...Map.groupBy(victims, ({ victim }) => victim.serviceId)].flatMap(([id, own]) => {
-      const stops = own.map(({ victim, reason }) => taskStopAction(victim, reason));
+      const stops = own.flatMap(
+        ({ victim, reason }) =>
+          this.#stopped.get(victim.id)?.approve(taskStopAction(victim, reason)) ?? [],
+      );
       const record = this.#budgets.get(id)?.record() ?? [];
       return record.length === 0 ? stops.map((stop) => [stop]) : [[...record, ...stops]];
     });

@@ -1,4 +1,4 @@
-import { TaskState } from '../../gen/shoal/v1/objects.ts';
+import { type Task, TaskState } from '../../gen/shoal/v1/objects.ts';
 
 /** The task states with their Docker names, in lifecycle order. */
 const NAMES: readonly (readonly [TaskState, string])[] = [
@@ -33,4 +33,10 @@ export function isTerminal(state: TaskState): boolean {
 /** Reports whether a desired state still calls for the task to run, as opposed to being stopped or removed. */
 export function isWanted(desired: TaskState): boolean {
   return desired <= TaskState.RUNNING;
+}
+
+/** Reports whether the task is assigned and has not terminated, so it may be running on its node. */
+export function isOnNode({ status }: Task): boolean {
+  const state = status?.state ?? TaskState.NEW;
+  return state >= TaskState.ASSIGNED && !isTerminal(state);
 }

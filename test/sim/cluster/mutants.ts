@@ -36,7 +36,7 @@ export const CLUSTER_MUTANTS: readonly ClusterMutant[] = [
     name: 'a job forgets its completed tasks',
     room: 'orchestrator',
     file: 'jobs.ts',
-    find: 'draft.setDesiredState(entry, TaskState.COMPLETE)',
+    find: "draft.stop([entry], 'exited', TaskState.COMPLETE)",
     replace: 'draft.remove(entry)',
   },
   {

@@ -66,6 +66,7 @@ const POOL = 'manager/operations/host-pool/runner.ts';
 const RELEASE = 'manager/operations/releases';
 const FOLLOWER = 'agent/cluster/maintenance/follower.ts';
 const [UNAVAILABLE, LOST, TWO_WRITERS] = [/^availability/, /has lost writes/, /^one writer/];
+const IS_GUARDED = 'return this.#covers(cause, task)';
 const EXPECTED = 'move !== undefined || isArriving ||';
 
 /** Returns the row of a bug that ignores one entry of the table of blockers. */
@@ -95,13 +96,13 @@ const ROWS: readonly Row[] = [
   ['a replica counts as ready at the first heartbeat of its node', 'manager/nodes/dispatcher/contact.ts', 'nowMs - contact.returnedAtMs >= SETTLE_MS', 'true', UNAVAILABLE, story('a host restarts before it is marked as down, and reports the exit of its member late')],
   ['a permission is not recorded', BUDGET, "this.#isUsed ? [updateAction('service', this.#service)] : []", '[]', UNAVAILABLE, story('a move is decided while the permission of another is in flight')],
   ['a replica on a node that is down counts as ready', BUDGET, "!isDown(view.get('node', nodeId))", 'true', UNAVAILABLE, story('a move is decided before the task of a lost node is replaced')],
-  ['an update needs no permission', `${ORCHESTRATOR}/update.ts`, 'if (!permit.isGranted) return permit;', '', UNAVAILABLE, story('an update continues after its first task has failed')],
-  ['an eviction needs no permission', `${ORCHESTRATOR}/move.ts`, 'if (!isGranted) continue;', '', UNAVAILABLE, story('both nodes of a service with a bind are drained at once')],
-  ['a handover needs no permission', `${ORCHESTRATOR}/handover.ts`, 'if (isGranted) draft', 'if (true) draft', UNAVAILABLE, story('a replica crashes while the replacement of another is prepared')],
+  ['an update needs no permission', BUDGET, IS_GUARDED, `${IS_GUARDED} && cause !== 'update'`, UNAVAILABLE, story('an update continues after its first task has failed')],
+  ['an eviction needs no permission', BUDGET, IS_GUARDED, `${IS_GUARDED} && cause !== 'drain'`, UNAVAILABLE, story('both nodes of a service with a bind are drained at once')],
+  ['a handover needs no permission', `${ORCHESTRATOR}/handover.ts`, 'const cause = context.leaving(', 'if (draft.budget) draft.budget.guards = () => false; const cause = context.leaving(', UNAVAILABLE, story('a replica crashes while the replacement of another is prepared')],
   ['a move needs no permission', MOVER, 'actions === undefined ||', '', UNAVAILABLE, story('a node is drained while another reboots')],
   ['a reboot needs no permission', `${PLAN}/node-step.ts`, 'checks.grant(node).refusal', 'undefined', UNAVAILABLE, story('a member is added while a node waits for load balancers')],
   ['a reboot does not record its permission', `${PLAN}/runner.ts`, '...permissions', '...[]', UNAVAILABLE, story('a move is decided while the permission of a reboot is in flight')],
-  ['preemption needs no permission', 'manager/scheduling/scheduler/occupancy.ts', 'Math.max(0, budget.spare)', '99', UNAVAILABLE, story('a service with a higher priority needs all nodes')],
+  ['preemption needs no permission', 'manager/scheduling/scheduler/occupancy.ts', 'new StopBudget(', 'new (class extends StopBudget { get spare() { return 99; } })(', UNAVAILABLE, story('a service with a higher priority needs all nodes')],
   // The last working copy
   ['a task does not wait for its replacement', 'manager/safety/working-copy.ts', "if (cause === 'constraint' ||", 'if (true ||', /before its replacement/, story('a node becomes unreachable while the other nodes lack the image')],
   ['any replacement counts as prepared', 'manager/safety/working-copy.ts', 'task.status?.state !== TaskState.READY || node === undefined || isDown(node)) return false;', 'true) return true;', /before its replacement/, story('a node becomes unreachable while the other nodes lack the image')],

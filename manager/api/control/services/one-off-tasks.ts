@@ -81,7 +81,7 @@ function creation(
   const known = view.get('task', id);
   if (known !== undefined && isOneOff(known) && known.serviceId === service.id) return {};
   checkFeature(view, 'one-off-tasks');
-  const draft = new ServiceDraft(service.id, service, view.tasksOfService(service.id));
+  const draft = new ServiceDraft(service.id, service, view.tasksOfService(service.id), { view });
   if (draft.oneOffs.entries.length >= MAX_TASKS)
     throw precondition(
       `service ${nameOf(service)} already has ${MAX_TASKS} one-off tasks: wait until one has finished`,

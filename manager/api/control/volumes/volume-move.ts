@@ -16,7 +16,14 @@ import { replicaTasks } from '../../../model/services/replica-tasks.ts';
 import { localVolumes } from '../../../model/volumes/local-volume.ts';
 import { locationActions, movedTo } from '../../../model/volumes/locations/records.ts';
 import { VOLUME_HOLD_MS } from '../../../model/volumes/move-timeouts.ts';
+import { StopBudget } from '../../../safety/availability.ts';
 import { grantStop } from '../../../safety/grant.ts';
+import {
+  claimExemption,
+  type Permit,
+  requestPermit,
+  type StopApproval,
+} from '../../../safety/stop.ts';
 import { taskStopAction } from '../../../store/desired-state.ts';
 import { updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
@@ -87,9 +94,10 @@ async function tryStep(
   }
   const actions: StoreAction[] = [];
   if (step === 'hold') {
-    checkAvailability(store, service, move);
     const users = tasks.filter((task) => usesVolume(task, move));
-    actions.push(...users.map((task) => taskStopAction(task, reasonOf(move))));
+    const approval = approveHold(store, service, move, users);
+    const stops = users.map((task) => approval.approve(taskStopAction(task, reasonOf(move))));
+    actions.push(...approval.record, ...stops);
   } else if (step === 'place') {
     const waiting = tasks.filter((task) => waitsFor(task, move));
     actions.push(
@@ -98,7 +106,7 @@ async function tryStep(
     const to = { nodeId: move.toNodeId, copyId: newId(random), start: CopyStart.ADOPT };
     actions.push(...locationActions(records.map((record) => movedTo(store, record, to))));
   }
-  await writer.write([updateAction('service', { ...service, volumeMove }), ...actions], signal);
+  await writer.write([...actions, updateAction('service', { ...service, volumeMove })], signal);
   return service.id;
 }
 
@@ -139,11 +147,31 @@ function checkHold({ spec, volumeMove }: Service, { volume }: VolumeMove): void 
   }
 }
 
-/** The hold rewrites the service, which records the permission. */
-function checkAvailability(view: ReadView, service: Service, move: VolumeMove): void {
-  const tasks = replicaTasks(view, service.id).filter((task) => usesVolume(task, move));
-  const refusal = move.allowDowntime ? undefined : grantStop(view, 'volume-move', tasks).refusal;
-  if (refusal !== undefined) throw precondition(`cannot move volume ${move.volume}: ${refusal}`);
+/** Returns the approval to stop the users of a volume. Throws if the budget refuses. */
+function approveHold(
+  view: ReadView,
+  service: Service,
+  move: VolumeMove,
+  users: readonly Task[],
+): StopApproval {
+  const tasks = () => replicaTasks(view, service.id);
+  if (move.allowDowntime)
+    return claimExemption(
+      { view, service: { ...service, volumeMove: move }, tasks },
+      'forced-volume-move',
+      users,
+    );
+  const { refusal } = grantStop(
+    view,
+    'volume-move',
+    tasks().filter((task) => usesVolume(task, move)),
+  );
+  const permit: Permit =
+    refusal === undefined
+      ? requestPermit(new StopBudget(view, service), 'volume-move', users)
+      : { refusal };
+  if (permit.approval !== undefined) return permit.approval;
+  throw precondition(`cannot move volume ${move.volume}: ${permit.refusal}`);
 }
 
 function usesVolume({ nodeId, spec, desiredState, status }: Task, move: VolumeMove): boolean {
