@@ -6,6 +6,7 @@ import {
   type Reference,
 } from '../../shared/docker/reference.ts';
 import { ShoalError } from '../../shared/errors.ts';
+import { ReasonError } from '../../shared/reasons/error.ts';
 import { HOLD } from '../../shared/rpc/image-protocol.ts';
 import type { ImageUser } from './types.ts';
 
@@ -109,7 +110,21 @@ function findNamed(raw: string, all: readonly NamedImage[]): NamedImage | undefi
 
 /** Returns the error "No such image: x:tag", which the docker CLI and `docker service ps` show. */
 export function noSuchImage(nameOrId: string, cause?: unknown): ShoalError {
-  return new ShoalError('not-found', `No such image: ${displayName(nameOrId)}`, { cause });
+  return new ReasonError(
+    'not-found',
+    { code: 'image-missing', image: displayName(nameOrId) },
+    { cause },
+  );
+}
+
+/** Returns the same error as `noSuchImage`, followed by the error of the pull. */
+export function notPulled(reference: string, cause: ShoalError): ShoalError {
+  const image = displayName(reference);
+  return new ReasonError(
+    cause.code,
+    { code: 'image-missing', image, error: cause.message },
+    { cause },
+  );
 }
 
 function displayName(nameOrId: string): string {

@@ -7,11 +7,11 @@ import {
   parseReference,
   type Reference,
 } from '../../shared/docker/reference.ts';
-import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
+import { isShoalError, messageOf } from '../../shared/errors.ts';
 import { PULLED_LABEL } from '../../shared/labels/names.ts';
 import type { Log } from '../../shared/log.ts';
 import { DiskSpaceError } from '../host/disk/free-space.ts';
-import { noSuchImage } from './catalog.ts';
+import { noSuchImage, notPulled } from './catalog.ts';
 import type { ImageNames } from './image-names.ts';
 import type { ImageStore } from './io/image-store.ts';
 import { pullImage } from './io/pull.ts';
@@ -111,12 +111,11 @@ export class ImagePuller {
         return untagged;
       }
       if (error instanceof DiskSpaceError) throw error;
-      const missing = noSuchImage(reference, error);
       // If other nodes were asked for the image, keep the detailed error message, which includes the result of that
       // search.
       const wasShared = peers !== undefined && isPinned;
-      if (error.code === 'not-found' && !wasShared) throw missing;
-      throw new ShoalError(error.code, `${missing.message} (${error.message})`, { cause: error });
+      if (error.code === 'not-found' && !wasShared) throw noSuchImage(reference, error);
+      throw notPulled(reference, error);
     }
   }
 

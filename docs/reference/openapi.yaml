@@ -8235,6 +8235,20 @@ components:
             Problem:
               description: Why the move does not advance.
               type: string
+            Reason:
+              description: The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none.
+              type: object
+              properties:
+                Code:
+                  description: Such as `exited` or `no-suitable-node`.
+                  type: string
+                Fields:
+                  type: object
+                  properties: {}
+                  additionalProperties: true
+              required:
+                - Code
+                - Fields
             SizeBytes:
               type: integer
               format: int64

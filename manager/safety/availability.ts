@@ -12,6 +12,7 @@ import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
+import type { Reason } from '../../shared/reasons/codes.ts';
 import type { Presence } from '../model/loop/presence.ts';
 import { isDown, isDrained, meets } from '../model/nodes/node-state.ts';
 import { replicaTasks, type SlotId, slotIdOf } from '../model/services/replica-tasks.ts';
@@ -34,8 +35,6 @@ type Census = Readonly<{
   /** Number of slots that a scale-down is about to remove. Any of them can be ready. */
   surplus: number;
 }>;
-
-const IN_DOUBT = 'has missed a heartbeat, or has only just reached the leader';
 
 /** Reports whether a task is meant to run, has passed its readiness check, and is on a node that is not down. */
 export function isReady(
@@ -130,18 +129,25 @@ export class StopBudget {
   }
 
   /** Returns why the tasks cannot stop together and how to override that, or undefined if they can. */
-  refusal(cause: StopCause, tasks: readonly Task[]): string | undefined {
+  refusal(cause: StopCause, tasks: readonly Task[]): Reason | undefined {
     const guarded = tasks.find((task) => this.guards(cause, task));
     if (guarded === undefined || this.#minimum === 0) return undefined;
     const left = this.availableWithout(tasks);
     const lost = this.available - left;
     const unconfirmed = tasks.find(({ id }) => this.#census.unconfirmed.has(id));
     if (unconfirmed === undefined && (lost === 0 || lost <= this.spare)) return undefined;
-    const remedy = CAUSES[cause].remedy(this.#view, this.#service, guarded);
+    const override = CAUSES[cause].remedy(this.#view, this.#service, guarded);
     if (unconfirmed !== undefined)
-      return `the node of task ${slotName(unconfirmed)} ${IN_DOUBT} (to override, ${remedy})`;
-    const ready = Math.max(0, left - this.#census.surplus);
-    return `service ${nameOf(this.#service)} would have ${ready} of ${this.replicas} replicas ready, but needs ${this.#minimum}${this.#missingText()} (to override, ${remedy})`;
+      return { code: 'node-in-doubt', task: slotName(unconfirmed), override };
+    return {
+      code: 'too-few-ready',
+      service: nameOf(this.#service),
+      ready: Math.max(0, left - this.#census.surplus),
+      replicas: this.replicas,
+      minimum: this.#minimum,
+      missing: this.#missing(),
+      override,
+    };
   }
 
   /** Deducts tasks that stop. Returns true if that uses a part of the budget, which the transaction must then record. */
@@ -173,17 +179,15 @@ export class StopBudget {
   }
 
   /** Names the replica with the lowest slot that is unavailable, if there is one. */
-  #missingText(): string {
+  #missing(): Reason | undefined {
     const { ready, unconfirmed, wanted } = this.#census;
     const [first] = wanted
       .filter((task) => !ready.has(slotIdOf(task)))
       .sort((a, b) => a.slot - b.slot);
-    if (first === undefined) return '';
+    if (first === undefined) return undefined;
     const name =
       first.slot > 0 ? slotName(first) : `the task on ${hostnameOf(this.#view, first.nodeId)}`;
-    return unconfirmed.has(first.id)
-      ? `, and the node of ${name} ${IN_DOUBT}`
-      : `, and ${name} is unavailable`;
+    return { code: 'replica-unavailable', task: name, isInDoubt: unconfirmed.has(first.id) };
   }
 
   get #minimum(): number {

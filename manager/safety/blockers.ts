@@ -12,6 +12,7 @@ import {
 import { BLOCK_MAINTENANCE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { runsToCompletion } from '../../shared/model/jobs/jobs.ts';
 import { isOneOff } from '../../shared/model/service/one-off.ts';
+import { reasonText } from '../../shared/reasons/text.ts';
 import { disruptionOf } from '../model/nodes/node-state.ts';
 import { isUpdating, restartPolicyOf } from '../model/services/service-policy.ts';
 import { leavesForReboot } from '../model/volumes/locations/home.ts';
@@ -20,7 +21,7 @@ import type { MemberStatus } from '../raft/client/consensus.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady } from './availability.ts';
 import { quorumHazard, volumeHazard } from './redundancy.ts';
-import { mayUse, outstandingSteps, type Step, stepText } from './steps.ts';
+import { mayUse, outstandingSteps, type Step, stepReason } from './steps.ts';
 
 export type NodeAction = 'reboot' | 'upgrade' | 'removal';
 
@@ -109,8 +110,8 @@ export const BLOCKERS: readonly Blocker[] = [
         ({ service, task }) =>
           task?.nodeId === node.id || serving.some((used) => mayUse(service, used)),
       );
-      if (step?.task !== undefined && isOneOff(step.task)) return stepText(step);
-      return step && `${stepText(step)} (a step ends at its timeout at the latest)`;
+      if (step?.task !== undefined && isOneOff(step.task)) return reasonText(stepReason(step));
+      return step && `${reasonText(stepReason(step))} (a step ends at its timeout at the latest)`;
     },
   },
   {

@@ -2,16 +2,17 @@
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
+import type { Reason } from '../../shared/reasons/codes.ts';
 import type { Presence } from '../model/loop/presence.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady, StopBudget } from './availability.ts';
 import type { StopCause } from './causes.ts';
-import { mayUse, outstandingSteps, stepText } from './steps.ts';
+import { mayUse, outstandingSteps, stepReason } from './steps.ts';
 
 /** The transaction that lets the tasks stop must include `actions`. */
 export type Grant = Readonly<
-  { refusal: string; actions?: never } | { refusal?: never; actions: readonly StoreAction[] }
+  { refusal: Reason; actions?: never } | { refusal?: never; actions: readonly StoreAction[] }
 >;
 
 /** Returns the permission to stop all of the tasks, or the first reason against it. */
@@ -25,13 +26,13 @@ export function grantStop(
   const steps = outstandingSteps(view);
   const running = steps.filter(({ isRunning }) => isRunning);
   const own = running.find((step) => tasks.some(({ id }) => id === step.task?.id));
-  if (own !== undefined) return { refusal: stepText(own) };
+  if (own !== undefined) return { refusal: stepReason(own) };
   const [budgets, related] = [new Map<string, StopBudget>(), new Set<(typeof steps)[number]>()];
   for (const [id, ofService] of Map.groupBy(ready, ({ serviceId }) => serviceId)) {
     const service = view.get('service', id);
     if (service === undefined) continue;
     const user = running.find((step) => mayUse(step.service, service));
-    if (user !== undefined) return { refusal: stepText(user) };
+    if (user !== undefined) return { refusal: stepReason(user) };
     const budget = new StopBudget(view, service, presence);
     const refusal = budget.refusal(cause, ofService);
     if (refusal !== undefined) return { refusal };

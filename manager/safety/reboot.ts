@@ -3,6 +3,7 @@ import type { ServiceInterruption } from '../../shared/gen/shoal/v1/maintenance.
 import type { Node, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { toleratesOverlap } from '../../shared/model/http/update-order.ts';
 import { runsToCompletion } from '../../shared/model/jobs/jobs.ts';
+import type { Reason } from '../../shared/reasons/codes.ts';
 import type { Presence } from '../model/loop/presence.ts';
 import { currentPolicyOf } from '../model/services/service-policy.ts';
 import { nameOf } from '../model/volumes/locations/volume-set.ts';
@@ -35,7 +36,7 @@ export function rebootRefusal(
   view: ReadView,
   node: Node,
   pinnedIds: readonly string[],
-): string | undefined {
+): Reason | undefined {
   return stopsOf(view, node, pinnedIds)
     .map(({ service, tasks }) => new StopBudget(view, service).refusal('reboot', tasks))
     .find(Boolean);

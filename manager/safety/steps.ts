@@ -6,6 +6,7 @@ import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { phaseOf, stopsAllTasks } from '../../shared/maintenance/plan.ts';
 import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { isPreStart, preStartSteps } from '../../shared/model/service/pre-start.ts';
+import type { Reason } from '../../shared/reasons/codes.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { replicaTasks } from '../model/services/replica-tasks.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
@@ -49,10 +50,10 @@ export function mayUse(user: Service, service: Service): boolean {
   );
 }
 
-export function stepText({ service, task }: Step): string {
-  return task !== undefined && isOneOff(task)
-    ? `a one-off task of service ${nameOf(service)} has not finished (to override, run "shoal run --stop ${task.id}")`
-    : `a pre_start step of service ${nameOf(service)} has not finished`;
+/** Returns the refusal that an unfinished step causes. */
+export function stepReason({ service, task }: Step): Reason {
+  const oneOffTaskId = task !== undefined && isOneOff(task) ? task.id : undefined;
+  return { code: 'step-unfinished', service: nameOf(service), oneOffTaskId };
 }
 
 /** Returns why a step of the service must not start yet, or undefined if it can start. */

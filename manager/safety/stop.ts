@@ -3,6 +3,7 @@ import { ShoalError } from '../../shared/errors.ts';
 import { type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { isOnNode } from '../../shared/model/service/task-state.ts';
+import type { Reason } from '../../shared/reasons/codes.ts';
 import { approveStop, stopOf } from '../store/stop-gate.ts';
 import type { StopBudget } from './availability.ts';
 import { EXEMPTIONS, type Exemption, type StopCause, type StopFacts } from './causes.ts';
@@ -47,7 +48,7 @@ export type { StopApproval };
 
 export type Permit = Readonly<
   | { approval: StopApproval; refusal?: never }
-  | { approval?: never; refusal: NonNullable<ReturnType<StopBudget['refusal']>> }
+  | { approval?: never; refusal: Reason }
 >;
 
 /** Asks the budget of a service for the permit to stop some of its tasks, and deducts them if it is granted. */

@@ -19,12 +19,8 @@ import { type Grant, grantStop } from './grant.ts';
 /** Returns the permission to stop the tasks of a set. */
 export function grantMove(view: ReadView, set: VolumeSet, presence?: Presence): Grant {
   const initializing = set.members.find((member) => isInitializing(view, member));
-  if (initializing !== undefined) {
-    const name = nameOf(initializing.service);
-    return {
-      refusal: `service ${name} has not been healthy yet, and may be initializing its data (to override, run "shoal service scale ${name}=0")`,
-    };
-  }
+  if (initializing !== undefined)
+    return { refusal: { code: 'service-initializing', service: nameOf(initializing.service) } };
   const grant = grantStop(view, 'volume-move', activeTasks(set), presence);
   // The replacement of an outdated task would get the new version, whose image the destination has not fetched.
   const updated = set.members.find(
@@ -39,10 +35,7 @@ export function grantMove(view: ReadView, set: VolumeSet, presence?: Presence): 
       ),
   );
   if (grant.refusal !== undefined || updated === undefined) return grant;
-  const name = nameOf(updated.service);
-  return {
-    refusal: `service ${name} is being updated (to override, run "shoal rollout pause ${name}")`,
-  };
+  return { refusal: { code: 'service-updating', service: nameOf(updated.service) } };
 }
 
 /** Reports whether a stop could interrupt an import, which official database images do not repeat at their next start. */

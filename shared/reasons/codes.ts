@@ -44,7 +44,7 @@ export const FIELDS = {
   'host-shutdown': {},
   /** `error` is the registry's error. It is absent if the registry has answered that it has no such image. */
   'image-missing': { image: 'string', error: 'string?' },
-  'bind-missing': { text: 'string' },
+  'bind-missing': { source: 'string', hint: 'string?' },
   'preparation-slow': { steps: 'string' },
   'awaits-writer': {},
   'not-listening': { ports: 'string' },
@@ -96,6 +96,8 @@ export const FIELDS = {
   'node-rebooting': {},
   'node-outward-only': {},
   'node-down': { node: 'string', mayHaveRun: 'boolean' },
+  /** `message` is from the task's last status. */
+  'node-stopped-task': { message: 'string' },
   'node-overbooked': {},
   preempted: { by: 'string', priority: 'number', ownPriority: 'number' },
   rebalanced: { text: 'string' },
@@ -143,6 +145,8 @@ export const FIELDS = {
   'step-unfinished': { service: 'string', oneOffTaskId: 'string?' },
   'service-initializing': { service: 'string' },
   'service-updating': { service: 'string' },
+  'no-successor-node': { task: 'string' },
+  'replacement-delayed': { task: 'string', error: 'string' },
 
   // The moves of local volumes.
   'move-running': { volume: 'string', to: 'string?' },

@@ -28,8 +28,11 @@ export function decodeReason(stored: StoredReason | undefined, text: string): Re
   }
 }
 
-export function reasonJson({ code, ...fields }: Reason): ReasonJson {
-  return { Code: code, Fields: fields };
+/** Returns the field `Reason` of an object in the Engine API, if there is a reason. */
+export function reasonField(reason: Reason | undefined): Readonly<{ Reason?: ReasonJson }> {
+  if (reason === undefined) return {};
+  const { code, ...fields } = reason;
+  return { Reason: { Code: code, Fields: fields } };
 }
 
 /** Returns undefined if this version does not know the reason. */

@@ -31,7 +31,10 @@ const TASK_ERRORS: readonly Pattern[] = [
     /^No such image: (\S+)(?: \((.*)\))?$/s,
     (image, error) => ({ code: 'image-missing', image, ...(error && { error }) }),
   ],
-  [/^(.*bind source path does not exist.*)/s, (text) => ({ code: 'bind-missing', text })],
+  [
+    /bind source path does not exist(?:: (.*))?/s,
+    (source = '') => ({ code: 'bind-missing', source }),
+  ],
   [
     /^no suitable node \((volume \S+ is on \S+|its group runs on \S+|the volumes of this slot are on \S+): (.*?)\)(?:; (volume .*))?$/s,
     (home, cause, move) => ({

@@ -1,7 +1,8 @@
 // Returns the reason of a stored object or of its JSON: the code if there is a valid one, or else the converted text.
-import type { Code, Reason, ReasonOf } from './codes.ts';
+import { type Code, other, type Reason, type ReasonOf } from './codes.ts';
 import { decodeReason, type ReasonJson, reasonFromJson, type StoredReason } from './encoding.ts';
 import { legacyRefusal, legacyStopReason, legacyTaskReason, legacyUpdateReason } from './legacy.ts';
+import { reasonText } from './text.ts';
 
 type Stored = StoredReason | undefined;
 type StatusJson = Readonly<{ Err?: string; Message?: string; Reason?: ReasonJson }>;
@@ -13,6 +14,12 @@ export function taskReason(
   if (status === undefined) return undefined;
   const { err, message, reason } = status;
   return decodeReason(reason, err || message) ?? legacyTaskReason(err, message);
+}
+
+/** Returns the error of a task for use in another reason. Its text is exactly `err`, whichever version has worded that. */
+export function quotedError(status: Parameters<typeof taskReason>[0]): Reason {
+  const [reason, err] = [taskReason(status), status?.err ?? ''];
+  return reason !== undefined && reasonText(reason) === err ? reason : other(err);
 }
 
 /** Returns why the managers have stopped a task, if the cause is not its service's spec. */

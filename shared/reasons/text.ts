@@ -49,7 +49,8 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'host-shutdown': () => 'the host was shut down',
   'image-missing': ({ image, error }) =>
     `No such image: ${image}${error === undefined ? '' : ` (${error})`}`,
-  'bind-missing': ({ text }) => text,
+  'bind-missing': ({ source, hint = '' }) =>
+    `invalid mount config for type "bind": bind source path does not exist: ${source}${hint}`,
   'preparation-slow': ({ steps }) => steps,
   'awaits-writer': () => 'waiting for an earlier task with the same data to exit',
   'not-listening': ({ ports }) =>
@@ -103,6 +104,7 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'node-outward-only': () => 'its node can only connect outward',
   'node-down': ({ node, mayHaveRun }) =>
     `its node ${node} is down${mayHaveRun ? ', so its result is unknown' : ''}`,
+  'node-stopped-task': ({ message }) => message || 'its node has stopped it',
   'node-overbooked': () => "task reservations exceed the node's capacity",
   preempted: ({ by, priority, ownPriority }) =>
     `preempted by ${by}: priority ${priority} is higher than ${ownPriority}`,
@@ -154,6 +156,10 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
     `service ${service} has not been healthy yet, and may be initializing its data (to override, run "shoal service scale ${service}=0")`,
   'service-updating': ({ service }) =>
     `service ${service} is being updated (to override, run "shoal rollout pause ${service}")`,
+  'no-successor-node': ({ task }) =>
+    `no other node can take over the cluster volumes of task ${task}`,
+  'replacement-delayed': ({ task, error }) =>
+    `task ${task} keeps running until its replacement can start: ${error}`,
 
   'move-running': ({ volume, to = 'another node' }) => `volume ${volume} is being moved to ${to}`,
   'move-blocked': ({ volume, cause }) => `volume ${volume} cannot move yet: ${reasonText(cause)}`,

@@ -1,6 +1,6 @@
 // Returns the fields that store a reason: its code, and its text for older nodes and for Docker's clients.
 import type { Reason } from './codes.ts';
-import { encodeReason } from './encoding.ts';
+import { decodeReason, encodeReason, type StoredReason } from './encoding.ts';
 import { reasonText } from './text.ts';
 
 function stored(reason: Reason) {
@@ -18,6 +18,15 @@ export function errorFields(cause: Reason) {
 export function messageFields(cause: Reason) {
   const [message, reason] = stored(cause);
   return { message, reason };
+}
+
+/** Returns a task's status with an error that has been extended or shortened, and still has the same reason. */
+export function withErrorText<
+  Status extends Readonly<{ err: string; reason?: StoredReason | undefined }>,
+>(status: Status, err: string): Status {
+  if (err === status.err) return status;
+  const reason = decodeReason(status.reason, status.err);
+  return { ...status, err, reason: reason && encodeReason(reason, err) };
 }
 
 /** Returns the fields of a `Task` that the managers stop. */

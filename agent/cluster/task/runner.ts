@@ -1,8 +1,10 @@
 import { aborted } from '../../../shared/async/abort.ts';
-import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { ShoalError } from '../../../shared/errors.ts';
 import { type Task, TaskState, type TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import type { Reason } from '../../../shared/reasons/codes.ts';
+import { errorReason } from '../../../shared/reasons/error.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import type { Container } from '../../containers/runtime/types.ts';
 import { Drain } from './drain.ts';
@@ -12,6 +14,7 @@ import {
   type Result,
   type RunnerEvent,
   type RunnerState,
+  statusTexts,
   step,
 } from './state-machine.ts';
 import { TaskContainer, type TaskContainerDeps } from './task-container.ts';
@@ -37,7 +40,6 @@ const WITH_PROCESS: readonly RunnerState['phase'][] = [
   'stopping',
 ];
 const AWAITS_PORT = 'waiting for an earlier task to release its port';
-const AWAITS_WRITER = 'waiting for an earlier task with the same data to exit';
 
 /**
  * Runs one task from assignment to removal by executing the state machine in `state-machine.ts`. The runner performs the
@@ -242,7 +244,7 @@ export class TaskRunner {
   async #waitForFormerWriters(): Promise<void> {
     const exits = this.#deps.formerWriters?.(this.#task) ?? [];
     if (exits.length === 0 || this.#stop.signal.aborted) return;
-    this.#report({ state: TaskState.READY, message: 'ready', err: AWAITS_WRITER });
+    this.#report({ state: TaskState.READY, message: 'ready', error: { code: 'awaits-writer' } });
     await this.#waitForAll(exits);
   }
 
@@ -291,14 +293,15 @@ export class TaskRunner {
     const { state, message, pid = 0, exitCode = 0, healthy = false } = report;
     const finding = this.#process?.portFinding;
     const portProblem = state === TaskState.RUNNING ? (finding?.problem ?? '') : '';
+    const error: Reason | undefined =
+      report.error ?? (portProblem ? { code: 'port-closed', text: portProblem } : undefined);
     const atMs = this.#reportTime(state);
     this.#lastReport = { report, portProblem, atMs };
     const { id, hostname, ports } = this.#container;
     this.#deps.report(this.#task.id, {
       atMs,
       state,
-      message,
-      err: report.err || portProblem,
+      ...statusTexts({ message, ...(error && { error }) }),
       container: id === undefined ? undefined : { containerId: id, pid, exitCode, hostname },
       ports: [...ports],
       healthy,
@@ -311,7 +314,7 @@ export class TaskRunner {
 }
 
 function failedResult(error: unknown): Result {
-  return { kind: 'failed', error: messageOf(error) };
+  return { kind: 'failed', error: errorReason(error) };
 }
 
 /** Returns a task's container id or process. Throws if no earlier phase of the task's lifecycle has set the value. */

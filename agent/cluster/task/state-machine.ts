@@ -1,5 +1,7 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Reason } from '../../../shared/reasons/codes.ts';
+import { errorFields, messageFields } from '../../../shared/reasons/write.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import type { Outcome } from '../../containers/common/stop-container.ts';
 import type { Container } from '../../containers/runtime/types.ts';
@@ -60,7 +62,7 @@ export type Result = Readonly<
   | { kind: 'unhealthy'; output: string }
   /** `isRestart` is set if a user stopped the container with `docker restart`. */
   | { kind: 'exited'; outcome: Outcome; isRestart?: boolean }
-  | { kind: 'failed'; error: string }
+  | { kind: 'failed'; error: Reason }
 >;
 
 /**
@@ -81,12 +83,22 @@ export type RunnerEvent = Result | Progress;
 /** A status for the managers. The runner adds the time and the container's id, hostname and ports. */
 export type Report = Readonly<{
   state: TaskState;
-  message: string;
-  err?: string;
+  /** Swarm's word for the task's phase, or a reason that is not an error. */
+  message: string | Reason;
+  /** The task's error. */
+  error?: Reason;
   pid?: number;
   exitCode?: number;
   healthy?: boolean;
 }>;
+
+/** Returns the fields of a task's status that describe a report. */
+export function statusTexts({ message, error }: Pick<Report, 'message' | 'error'>) {
+  return {
+    ...(typeof message === 'string' ? { message } : messageFields(message)),
+    ...(error === undefined ? { err: '' } : errorFields(error)),
+  };
+}
 
 export type Transition = Readonly<{ state: RunnerState; reports: readonly Report[] }>;
 
@@ -108,8 +120,8 @@ const MAX_SUMMARY_CHARS = 300;
  */
 export function step(state: RunnerState, event: RunnerEvent, isStopRequested: boolean): Transition {
   // A stop cancels the operation in progress, so an error after a stop request is not a failure of the task.
-  const fail = (report: Report, err: string) =>
-    finish(isStopRequested ? SHUTDOWN : { ...report, err });
+  const fail = (report: Report, error: Reason) =>
+    finish(isStopRequested ? SHUTDOWN : { ...report, error });
 
   switch (state.phase) {
     case 'assigned': {
@@ -121,13 +133,16 @@ export function step(state: RunnerState, event: RunnerEvent, isStopRequested: bo
       if (container)
         return transitionTo({ phase: 'running', pid: container.pid, isReported: false });
       if (isStopRequested) return finish(ACCEPTED, SHUTDOWN);
-      if (event.mayHaveRun) return fail(FAILED, 'its container was lost, so its result is unknown');
+      if (event.mayHaveRun) return fail(FAILED, { code: 'container-lost' });
       return transitionTo({ phase: 'preparing' }, ACCEPTED, PREPARING);
     }
 
     case 'preparing':
       if (event.kind === 'preparation-slow')
-        return transitionTo(state, { ...PREPARING, err: event.steps });
+        return transitionTo(state, {
+          ...PREPARING,
+          error: { code: 'preparation-slow', steps: event.steps },
+        });
       if (event.kind === 'done') return transitionTo({ phase: 'ready' }, READY);
       if (event.kind === 'failed') return fail(REJECTED, event.error);
       break;
@@ -245,18 +260,16 @@ function isProgress({ kind }: RunnerEvent): boolean {
 }
 
 function notListening(pid: number, ports: readonly string[]): Report {
-  const message = `started: waiting for the container to listen on ${ports.join(', ') || 'a port'}`;
-  return { ...RUNNING, pid, message };
+  return { ...RUNNING, pid, message: { code: 'not-listening', ports: ports.join(', ') } };
 }
 
 function initializing(pid: number, output: string): Report {
-  const err = `its health check fails, but it keeps running because it may be initializing its data: ${summary(output) || 'no output'}`;
-  return { ...STARTING, pid, err };
+  return { ...STARTING, pid, error: { code: 'initializing', output: summary(output) } };
 }
 
 function drainSlow(pid: number, nodes: string): Report {
-  const err = `cannot stop yet: ${nodes} may still send connections to this task`;
-  return { ...RUNNING, message: 'stopping', err, pid, healthy: true };
+  const error: Reason = { code: 'drain-slow', nodes };
+  return { ...RUNNING, message: 'stopping', error, pid, healthy: true };
 }
 
 /** Returns the status of a process that exited although its task was not being stopped. */
@@ -265,21 +278,26 @@ function exitReport(
   isRestart = false,
 ): Report {
   // The managers replace the task without counting a failure. A job's task is not complete, even with exit code 0.
-  if (isHostShutdown) return { ...SHUTDOWN, message: 'the host was shut down', exitCode };
+  if (isHostShutdown) return { ...SHUTDOWN, message: { code: 'host-shutdown' }, exitCode };
   // A failure lets the restart condition `on-failure` replace the task, whatever the exit code is.
-  if (isRestart) return { ...FAILED, err: 'task: stopped by "docker restart"', exitCode };
+  if (isRestart) return { ...FAILED, error: { code: 'restarted' }, exitCode };
   if (exitCode === 0 && !oomKilled) return { ...COMPLETE, exitCode };
-  const cause = oomKilled ? 'out of memory' : error;
-  const err = `task: non-zero exit (${exitCode})${cause === undefined ? '' : `: ${cause}`}`;
-  return { ...FAILED, err, exitCode };
+  const reason: Reason = oomKilled
+    ? { code: 'out-of-memory', exitCode }
+    : { code: 'exited', exitCode, ...(error !== undefined && { error }) };
+  return { ...FAILED, error: reason, exitCode };
 }
 
 /** Returns the status of a process that exited during a stop. */
 function stopReport({ unhealthyOutput, incompleteData }: StopCause, { exitCode }: Outcome): Report {
   if (unhealthyOutput === undefined)
-    return { ...SHUTDOWN, exitCode, ...(incompleteData && { err: incompleteData }) };
-  const err = `task: unhealthy container: ${summary(unhealthyOutput)}`;
-  return { ...FAILED, message: 'unhealthy', err, exitCode };
+    return {
+      ...SHUTDOWN,
+      exitCode,
+      ...(incompleteData && { error: { code: 'data-incomplete', text: incompleteData } }),
+    };
+  const error: Reason = { code: 'unhealthy', output: summary(unhealthyOutput) };
+  return { ...FAILED, message: 'unhealthy', error, exitCode };
 }
 
 /** Shortens output to one line for the `docker service ps` table. `docker inspect` on the container shows all of it. */

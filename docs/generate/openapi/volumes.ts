@@ -1,4 +1,5 @@
 import { locationChange } from '../../../agent/api/engine/routes/volume-locations.ts';
+import { REASON } from './docker-additions.ts';
 import { NO_CONTENT, type Operation, returns, type Section } from './operation.ts';
 import { array, boolean, fromCodec, integer, object, ref, string, stringMap } from './schema.ts';
 
@@ -110,6 +111,7 @@ export const VOLUMES: Section = {
         Phase: string('`waiting`, `copying` or `stopping`.'),
         NodeName: string('The destination.'),
         Problem: string('Why the move does not advance.'),
+        'Reason?': REASON,
         SizeBytes: integer(),
         CopiedBytes: integer(),
       }),

@@ -1,7 +1,8 @@
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { followsLoad } from '../../../shared/model/autoscale/labels.ts';
 import { replicasOf, withReplicas } from '../../../shared/model/service/replicas.ts';
-import { awaitingStatus, withCanaryResult } from '../../model/services/canary.ts';
+import { messageFields } from '../../../shared/reasons/write.ts';
+import { awaitingStatus } from '../../model/services/canary.ts';
 import type { Verdict } from './canary-verdict.ts';
 
 /** Returns the service after a verdict. If there is no spec to roll back to, the update pauses instead. */
@@ -9,10 +10,10 @@ export function applyVerdict(service: Service, verdict: Verdict, nowMs: number):
   const { action, reason: canaryResult } = verdict;
   const restarted = { startedAtMs: nowMs, completedAtMs: 0, canaryResult };
   if (action === 'promote') {
-    const message = withCanaryResult('update in progress', canaryResult);
+    const fields = messageFields({ code: 'update-running', canaryResult });
     return {
       ...service,
-      updateStatus: { ...restarted, state: 'updating', message, promoted: true },
+      updateStatus: { ...restarted, state: 'updating', ...fields, promoted: true },
     };
   }
   const { spec, previousSpec } = service;
@@ -26,12 +27,12 @@ export function applyVerdict(service: Service, verdict: Verdict, nowMs: number):
   }
   // The previous spec has the replica count from before the update, which may not suffice for the current load.
   const replicas = followsLoad(spec) && followsLoad(previousSpec) ? replicasOf(spec) : undefined;
-  const message = withCanaryResult('update rolled back', canaryResult);
+  const fields = messageFields({ code: 'canary-rolled-back', canaryResult });
   return {
     ...service,
     spec: replicas === undefined ? previousSpec : withReplicas(previousSpec, replicas),
     previousSpec: undefined,
     specVersion: service.specVersion + 1,
-    updateStatus: { ...restarted, state: 'rollback_started', message },
+    updateStatus: { ...restarted, state: 'rollback_started', ...fields },
   };
 }

@@ -11,7 +11,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { type CanaryRules, canaryRulesOf } from '../../../shared/model/service/rollout-labels.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
-import { promotionHint } from '../../../shared/model/service/waiting.ts';
+import { messageFields } from '../../../shared/reasons/write.ts';
 import type { ReadView } from '../../store/types.ts';
 import { replicaTasks } from './replica-tasks.ts';
 
@@ -52,19 +52,21 @@ export function canarySplitOf(
 }
 
 export function analysisStatus(startedAtMs: number, periodMs: number): UpdateStatus {
-  const message = `comparing the canary with the old version for ${formatCompactDuration(msToNs(periodMs))}`;
-  return { state: 'updating', startedAtMs, completedAtMs: 0, message, heldBy: 'canary' };
+  const fields = messageFields({
+    code: 'canary-analysis',
+    period: formatCompactDuration(msToNs(periodMs)),
+  });
+  return { state: 'updating', startedAtMs, completedAtMs: 0, ...fields, heldBy: 'canary' };
 }
 
 /** Returns the status of a canary update that waits for the operator. */
 export function awaitingStatus(service: Service, startedAtMs: number, why: string): UpdateStatus {
-  const message = `${why}: ${promotionHint(service.spec?.name ?? '')}`;
-  return { state: 'paused', startedAtMs, completedAtMs: 0, message, heldBy: 'canary' };
-}
-
-/** Appends the result of the canary analysis, if there is one, to a status message. */
-export function withCanaryResult(message: string, result: string | undefined): string {
-  return result === undefined ? message : `${message}: ${result}`;
+  const fields = messageFields({
+    code: 'awaits-promotion',
+    service: service.spec?.name ?? '',
+    progress: why,
+  });
+  return { state: 'paused', startedAtMs, completedAtMs: 0, ...fields, heldBy: 'canary' };
 }
 
 /** Describes the state or the result of the latest update's canary, or returns undefined if it had none. */

@@ -10,6 +10,7 @@ import type {
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isForcedUpdate } from '../../../shared/model/service/force-update.ts';
 import { preStartSteps } from '../../../shared/model/service/pre-start.ts';
+import { messageFields } from '../../../shared/reasons/write.ts';
 import { replacesTasks } from './spec-change.ts';
 
 /** Returns the progress of a run that continues after `completed` steps. */
@@ -55,7 +56,7 @@ export function stepTitle({ spec, preStart }: Service): string {
 }
 
 /** Returns the service with its update paused, because the outstanding step has failed. */
-export function withFailedStep(service: Service, reason: string): Service {
+export function withFailedStep(service: Service, error: string): Service {
   return {
     ...service,
     preStart: { ...(service.preStart ?? progressAfter(0)), failed: true },
@@ -63,7 +64,7 @@ export function withFailedStep(service: Service, reason: string): Service {
       state: 'paused',
       startedAtMs: service.updateStatus?.startedAtMs ?? 0,
       completedAtMs: 0,
-      message: `${stepTitle(service)} failed: ${reason}`,
+      ...messageFields({ code: 'step-failed', step: stepTitle(service), error }),
     },
   };
 }

@@ -6,6 +6,9 @@ import type { TaskStatusBatch } from '../../../shared/gen/shoal/v1/peer.ts';
 import type { TaskStatusChange } from '../../../shared/gen/shoal/v1/store.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Random } from '../../../shared/random.ts';
+import type { Reason } from '../../../shared/reasons/codes.ts';
+import { encodeReason } from '../../../shared/reasons/encoding.ts';
+import { taskReason } from '../../../shared/reasons/read.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { DispatcherSession } from './session.ts';
@@ -160,7 +163,25 @@ export class StatusRelay {
 function truncated(change: TaskStatusChange): TaskStatusChange {
   const { taskId, status } = change;
   if (status === undefined) return change;
-  if (Math.max(status.message.length, status.err.length) <= TEXT_MAX_CHARACTERS) return change;
+  const { message, err, reason } = status;
+  const reasonLength = reason
+    ? reason.code.length + reason.fields.length + reason.textHash.length
+    : 0;
+  if (Math.max(message.length, err.length, reasonLength) <= TEXT_MAX_CHARACTERS) return change;
   const clip = (text: string) => text.slice(0, TEXT_MAX_CHARACTERS);
-  return { taskId, status: { ...status, message: clip(status.message), err: clip(status.err) } };
+  // The fields of the code contain the same long text, so they are shortened too.
+  const known = taskReason(status);
+  const short = known && clipReason(known, TEXT_MAX_CHARACTERS);
+  const texts = { message: clip(message), err: clip(err) };
+  const code = short && encodeReason(short, texts.err || texts.message);
+  const fits = code !== undefined && code.fields.length <= 2 * TEXT_MAX_CHARACTERS;
+  return { taskId, status: { ...status, ...texts, reason: fits ? code : undefined } };
+}
+
+function clipReason(reason: Reason, length: number): Reason {
+  const fields = Object.entries(reason).map(([name, value]) => [
+    name,
+    typeof value === 'string' ? value.slice(0, length) : value,
+  ]);
+  return Object.fromEntries(fields) as Reason;
 }

@@ -8,6 +8,8 @@ import {
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { POOL_HOST_LABEL } from '../../../shared/labels/names.ts';
+import { findReason } from '../../../shared/reasons/read.ts';
+import { reasonText } from '../../../shared/reasons/text.ts';
 import type { StorageView } from '../../model/volumes/claims.ts';
 import type { ClusterView } from '../../scheduling/scheduler/cluster-view.ts';
 import { type Group, groupKey, plan } from '../../scheduling/scheduler/plan.ts';
@@ -65,7 +67,7 @@ export function demandOf(view: DemandView): Demand {
         satisfied.add(decision.task.serviceId);
       } else {
         waits.set(decision.group, [...(waits.get(decision.group) ?? []), decision.task]);
-        refusal = decision.message.replace(/^pending task scheduling: 1 node: /, '');
+        refusal = reasonText(findReason(decision.reason, 'on-nodes')?.cause ?? decision.reason);
       }
     }
     if (placed === 0) break;

@@ -1,6 +1,7 @@
 import { formatBinarySize } from '../../../shared/docker/size.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { type Node, NodeState, type VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
+import { reasonText } from '../../../shared/reasons/text.ts';
 import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import { disruptionOf } from '../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
@@ -49,10 +50,11 @@ export function evaluateNodes(view: ReadView, set: VolumeSet, nowMs: number): Ve
     seen: () => infos,
   }));
   const avoided = avoidedNodes(view, set);
-  const refusalOf = (info: NodeInfo) =>
-    filters.find((filter) => !filter.passes(info))?.detail(info) ??
-    avoided.get(info.node.id) ??
-    copyRefusal(set, info.node);
+  const refusalOf = (info: NodeInfo) => {
+    const failed = filters.find((filter) => !filter.passes(info));
+    if (failed !== undefined) return reasonText(failed.detail(info));
+    return avoided.get(info.node.id) ?? copyRefusal(set, info.node);
+  };
   const rankOf = ({ node, usage }: NodeInfo) => [
     -set.locations.filter(({ nodeId }) => nodeId === node.id).length,
     set.members.reduce((sum, { service }) => sum + (usage.tasksOfService.get(service.id) ?? 0), 0),

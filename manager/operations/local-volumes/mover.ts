@@ -10,6 +10,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../shared/ids.ts';
+import { problemFields } from '../../../shared/reasons/write.ts';
 import { blockingNode, supports } from '../../../shared/version-gates/support.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
@@ -146,7 +147,7 @@ export class Mover {
     await this.#changeMove(attempt, ({ id }) => ({
       phase: MovePhase.COPYING,
       toNodeId,
-      problem: '',
+      ...problemFields(undefined),
       sizeBytes: volumes.find(({ location }) => location.id === id)?.bytes ?? 0,
     }));
   }
@@ -167,7 +168,7 @@ export class Mover {
       const { actions } = grantMove(store, now, liveness);
       const hasImages = servingImages(store, now).every(({ image }) => fetched.has(image));
       if (actions === undefined || !hasImages) return { locations: [] };
-      const stopping = { phase: MovePhase.STOPPING, copiedBytes: 0, problem: '' };
+      const stopping = { phase: MovePhase.STOPPING, copiedBytes: 0, ...problemFields(undefined) };
       return { locations: withMove(now, () => stopping), actions };
     });
     await this.#awaitPermission(attempt);
@@ -201,9 +202,10 @@ export class Mover {
     for (;;) {
       const { set, move } = this.#required(attempt);
       if (move.phase !== MovePhase.COPYING) return;
-      const problem = grantMove(store, set, liveness).refusal ?? '';
-      if (problem !== move.problem) await this.#changeMove(attempt, () => ({ problem }));
-      if (problem === '') return;
+      const { refusal } = grantMove(store, set, liveness);
+      const fields = problemFields(refusal);
+      if (fields.problem !== move.problem) await this.#changeMove(attempt, () => fields);
+      if (refusal === undefined) return;
       await sleep(clock, CHECK_MS, attempt.signal);
     }
   }

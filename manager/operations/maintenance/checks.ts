@@ -9,6 +9,7 @@ import { type PlanKind, recordIn } from '../../../shared/maintenance/plan.ts';
 import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
+import { reasonText } from '../../../shared/reasons/text.ts';
 import { isTrusted } from '../../../shared/replication/record.ts';
 import { displayName } from '../../model/find.ts';
 import type { Presence } from '../../model/loop/presence.ts';
@@ -75,8 +76,9 @@ export function checksOf(
       const plan = view.cluster()?.maintenance?.plan;
       const earlier = (plan && recordIn(plan, node)?.pinnedServiceIds) ?? [];
       const pinnedServiceIds = [...new Set([...earlier, ...(fit.pinnedServiceIds ?? [])])];
-      const obstacle = fit.obstacle ?? rebootRefusal(view, node, pinnedServiceIds);
-      return obstacle === undefined ? { pinnedServiceIds } : { obstacle };
+      if (fit.obstacle !== undefined) return { obstacle: fit.obstacle };
+      const refusal = rebootRefusal(view, node, pinnedServiceIds);
+      return refusal === undefined ? { pinnedServiceIds } : { obstacle: reasonText(refusal) };
     },
     readyTasks(node) {
       const replicas = tasksOn(node).filter((task) => !runsToCompletion(task));

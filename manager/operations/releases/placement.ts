@@ -15,6 +15,9 @@ import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { rolloutOf } from '../../../shared/model/service/rollout-labels.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { DISK_REMEDY, type Obstacle } from '../../../shared/project/deploy/service-state.ts';
+import type { Code, PlacementRule, Reason } from '../../../shared/reasons/codes.ts';
+import { findReason, isUnplaced, taskReason } from '../../../shared/reasons/read.ts';
+import { placementDetails, reasonText } from '../../../shared/reasons/text.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { displayName } from '../../model/find.ts';
 import { isJoining } from '../../model/nodes/node-state.ts';
@@ -26,11 +29,18 @@ import { demandOf } from '../host-pool/demand.ts';
 
 const MAX_LISTED = 3;
 /** The scheduler's details that depend on no inventory of a node. */
-const FIXED = /^(constraint|needs platform|insufficient (cpu|memory)) /;
-/** The scheduler's reasons for a node that is suitable, but full. */
-const FULL = /disk pressure|insufficient|max replicas|host-mode port/;
-/** The scheduler's reasons for the nodes that are not suitable. */
-const UNSUITABLE = /constraints not satisfied|unsupported platform|not available for new tasks/;
+const FIXED: readonly Code[] = [
+  'constraint-unmet',
+  'platform-unmet',
+  'insufficient-cpu',
+  'insufficient-memory',
+];
+/** The rules that allow a limited number of a service's tasks on each node. */
+const PER_NODE: readonly PlacementRule[] = ['max-replicas', 'host-port'];
+/** The rules that a node fails if it is suitable, but full. */
+const FULL: readonly PlacementRule[] = ['disk', 'resources', ...PER_NODE];
+/** The rules that the nodes fail that are not suitable. */
+const UNSUITABLE: readonly PlacementRule[] = ['constraint', 'platform', 'availability'];
 
 /** Returns a task of the service's current spec that the scheduler has found no node for. */
 export function unplacedTask(view: ReadView, service: Service): Task | undefined {
@@ -42,7 +52,7 @@ export function unplacedTask(view: ReadView, service: Service): Task | undefined
       isPending(task) &&
       !isOneOff(task) &&
       task.specVersion === service.specVersion &&
-      task.status?.err.startsWith('no suitable node'),
+      isUnplaced(taskReason(task.status)),
   );
 }
 
@@ -55,19 +65,24 @@ export function placementObstacle(view: ReadView, task: Task): Obstacle | undefi
   if (nodes.some(({ description }) => description === undefined) || canProvision(view, task))
     return undefined;
   const filters = filtersOf(task);
-  const refusals = Map.groupBy(nodes, (node) => {
+  const verdicts = nodes.map((node) => {
     const seen = { node: idleNode(node), usage: NO_USAGE };
-    return filters.find((filter) => !filter.passes(seen))?.detail(seen) ?? '';
+    return { node, cause: filters.find((filter) => !filter.passes(seen))?.detail(seen) };
   });
-  const suitable = refusals.get('');
-  if (suitable !== undefined) return capacityObstacle(view, task, suitable);
-  const groups = [...refusals].slice(0, MAX_LISTED);
+  const suitable = verdicts.flatMap(({ node, cause }) => (cause === undefined ? node : []));
+  if (suitable.length > 0) return capacityObstacle(view, task, suitable);
+  const refusals = [
+    ...Map.groupBy(verdicts, ({ cause }) => JSON.stringify(cause)).values(),
+  ].flatMap((same) =>
+    same[0]?.cause ? { cause: same[0].cause, own: same.map(({ node }) => node) } : [],
+  );
+  const groups = refusals.slice(0, MAX_LISTED);
   if (groups.length === 0) return undefined;
-  const details = groups.map(([detail, own]) => `${namesOf(own)}: ${detail}`);
-  const remedies = new Set(groups.map(([detail, own]) => remedyOf(detail, own)));
+  const details = groups.map(({ cause, own }) => `${namesOf(own)}: ${reasonText(cause)}`);
+  const remedies = new Set(groups.map(({ cause, own }) => remedyOf(cause, own)));
   const reason = printable(`no node can run its task (${details.join('; ')})`);
   // A node reports a new device, GPU or address with a delay.
-  const isFixed = [...refusals.keys()].every((detail) => FIXED.test(detail));
+  const isFixed = refusals.every(({ cause }) => FIXED.includes(cause.code));
   return {
     kind: isFixed ? 'permanent' : 'lasting',
     reason,
@@ -112,16 +127,18 @@ function capacityObstacle(
   task: Task,
   suitable: readonly Node[],
 ): Obstacle | undefined {
-  const { err = '', message = '' } = task.status ?? {};
+  const reason = taskReason(task.status);
+  const rules = unmetRules(reason);
+  const fails = (some: readonly PlacementRule[]) => some.some((rule) => rules.includes(rule));
   const isFull =
-    FULL.test(err) && err.split('; ').every((part) => FULL.test(part) || UNSUITABLE.test(part));
+    fails(FULL) && rules.every((rule) => rule && [...FULL, ...UNSUITABLE].includes(rule));
   const isLeaving = (other: Task) =>
     isOnNode(other) &&
     (!isWanted(other.desiredState) ||
       other.jobIteration !== undefined ||
       other.preStart !== undefined);
   // With one task per node, a drained node is expected to return for its task. Otherwise a drain can be meant to last.
-  const needsEachNode = /max replicas|host-mode port/.test(err);
+  const needsEachNode = fails(PER_NODE);
   const isAway = (node: Node) =>
     node.status?.state !== NodeState.READY ||
     isCordoned(node) ||
@@ -129,8 +146,8 @@ function capacityObstacle(
     (needsEachNode && node.spec?.availability !== NodeAvailability.ACTIVE);
   const mayChange = (node: Node) => isAway(node) || [...view.tasksOfNode(node.id)].some(isLeaving);
   if (!isFull || suitable.some(mayChange)) return undefined;
-  const detail = /^pending task scheduling: (.+)/s.exec(message)?.[1] ?? err;
-  const remedy = err.includes('disk pressure')
+  const detail = placementDetails(reason) ?? task.status?.err;
+  const remedy = fails(['disk'])
     ? DISK_REMEDY
     : 'Lower the replicas or the reservations, or add a node.';
   return {
@@ -138,6 +155,22 @@ function capacityObstacle(
     reason: printable(`no node has capacity for its task (${detail})`),
     remedy,
   };
+}
+
+/** Returns the rule that each group of nodes has failed, or undefined for a group that has another obstacle. */
+function unmetRules(reason: Reason | undefined): (PlacementRule | undefined)[] {
+  if (reason?.code === 'no-suitable-node')
+    return reason.summary.map((one) => (one.code === 'rule-unmet' ? one.rule : undefined));
+  // A move of the task's volumes can still resolve the shortage.
+  if (reason?.code !== 'home-unsuitable' || reason.move !== undefined) return [];
+  if (findReason(reason, 'disk-pressure')) return ['disk'];
+  const shortage = findReason(
+    reason,
+    'insufficient-cpu',
+    'insufficient-memory',
+    'insufficient-generic',
+  );
+  return shortage ? ['resources'] : [];
 }
 
 function namesOf(nodes: readonly Node[]): string {
@@ -149,7 +182,7 @@ function namesOf(nodes: readonly Node[]): string {
 }
 
 /** Returns what to do about the scheduler's `detail` for these nodes. */
-function remedyOf(detail: string, nodes: readonly Node[]): string {
+function remedyOf(detail: Reason, nodes: readonly Node[]): string {
   const most = (key: 'memoryBytes' | 'nanoCpus') =>
     nodes.reduce(
       (largest, { description }) => Math.max(largest, description?.resources?.[key] ?? 0),
@@ -157,20 +190,21 @@ function remedyOf(detail: string, nodes: readonly Node[]): string {
     );
   const lower = (largest: string) =>
     `The largest node has ${largest}. Lower deploy.resources.reservations, or add a larger node.`;
-  if (detail.startsWith('insufficient memory'))
+  if (detail.code === 'insufficient-memory')
     return lower(`${Math.floor(most('memoryBytes') / MIB)} MiB`);
-  if (detail.startsWith('insufficient cpu'))
+  if (detail.code === 'insufficient-cpu')
     return lower(`${most('nanoCpus') / NANO_CPUS_PER_CPU} CPUs`);
-  if (detail.startsWith('needs platform')) {
+  if (detail.code === 'platform-unmet') {
     const own = nodes.map(
       ({ description }) => `${description?.platform?.os}/${description?.platform?.architecture}`,
     );
     return `The nodes run ${[...new Set(own)].join(' and ')}. Use an image for that platform.`;
   }
-  if (/^constraint node\.role\s*==\s*(?!\s|manager|worker)/i.test(detail))
+  if (detail.code !== 'constraint-unmet')
+    return 'Change the service, or add a node that meets its requirements.';
+  if (/^node\.role\s*==\s*(?!\s|manager|worker)/i.test(detail.constraint))
     return 'Use node.role==manager or node.role==worker.';
-  if (/^constraint node\.labels\./.test(detail))
-    return 'Correct deploy.placement.constraints, or label a node with "shoal node label".';
-  if (detail.startsWith('constraint ')) return 'Correct deploy.placement.constraints.';
-  return 'Change the service, or add a node that meets its requirements.';
+  return detail.constraint.startsWith('node.labels.')
+    ? 'Correct deploy.placement.constraints, or label a node with "shoal node label".'
+    : 'Correct deploy.placement.constraints.';
 }

@@ -1,4 +1,5 @@
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Reason } from '../../../shared/reasons/codes.ts';
 import type { ServiceContext } from './context.ts';
 import { isRunning, type Slot } from './draft.ts';
 import { nodesFor } from './scale.ts';
@@ -10,7 +11,7 @@ import { nodesFor } from './scale.ts';
 export function diskPressureCheck(
   service: Service,
   context: ServiceContext,
-): (slot: Slot) => string | undefined {
+): (slot: Slot) => Reason | undefined {
   let hasOtherNode: boolean | undefined;
   return (slot) => {
     const task = slot.wanted.find(isRunning)?.task;
@@ -19,6 +20,10 @@ export function diskPressureCheck(
     hasOtherNode ??= nodesFor(service, context).some((node) => !node.description?.diskPressure);
     const isPinned = service.spec?.mode?.$case === 'global' || Boolean(task.volumeNodeId);
     if (hasOtherNode && !isPinned) return undefined;
-    return `node ${description.hostname}: disk pressure: ${description.diskPressure}`;
+    return {
+      code: 'node-disk-pressure',
+      node: description.hostname,
+      pressure: description.diskPressure,
+    };
   };
 }

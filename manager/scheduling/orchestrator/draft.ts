@@ -4,6 +4,8 @@ import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isOnNode, isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import type { Reason } from '../../../shared/reasons/codes.ts';
+import { messageFields } from '../../../shared/reasons/write.ts';
 import type { Unit } from '../../model/loop/loop.ts';
 import type { StopBudget } from '../../safety/availability.ts';
 import type { Exemption, StopFacts } from '../../safety/causes.ts';
@@ -96,7 +98,7 @@ export class ServiceDraft {
   /** The slots whose stops use the budget. They are written in one transaction with the service. */
   readonly permitted = new Set<Slot>();
   /** Why a task that has to move to another node keeps running. */
-  moveProblem: string | undefined;
+  moveProblem: Reason | undefined;
   /** When to reconcile again even if nothing changes. */
   wakeAtMs: number | undefined;
 
@@ -172,11 +174,14 @@ export class ServiceDraft {
   }
 
   /** Marks a task as ORPHANED because its node will never report on it again. */
-  orphan(entry: Entry, nowMs: number, reason: string): void {
+  orphan(entry: Entry, nowMs: number, cause: Reason): void {
     const { status } = entry.task;
     if (status === undefined || isTerminal(status.state)) return;
     const atMs = Math.max(nowMs, status.atMs);
-    const orphaned = { ...status, atMs, state: TaskState.ORPHANED, message: reason };
+    const { message, reason } = messageFields(cause);
+    // The code belongs to the error, if the task has one.
+    const coded = status.err === '' ? reason : status.reason;
+    const orphaned = { ...status, atMs, state: TaskState.ORPHANED, message, reason: coded };
     entry.task = { ...entry.task, status: orphaned };
   }
 

@@ -2,6 +2,9 @@ import { adjustDeadline } from '../../../shared/clock-steps.ts';
 import { type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import type { Reason } from '../../../shared/reasons/codes.ts';
+import { reasonText } from '../../../shared/reasons/text.ts';
+import { stopFields } from '../../../shared/reasons/write.ts';
 import { currentPolicyOf, restartPolicyOf } from '../../model/services/service-policy.ts';
 import { VOLUME_HOLD_MS } from '../../model/volumes/move-timeouts.ts';
 import type { StopCause } from '../../safety/causes.ts';
@@ -17,7 +20,6 @@ import {
   type Slot,
 } from './draft.ts';
 import { startsFirst } from './order.ts';
-import { UNREACHABLE_REASON } from './outward-only.ts';
 import { budgetOf, permitStop, RECHECK_RULES_MS } from './permit.ts';
 import { newReplacement, stopAndReplace } from './restart.ts';
 import { createdAtMs } from './tasks.ts';
@@ -106,18 +108,16 @@ function beginHandover(
     return true;
   }
   if (!mustWait || hasSuccessorNode(cluster.view, service, task)) return false;
-  draft.moveProblem ??= `no other node can take over the cluster volumes of task ${slotName(task)}`;
+  draft.moveProblem ??= { code: 'no-successor-node', task: slotName(task) };
   draft.wakeAt(nowMs + RECHECK_RULES_MS);
   return true;
 }
 
 /** Returns the last error of the tasks that were to replace a serving task. */
-function replacementProblem(slot: Slot, old: Entry): string | undefined {
+function replacementProblem(slot: Slot, old: Entry): Reason | undefined {
   const newer = slot.entries.slice(0, slot.entries.indexOf(old));
   const error = newer.find(({ task }) => task.status?.err)?.task.status?.err;
-  return (
-    error && `task ${slotName(old.task)} keeps running until its replacement can start: ${error}`
-  );
+  return error ? { code: 'replacement-delayed', task: slotName(old.task), error } : undefined;
 }
 
 /** Records why tasks that have to move keep running, and the stop reason of those that this round stops. */
@@ -126,7 +126,8 @@ export function explainMoves(
   { moves }: Service,
   { leaving }: ServiceContext,
 ): void {
-  const { service, moveProblem } = draft;
+  const { service } = draft;
+  const moveProblem = draft.moveProblem && reasonText(draft.moveProblem);
   if (service !== undefined && service.moveProblem !== moveProblem)
     draft.service = { ...service, moveProblem };
   for (const slot of draft.slots.values()) {
@@ -135,8 +136,10 @@ export function explainMoves(
       if (isWanted(task.desiredState) || !stored || !isWanted(stored.desiredState)) continue;
       const cause = slot.wanted.length > 0 ? leaving(task)?.cause : undefined;
       const requested = cause && isRunning(entry) ? moves?.reasons[task.id] : undefined;
-      const stopReason = cause === 'unreachable' ? UNREACHABLE_REASON : requested;
-      if (stopReason !== undefined) entry.task = { ...task, stopReason };
+      if (cause === 'unreachable')
+        entry.task = { ...task, ...stopFields({ code: 'node-outward-only' }) };
+      else if (requested !== undefined)
+        entry.task = { ...task, ...stopFields({ code: 'rebalanced', text: requested }) };
     }
   }
 }

@@ -3,6 +3,7 @@
 import { type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { ONE_OFF_LEASE_MS } from '../../../shared/model/service/one-off.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { stopFields } from '../../../shared/reasons/write.ts';
 import type { ClusterContext, ServiceContext } from './context.ts';
 import { type Entry, type ServiceDraft, Slot } from './draft.ts';
 import { lossReason } from './pre-start.ts';
@@ -34,9 +35,9 @@ function supervise(draft: ServiceDraft, entry: Entry, context: ServiceContext): 
   draft.wakeAt(expiryMs);
   if (!isWanted(task.desiredState)) return;
   if (!exitedOnItsOwn(task)) {
-    const stopReason = lossReason(service, task, context);
-    if (stopReason === undefined) return;
-    entry.task = { ...task, stopReason };
+    const reason = lossReason(service, task, context);
+    if (reason === undefined) return;
+    entry.task = { ...task, ...stopFields(reason) };
   }
   draft.stop([entry], 'step');
 }

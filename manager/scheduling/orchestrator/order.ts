@@ -2,6 +2,8 @@ import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { toleratesOverlap, type UpdateOrder } from '../../../shared/model/http/update-order.ts';
 import { isOnNode, isWanted } from '../../../shared/model/service/task-state.ts';
+import type { PlacementRule } from '../../../shared/reasons/codes.ts';
+import { taskReason } from '../../../shared/reasons/read.ts';
 import { meets, takesNewTasks } from '../../model/nodes/node-state.ts';
 import {
   listensOnNoRoute,
@@ -15,8 +17,8 @@ import { mayStillRun } from './partition.ts';
 import { permitStop } from './permit.ts';
 import { hasCapacity } from './volumes.ts';
 
-/** Matches the scheduler's refusals that stopping a task can resolve. */
-const OCCUPIED = /insufficient resources|anti-affinity/;
+/** The placement rules that a node can meet after a task has stopped. */
+const OCCUPIED: readonly PlacementRule[] = ['resources', 'anti-affinity'];
 /** Time for the scheduler to use the capacity of a task that has stopped. Until then, a refusal can be outdated. */
 const RESCHEDULE_MS = 2_000;
 
@@ -104,5 +106,8 @@ export function stopBlockingTasks(
 }
 
 function isRefused(entry: Entry): boolean {
-  return observed(entry) === TaskState.PENDING && OCCUPIED.test(entry.task.status?.err ?? '');
+  if (observed(entry) !== TaskState.PENDING) return false;
+  const reason = taskReason(entry.task.status);
+  const summary = reason?.code === 'no-suitable-node' ? reason.summary : [];
+  return summary.some((one) => one.code === 'rule-unmet' && OCCUPIED.includes(one.rule));
 }

@@ -5,8 +5,6 @@ import { restartPolicyOf } from '../../model/services/service-policy.ts';
 import { hasData } from '../../model/volumes/task-data.ts';
 import type { ClusterContext } from './context.ts';
 
-export const UNREACHABLE_REASON = 'its node can only connect outward';
-
 /**
  * Reports whether a task must be replaced because other nodes cannot reach it. A task stays if it can have data on its
  * node, if it would not be restarted, or if its constraints match no available node that is reachable.

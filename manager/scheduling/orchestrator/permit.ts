@@ -1,11 +1,12 @@
 // Asks the rules of `manager/safety` before the orchestrator stops a task that has not failed.
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
+import type { Reason } from '../../../shared/reasons/codes.ts';
 import { losesVolume } from '../../model/volumes/claims.ts';
 import { hasData } from '../../model/volumes/task-data.ts';
 import { StopBudget } from '../../safety/availability.ts';
 import type { Exemption, StopCause } from '../../safety/causes.ts';
-import { mayUse, outstandingSteps, stepText } from '../../safety/steps.ts';
+import { mayUse, outstandingSteps, stepReason } from '../../safety/steps.ts';
 import { type Permit, requestPermit, type StopApproval } from '../../safety/stop.ts';
 import type { ServiceContext } from './context.ts';
 import { type Entry, isServing, type ServiceDraft, type Slot } from './draft.ts';
@@ -83,9 +84,9 @@ export function evictionCause(
   return approval;
 }
 
-function stepRefusal(service: Service, { cluster }: ServiceContext): string | undefined {
+function stepRefusal(service: Service, { cluster }: ServiceContext): Reason | undefined {
   const step = outstandingSteps(cluster.view).find(
     (one) => one.isRunning && mayUse(one.service, service),
   );
-  return step && stepText(step);
+  return step && stepReason(step);
 }

@@ -14,6 +14,8 @@ import {
   stepTimeoutMs,
 } from '../../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import type { Reason } from '../../../shared/reasons/codes.ts';
+import { messageFields, stopFields } from '../../../shared/reasons/write.ts';
 import { displayName } from '../../model/find.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { progressAfter, stepTitle, withFailedStep } from '../../model/services/pre-start.ts';
@@ -60,13 +62,13 @@ function supervise(
   const timeoutMs = task.preStart?.timeoutMs ?? 0;
   // A new leader restarts the timeout, because its clock can be ahead of the one that recorded the creation.
   const dueMs = Math.max(createdAtMs(task, cluster), cluster.leadingSinceMs) + timeoutMs;
-  const stopReason =
+  const reason =
     lossReason(service, task, context) ?? (dueMs <= nowMs ? timeoutReason(task) : undefined);
-  if (stopReason === undefined) {
+  if (reason === undefined) {
     draft.wakeAt(dueMs);
     return;
   }
-  entry.task = { ...task, stopReason };
+  entry.task = { ...task, ...stopFields(reason) };
   draft.stop([entry], 'step');
 }
 
@@ -75,23 +77,24 @@ export function lossReason(
   service: Service,
   task: Task,
   context: ServiceContext,
-): string | undefined {
+): Reason | undefined {
   // The node was removed or has shut down.
-  if (isTerminal(stateOf(task))) return task.status?.message || 'its node has stopped it';
+  if (isTerminal(stateOf(task)))
+    return { code: 'node-stopped-task', message: task.status?.message ?? '' };
   const node = nodeOf(context, task);
   if (node === undefined) return undefined;
   if (isDown(node)) {
     const mayHaveRun = task.desiredState === TaskState.RUNNING;
-    return `its node ${displayName('node', node)} is down${mayHaveRun ? ', so its result is unknown' : ''}`;
+    return { code: 'node-down', node: displayName('node', node), mayHaveRun };
   }
-  if (losesVolume(context.cluster.storage, task)) return 'its node has lost a cluster volume';
+  if (losesVolume(context.cluster.storage, task)) return { code: 'volume-lost' };
   const tie = localTie(context.cluster, service, task);
   return tie?.kind === 'leave' ? tie.reason : undefined;
 }
 
-function timeoutReason({ preStart, status }: Task): string {
-  const reason = `timed out after ${formatCompactDuration(msToNs(preStart?.timeoutMs ?? 0))}`;
-  return status?.err ? `${reason}: ${status.err}` : reason;
+function timeoutReason({ preStart, status }: Task): Reason {
+  const timeout = formatCompactDuration(msToNs(preStart?.timeoutMs ?? 0));
+  return { code: 'step-timeout', timeout, error: status?.err || undefined };
 }
 
 function createStep(
@@ -104,7 +107,7 @@ function createStep(
   const step = preStartSteps(spec)[progress.completed];
   if (step === undefined || spec?.task === undefined || updateStatus?.state !== 'updating') return;
   if (draft.steps.entries.some(({ task }) => mayStillRun(task, context))) {
-    report(draft, service, `${stepTitle(service)} is waiting for the step of an earlier update`);
+    report(draft, service, { code: 'step-waiting', step: stepTitle(service) });
     return;
   }
   const created: Task = {
@@ -114,7 +117,7 @@ function createStep(
   };
   draft.create(draft.steps, created);
   const started = { ...service, preStart: { ...progress, taskId: created.id } };
-  report(draft, started, `${stepTitle(service)} is starting`);
+  report(draft, started, { code: 'step-active', step: stepTitle(service), isRunning: false });
 }
 
 /** Returns a task with the volumes of the first replica. It stays READY until its container exists. See `followStep`. */
@@ -161,14 +164,16 @@ function followStep(
     const obstacle = isDue ? stepObstacle(context.cluster.view, service) : undefined;
     if (obstacle !== undefined) draft.wakeAt(context.nowMs + RECHECK_RULES_MS);
     else if (isDue) draft.start(entry);
-    const activity = obstacle === undefined ? activityOf(entry.task) : `is waiting: ${obstacle}`;
-    report(draft, service, `${stepTitle(service)} ${activity}`);
+    report(draft, service, activityOf(stepTitle(service), entry.task, obstacle));
   }
 }
 
-function activityOf(task: Task): string {
-  if (task.desiredState === TaskState.RUNNING) return 'is running';
-  return task.status?.err ? `is waiting: ${task.status.err}` : 'is starting';
+function activityOf(step: string, task: Task, refusal: string | undefined): Reason {
+  const isRunning = task.desiredState === TaskState.RUNNING;
+  const obstacle = refusal ?? (isRunning ? undefined : task.status?.err);
+  return obstacle
+    ? { code: 'step-waiting', step, obstacle }
+    : { code: 'step-active', step, isRunning };
 }
 
 function finishStep(
@@ -189,12 +194,13 @@ function finishStep(
   draft.service = { ...service, preStart: undefined, updateStatus };
 }
 
-function report(draft: ServiceDraft, service: Service, message: string): void {
+function report(draft: ServiceDraft, service: Service, reason: Reason): void {
+  const fields = messageFields(reason);
   const { updateStatus: status } = service;
   draft.service =
-    status === undefined || status.message === message
+    status === undefined || status.message === fields.message
       ? service
-      : { ...service, updateStatus: { ...status, message } };
+      : { ...service, updateStatus: { ...status, ...fields } };
 }
 
 /** Reports whether a service has outstanding steps, or the task of a step that has not terminated. */

@@ -22,14 +22,14 @@ export function orphanLost(draft: ServiceDraft, slot: Slot, context: ServiceCont
     const { task } = entry;
     if (task.nodeId === '' || isTerminal(observed(entry))) continue;
     if (nodeOf(context, task) === undefined) {
-      draft.orphan(entry, nowMs, "the task's node was removed from the cluster");
+      draft.orphan(entry, nowMs, { code: 'node-removed' });
       continue;
     }
     const downSinceMs = cluster.downSinceMs(task.nodeId);
     if (downSinceMs === undefined || isWanted(task.desiredState)) continue;
     if (holdsVolume(cluster, task)) continue;
     const dueMs = downSinceMs + ORPHAN_AFTER_MS;
-    if (dueMs <= nowMs) draft.orphan(entry, nowMs, "the task's node has been down for a day");
+    if (dueMs <= nowMs) draft.orphan(entry, nowMs, { code: 'node-expired' });
     else draft.wakeAt(dueMs);
   }
 }

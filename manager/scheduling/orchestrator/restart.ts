@@ -1,5 +1,6 @@
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import { stopFields } from '../../../shared/reasons/write.ts';
 import { isUnderAnalysis } from '../../model/services/canary.ts';
 import { type RestartPolicy, restartPolicyOf } from '../../model/services/service-policy.ts';
 import { rebootEffect } from '../../model/volumes/reboot.ts';
@@ -120,8 +121,9 @@ function moveAway(
     return;
   }
   const tie = evictionReason === 'volume' ? localTie(cluster, service, task) : undefined;
-  if (tie?.kind === 'leave') entry.task = { ...task, stopReason: tie.reason };
-  if (evictionReason === 'reboot') entry.task = { ...task, stopReason: 'its node reboots' };
+  if (tie?.kind === 'leave') entry.task = { ...task, ...stopFields(tie.reason) };
+  if (evictionReason === 'reboot')
+    entry.task = { ...task, ...stopFields({ code: 'node-rebooting' }) };
   if (
     evictionReason === 'down' &&
     !isNeverRestarted(task) &&

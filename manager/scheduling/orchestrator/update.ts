@@ -8,13 +8,11 @@ import {
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { canaryRulesOf } from '../../../shared/model/service/rollout-labels.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
+import type { Reason } from '../../../shared/reasons/codes.ts';
+import { quotedError, updateReason } from '../../../shared/reasons/read.ts';
+import { messageFields } from '../../../shared/reasons/write.ts';
 import { listensOnNoRoute } from '../../model/routes/route-readiness.ts';
-import {
-  analysisStatus,
-  awaitingStatus,
-  pendingCanaryOf,
-  withCanaryResult,
-} from '../../model/services/canary.ts';
+import { analysisStatus, awaitingStatus, pendingCanaryOf } from '../../model/services/canary.ts';
 import {
   hasFinished,
   isUpdating,
@@ -96,10 +94,10 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   }
   if (done) draft.wakeAt(progress.watchedUntilMs);
   const stuck = progress.waitingFor.find((task) => task.status?.err);
-  const obstacle =
+  const obstacle: Reason | undefined =
     stuck === undefined
-      ? (dirty.map(blocker).find(Boolean) ?? (refusal && `more ready replicas: ${refusal}`))
-      : `task ${slotName(stuck)}: ${stuck.status?.err ?? ''}`;
+      ? (dirty.map(blocker).find(Boolean) ?? (refusal && { code: 'stop-refused', cause: refusal }))
+      : { code: 'task-delayed', task: slotName(stuck), cause: quotedError(stuck.status) };
   reportProgress(draft, service, obstacle, startedAtMs, context);
 }
 
@@ -141,16 +139,13 @@ function completedStatus(service: Service, startedAtMs: number, nowMs: number): 
   const { state: before, canaryResult: known } = service.updateStatus ?? {};
   const isSkipped = pendingCanaryOf(service)?.analysis !== undefined;
   const canaryResult = isSkipped ? ANALYSIS_SKIPPED : known;
-  const [state, text] =
-    before === 'rollback_started'
-      ? ['rollback_completed', 'rollback completed']
-      : ['completed', 'update completed'];
-  const message = withCanaryResult(text, canaryResult);
+  const isRollback = before === 'rollback_started';
+  const state = isRollback ? 'rollback_completed' : 'completed';
   return {
     state,
     startedAtMs,
     completedAtMs: nowMs,
-    message,
+    ...messageFields({ code: 'update-completed', isRollback, canaryResult }),
     ...(canaryResult && { canaryResult }),
   };
 }
@@ -318,10 +313,10 @@ function dueMs(task: Task, cluster: ClusterContext): number {
   return Math.max(createdAtMs(task, cluster), startDueMs(task, cluster));
 }
 
-function failureReason({ task, lateMs }: Failure): string {
-  if (lateMs === undefined) return `due to failure or early termination of task ${task.id}`;
-  const why = task.status?.err || task.status?.message || 'not started';
-  return `due to no progress for ${lateMs / 1000} s: task ${slotName(task)}: ${why}`;
+function failureReason({ task, lateMs }: Failure): Reason {
+  if (lateMs === undefined) return { code: 'task-failed', taskId: task.id };
+  const error = task.status?.err || task.status?.message || 'not started';
+  return { code: 'no-progress', seconds: lateMs / 1000, task: slotName(task), error };
 }
 
 /** Applies the rolling update's failure action. Returns false if the update continues. */
@@ -333,7 +328,7 @@ function fail(
   { nowMs }: ServiceContext,
 ): boolean {
   if (policy.failureAction === 'continue' || failure === undefined) return false;
-  const because = failureReason(failure);
+  const cause = failureReason(failure);
   const rollback = service.updateStatus?.state === 'rollback_started';
   const startedAtMs = service.updateStatus?.startedAtMs || nowMs;
   if (policy.failureAction === 'rollback' && service.previousSpec !== undefined) {
@@ -341,7 +336,7 @@ function fail(
       state: 'rollback_started',
       startedAtMs: nowMs,
       completedAtMs: 0,
-      message: `update rolled back ${because}`,
+      ...messageFields({ code: 'update-rolled-back', cause }),
     };
     draft.service = {
       ...service,
@@ -353,15 +348,14 @@ function fail(
     };
     return true;
   }
-  const [state, operation] = rollback ? ['rollback_paused', 'rollback'] : ['paused', 'update'];
-  const message = `${operation} paused ${because}`;
+  const state = rollback ? 'rollback_paused' : 'paused';
   // Otherwise the proxies would limit all updated tasks to the canary's share of the requests.
   const staysPromoted = service.updateStatus?.promoted && canaryRulesOf(service.spec?.labels ?? {});
   const updateStatus = {
     state,
     startedAtMs,
     completedAtMs: 0,
-    message,
+    ...messageFields({ code: 'update-failed', isRollback: rollback, cause }),
     ...(staysPromoted && { promoted: true }),
   };
   draft.service = { ...service, updateStatus };
@@ -411,19 +405,22 @@ function brokenFirst(a: Slot, b: Slot): number {
 function reportProgress(
   draft: ServiceDraft,
   service: Service,
-  obstacle: string | undefined,
+  obstacle: Reason | undefined,
   startedAtMs: number,
   { nowMs }: ServiceContext,
 ): void {
   const current = service.updateStatus;
   const rollback = current?.state === 'rollback_started';
   const canaryResult = isUpdating(service) ? current?.canaryResult : undefined;
-  const basis = rollback
-    ? (current.message.split(WAITING)[0] ?? '')
-    : withCanaryResult('update in progress', canaryResult);
-  const message = obstacle === undefined ? basis : `${basis}${WAITING}${obstacle}`;
+  // A rollback keeps the reason for which it has started.
+  const before = rollback ? updateReason(current) : undefined;
+  const started = before?.code === 'update-waiting' ? before.progress : before;
+  const progress = started ?? { code: 'update-running', canaryResult };
+  const fields = messageFields(
+    obstacle ? { code: 'update-waiting', progress, obstacle } : progress,
+  );
   if (isUpdating(service)) {
-    if (current?.message === message && current.startedAtMs === startedAtMs) return;
+    if (current?.message === fields.message && current.startedAtMs === startedAtMs) return;
     const writtenMs = service.meta?.updatedAtMs ?? 0;
     const dueMs = isFuture(writtenMs, nowMs) ? nowMs : writtenMs + STATUS_INTERVAL_MS;
     if (current?.startedAtMs === startedAtMs && dueMs > nowMs) {
@@ -436,7 +433,7 @@ function reportProgress(
     state,
     startedAtMs,
     completedAtMs: 0,
-    message,
+    ...fields,
     ...(canaryResult && { canaryResult }),
   };
   const isPromoted = isUpdating(service) && current?.promoted === true;
@@ -445,5 +442,3 @@ function reportProgress(
     updateStatus: isPromoted ? { ...updateStatus, promoted: true } : updateStatus,
   };
 }
-
-const WAITING = '; waiting for ';

@@ -6,6 +6,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { other } from '../../../shared/reasons/codes.ts';
 import { restartsInPlace } from '../../model/volumes/reboot.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { ClusterView } from '../scheduler/cluster-view.ts';
@@ -84,8 +85,8 @@ function replacementGroup(view: ReadView, mirror: Mirror, tasks: readonly Task[]
     isStatic: true,
     changes: false,
     passes: ({ node }) => copies.every((ids) => ids.includes(node.id)),
-    explain: () => 'other nodes have no copy of its volume',
-    detail: () => 'no copy of the volume',
+    explain: () => other('other nodes have no copy of its volume'),
+    detail: () => other('no copy of the volume'),
   };
   const group = separateGroupOf(view, mirror, [first, ...rest]);
   return [{ ...group, storage: undefined, setFilters: () => [filter] }];

@@ -2,7 +2,7 @@ import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { type Subject, subjectValue } from '../../../shared/model/service/constraint.ts';
 import type { PlacementRules } from '../../model/services/placement-labels.ts';
 import type { ReadView } from '../../store/types.ts';
-import type { Filter, NodeInfo } from './filter.ts';
+import { type Filter, type NodeInfo, unmet } from './filter.ts';
 
 /** An affinity (`near`) or anti-affinity (`apart`) between a group of pending tasks and the tasks of a service. */
 export type AffinityRule = Readonly<{
@@ -86,9 +86,8 @@ export function affinityFilter(
       // The first task of a service with an affinity to itself can go anywhere.
       return count(one) > 0 || (isOwn && total === 0);
     },
-    explain: (failed) =>
-      `${kind === 'near' ? 'affinity' : 'anti-affinity'} to ${name} not satisfied on ${failed} ${failed === 1 ? 'node' : 'nodes'}`,
-    detail: () => (kind === 'near' ? `no task of ${name} ${where}` : `tasks of ${name} ${where}`),
+    explain: unmet(kind === 'near' ? 'affinity' : 'anti-affinity', name),
+    detail: () => ({ code: 'affinity-unmet', service: name, where, isApart: kind !== 'near' }),
     ...(isOwn && { placed: (node) => add(subjectValue(subject, node), 1) }),
   };
 }

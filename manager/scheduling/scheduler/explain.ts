@@ -1,4 +1,5 @@
 import type { Node, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { reasonText } from '../../../shared/reasons/text.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { filtersOf } from './filters.ts';
 import { candidateOf, type Group, plan } from './plan.ts';
@@ -27,7 +28,7 @@ export function evaluateNodes(cluster: ClusterView, group: Group): NodeEvaluatio
     const failed = filters.find((filter) => !filter.passes({ node, usage }));
     return {
       node,
-      refusal: failed?.detail({ node, usage }),
+      refusal: failed && reasonText(failed.detail({ node, usage })),
       tasksOfService: usage.tasksOfService.get(group.serviceId) ?? 0,
       tasks: usage.tasks,
     };

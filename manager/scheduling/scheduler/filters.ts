@@ -12,6 +12,7 @@ import {
   meetsConstraints,
   parseConstraints,
 } from '../../../shared/model/service/constraint.ts';
+import { other, type Reason } from '../../../shared/reasons/codes.ts';
 import {
   missingCapability,
   supports,
@@ -28,7 +29,7 @@ import { isJoining, takesNewTasks } from '../../model/nodes/node-state.ts';
 import { isOutwardOnly } from '../../model/nodes/outward-only.ts';
 import type { StorageView } from '../../model/volumes/claims.ts';
 import { type AffinityRule, affinityFilter } from './affinity.ts';
-import type { Filter, NodeInfo } from './filter.ts';
+import { type Filter, type NodeInfo, unmet } from './filter.ts';
 import { reservedNames } from './generic.ts';
 import { inventoryFilters } from './inventory-filters.ts';
 import { type Claim, claimOf, genericUnits, isPortTaken, nameKey } from './usage.ts';
@@ -69,8 +70,8 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   const filters: Filter[] = options.ignoresDrain ? [upFilter] : [readyFilter, diskFilter];
   const { drillObstacle: obstacle, hold } = options;
   if (obstacle !== undefined)
-    filters.unshift(rejectAll(`drill ${obstacle}`, `a drill does not run a task with ${obstacle}`));
-  if (hold !== undefined) filters.unshift(rejectAll('hold', 'held for recovery'));
+    filters.unshift(rejectAll(`drill ${obstacle}`, { code: 'not-in-drill', obstacle }));
+  if (hold !== undefined) filters.unshift(rejectAll('hold', { code: 'held-for-recovery' }));
   if (claim.nanoCpus > 0 || claim.memoryBytes > 0) filters.push(resourceFilter(claim));
   for (const [kind, needed] of claim.generic) filters.push(genericFilter(kind, needed));
   for (const name of reservedNames(task)) filters.push(namedFilter(name));
@@ -94,7 +95,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   return filters;
 }
 
-function rejectAll(key: string, reason: string): Filter {
+function rejectAll(key: string, reason: Reason): Filter {
   return {
     key,
     isStatic: true,
@@ -110,12 +111,14 @@ const readyFilter: Filter = {
   isStatic: true,
   changes: false,
   passes: ({ node }) => takesNewTasks(node),
-  explain: (count) => `${nodes(count)} not available for new tasks`,
+  explain: unmet('availability'),
   detail: ({ node }) => {
-    if (node.status?.state !== NodeState.READY) return 'not ready';
-    if (isJoining(node)) return `still joining: ${node.description?.joinProblem}`;
-    if (isCordoned(node)) return 'being rebooted';
-    return node.spec?.availability === NodeAvailability.DRAIN ? 'drained' : 'paused';
+    if (node.status?.state !== NodeState.READY) return { code: 'node-unavailable', state: 'down' };
+    if (isJoining(node))
+      return { code: 'node-joining', problem: node.description?.joinProblem ?? '' };
+    if (isCordoned(node)) return { code: 'node-unavailable', state: 'rebooting' };
+    const isDrained = node.spec?.availability === NodeAvailability.DRAIN;
+    return { code: 'node-unavailable', state: isDrained ? 'drained' : 'paused' };
   },
 };
 
@@ -134,28 +137,25 @@ const diskFilter: Filter = {
   isStatic: true,
   changes: false,
   passes: ({ node }) => !node.description?.diskPressure,
-  explain: (count) => `disk pressure on ${nodes(count)}`,
-  detail: ({ node }) => `disk pressure: ${node.description?.diskPressure ?? ''}`,
+  explain: unmet('disk'),
+  detail: ({ node }) => ({ code: 'disk-pressure', pressure: node.description?.diskPressure ?? '' }),
 };
 
 export function resourceFilter(claim: Pick<Claim, 'nanoCpus' | 'memoryBytes'>): Filter {
-  const missing = ({ node, usage }: NodeInfo): string | undefined => {
-    const has = node.description?.resources;
-    if (claim.nanoCpus > (has?.nanoCpus ?? 0) - usage.reservedNanoCpus) {
-      return `cpu (needs ${claim.nanoCpus / NANO_CPUS_PER_CPU})`;
-    }
-    if (claim.memoryBytes > (has?.memoryBytes ?? 0) - usage.reservedMemoryBytes) {
-      return `memory (needs ${Math.ceil(claim.memoryBytes / MIB)} MiB)`;
-    }
-    return undefined;
-  };
+  const lacksCpu = ({ node, usage }: NodeInfo) =>
+    claim.nanoCpus > (node.description?.resources?.nanoCpus ?? 0) - usage.reservedNanoCpus;
+  const lacksMemory = ({ node, usage }: NodeInfo) =>
+    claim.memoryBytes > (node.description?.resources?.memoryBytes ?? 0) - usage.reservedMemoryBytes;
   return {
     key: `resources ${claim.nanoCpus} ${claim.memoryBytes}`,
     isStatic: false,
     changes: true,
-    passes: (seen) => missing(seen) === undefined,
-    explain: (count) => `insufficient resources on ${nodes(count)}`,
-    detail: (seen) => `insufficient ${missing(seen) ?? 'resources'}`,
+    passes: (seen) => !lacksCpu(seen) && !lacksMemory(seen),
+    explain: unmet('resources'),
+    detail: (seen) =>
+      lacksCpu(seen)
+        ? { code: 'insufficient-cpu', cpus: claim.nanoCpus / NANO_CPUS_PER_CPU }
+        : { code: 'insufficient-memory', mebibytes: Math.ceil(claim.memoryBytes / MIB) },
   };
 }
 
@@ -170,8 +170,13 @@ function genericFilter(kind: string, needed: number): Filter {
     isStatic: false,
     changes: true,
     passes: (seen) => needed <= free(seen),
-    explain: (count) => `insufficient resources on ${nodes(count)}: ${kind}`,
-    detail: (seen) => `insufficient ${kind} (needs ${needed}, ${Math.max(0, free(seen))} free)`,
+    explain: unmet('resources', kind),
+    detail: (seen) => ({
+      code: 'insufficient-generic',
+      kind,
+      needed,
+      free: Math.max(0, free(seen)),
+    }),
   };
 }
 
@@ -184,8 +189,8 @@ function namedFilter(name: string): Filter {
     isStatic: false,
     changes: true,
     passes: (seen) => has(seen) && !seen.usage.names.has(name),
-    explain: (count) => `insufficient resources on ${nodes(count)}: ${name}`,
-    detail: (seen) => (has(seen) ? `${name} is in use` : `no resource ${name}`),
+    explain: unmet('resources', name),
+    detail: (seen) => ({ code: 'resource-unavailable', name, isInUse: has(seen) }),
   };
 }
 
@@ -200,7 +205,7 @@ function pluginFilter(plugins: readonly string[]): Filter {
       const type = plugin.slice(0, plugin.indexOf('/') + 1);
       // Nodes list a managed plugin with its tag, which a service can omit if it is `latest`.
       const isListed = has.includes(plugin) || has.includes(`${plugin}:latest`);
-      return has.some((other) => other.startsWith(type)) && !isListed;
+      return has.some((listed) => listed.startsWith(type)) && !isListed;
     });
   };
   return {
@@ -208,8 +213,8 @@ function pluginFilter(plugins: readonly string[]): Filter {
     isStatic: true,
     changes: false,
     passes: (seen) => missing(seen) === undefined,
-    explain: (count) => `missing plugin on ${nodes(count)}`,
-    detail: (seen) => `plugin ${missing(seen) ?? ''} is missing`,
+    explain: unmet('plugin'),
+    detail: (seen) => ({ code: 'plugin-missing', plugin: missing(seen) ?? '' }),
   };
 }
 
@@ -219,8 +224,8 @@ function networkFilter(needs: readonly NetworkCapability[]): Filter {
     isStatic: true,
     changes: false,
     passes: ({ node }) => needs.every((need) => node.description?.networkFeatures.includes(need)),
-    explain: (count) => `unsupported network feature on ${nodes(count)}`,
-    detail: ({ node }) => missingCapability(node, needs) ?? '',
+    explain: unmet('network'),
+    detail: ({ node }) => other(missingCapability(node, needs) ?? ''),
   };
 }
 
@@ -231,9 +236,8 @@ function inboundFilter(homeNodeId = ''): Filter {
     changes: false,
     yieldsToData: true,
     passes: ({ node }) => !isOutwardOnly(node) || node.id === homeNodeId,
-    explain: (count) => `${nodes(count)} can only connect outward`,
-    detail: () =>
-      'can only connect outward, but the routing mesh, HTTP routes, overlay networks and CSI controllers need inbound traffic',
+    explain: unmet('inbound'),
+    detail: () => ({ code: 'inbound-needed' }),
   };
 }
 
@@ -243,8 +247,8 @@ function featureFilter(feature: Feature): Filter {
     isStatic: true,
     changes: false,
     passes: ({ node }) => supports(node.description?.features, feature),
-    explain: (count) => `Shoal is older than ${VERSION_GATES[feature].since} on ${nodes(count)}`,
-    detail: ({ node }) => unsupportedMessage(node, feature),
+    explain: unmet('version', VERSION_GATES[feature].since),
+    detail: ({ node }) => other(unsupportedMessage(node, feature)),
   };
 }
 
@@ -257,8 +261,8 @@ function constraintFilter(expressions: readonly string[]): Filter {
     isStatic: true,
     changes: false,
     passes: ({ node }) => constraints !== undefined && meetsConstraints(constraints, node),
-    explain: (count) => `scheduling constraints not satisfied on ${nodes(count)}`,
-    detail: (seen) => `constraint ${expressions[failed(seen)] ?? ''}`,
+    explain: unmet('constraint'),
+    detail: (seen) => ({ code: 'constraint-unmet', constraint: expressions[failed(seen)] ?? '' }),
   };
 }
 
@@ -293,8 +297,8 @@ function platformFilter(platforms: readonly Platform[]): Filter {
           (platform.architecture === '' || platform.architecture === architecture),
       );
     },
-    explain: (count) => `unsupported platform on ${nodes(count)}`,
-    detail: () => `needs platform ${list.join(' or ')}`,
+    explain: unmet('platform'),
+    detail: () => ({ code: 'platform-unmet', platforms: list.join(' or ') }),
   };
 }
 
@@ -311,8 +315,11 @@ function hostPortFilter(ports: readonly string[]): Filter {
     isStatic: false,
     changes: true,
     passes: ({ usage }) => !ports.some((port) => isPortTaken(usage, port)),
-    explain: (count) => `host-mode port already in use on ${nodes(count)}`,
-    detail: ({ usage }) => `port ${ports.find((port) => isPortTaken(usage, port)) ?? ''} in use`,
+    explain: unmet('host-port'),
+    detail: ({ usage }) => ({
+      code: 'port-in-use',
+      port: ports.find((port) => isPortTaken(usage, port)) ?? '',
+    }),
   };
 }
 
@@ -322,11 +329,7 @@ function maxReplicasFilter(serviceId: string, limit: number): Filter {
     isStatic: false,
     changes: true,
     passes: ({ usage }) => (usage.tasksOfService.get(serviceId) ?? 0) < limit,
-    explain: () => 'max replicas per node limit exceed',
-    detail: () => `already runs the maximum of ${limit} replicas per node`,
+    explain: unmet('max-replicas'),
+    detail: () => ({ code: 'max-replicas', limit }),
   };
-}
-
-function nodes(count: number): string {
-  return count === 1 ? '1 node' : `${count} nodes`;
 }

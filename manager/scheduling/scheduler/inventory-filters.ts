@@ -5,7 +5,7 @@ import {
 } from '../../../shared/model/container/container-options.ts';
 import { gpusAmong, isListedDevice } from '../../../shared/model/container/devices.ts';
 import { hostAddressesOf, isLoopbackAddress } from '../../../shared/model/network/port-address.ts';
-import type { Filter } from './filter.ts';
+import { type Filter, unmet } from './filter.ts';
 
 /**
  * Returns a filter for each host address, device and GPU that the task requires. A node with too many devices to
@@ -51,7 +51,7 @@ function requires(what: string, isPresent: (inventory: HostInventory) => boolean
       const inventory = node.description?.inventory;
       return inventory !== undefined && isPresent(inventory);
     },
-    explain: (count) => `no ${what} on ${count} ${count === 1 ? 'node' : 'nodes'}`,
-    detail: () => `no ${what}`,
+    explain: unmet('inventory', what),
+    detail: () => ({ code: 'inventory-missing', item: what }),
   };
 }

@@ -1,5 +1,6 @@
 import type { Node, Task, VolumeMove } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
+import { other, type Reason } from '../../../shared/reasons/codes.ts';
 import type { NetworkCapability, TaskContext } from '../../../shared/version-gates/table.ts';
 import type { PlacementRules } from '../../model/services/placement-labels.ts';
 import type { StorageView } from '../../model/volumes/claims.ts';
@@ -13,7 +14,7 @@ import { type FilterOptions, filtersOf } from './filters.ts';
 import { chooseGeneric } from './generic.ts';
 import { NodeIndexes } from './node-indexes.ts';
 import { Overlay } from './overlay.ts';
-import { type Refusal, refusalOn } from './refusal.ts';
+import { type Refusal, refusalFor, refusalOn } from './refusal.ts';
 import { type Candidate, FAILURES_TO_AVOID, rankOf, rerank, spreadSubjects } from './spread.ts';
 import { type Branch, buildTree } from './spread-tree.ts';
 import type { NodeUsage } from './usage.ts';
@@ -57,8 +58,7 @@ export type Group = Readonly<{
 
 export type Decision =
   | Readonly<{ kind: 'assign'; task: Task; nodeId: string }>
-  /** `err` is Swarm's message, and `message` has more detailed reasons. */
-  | Readonly<{ kind: 'wait'; task: Task; group: Group; err: string; message: string }>;
+  | (Readonly<{ kind: 'wait'; task: Task; group: Group }> & Refusal);
 
 /** Spreads the tasks of each group evenly over the nodes. Every placement takes the earlier ones into account. */
 export function plan(cluster: ClusterView, groups: readonly Group[]): Decision[] {
@@ -142,14 +142,17 @@ export class Planner {
     const [first] = group.tasks;
     if (first === undefined) return [];
     if (group.hold !== undefined) {
-      const err = `held for recovery: ${group.hold} (to continue, run "shoal backup recover")`;
-      const message = 'pending task scheduling';
-      return group.tasks.map((task) => ({ kind: 'wait', task, group, err, message }));
+      const refusal = refusalFor({ code: 'held-for-recovery', hold: group.hold });
+      return group.tasks.map((task) => ({ kind: 'wait', task, group, ...refusal }));
     }
     const ledger = this.#ledgerOf(group);
     const options = ledger?.optionsOf(first);
     if (typeof options === 'string') {
-      const refusal = { err: `no suitable node (${options})`, message: 'pending task scheduling' };
+      const refusal = refusalFor({
+        code: 'no-suitable-node',
+        summary: [other(options)],
+        details: [],
+      });
       return group.tasks.map((task) => ({ kind: 'wait', task, group, ...refusal }));
     }
     const filters = filtersOf(first, { ...group, ledger, seen: (id) => this.#nodesOfService(id) });
@@ -210,15 +213,20 @@ export class Planner {
     home: Exclude<Home, { kind: 'anywhere' }>,
     filters: readonly Filter[],
   ): Decision {
-    const wait = (err: string): Decision => {
-      return { kind: 'wait', task, group, err, message: 'pending task scheduling' };
-    };
+    const wait = (reason: Reason): Decision => ({
+      kind: 'wait',
+      task,
+      group,
+      ...refusalFor(reason),
+    });
     const node = home.kind === 'node' ? this.#cluster.node(home.nodeId) : undefined;
-    if (home.kind === 'wait' || node === undefined) return wait(home.reason);
+    if (home.kind === 'wait' || node === undefined)
+      return wait({ code: 'awaits-volumes', text: home.reason });
     const seen = this.#infoOf(node);
     const failed = filters.find((filter) => !filter.passes(seen));
     if (failed === undefined) return this.#assign(group, task, node);
-    return wait(`no suitable node (${home.reason}: ${failed.detail(seen)})${home.note}`);
+    const cause = failed.detail(seen);
+    return wait({ code: 'home-unsuitable', home: home.reason, cause, move: home.move });
   }
 
   /**
@@ -238,8 +246,12 @@ export class Planner {
       if (task.volumeNodeId === group.volumeMove?.fromNodeId) {
         const { volume, toNodeId } = group.volumeMove;
         const to = cluster.node(toNodeId)?.description?.hostname ?? toNodeId;
-        const err = `volume ${volume} is being moved to ${to}`;
-        decisions.push({ kind: 'wait', task, group, err, message: 'pending task scheduling' });
+        decisions.push({
+          kind: 'wait',
+          task,
+          group,
+          ...refusalFor({ code: 'move-running', volume, to }),
+        });
         return false;
       }
       const node = cluster.node(task.volumeNodeId);
@@ -257,9 +269,10 @@ export class Planner {
       const isHeld = !isFailing && lacksCapacity && group.heldAtVolume?.has(task.id);
       if (rule !== 'require' && !isHeld) return true;
       const name = node?.description?.hostname ?? task.volumeNodeId;
-      const why = seen === undefined ? 'which was removed' : (failed?.detail(seen) ?? '');
-      const err = `no suitable node (the volumes of this slot are on ${name}: ${why})`;
-      decisions.push({ kind: 'wait', task, group, err, message: 'pending task scheduling' });
+      const cause = (seen && failed?.detail(seen)) ?? other('which was removed');
+      const home = `the volumes of this slot are on ${name}`;
+      const refusal = refusalFor({ code: 'home-unsuitable', home, cause });
+      decisions.push({ kind: 'wait', task, group, ...refusal });
       return false;
     });
   }

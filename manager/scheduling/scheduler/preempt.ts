@@ -3,6 +3,7 @@ import { CSI_ID_LABEL } from '../../../shared/labels/names.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import type { Reason } from '../../../shared/reasons/codes.ts';
 import { DEFAULT_MAX_PREEMPTED } from '../../model/services/placement-labels.ts';
 import type { ClusterView } from './cluster-view.ts';
 import type { Filter } from './filter.ts';
@@ -23,7 +24,7 @@ export interface Occupancy {
   spareOf(serviceId: string): number;
 }
 
-export type Victim = Readonly<{ victim: Task; reason: string }>;
+export type Victim = Readonly<{ victim: Task; reason: Reason }>;
 /** A pending task that will fit on a node once the stopping tasks there have terminated. */
 export type Expected = Readonly<{ task: Task; nodeId: string }>;
 export type Preemption = Readonly<{
@@ -101,10 +102,11 @@ export function preempt(
       // The tasks of a group are equivalent, so the remaining ones cannot be placed either.
       if (best === undefined) break;
       for (const victim of best.victims) {
-        const [own, other] = [task, victim].map(({ serviceId }) => occupancy.priorityOf(serviceId));
+        const priority = occupancy.priorityOf(task.serviceId);
+        const ownPriority = occupancy.priorityOf(victim.serviceId);
         preempted.push({
           victim,
-          reason: `preempted by ${slotName(task)}: priority ${own} is higher than ${other}`,
+          reason: { code: 'preempted', by: slotName(task), priority, ownPriority },
         });
         taken.set(victim.serviceId, (taken.get(victim.serviceId) ?? 0) + 1);
         later.remove(victim);

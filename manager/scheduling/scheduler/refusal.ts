@@ -1,13 +1,24 @@
+import type { Reason, ReasonOf } from '../../../shared/reasons/codes.ts';
+import { pendingMessage, reasonText } from '../../../shared/reasons/text.ts';
 import type { Filter, NodeInfo } from './filter.ts';
 import type { NodeRow } from './node-table.ts';
 
-/** Explains why no node is suitable. `err` is Swarm's message, and `message` has more detailed reasons. */
-export type Refusal = Readonly<{ err: string; message: string }>;
+/** Why a task stays pending. `err` is Swarm's text for the reason, and `message` has the details. */
+export type Refusal = Readonly<{ reason: Reason; err: string; message: string }>;
+
+export function refusalFor(reason: Reason): Refusal {
+  return { reason, err: reasonText(reason), message: pendingMessage(reason) };
+}
 
 const MAX_DETAILS = 4;
 
 /** The number of nodes on which a filter was the first to fail, with the same detailed reason. */
-type Reason = { readonly filterIndex: number; readonly detail: string; nodes: number };
+type Count = {
+  readonly filterIndex: number;
+  readonly detail: string;
+  readonly cause: Reason;
+  nodes: number;
+};
 
 /**
  * Counts the nodes under the first filter that each one fails. The tally is updated node by node, so retrying an
@@ -19,9 +30,9 @@ export class RefusalTally {
   /** The number of nodes that fail a filter. */
   refusedNodes = 0;
   /** The reason of each node that fails a filter, by ordinal. */
-  readonly #reasonOfNode: (Reason | undefined)[] = [];
+  readonly #reasonOfNode: (Count | undefined)[] = [];
   /** The reasons by filter index and detail. */
-  readonly #reasons = new Map<number, Map<string, Reason>>();
+  readonly #reasons = new Map<number, Map<string, Count>>();
   #refusal: Refusal | undefined;
 
   update(row: NodeRow, filters: readonly Filter[]): void {
@@ -41,19 +52,21 @@ export class RefusalTally {
     return this.#refusal;
   }
 
-  #reasonOf(row: NodeRow, filters: readonly Filter[]): Reason | undefined {
+  #reasonOf(row: NodeRow, filters: readonly Filter[]): Count | undefined {
     const filterIndex = filters.findIndex((filter) => !filter.passes(row));
-    if (filterIndex < 0) return undefined;
-    const detail = filters[filterIndex]?.detail(row) ?? '';
-    const reasons = this.#reasons.get(filterIndex) ?? new Map<string, Reason>();
+    const filter = filters[filterIndex];
+    if (filter === undefined) return undefined;
+    const cause = filter.detail(row);
+    const detail = reasonText(cause);
+    const reasons = this.#reasons.get(filterIndex) ?? new Map<string, Count>();
     const known = reasons.get(detail);
     if (known !== undefined) return known;
-    const reason = { filterIndex, detail, nodes: 0 };
+    const reason = { filterIndex, detail, cause, nodes: 0 };
     this.#reasons.set(filterIndex, reasons.set(detail, reason));
     return reason;
   }
 
-  #count(reason: Reason, by: 1 | -1): void {
+  #count(reason: Count, by: 1 | -1): void {
     this.refusedNodes += by;
     reason.nodes += by;
     if (reason.nodes === 0) this.#reasons.get(reason.filterIndex)?.delete(reason.detail);
@@ -67,22 +80,20 @@ export function refusalOn(seen: NodeInfo | undefined, filters: readonly Filter[]
   return tally.refusal(filters);
 }
 
-function describe(reasons: readonly Reason[], filters: readonly Filter[]): Refusal {
+function describe(reasons: readonly Count[], filters: readonly Filter[]): Refusal {
   const byFilter = new Map<number, number>();
-  const byDetail = new Map<string, number>();
-  for (const { filterIndex, detail, nodes } of reasons) {
+  const byDetail = new Map<string, ReasonOf<'on-nodes'>>();
+  for (const { filterIndex, detail, cause, nodes } of reasons) {
     byFilter.set(filterIndex, (byFilter.get(filterIndex) ?? 0) + nodes);
-    byDetail.set(detail, (byDetail.get(detail) ?? 0) + nodes);
+    const total = (byDetail.get(detail)?.nodes ?? 0) + nodes;
+    byDetail.set(detail, { code: 'on-nodes', nodes: total, cause });
   }
   const summary = [...byFilter]
     .sort(([a, countA], [b, countB]) => countB - countA || a - b)
-    .map(([filterIndex, count]) => filters[filterIndex]?.explain(count));
-  const err =
-    summary.length === 0 ? 'no suitable node' : `no suitable node (${summary.join('; ')})`;
-  const lines = [...byDetail]
-    .sort(([a, countA], [b, countB]) => countB - countA || (a < b ? -1 : 1))
+    .flatMap(([filterIndex, count]) => filters[filterIndex]?.explain(count) ?? []);
+  const details = [...byDetail]
+    .sort(([a, ofA], [b, ofB]) => ofB.nodes - ofA.nodes || (a < b ? -1 : 1))
     .slice(0, MAX_DETAILS)
-    .map(([detail, count]) => `${count === 1 ? '1 node' : `${count} nodes`}: ${detail}`);
-  const message = ['pending task scheduling', ...(lines.length > 0 ? [lines.join('; ')] : [])];
-  return { err, message: message.join(': ') };
+    .map(([, detail]) => detail);
+  return refusalFor({ code: 'no-suitable-node', summary, details });
 }

@@ -1,5 +1,6 @@
 import { type Node, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
+import { errorFields } from '../../../shared/reasons/write.ts';
 import {
   type LeaderDeps,
   type LoopBody,
@@ -19,6 +20,7 @@ import { StoreOccupancy } from './occupancy.ts';
 import { type Decision, type Group, Planner } from './plan.ts';
 import { type Expected, preempt, type Victim, victimsOfOverbooking } from './preempt.ts';
 import { Queue, type WaitingGroup } from './queue.ts';
+import type { Refusal } from './refusal.ts';
 import { Reservations } from './reservations.ts';
 import { isOverbooked } from './shortfall.ts';
 
@@ -120,7 +122,7 @@ class Scheduler implements LoopBody {
     const sets = setsOf(taken.keys());
     const units: Unit[] = [];
     const assigned = new Set<string>();
-    const refused = new Map<WaitingGroup, Reason>();
+    const refused = new Map<WaitingGroup, Refusal>();
     const waiting = new Map<Group, Task[]>();
     const withVolumes: VolumeAssignment[] = [];
     for (const decision of decisions) {
@@ -186,7 +188,7 @@ class Scheduler implements LoopBody {
       }
       for (const victim of victimsOfOverbooking(this.#mirror, occupancy, node)) {
         occupancy.stopped(victim);
-        evicted.push({ victim, reason: "task reservations exceed the node's capacity" });
+        evicted.push({ victim, reason: { code: 'node-overbooked' } });
       }
     }
     // If tasks were stopped above, wait for that write so that preemption sees the freed capacity.
@@ -285,14 +287,15 @@ class Scheduler implements LoopBody {
    * there were too many tasks for one round, in which case the remaining groups stay queued for another attempt.
    */
   #explain(
-    refused: ReadonlyMap<WaitingGroup, Reason>,
+    refused: ReadonlyMap<WaitingGroup, Refusal>,
     assigned: ReadonlySet<string>,
     units: Unit[],
     nowMs: number,
   ): boolean {
     const monotonicMs = this.#deps.clock.monotonicMs();
     let left = BATCH_SIZE;
-    for (const [group, { err, message }] of refused) {
+    for (const [group, { reason, err, message }] of refused) {
+      const fields = { ...errorFields(reason), message };
       const canRefreshStatus = monotonicMs - group.wordedAtMs >= STATUS_REFRESH_MS;
       for (const task of group.tasks.values()) {
         const { status } = task;
@@ -308,7 +311,7 @@ class Scheduler implements LoopBody {
         if (left === 0) return false;
         left -= 1;
         const atMs = Math.max(nowMs, status.atMs);
-        units.push([taskStatusAction(task.id, { ...status, atMs, err, message })]);
+        units.push([taskStatusAction(task.id, { ...status, atMs, ...fields })]);
       }
       this.#queue.refused(group);
     }
@@ -321,8 +324,6 @@ class Scheduler implements LoopBody {
     this.#mirror.forgetFailures(nowMs);
   }
 }
-
-type Reason = Readonly<{ err: string; message: string }>;
 
 /** Returns the volume sets of the groups' tasks, by task id. */
 function setsOf(groups: Iterable<Group>): Map<string, VolumeSet> {
@@ -349,6 +350,7 @@ function assignment(task: Task, nodeId: string, nowMs: number): StoreAction {
       state: TaskState.ASSIGNED,
       message: 'scheduler assigned task to node',
       err: '',
+      reason: undefined,
     },
   });
 }

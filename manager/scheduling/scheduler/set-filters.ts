@@ -1,10 +1,11 @@
 import { Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { other } from '../../../shared/reasons/codes.ts';
 import { placementOf } from '../../model/services/placement-labels.ts';
 import { placedLocations } from '../../model/volumes/locations/home.ts';
 import { avoidedNodes } from '../../model/volumes/locations/records.ts';
 import { type Member, nameOf, type VolumeSet } from '../../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../../store/types.ts';
-import type { Filter } from './filter.ts';
+import { type Filter, unmet } from './filter.ts';
 import { type FilterOptions, filtersOf, resourceFilter } from './filters.ts';
 import { claimOf } from './usage.ts';
 
@@ -59,8 +60,8 @@ export function avoidanceFilters(view: ReadView, set: VolumeSet): Filter[] {
       isStatic: false,
       changes: false,
       passes: ({ node }) => !avoided.has(node.id),
-      explain: (count) => `another copy of a volume on ${count} ${count === 1 ? 'node' : 'nodes'}`,
-      detail: ({ node }) => avoided.get(node.id) ?? '',
+      explain: unmet('volume-copy'),
+      detail: ({ node }) => other(avoided.get(node.id) ?? ''),
     },
   ];
 }
@@ -73,6 +74,6 @@ function about(subject: string, filter: Filter): Filter {
     changes: filter.changes,
     passes: (seen) => filter.passes(seen),
     explain: (count) => filter.explain(count),
-    detail: (seen) => `${filter.detail(seen)} for ${subject}`,
+    detail: (seen) => ({ code: 'for-member', member: subject, cause: filter.detail(seen) }),
   };
 }

@@ -1,5 +1,6 @@
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { Filter, NodeInfo } from './filter.ts';
+import { other } from '../../../shared/reasons/codes.ts';
+import { type Filter, type NodeInfo, unmet } from './filter.ts';
 import type { VolumeLedger } from './volume-ledger.ts';
 
 /** Passes the nodes on which every cluster mount of the task has a volume. */
@@ -23,10 +24,9 @@ export function volumeFilter(task: Task, ledger: VolumeLedger): Filter {
     passes: (seen) => refusalOn(seen) === undefined,
     explain: (count) => {
       const found = options();
-      if (typeof found === 'string') return found;
-      return `cannot fulfill requested volume mounts on ${count} ${count === 1 ? 'node' : 'nodes'}`;
+      return typeof found === 'string' ? other(found) : unmet('volume-mounts')(count);
     },
-    detail: (seen) => refusalOn(seen) ?? '',
+    detail: (seen) => other(refusalOn(seen) ?? ''),
     // The ledger records the placement. The hook only makes the planner evaluate its other candidates again.
     placed: () => undefined,
   };

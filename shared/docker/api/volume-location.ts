@@ -1,3 +1,5 @@
+import type { ReasonJson } from '../../reasons/encoding.ts';
+
 /** An entry in the response of `GET /cluster/volume-locations`. */
 export type VolumeLocationJson = Readonly<{
   ID: string;
@@ -20,6 +22,7 @@ export type VolumeLocationJson = Readonly<{
     Phase: 'waiting' | 'copying' | 'stopping';
     NodeName: string;
     Problem: string;
+    Reason?: ReasonJson;
     SizeBytes: number;
     CopiedBytes: number;
   }>;

@@ -1,11 +1,12 @@
 import type { FailureCause } from '../../docker/api/advice.ts';
 import { TaskState, type TaskStatus } from '../../gen/shoal/v1/objects.ts';
+import { taskReason } from '../../reasons/read.ts';
 
-/** Classifies a terminated task by the status that agents of every version report. */
-export function failureCause({ state, message, err }: TaskStatus): FailureCause {
-  if (state === TaskState.REJECTED) return 'rejected';
-  if (state === TaskState.COMPLETE) return 'exit';
-  if (message === 'unhealthy') return 'unhealthy';
-  if (!err.startsWith('task: non-zero exit')) return 'error';
-  return err.includes('): out of memory') ? 'out-of-memory' : 'exit';
+/** Classifies a terminated task. */
+export function failureCause(status: TaskStatus): FailureCause {
+  if (status.state === TaskState.REJECTED) return 'rejected';
+  if (status.state === TaskState.COMPLETE) return 'exit';
+  const code = taskReason(status)?.code;
+  if (code === 'unhealthy' || code === 'out-of-memory') return code;
+  return code === 'exited' ? 'exit' : 'error';
 }

@@ -16,6 +16,7 @@ import {
   VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { LIFECYCLE_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
+import { reasonText } from '../../../shared/reasons/text.ts';
 import { clusterFixture, taskOf } from '../../support/objects.ts';
 import { applyDirect } from '../../support/store.ts';
 import {
@@ -68,7 +69,8 @@ function refusalOf({ cause = 'drain', spec, fields, objects, tasks = readyOn }: 
   const service = database(spec, fields);
   const store = storeOf({ service: [service], task: tasks(service), ...objects });
   const stopping = [...store.tasksOfNode('h1')];
-  return new StopBudget(store, service).refusal(cause, stopping);
+  const refusal = new StopBudget(store, service).refusal(cause, stopping);
+  return refusal && reasonText(refusal);
 }
 
 const REFUSED: Record<string, Case> = {
@@ -271,7 +273,7 @@ test('a volume move does not stop a Compose task that may be initializing its da
     }).refusal;
   };
   const [compose, starting] = [{ [LIFECYCLE_LABEL]: 'compose' }, { state: TaskState.STARTING }];
-  t.regex(refusal(compose, starting) ?? '', /service db has not been healthy yet/);
+  t.deepEqual(refusal(compose, starting), { code: 'service-initializing', service: 'db' });
   t.is(refusal(compose, READY), undefined);
   t.is(refusal({}, starting), undefined);
 });

@@ -150,7 +150,7 @@ test('a move waits for a running step, and conflicts with the start of one that 
     const store = storeOf(withStep({ labels: SHOP }, withDatabase(), desiredState));
     return grantStop(store, 'volume-move', [...store.tasksOfNode('h1')]);
   };
-  t.regex(grantWith(TaskState.RUNNING).refusal ?? '', /step of service web/);
+  t.like(grantWith(TaskState.RUNNING).refusal, { code: 'step-unfinished', service: 'web' });
   t.like(grantWith(TaskState.READY).actions, [
     { action: { $case: 'update', value: { kind: { value: { spec: { name: 'web' } } } } } },
   ]);

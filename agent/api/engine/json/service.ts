@@ -27,7 +27,7 @@ import {
 import { cronOf } from '../../../../shared/model/jobs/cron-labels.ts';
 import { nextRunMs } from '../../../../shared/model/jobs/cron-runs.ts';
 import { jobIterationOf } from '../../../../shared/model/jobs/jobs.ts';
-import { reasonJson } from '../../../../shared/reasons/encoding.ts';
+import { reasonField } from '../../../../shared/reasons/encoding.ts';
 import { updateReason } from '../../../../shared/reasons/read.ts';
 import { withLargeIntegers } from '../../../containers/common/large-integers.ts';
 import { autoscaleSpec } from './autoscale.ts';
@@ -225,13 +225,11 @@ function preStartStatusJson({ completed, taskId, failed }: PreStartProgress) {
 }
 
 function updateStatusJson(status: UpdateStatus) {
-  const reason = updateReason(status);
   return {
     State: status.state,
     ...(status.startedAtMs > 0 && { StartedAt: rfc3339(status.startedAtMs) }),
     ...(status.completedAtMs > 0 && { CompletedAt: rfc3339(status.completedAtMs) }),
     Message: status.message,
-    // Not in Docker's API.
-    ...(reason && { Reason: reasonJson(reason) }),
+    ...reasonField(updateReason(status)),
   };
 }

@@ -10,7 +10,7 @@ import { words } from '../../../../shared/json/codec.ts';
 import { shownDesiredState, shownSlot } from '../../../../shared/model/jobs/jobs.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
 import { leftDataText } from '../../../../shared/model/volume/left-data.ts';
-import { reasonJson } from '../../../../shared/reasons/encoding.ts';
+import { reasonField } from '../../../../shared/reasons/encoding.ts';
 import { stopReasonOf, taskReason } from '../../../../shared/reasons/read.ts';
 import { metaFields, rfc3339 } from './meta.ts';
 import { driverStateJson, swarmIpamConfigs, swarmNetworkSpecJson } from './network.ts';
@@ -79,8 +79,7 @@ function statusJson(task: Task) {
     State: taskState.encode(status?.state ?? TaskState.NEW),
     ...(status?.message && { Message: status.message }),
     ...(err && { Err: err }),
-    // Not in Docker's API.
-    ...(reason && { Reason: reasonJson(reason) }),
+    ...reasonField(reason),
     ...(container && {
       ContainerStatus: {
         // A rejected task has a container id, but that container was never created.

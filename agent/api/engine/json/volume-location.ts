@@ -1,6 +1,8 @@
 import type { VolumeLocationJson } from '../../../../shared/docker/api/volume-location.ts';
 import type { LocationStatus } from '../../../../shared/gen/shoal/v1/locations.ts';
 import { MovePhase, VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { reasonField } from '../../../../shared/reasons/encoding.ts';
+import { moveReason } from '../../../../shared/reasons/read.ts';
 
 const PHASES = {
   [MovePhase.WAITING]: 'waiting',
@@ -27,6 +29,7 @@ export function volumeLocationJson(status: LocationStatus): VolumeLocationJson {
         Phase: PHASES[move?.phase ?? MovePhase.WAITING],
         NodeName: status.toNodeName,
         Problem: move?.problem ?? '',
+        ...reasonField(moveReason(move)),
         SizeBytes: move?.sizeBytes ?? 0,
         CopiedBytes: move?.copiedBytes ?? 0,
       },

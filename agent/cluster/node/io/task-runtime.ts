@@ -11,6 +11,7 @@ import {
   withDefaultRanges,
 } from '../../../../shared/model/network/address-ranges.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
+import { withErrorText } from '../../../../shared/reasons/write.ts';
 import { registryAuth } from '../../../api/engine/images/registry-auth.ts';
 import type { HealthStore } from '../../../containers/common/health-store.ts';
 import { hostNameFiles } from '../../../containers/common/io/name-files.ts';
@@ -189,7 +190,8 @@ export function createTaskRuntime(
     newContainerId: () => newHexId(systemRandom),
     registryAuth,
     ...managers,
-    report: (taskId, status) => report(taskId, { ...status, err: parts.disk.explain(status.err) }),
+    report: (taskId, status) =>
+      report(taskId, withErrorText(status, parts.disk.explain(status.err))),
     clock: systemClock,
     log: log.with({ part: 'tasks' }),
   });

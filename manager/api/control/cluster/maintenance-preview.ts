@@ -6,6 +6,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/maintenance.ts';
 import type { Node } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isAwaiting, skipReason } from '../../../../shared/maintenance/selection.ts';
+import { reasonText } from '../../../../shared/reasons/text.ts';
 import { displayName } from '../../../model/find.ts';
 import type { MemberStatus } from '../../../raft/client/consensus.ts';
 import { Blockers } from '../../../safety/blockers.ts';
@@ -30,7 +31,8 @@ export function previewReboot(
       const { obstacle: misfit, pinnedServiceIds: pinnedIds = [] } = fitOf(node);
       const refusal = spec.allowDowntime ? undefined : rebootRefusal(view, node, pinnedIds);
       return previewOf(node, {
-        obstacle: blockers.of(node, 'reboot')?.reason ?? misfit ?? refusal ?? '',
+        obstacle:
+          blockers.of(node, 'reboot')?.reason ?? misfit ?? (refusal ? reasonText(refusal) : ''),
         interruptions: rebootInterruptions(view, node, pinnedIds),
       });
     })

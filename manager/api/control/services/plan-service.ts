@@ -18,6 +18,8 @@ import { replicasOf } from '../../../../shared/model/service/replicas.ts';
 import { slotName } from '../../../../shared/model/service/task-name.ts';
 import { newestFirst } from '../../../../shared/model/service/task-order.ts';
 import { isOnNode, isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
+import { reasonText } from '../../../../shared/reasons/text.ts';
+import { errorFields } from '../../../../shared/reasons/write.ts';
 import { invalid } from '../../../model/errors.ts';
 import { displayName } from '../../../model/find.ts';
 import { isUpdating, updatePolicyOf } from '../../../model/services/service-policy.ts';
@@ -209,7 +211,10 @@ class DryRun implements TransactionBase {
         return [updateAction('task', { ...task, nodeId: decision.nodeId, status })];
       }
       if (task.status?.err === decision.err) return [];
-      const status = { ...statusOf(task, TaskState.PENDING, this.#nowMs), err: decision.err };
+      const status = {
+        ...statusOf(task, TaskState.PENDING, this.#nowMs),
+        ...errorFields(decision.reason),
+      };
       return [taskStatusAction(task.id, status)];
     });
     return actions.length > 0 && this.write(actions);
@@ -223,7 +228,12 @@ class DryRun implements TransactionBase {
       this.#occupancy.stopped(victim);
       const change = { action: 'remove', table: 'task', object: victim, previous: victim } as const;
       this.#mirror.apply(change, this.#nowMs);
-      this.#preempted.push({ name: slotName(victim), from: this.#hostOf(victim), to: '', reason });
+      this.#preempted.push({
+        name: slotName(victim),
+        from: this.#hostOf(victim),
+        to: '',
+        reason: reasonText(reason),
+      });
     }
     return victims.length > 0;
   }

@@ -1,4 +1,5 @@
 import type { Service, UpdateStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { messageFields } from '../../../../shared/reasons/write.ts';
 import { invalid, outOfSequence, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
 import {
@@ -69,12 +70,11 @@ function changedStatus(service: Service, action: Action, nowMs: number): UpdateS
     if (status?.state !== 'updating' && status?.state !== 'rollback_started') {
       throw precondition(`service ${name} has no update in progress to pause`);
     }
-    const message = `${isRollback ? 'rollback' : 'update'} paused by request: use "shoal rollout resume ${name}"`;
     return {
       ...status,
       state: isRollback ? 'rollback_paused' : 'paused',
       heldBy: 'operator',
-      message,
+      ...messageFields({ code: 'paused-by-request', isRollback, service: name }),
     };
   }
   if (status === undefined || !(isPaused || (isAnalyzed && action === 'promote'))) {
@@ -98,7 +98,7 @@ function changedStatus(service: Service, action: Action, nowMs: number): UpdateS
     // Resetting the update's start time keeps earlier task failures from being counted again.
     startedAtMs: nowMs,
     completedAtMs: 0,
-    message: isRollback ? 'rollback resumed' : 'update in progress',
+    ...messageFields({ code: isRollback ? 'rollback-resumed' : 'update-running' }),
     ...((isCanary || status.promoted === true) && { promoted: true }),
   };
 }

@@ -20,6 +20,7 @@ import {
   withReplicas,
 } from '../../../../shared/model/service/replicas.ts';
 import { canaryRulesOf } from '../../../../shared/model/service/rollout-labels.ts';
+import { messageFields } from '../../../../shared/reasons/write.ts';
 import { blockingNode, missingCapability } from '../../../../shared/version-gates/support.ts';
 import {
   invalid,
@@ -371,6 +372,6 @@ function startedUpdate(rollback: boolean, nowMs: number): UpdateStatus {
     state: rollback ? 'rollback_started' : 'updating',
     startedAtMs: nowMs,
     completedAtMs: 0,
-    message: rollback ? 'manually requested rollback' : 'update in progress',
+    ...messageFields({ code: rollback ? 'rollback-requested' : 'update-running' }),
   };
 }

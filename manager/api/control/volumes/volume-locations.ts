@@ -13,6 +13,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../../shared/ids.ts';
+import { reasonText } from '../../../../shared/reasons/text.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
@@ -211,7 +212,7 @@ function requested(
     ? undefined
     : grantStop(view, 'volume-move', activeTasks(set)).refusal;
   if (refusal !== undefined)
-    throw precondition(`cannot move volume ${placed[0]?.volume}: ${refusal}`);
+    throw precondition(`cannot move volume ${placed[0]?.volume}: ${reasonText(refusal)}`);
   const move = LocationMove.fromPartial({
     id,
     toNodeId: to.id,

@@ -9,6 +9,8 @@ import {
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../../shared/ids.ts';
 import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
+import { findReason, stopReasonOf } from '../../../../shared/reasons/read.ts';
+import { reasonText } from '../../../../shared/reasons/text.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
 import { placementOf } from '../../../model/services/placement-labels.ts';
@@ -96,7 +98,8 @@ async function tryStep(
   if (step === 'hold') {
     const users = tasks.filter((task) => usesVolume(task, move));
     const approval = approveHold(store, service, move, users);
-    const stops = users.map((task) => approval.approve(taskStopAction(task, reasonOf(move))));
+    const reason = { code: 'volume-moving', volume: move.volume } as const;
+    const stops = users.map((task) => approval.approve(taskStopAction(task, reason)));
     actions.push(...approval.record, ...stops);
   } else if (step === 'place') {
     const waiting = tasks.filter((task) => waitsFor(task, move));
@@ -171,7 +174,7 @@ function approveHold(
       ? requestPermit(new StopBudget(view, service), 'volume-move', users)
       : { refusal };
   if (permit.approval !== undefined) return permit.approval;
-  throw precondition(`cannot move volume ${move.volume}: ${permit.refusal}`);
+  throw precondition(`cannot move volume ${move.volume}: ${reasonText(permit.refusal)}`);
 }
 
 function usesVolume({ nodeId, spec, desiredState, status }: Task, move: VolumeMove): boolean {
@@ -183,12 +186,10 @@ function usesVolume({ nodeId, spec, desiredState, status }: Task, move: VolumeMo
   );
 }
 
-const reasonOf = ({ volume }: VolumeMove) => `its volume ${volume} moves to another node`;
-
 function hasNoSuccessor(task: Task, tasks: readonly Task[], move: VolumeMove): boolean {
   return (
     task.nodeId === move.fromNodeId &&
-    task.stopReason === reasonOf(move) &&
+    findReason(stopReasonOf(task), 'volume-moving')?.volume === move.volume &&
     !tasks.some(({ slot, desiredState }) => slot === task.slot && isWanted(desiredState))
   );
 }

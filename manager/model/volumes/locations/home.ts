@@ -13,6 +13,9 @@ import { isCordoned, phaseOf } from '../../../../shared/maintenance/plan.ts';
 import { hasComposeLifecycle } from '../../../../shared/model/service/lifecycle.ts';
 import { usesOfVolume } from '../../../../shared/model/volume/service-volumes.ts';
 import { mountsDerivedVolume, unwrittenOn } from '../../../../shared/model/volume/unwritten.ts';
+import type { Reason } from '../../../../shared/reasons/codes.ts';
+import { moveReason, stopReasonOf } from '../../../../shared/reasons/read.ts';
+import { reasonText } from '../../../../shared/reasons/text.ts';
 import { isDown } from '../../nodes/node-state.ts';
 import { hostnameOf } from '../claims.ts';
 import { restartsInPlace } from '../reboot.ts';
@@ -29,13 +32,17 @@ import {
 export type Home =
   | Readonly<{ kind: 'anywhere' }>
   /** `reason` completes "no suitable node (...)". */
-  | Readonly<{ kind: 'node'; nodeId: string; reason: string; note: string; ignoresDrain: boolean }>
+  | Readonly<{
+      kind: 'node';
+      nodeId: string;
+      reason: string;
+      move?: Reason | undefined;
+      ignoresDrain: boolean;
+    }>
   | Readonly<{ kind: 'wait'; reason: string }>;
 
 /** How the local volumes of a task affect whether it stays on its node. */
-export type Tie = Readonly<{ kind: 'stay' } | { kind: 'leave'; reason: string }>;
-
-const MOVES = 'moves to another node';
+export type Tie = Readonly<{ kind: 'stay' } | { kind: 'leave'; reason: Reason }>;
 
 /** Returns where the next task of a set can start. */
 export function homeOf(view: LocationView, set: VolumeSet): Home {
@@ -46,15 +53,16 @@ export function homeOf(view: LocationView, set: VolumeSet): Home {
   if (first === undefined) return homeOfGroup(view, set);
   const { nodeId, volume, move } = first;
   const here = `volume ${volume} is on ${hostnameOf(view, nodeId)}`;
-  const note = move === undefined ? '' : `; ${moveText(view, first)}`;
+  const progress = move && moveProgress(view, first);
   const apart = others.find((other) => other.nodeId !== nodeId);
   if (apart !== undefined) {
     const there = `volume ${apart.volume} is on ${hostnameOf(view, apart.nodeId)}`;
+    const note = progress === undefined ? '' : `; ${reasonText(progress)}`;
     return { kind: 'wait', reason: `${here}, but ${there}${note}` };
   }
   const node = view.get('node', nodeId);
   const ignoresDrain = move?.isInUse === true && isLeaving(node) && !isCordoned(node);
-  return { kind: 'node', nodeId, reason: here, note, ignoresDrain };
+  return { kind: 'node', nodeId, reason: here, move: progress, ignoresDrain };
 }
 
 /** Returns how a task's volumes tie it to its node. Returns undefined if the ordinary rules apply. */
@@ -65,21 +73,24 @@ export function tieOf(view: LocationView, service: Service, task: Task): Tie | u
   const placed = placedLocations(set);
   const moving = placed.find(({ move }) => move?.phase === MovePhase.STOPPING);
   if (moving !== undefined && moving.move?.toNodeId !== task.nodeId) {
-    return { kind: 'leave', reason: `its volume ${moving.volume} ${MOVES}` };
+    return { kind: 'leave', reason: { code: 'volume-moving', volume: moving.volume } };
   }
   const uses = task.localVolumes?.uses ?? [];
   const replaced = set.locations.find(
     ({ volume, nodeId }) => nodeId !== task.nodeId && uses.some(({ name }) => name === volume),
   );
   if (replaced !== undefined) {
-    return { kind: 'leave', reason: `another copy of its volume ${replaced.volume} is now in use` };
+    return { kind: 'leave', reason: { code: 'volume-replaced', volume: replaced.volume } };
   }
   const isWithoutVolumes = set.members.some(
     ({ tasks, volumes }) => volumes.length === 0 && tasks.some(({ id }) => id === task.id),
   );
   const home = isWithoutVolumes && placed.length > 0 ? homeOf(view, set) : undefined;
   if (home?.kind === 'node' && home.nodeId !== task.nodeId) {
-    return { kind: 'leave', reason: `its group runs on ${hostnameOf(view, home.nodeId)}` };
+    return {
+      kind: 'leave',
+      reason: { code: 'group-elsewhere', node: hostnameOf(view, home.nodeId) },
+    };
   }
   if (leavesForReboot(set, node)) return { kind: 'stay' };
   const hasVolumes = placed.length > 0 || !isWithoutVolumes;
@@ -107,8 +118,8 @@ export function leavesForReboot(set: VolumeSet, node: Node | undefined): boolean
 }
 
 /** Reports whether a task was stopped for the final pass of a move. */
-export function wasStoppedForMove({ stopReason }: Task): boolean {
-  return stopReason?.endsWith(MOVES) === true;
+export function wasStoppedForMove(task: Task): boolean {
+  return stopReasonOf(task)?.code === 'volume-moving';
 }
 
 /** Returns the records of a set that bind it to a node. */
@@ -158,10 +169,15 @@ function failsOver(view: LocationView, set: VolumeSet, location: VolumeLocation)
 }
 
 /** Describes the state of a record's move. */
-export function moveText(view: LocationView, { volume, move }: VolumeLocation): string {
-  if (move?.problem) return `volume ${volume} cannot move yet: ${move.problem}`;
-  const to = move?.toNodeId ? hostnameOf(view, move.toNodeId) : 'another node';
-  return `volume ${volume} is being moved to ${to}`;
+export function moveText(view: LocationView, location: VolumeLocation): string {
+  return reasonText(moveProgress(view, location));
+}
+
+function moveProgress(view: LocationView, { volume, move }: VolumeLocation): Reason {
+  const cause = moveReason(move);
+  if (cause !== undefined) return { code: 'move-blocked', volume, cause };
+  const to = move?.toNodeId ? hostnameOf(view, move.toNodeId) : undefined;
+  return { code: 'move-running', volume, to };
 }
 
 /** Returns why no task can start while a volume is copied, by the leader or by the client of an earlier release. */
@@ -195,7 +211,7 @@ function homeOfGroup(view: LocationView, set: VolumeSet): Home {
     .sort((a, b) => Number(isMember(b)) - Number(isMember(a)) || (a.id < b.id ? -1 : 1));
   if (other === undefined || set.members.length === 1) return { kind: 'anywhere' };
   const reason = `its group runs on ${hostnameOf(view, other.nodeId)}`;
-  return { kind: 'node', nodeId: other.nodeId, reason, note: '', ignoresDrain: false };
+  return { kind: 'node', nodeId: other.nodeId, reason, ignoresDrain: false };
 }
 
 /** Reports whether the node rejected every task that was to create the volume, so that the volume has no data there. */

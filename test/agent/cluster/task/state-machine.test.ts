@@ -55,7 +55,7 @@ const EVENTS = {
   'exit 0': exited(0),
   'exit 3': exited(3),
   'exit 0, OOM': exited(0, true),
-  failed: { kind: 'failed', error: 'injected' },
+  failed: { kind: 'failed', error: { code: 'other', text: 'injected' } },
 } as const satisfies Record<string, RunnerEvent>;
 
 type StateName = keyof typeof STATES;
@@ -123,14 +123,11 @@ for (const [from, event, isStopRequested, to, reported] of TRANSITIONS) {
 test('step() explains why a task is not ready or has failed', (t) => {
   const report = (from: StateName, event: EventName): Report | undefined =>
     step(STATES[from], EVENTS[event], RUN).reports[0];
-  t.is(
-    report('running', 'not-listening')?.message,
-    'started: waiting for the container to listen on a port',
-  );
+  t.deepEqual(report('running', 'not-listening')?.message, { code: 'not-listening', ports: '' });
   t.deepEqual(report('stopping, unhealthy', 'exit 3'), {
     state: TaskState.FAILED,
     message: 'unhealthy',
-    err: 'task: unhealthy container: no database',
+    error: { code: 'unhealthy', output: 'no database' },
     exitCode: 3,
   });
 });
@@ -157,7 +154,7 @@ test('a task that the shutdown of its host stopped has neither failed nor comple
       false,
     );
     t.deepEqual(reports, [
-      { state: TaskState.SHUTDOWN, message: 'the host was shut down', exitCode },
+      { state: TaskState.SHUTDOWN, message: { code: 'host-shutdown' }, exitCode },
     ]);
   }
 });

@@ -113,7 +113,7 @@ test('a running one-off task delays the move of a volume, and names the override
   const { the, store, change, until, run } = await start(t);
   const id = await run('shell');
   const refusal = () => grantStop(store, 'volume-move', the.replicas.slice(0, 1)).refusal;
-  t.true(refusal()?.endsWith(`(to override, run "shoal run --stop ${id}")`));
+  t.like(refusal(), { code: 'step-unfinished', oneOffTaskId: id });
   await change('remove', id);
   await until(id, undefined);
   t.is(refusal(), undefined);

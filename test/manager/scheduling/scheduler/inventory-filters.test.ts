@@ -2,6 +2,7 @@ import test from 'ava';
 import { filtersOf } from '../../../../manager/scheduling/scheduler/filters.ts';
 import { claimOf, MutableUsage } from '../../../../manager/scheduling/scheduler/usage.ts';
 import type { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { reasonText } from '../../../../shared/reasons/text.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { nodeFixture, taskFixture } from '../../../support/objects.ts';
 import { B03E9246_FEATURES } from '../../../support/released-features.ts';
@@ -28,9 +29,8 @@ function refusal(task: Task, description = {}, running: readonly Task[] = []): s
   const node = nodeFixture({
     description: { features: [...FEATURES], inventory: INVENTORY, ...description },
   });
-  return filtersOf(task)
-    .find((filter) => !filter.passes({ node, usage }))
-    ?.explain(1);
+  const failed = filtersOf(task).find((filter) => !filter.passes({ node, usage }));
+  return failed && reasonText(failed.explain(1));
 }
 
 test('a task needs a node with its devices, GPUs and addresses', (t) => {

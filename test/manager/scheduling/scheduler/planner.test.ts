@@ -233,7 +233,7 @@ function checkPreemption(store: Store, groups: readonly Group[], preemption: Pre
     const [decision] = referencePlan(later, [{ ...group, tasks: [task] }]);
     if (decision?.kind === 'assign') deepStrictEqual(nodeId, decision.nodeId);
     for (const { victim, reason } of preemption.victims) {
-      if (!reason.startsWith(`preempted by ${slotName(task)}:`)) continue;
+      if (reason.code !== 'preempted' || reason.by !== slotName(task)) continue;
       deepStrictEqual(decision?.kind, 'wait');
       later.remove(victim);
     }

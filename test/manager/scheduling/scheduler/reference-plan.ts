@@ -11,6 +11,7 @@ import {
   type Group,
 } from '../../../../manager/scheduling/scheduler/plan.ts';
 import type { Expected } from '../../../../manager/scheduling/scheduler/preempt.ts';
+import { refusalFor } from '../../../../manager/scheduling/scheduler/refusal.ts';
 import {
   BEFORE,
   type Candidate,
@@ -20,6 +21,8 @@ import {
 import { claimOf, MutableUsage } from '../../../../manager/scheduling/scheduler/usage.ts';
 import type { Node, Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { type Subject, subjectValue } from '../../../../shared/model/service/constraint.ts';
+import { other } from '../../../../shared/reasons/codes.ts';
+import { reasonText } from '../../../../shared/reasons/text.ts';
 
 /** Places the groups by descending priority, and reserves the capacity that tasks of higher priority wait for. */
 export function referencePlan(
@@ -87,7 +90,7 @@ class ReferenceRound {
     if (rule === 'ignore' || task.volumeNodeId === undefined) return false;
     const nameOf = (id: string) => this.#cluster.node(id)?.description?.hostname ?? id;
     const wait = (err: string) => {
-      this.decisions.push({ kind: 'wait', task, group, err, message: 'pending task scheduling' });
+      this.decisions.push({ kind: 'wait', task, group, ...refusalFor(other(err)) });
       return true;
     };
     if (task.volumeNodeId === group.volumeMove?.fromNodeId) {
@@ -104,7 +107,8 @@ class ReferenceRound {
     const lacksCapacity = seen && filters.every((filter) => filter.changes || filter.passes(seen));
     const isHeld = !isFailing && lacksCapacity && group.heldAtVolume?.has(task.id);
     if (rule !== 'require' && !isHeld) return false;
-    const why = seen === undefined ? 'which was removed' : (failed?.detail(seen) ?? '');
+    const why =
+      seen === undefined ? 'which was removed' : failed && reasonText(failed.detail(seen));
     const name = nameOf(task.volumeNodeId);
     return wait(`no suitable node (the volumes of this slot are on ${name}: ${why})`);
   }
@@ -151,19 +155,21 @@ function bestOf(
 function refusalOf(nodes: readonly NodeInfo[], filters: readonly Filter[]) {
   const failures = nodes.flatMap((seen) => {
     const filter = filters.find((candidate) => !candidate.passes(seen));
-    return filter === undefined ? [] : [{ filter, detail: filter.detail(seen) }];
+    return filter === undefined ? [] : [{ filter, detail: reasonText(filter.detail(seen)) }];
   });
   const reasons = [...Map.groupBy(failures, ({ filter }) => filter)]
     .sort(
       ([a, ofA], [b, ofB]) => ofB.length - ofA.length || filters.indexOf(a) - filters.indexOf(b),
     )
-    .map(([filter, { length }]) => filter.explain(length));
+    .map(([filter, { length }]) => reasonText(filter.explain(length)));
   const lines = [...Map.groupBy(failures, ({ detail }) => detail)]
     .sort(([a, ofA], [b, ofB]) => ofB.length - ofA.length || (a < b ? -1 : 1))
     .slice(0, 4)
     .map(([detail, { length }]) => `${length === 1 ? '1 node' : `${length} nodes`}: ${detail}`);
+  const err = `no suitable node${reasons.length === 0 ? '' : ` (${reasons.join('; ')})`}`;
   return {
-    err: `no suitable node${reasons.length === 0 ? '' : ` (${reasons.join('; ')})`}`,
+    reason: other(err),
+    err,
     message: `pending task scheduling${lines.length === 0 ? '' : `: ${lines.join('; ')}`}`,
   };
 }

@@ -6,6 +6,7 @@ import {
   lookUpPath,
   type UserPath,
 } from '../../../../../shared/io/user-paths.ts';
+import { ReasonError } from '../../../../../shared/reasons/error.ts';
 import { isAtLeast } from '../../kernel-version.ts';
 import { isSystemPath, type SelinuxContexts } from '../../security/selinux.ts';
 import type { ContainerMount } from '../../types.ts';
@@ -69,7 +70,11 @@ async function sourceOf(
     throw signal?.aborted || isShoalError(error) ? error : refuse(messageOf(error), error);
   }
   if (found !== undefined) return found;
-  throw refuse(`bind source path does not exist: ${source}${dockerDataRootHint(source)}`);
+  throw new ReasonError('invalid-argument', {
+    code: 'bind-missing',
+    source,
+    hint: dockerDataRootHint(source),
+  });
 }
 
 async function prepareBind(

@@ -214,7 +214,7 @@ for (const [title, fields, obstacle] of TASKS) {
     const group = separateGroupOf(store, { rules: () => [], rulesOf: () => undefined }, [task]);
     const filters = filtersOf(task, group);
     const reason = filters.find(({ key }) => key.startsWith('drill '))?.explain(1);
-    t.is(reason, obstacle && `a drill does not run a task with ${obstacle}`);
+    t.deepEqual(reason, obstacle && { code: 'not-in-drill', obstacle });
     t.true(
       filters.some(({ key }) => key.endsWith('drills')),
       'and never on an older node',
