@@ -28,7 +28,7 @@ step() { # step NAME COMMAND...
   if "${@:2}" >"$here/logs/$log" 2>&1; then
     echo "ok    $scenario: $1 ($((SECONDS - start)) s)" | tee -a "$here/results"
     # Show the totals of `npm test`, and what it left out.
-    grep -iE '^ *(left out|skipped)|^[0-9]+ passed, ' "$here/logs/$log" | sed 's/^ */      /'
+    grep -E '^ *(NOT RUN|skipped)|^[0-9]+ passed, ' "$here/logs/$log" | sed 's/^ */      /'
     rm "$here/logs/$log"
   else
     echo "FAIL  $scenario: $1 ($((SECONDS - start)) s)" | tee -a "$here/results"
@@ -45,7 +45,7 @@ clone() {
 }
 start_demo() { as_user timeout 30m npm start | tee /run/output && grep -q 'Hello from web\.' /run/output; }
 npm_test() { as_user timeout 2h npm test | tee /run/output && grep -qE '^[1-9][0-9]* passed, 0 failed$' /run/output; }
-names_omissions() { grep -i 'left out' /run/output; }
+names_omissions() { grep -E '^NOT RUN: [1-9]' /run/output && as_user grep -q '^test/e2e/' .cache/omitted-tests; }
 
 enabled_services() {
   # Some of these directories do not exist. Masked units and the links that stop a service do not count.
