@@ -11,6 +11,21 @@ attempt() {
   fail "$1"
 }
 
+other_cache='set SHOAL_TEST_CACHE to another directory'
+cannot_write="cannot write to $cache: check its permissions and free space, or $other_cache"
+
+# Exits if programs cannot be fetched into the cache or run from there.
+check_cache() {
+  local free_mib
+  # These characters are separators in PATH, in mount options, and in the arguments of some programs.
+  [[ $cache == /* && $cache != *[[:space:]:,]* ]] ||
+    fail "the cache \"$cache\" must be an absolute path without spaces, colons or commas: $other_cache"
+  attempt "$cannot_write" mkdir -p "$cache"
+  [[ ,$(findmnt -no OPTIONS -T "$cache" 2>/dev/null), != *,noexec,* ]] || fail "$cache is mounted with noexec: $other_cache"
+  free_mib=$(df -Pm "$cache" | awk 'NR == 2 {print $4}')
+  [ "$free_mib" -ge 300 ] || fail "$cache has only $free_mib MiB free: free some space, or $other_cache"
+}
+
 # cached NAME FETCH CHECK: runs `FETCH DIRECTORY` on the empty directory $cache/NAME, unless the calling script has already
 # filled it and `CHECK DIRECTORY` succeeds. A change of the calling script fetches again. Do not call it in a condition,
 # which would disable `set -e` in FETCH.
@@ -19,13 +34,14 @@ cached() (
   is_complete() { [ "$(cat "$target/.complete")" = "$version" ] && "$1" "$target"; } >/dev/null 2>&1
   is_complete "$3" && exit 0
   umask 022
-  attempt "cannot write to $cache: set SHOAL_TEST_CACHE to a directory of your own" \
-    sh -c 'mkdir -p "${1%/*}" && touch "$1.lock"' sh "$target"
+  check_cache
+  attempt "$cannot_write" sh -c 'mkdir -p "${1%/*}" && touch "$1.lock"' sh "$target"
   exec 9>"$target.lock"
-  flock 9
+  flock -n 9 || { echo "setup: waiting for another process that fetches $1" >&2; flock 9; }
   is_complete "$3" && exit 0
   echo "setup: fetching $1" >&2
   trap 'rm -rf "$target"; echo "setup: cannot fetch ${target#"$cache"/} into $cache: correct the error above, and run the command again" >&2' EXIT
+  trap 'trap - EXIT; rm -rf "$target"; exit 130' INT TERM
   rm -rf "$target"
   mkdir "$target"
   "$2" "$target"
@@ -40,31 +56,30 @@ cached() (
 provide() {
   local link=$cache/bin/${2:-${1##*/}}
   [ "$(readlink "$link")" != "$1" ] || return 0
-  attempt "cannot write to $cache: set SHOAL_TEST_CACHE to a directory of your own" \
-    sh -c 'umask 022; mkdir -p "${2%/*}" && ln -sfn "$1" "$2"' sh "$1" "$link"
+  attempt "$cannot_write" sh -c 'umask 022; mkdir -p "${2%/*}" && ln -sfn "$1" "$2"' sh "$1" "$link"
 }
 
-# write_once PATH [LINE...]: creates a file unless it exists. A new timestamp would invalidate apt's index.
-write_once() {
-  [ ! -e "$1" ] || return 0
+# write_file PATH [LINE...]: replaces a file unless it has that content. A new timestamp would invalidate apt's index.
+write_file() {
   local new=$1.$BASHPID
-  { [ $# = 1 ] || printf '%s\n' "${@:2}"; } >"$new"
-  mv "$new" "$1"
+  { [ $# = 1 ] || printf '%s\n' "${@:2}"; } >"$new" || fail "$cannot_write"
+  if cmp -s "$new" "$1"; then rm "$new"; else mv "$new" "$1"; fi
 }
 
 # use_sources NAME: directs `private_apt` to the package lists in $cache/apt/NAME, for which no package is installed.
 use_sources() {
   command -v apt-get >/dev/null || fail 'apt-get is not available: use Debian or Ubuntu, for example in a virtual machine. "npm ci && npm run test:unit" works on any system'
+  check_cache
   apt_state=$cache/apt/$1
-  attempt "cannot write to $cache: set SHOAL_TEST_CACHE to a directory of your own" \
-    mkdir -p "$apt_state"/{lists,cache/archives}/partial
-  write_once "$apt_state/status"
+  attempt "$cannot_write" mkdir -p "$apt_state"/{lists,cache/archives}/partial
+  write_file "$apt_state/status"
   # The hooks of the machine's configuration would change files outside the cache.
-  write_once "$apt_state/apt.conf" '#clear APT::Update::'{Pre-Invoke,Post-Invoke,Post-Invoke-Success}';'
+  write_file "$apt_state/apt.conf" '#clear APT::Update::'{Pre-Invoke,Post-Invoke,Post-Invoke-Success}';'
   apt_options=(
     -c "$apt_state/apt.conf" -o "Dir::State::lists=$apt_state/lists" -o "Dir::State::status=$apt_state/status"
     -o "Dir::Cache=$apt_state/cache" -o Dir::Cache::pkgcache=pkgcache.bin -o Acquire::GzipIndexes=false
     -o Acquire::Languages=none -o Acquire::Retries=5 -o "APT::Sandbox::User=$(id -un 2>/dev/null)"
+    -o Dir::Etc::preferences=/dev/null -o Dir::Etc::preferencesparts=/dev/null
   )
 }
 private_apt() { apt-get -qq "${apt_options[@]}" "$@"; }
@@ -74,7 +89,7 @@ update_lists() (
   exec 8>"$apt_state/lock"
   flock 8
   [ -z "$(find "$apt_state/updated" -mmin -60 2>/dev/null)" ] || exit 0
-  private_apt "$@" update && touch "$apt_state/updated"
+  private_apt -o Acquire::Retries=2 -o Acquire::http::Timeout=15 -o Acquire::https::Timeout=15 "$@" update && touch "$apt_state/updated"
 )
 
 machine_targets() { apt-get indextargets --no-release-info --format "$1" 'Created-By: Packages'; } # machine_targets FORMAT
@@ -85,7 +100,7 @@ use_machine_sources() {
   # One broken source must not stop the set-up. If a package is missing, `unpack_packages` prints these errors.
   update_errors=$(update_lists 2>&1) || true
   sources_name="this machine's apt sources"
-  sources_advice='check the network, and that "apt-get update" works. On Ubuntu, also enable the component "universe"'
+  sources_advice='check that they name a network mirror, and that "apt-get update" works. On Ubuntu, also enable the component "universe"'
 }
 
 # required_packages PACKAGE...: prints the packages and all packages that they depend on.
@@ -97,6 +112,7 @@ required_packages() {
 
 cannot_download() { # cannot_download OUTPUT PACKAGE...
   rm -f "$apt_state/updated"
+  [[ ${update_errors:-}$1 != *'No space left'* ]] || fail "$cannot_write"
   printf '%s\n' ${update_errors:+"$update_errors"} "$1" | tail -n 15 | sed 's/^/    /' >&2
   fail "cannot download $2${3:+ and other packages} from $sources_name: $sources_advice"
 }

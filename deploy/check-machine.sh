@@ -9,7 +9,11 @@ in_container="In a container, start it with \"--privileged --cgroupns host --vol
 
 [ "$(uname -s)" = Linux ] || refuse "it runs $(uname -s), and containers need Linux" \
   'Use a Debian virtual machine or server. On this machine, "npm run install-client" installs the client, and "npm ci && npm run test:unit" runs the unit tests.'
-[ "$(id -u)" = 0 ] || refuse 'the command does not run as root' 'Run it again with sudo.'
+as_root='Run it again with sudo.'
+case ${npm_config_user_agent:-} in
+npm/[78].*) as_root="$as_root This version of npm runs scripts as the directory's owner, so also clone as root, or install npm 9 or later." ;;
+esac
+[ "$(id -u)" = 0 ] || refuse 'the command does not run as root' "$as_root"
 command -v unshare >/dev/null || refuse 'it has no "unshare" command' 'Install the package util-linux.'
 error=$(unshare --net --mount --pid --uts --fork --mount-proc true 2>&1) ||
   refuse "it does not allow new namespaces ($error)" "$in_container"

@@ -67,8 +67,9 @@ is_build_current() {
 # Rebuilds a checkout that has changed. The lock ensures that hosts that start at the same time build it only once.
 update_build() {
   ! is_build_current || return 0
-  mkdir -p "$build"
+  (umask 022 && mkdir -p "$build")
   (
+    umask 022
     flock 9
     ! is_build_current || exit 0
     touch "$build/.fresh.new"

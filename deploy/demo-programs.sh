@@ -18,13 +18,18 @@ fetch_haproxy() {
   cp -al "$1/usr/sbin/haproxy" "$1/sbin-layer"
   cp -al "$1"/usr/lib/*-linux-gnu/*.so* "$1/sbin-layer/haproxy-libraries"
 }
-works() { PATH=$1/usr/sbin:$1/usr/bin "${probe[@]}"; }
+works() {
+  local program
+  for program in "${programs[@]}"; do [ -s "$1/usr/sbin/$program" ] || [ -s "$1/usr/bin/$program" ] || return 1; done
+  [ "$package" != haproxy ] || [ -s "$1/sbin-layer/haproxy" ] || return 1
+  PATH=$1/usr/sbin:$1/usr/bin "${probe[@]}"
+}
 
 supply() { # supply PACKAGE MACHINE_CHECK PROBE PROGRAM...
-  local package=$1 probe directory=$cache/machine/$1 program path is_installed=''
+  local package=$1 programs=("${@:4}") probe directory=$cache/machine/$1 program path is_installed=''
   read -ra probe <<<"$3"
   if $2; then is_installed=yes; else cached "machine/$package" fetch works; fi
-  for program in "${@:4}"; do
+  for program in "${programs[@]}"; do
     if [ -n "$is_installed" ]; then path=$(machine_program "$program") || continue
     else path=$(PATH=$directory/usr/sbin:$directory/usr/bin command -v "$program"); fi
     provide "$path"

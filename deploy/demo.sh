@@ -39,18 +39,20 @@ for host in "${hosts[@]}"; do
   address=$(awk '{print $2}' <<<"$host")
   for _ in 1 2 3; do
     printf '%s:8080  ' "$address"
-    curl -sS --max-time 5 --retry 20 --retry-delay 1 --retry-connrefused "http://$address:8080/cgi-bin/index.cgi"
+    curl -fsS --noproxy '*' --max-time 5 --retry 20 --retry-delay 1 --retry-connrefused "http://$address:8080/cgi-bin/index.cgi" || {
+      echo "The service does not respond at $address:8080. Check this machine's firewall and routes, or run \"npm stop\" to remove the cluster." >&2
+      exit 1
+    }
   done
 done
 cat <<TEXT
 
-Try next, with the docker CLI (28.x) or with $here/shoal:
+Try next, also with the docker CLI if you have it:
   export DOCKER_HOST=$first
-  docker node ls
-  docker service scale web=10
-  docker service ps web
-  docker service update --env-add COLOR=blue web
-  docker service logs web
+  deploy/shoal node ls
+  deploy/shoal scale web=10
+  deploy/shoal service ps web
+  deploy/shoal service logs web
   deploy/local-cluster kill --host h3      # simulate a host failure: its tasks move to other hosts
   deploy/local-cluster start --host h3
 To remove the demo cluster:

@@ -103,6 +103,14 @@ if is_checkout; then
   # Reinstall the npm packages, which include Node 24, if the lock file's packages have changed since the last install.
   stamp=node_modules/.shoal-lock
   names() { grep -E '^    "node_modules/|"integrity"' "$1"; }
+  for directory in . node_modules node_modules/.cache/shoal; do
+    [ "$mode" != --unprivileged ] || [ ! -e $directory ] || [ -w $directory ] ||
+      die "cannot write to $(realpath $directory), which can belong to root after a run with sudo: run \"sudo chown -R $(id -un) '$root'\""
+  done
+  # A complete installation by `npm ci` needs no repetition.
+  if [ ! -e "$stamp" ] && [ node_modules/.package-lock.json -nt package-lock.json ] && [ -x node_modules/.bin/node ] && [ -x node_modules/.bin/ava ]; then
+    cp package-lock.json "$stamp"
+  fi
   if ! cmp -s package-lock.json "$stamp"; then
     if [ ! -e "$stamp" ] || ! cmp -s <(names package-lock.json) <(names "$stamp"); then
       echo "setup: installing npm packages" >&2

@@ -4,6 +4,7 @@
 # this script. The image serves HTTP on port 80: GET / reports the task's name, /cgi-bin/env prints the environment, and
 # /cgi-bin/burn?N consumes CPU time.
 set -eu
+umask 022
 out=$1 name=${2:-shoal-web:1}
 [ "$out" -nt "$0" ] && exit 0
 mkdir -p "$(dirname "$out")"

@@ -96,6 +96,21 @@ test('a mirror that lacks the release is reported with the setting that replaces
   t.is(status, 1);
 });
 
+for (const [cache, prepare, message] of [
+  ['a relative path', 'export SHOAL_TEST_CACHE=cache', /must be an absolute path/],
+  ['a space in its path', 'export SHOAL_TEST_CACHE="$DIR/my cache"', /without spaces/],
+  ['a full disk', 'mount -t tmpfs -o size=1m tmpfs $DIR/cache', /has only 1 MiB free/],
+  ['the option noexec', 'mount -t tmpfs -o noexec tmpfs $DIR/cache', /mounted with noexec/],
+] as const) {
+  test(`a cache with ${cache} is reported before any download`, (t) => {
+    const unpack = 'bash test/support/unpack-packages.sh $DIR/out bookworm hello';
+    const { status, output } = run(t, `mkdir $DIR/cache; ${prepare}; ${unpack}`);
+    t.regex(output, message);
+    t.regex(output, /SHOAL_TEST_CACHE/);
+    t.is(status, 1);
+  });
+}
+
 test('a failed download is reported and is not cached, and a complete one is kept', (t) => {
   const { output } = run(
     t,

@@ -5,6 +5,7 @@
 # and links the programs to them. SHOAL_DEBIAN_MIRROR selects the mirror.
 set -euo pipefail
 . "$(dirname "$0")/cache.sh"
+[ $# -ge 3 ] || fail 'usage: unpack-packages.sh [--runnable] DIRECTORY RELEASE PACKAGE...'
 unpack=unpack_packages
 [ "$1" != --runnable ] || { unpack=unpack_runnable; shift; }
 directory=$(realpath -m "$1") release=$2; shift 2
@@ -25,10 +26,9 @@ default_mirror_in() { sed -n 's/^DEF_MIRROR="\(http.*\)"$/\1/p' "$1/usr/sbin/deb
 # try_mirror RELEASE KEYRING MIRROR: directs `private_apt` to a mirror, and reports whether it has the release.
 try_mirror() {
   use_sources "$1-$(cksum <<<"$2 $3" | cut -d' ' -f1)"
-  write_once "$apt_state/sources.list" "deb [arch=$(dpkg --print-architecture) target=Packages signed-by=$2] $3 $1 main"
+  write_file "$apt_state/sources.list" "deb [arch=$(dpkg --print-architecture) target=Packages signed-by=$2] $3 $1 main"
   apt_options+=(
-    -o "Dir::Etc::sourcelist=$apt_state/sources.list" -o Dir::Etc::sourceparts=/dev/null -o Dir::Etc::preferences=/dev/null
-    -o Dir::Etc::preferencesparts=/dev/null -o APT::Default-Release=
+    -o "Dir::Etc::sourcelist=$apt_state/sources.list" -o Dir::Etc::sourceparts=/dev/null -o APT::Default-Release=
   )
   sources_name="Debian $1"
   sources_advice='check the network, or set SHOAL_DEBIAN_MIRROR to the URL of a complete Debian mirror'

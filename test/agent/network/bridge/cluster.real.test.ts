@@ -1,3 +1,4 @@
+import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { sh, UNDERLAY, Underlay } from '../support/underlay.ts';
 import type { PlainView } from '../support/views.ts';
@@ -6,7 +7,7 @@ import type { PlainView } from '../support/views.ts';
 
 const underlay = new Underlay();
 const NODE = process.execPath;
-const support = (name: string) => new URL(`../support/${name}`, import.meta.url).pathname;
+const support = (name: string) => fileURLToPath(new URL(`../support/${name}`, import.meta.url));
 const INGRESS = 'netingress000000000000001';
 const task = (i: number) => `web${i}0000000000000000000000`;
 const HOST = `${UNDERLAY}.1`;

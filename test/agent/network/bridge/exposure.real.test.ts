@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import type { PublishRequest } from '../../../../agent/network/bridge/types.ts';
 import { sh, type TestHost, UNDERLAY, UNDERLAY6, Underlay } from '../support/underlay.ts';
@@ -9,7 +10,7 @@ import { sh, type TestHost, UNDERLAY, UNDERLAY6, Underlay } from '../support/und
 
 const underlay = new Underlay();
 const NODE = process.execPath;
-const support = (name: string) => new URL(`../support/${name}`, import.meta.url).pathname;
+const support = (name: string) => fileURLToPath(new URL(`../support/${name}`, import.meta.url));
 const OPTION = 'com.docker.network.bridge.';
 const neighbor = (script: string) => sh('nsenter', `--net=${underlay.client}`, 'sh', '-ec', script);
 

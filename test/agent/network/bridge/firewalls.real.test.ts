@@ -1,3 +1,4 @@
+import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import type { HostNetwork } from '../../../../agent/network/bridge/types.ts';
 import { containerIdOf, sh, UNDERLAY, Underlay } from '../support/underlay.ts';
@@ -6,7 +7,7 @@ import { containerIdOf, sh, UNDERLAY, Underlay } from '../support/underlay.ts';
 
 const underlay = new Underlay();
 const NODE = process.execPath;
-const support = (name: string) => new URL(`../support/${name}`, import.meta.url).pathname;
+const support = (name: string) => fileURLToPath(new URL(`../support/${name}`, import.meta.url));
 
 test.before(() => underlay.up(1));
 test.after.always(() => underlay.down());

@@ -1,4 +1,5 @@
 import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { containerIdOf, sh, UNDERLAY, Underlay } from '../support/underlay.ts';
 
@@ -7,7 +8,7 @@ import { containerIdOf, sh, UNDERLAY, Underlay } from '../support/underlay.ts';
 
 const underlay = new Underlay();
 const NODE = process.execPath;
-const support = (name: string) => new URL(`../support/${name}`, import.meta.url).pathname;
+const support = (name: string) => fileURLToPath(new URL(`../support/${name}`, import.meta.url));
 const HOST = `${UNDERLAY}.1`;
 const CLIENT = `${UNDERLAY}.100`;
 

@@ -1,8 +1,10 @@
 // The DNS server on the loopback interface of containers, with real resolvers as clients and dnsmasq as the upstream server.
+
 import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import type { HostAttachment } from '../../../../agent/network/bridge/types.ts';
 import { withoutPrefix } from '../../../../shared/model/network/cidr.ts';
@@ -102,7 +104,7 @@ async function restartDaemon(): Promise<void> {
 test.before(async () => {
   await underlay.up(1);
   host = underlay.host(1);
-  const source = new URL('../support/getaddrinfo.c', import.meta.url).pathname;
+  const source = fileURLToPath(new URL('../support/getaddrinfo.c', import.meta.url));
   await Promise.all([
     sh('cc', '-o', file('glibc'), source),
     sh('musl-gcc', '-static', '-o', file('musl'), source),

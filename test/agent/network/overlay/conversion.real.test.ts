@@ -1,4 +1,5 @@
 import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { releasedVersion } from '../../../support/released-version.ts';
 import { ask, names, serve } from '../support/clients.ts';
@@ -9,7 +10,7 @@ import type { PlainView } from '../support/views.ts';
 // clients send requests. test/support/released-version.sh unpacks that version.
 
 const OLD_HOST = `${releasedVersion('b03e9246')}/test/agent/network/support/host-process.ts`;
-const KEEP_ASKING = new URL('../support/keep-asking.mjs', import.meta.url).pathname;
+const KEEP_ASKING = fileURLToPath(new URL('../support/keep-asking.mjs', import.meta.url));
 const APP = 'netapp0000000000000000001';
 const INGRESS = 'netingress000000000000001';
 const WIDE = 'netwide000000000000000001';

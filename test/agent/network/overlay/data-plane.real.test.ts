@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import type { TaskNetworking } from '../../../../agent/network/model/types.ts';
 import { ask, names, resolve, serve, sources, transfer } from '../support/clients.ts';
@@ -10,7 +11,7 @@ import type { PlainView } from '../support/views.ts';
 
 const underlay = new Underlay();
 const NODE = process.execPath;
-const support = (name: string) => new URL(`../support/${name}`, import.meta.url).pathname;
+const support = (name: string) => fileURLToPath(new URL(`../support/${name}`, import.meta.url));
 
 const APP = 'netapp0000000000000000001';
 const BACK = 'netback000000000000000001';

@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { ask, serve } from '../support/clients.ts';
 import { UNDERLAY, Underlay } from '../support/underlay.ts';
@@ -44,7 +45,7 @@ const announced = () => Promise.all(underlay.hosts.map((host) => host.call<strin
 const at = (network: string, i: number) => containers.get(`${network} ${i}`) ?? '';
 
 async function capture() {
-  const program = new URL('../support/capture.pl', import.meta.url).pathname;
+  const program = fileURLToPath(new URL('../support/capture.pl', import.meta.url));
   const child = underlay.start(
     `/run/netns/${underlay.prefix}-ul`,
     'perl',

@@ -1,4 +1,5 @@
 import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { routingDigest } from '../../../../agent/network/kernel/io/change-detection.ts';
 import { networkNamespace } from '../../../../agent/network/model/names.ts';
@@ -10,7 +11,7 @@ import type { PlainView } from '../support/views.ts';
 // task, and its addresses are in the Nth subnet of both networks. The ingress network has each task's default route.
 
 const underlay = new Underlay();
-const KEEP_ASKING = new URL('../support/keep-asking.mjs', import.meta.url).pathname;
+const KEEP_ASKING = fileURLToPath(new URL('../support/keep-asking.mjs', import.meta.url));
 const INGRESS = 'netingress000000000000001';
 const APP = 'netapp0000000000000000001';
 const containers: string[] = [];

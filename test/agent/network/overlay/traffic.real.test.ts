@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import type {
   HeldConnections,
@@ -13,7 +14,7 @@ import type { PlainView } from '../support/views.ts';
 
 const underlay = new Underlay();
 const NODE = process.execPath;
-const support = (name: string) => new URL(`../support/${name}`, import.meta.url).pathname;
+const support = (name: string) => fileURLToPath(new URL(`../support/${name}`, import.meta.url));
 const APP = 'netapp0000000000000000001';
 const INGRESS = 'netingress000000000000001';
 const WEB = 'web200000000000000000000';

@@ -1,7 +1,8 @@
+import { fileURLToPath } from 'node:url';
 import { sh, type Underlay } from './underlay.ts';
 
 const NODE = process.execPath;
-const support = (name: string) => new URL(`./${name}`, import.meta.url).pathname;
+const support = (name: string) => fileURLToPath(new URL(`./${name}`, import.meta.url));
 
 /** Sends `count` requests to an `echo.mjs` server. Returns the response or the error code of each. */
 export async function ask(

@@ -4,6 +4,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { HostAttachment, HostNetworkStatus } from '../../../../agent/network/bridge/types.ts';
 import type { LocalTask, TaskNetworking } from '../../../../agent/network/model/types.ts';
@@ -12,7 +13,7 @@ import type { PlainView } from './views.ts';
 const exec = promisify(execFile);
 const PATH = `/usr/sbin:/usr/bin:/sbin:/bin`;
 const env = { PATH, LC_ALL: 'C', NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE };
-const HOST_PROCESS = new URL('./host-process.ts', import.meta.url).pathname;
+const HOST_PROCESS = fileURLToPath(new URL('./host-process.ts', import.meta.url));
 export const UNDERLAY = '172.29.77';
 /** IPv6 prefix of the hosts and the client. Each address ends in the same digits as its IPv4 counterpart. */
 export const UNDERLAY6 = 'fd77:29';

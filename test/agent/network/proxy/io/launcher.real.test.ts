@@ -6,6 +6,7 @@ import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import {
   descendants,
@@ -18,8 +19,8 @@ import { testProgram } from '../../../../support/programs.ts';
 import { sh } from '../../support/underlay.ts';
 
 const PROGRAM = await sanitized('shoal-proxy');
-const HOST = new URL('../../support/launcher-host.ts', import.meta.url).pathname;
-const MOUNT = new URL('../../../../../deploy/mount-haproxy.sh', import.meta.url).pathname;
+const HOST = fileURLToPath(new URL('../../support/launcher-host.ts', import.meta.url));
+const MOUNT = fileURLToPath(new URL('../../../../../deploy/mount-haproxy.sh', import.meta.url));
 const WITH_HAPROXY = ['unshare', '--mount', 'sh', '-c', 'sh "$0" && exec "$@"', MOUNT];
 const IS_UNPACKED = !testProgram('haproxy').startsWith('/usr/');
 const HAPROXY = IS_UNPACKED ? '/usr/local/sbin/haproxy' : testProgram('haproxy');
