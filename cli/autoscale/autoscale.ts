@@ -3,6 +3,7 @@ import { Entry, PlaceError } from '../../shared/project/compose/reader.ts';
 import { labelsOfCompose, settingsOfTree } from '../../shared/project/compose/x-autoscale.ts';
 import { canaryLabels } from '../../shared/project/compose/x-canary.ts';
 import { httpLabels } from '../../shared/project/compose/x-http.ts';
+import { availabilityGroupLabels } from '../../shared/project/compose/x-labels.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { yamlFile, yamlText } from '../files/io/yaml-file.ts';
 import { type AutoscaleFlags, settingsChange } from './autoscale-flags.ts';
@@ -57,8 +58,8 @@ export async function autoscaledServices(engine: Engine): Promise<Output> {
 }
 
 /**
- * Implements `compose autoscale FILE`. Returns an override Compose file that expresses the x-autoscale, x-http
- * and x-canary keys as labels.
+ * Implements `compose autoscale FILE`. Returns an override Compose file that expresses the x-autoscale, x-http,
+ * x-canary and x-availability-group keys as labels.
  */
 export async function composeAutoscale(file: string): Promise<Output> {
   const tree = await yamlFile(file);
@@ -69,7 +70,11 @@ export async function composeAutoscale(file: string): Promise<Output> {
       secret: (key) => fixedSecretName(root, key),
       service: (key, place) => fixedServiceName(root, key, place),
     });
-    const added = { ...routes, ...canaryLabels(service.value) };
+    const added = {
+      ...routes,
+      ...canaryLabels(service.value),
+      ...availabilityGroupLabels(service.value),
+    };
     if (Object.keys(added).length > 0) labels[name] = { ...labels[name], ...added };
   }
   if (Object.keys(labels).length === 0)

@@ -8,7 +8,7 @@ import { composeBuild } from '../stack/compose-build.ts';
 const autoscale = command({
   name: 'autoscale',
   about:
-    'Print an override file that converts the x-autoscale, x-http and x-canary keys of a Compose file to labels',
+    'Print an override file that converts the x-autoscale, x-http, x-canary and x-availability-group keys of a Compose file to labels',
   takes: 'FILE',
   examples: [
     'shoal compose autoscale compose.yaml > labels.yaml',

@@ -12,6 +12,7 @@ import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { isOnNode, isWanted } from '../../shared/model/service/task-state.ts';
 import { isDown, isDrained, meets } from '../model/nodes/node-state.ts';
+import { otherMembersOf } from '../model/services/availability-group.ts';
 import { runnableVersion } from '../model/services/pre-start.ts';
 import { runningReleases } from '../model/services/releases.ts';
 import { hostnameOf, losesVolume, type StorageView } from '../model/volumes/claims.ts';
@@ -33,7 +34,7 @@ export type StopCause =
 type OfTask<T> = (view: ReadView, service: Service, task: Task) => T;
 
 type Cause = Readonly<{
-  /** If true, the rule applies only to tasks with data. The others stop as they do in Swarm. */
+  /** If true, the rule applies only to tasks with data or in an availability group. The others stop as they do in Swarm. */
   needsData: boolean;
   /** Reports whether the operator has overridden the rule, or it cannot be met. */
   isExempt: OfTask<boolean>;
@@ -85,7 +86,8 @@ export const CAUSES: Readonly<Record<StopCause, Cause>> = {
     isExempt: (view, service, task) => {
       const plan = view.cluster()?.maintenance?.plan;
       const isAllowed = isOpen(plan) && plan?.spec?.allowDowntime === true;
-      return isAllowed || isOnlyNode(view, service, task.nodeId);
+      const members = [service, ...otherMembersOf(view, service)];
+      return isAllowed || members.every((member) => isOnlyNode(view, member, task.nodeId));
     },
     remedy: () =>
       'add --allow-downtime to "shoal cluster reboot" or "shoal cluster maintenance resume"',

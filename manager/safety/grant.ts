@@ -4,6 +4,7 @@ import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import type { Reason } from '../../shared/reasons/codes.ts';
 import type { Presence } from '../model/loop/presence.ts';
+import { budgetKeyOf } from '../model/services/availability-group.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady, StopBudget } from './availability.ts';
@@ -27,26 +28,36 @@ export function grantStop(
   const running = steps.filter(({ isRunning }) => isRunning);
   const own = running.find((step) => tasks.some(({ id }) => id === step.task?.id));
   if (own !== undefined) return { refusal: stepReason(own) };
-  const [budgets, related] = [new Map<string, StopBudget>(), new Set<(typeof steps)[number]>()];
-  for (const [id, ofService] of Map.groupBy(ready, ({ serviceId }) => serviceId)) {
+  const related = new Set<(typeof steps)[number]>();
+  for (const id of new Set(ready.map(({ serviceId }) => serviceId))) {
     const service = view.get('service', id);
     if (service === undefined) continue;
     const user = running.find((step) => mayUse(step.service, service));
     if (user !== undefined) return { refusal: stepReason(user) };
-    const budget = new StopBudget(view, service, presence);
-    const refusal = budget.refusal(cause, ofService);
-    if (refusal !== undefined) return { refusal };
-    if (budget.take(cause, ofService)) budgets.set(id, budget);
     for (const step of steps) if (mayUse(step.service, service)) related.add(step);
   }
+  const records: StoreAction[] = [];
+  for (const { budget, tasks: own } of byBudget(view, ready, presence)) {
+    const refusal = budget.refusal(cause, own);
+    if (refusal !== undefined) return { refusal };
+    budget.take(cause, own);
+    records.push(...budget.record());
+  }
   // A step starts in a transaction that writes its service, so it cannot start concurrently with this permission.
-  const waiting = [...new Set([...related].map(({ service }) => service))].filter(
-    ({ id }) => !budgets.has(id),
-  );
-  return {
-    actions: [
-      ...[...budgets.values()].flatMap((budget) => budget.record()),
-      ...waiting.map((service) => updateAction('service', service)),
-    ],
-  };
+  const waiting = [...new Set([...related].map(({ service }) => service))];
+  return { actions: [...records, ...waiting.map((service) => updateAction('service', service))] };
+}
+
+/** Groups tasks by the budget that they use. The members of an availability group share one. */
+export function byBudget(view: ReadView, tasks: readonly Task[], presence?: Presence) {
+  const found = new Map<string, { budget: StopBudget; tasks: Task[] }>();
+  for (const task of tasks) {
+    const service = view.get('service', task.serviceId);
+    if (service === undefined) continue;
+    const key = budgetKeyOf(service);
+    const entry = found.get(key) ?? { budget: new StopBudget(view, service, presence), tasks: [] };
+    entry.tasks.push(task);
+    found.set(key, entry);
+  }
+  return [...found.values()];
 }

@@ -10,7 +10,7 @@ import { nameOf } from '../model/volumes/locations/volume-set.ts';
 import { restartsInPlace } from '../model/volumes/reboot.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady, StopBudget } from './availability.ts';
-import { type Grant, grantStop } from './grant.ts';
+import { byBudget, type Grant, grantStop } from './grant.ts';
 
 /** Ready tasks of one service that are unavailable at the same time. */
 type Stop = Readonly<{ service: Service; tasks: readonly Task[]; waitsForNode: boolean }>;
@@ -37,8 +37,13 @@ export function rebootRefusal(
   node: Node,
   pinnedIds: readonly string[],
 ): Reason | undefined {
-  return stopsOf(view, node, pinnedIds)
-    .map(({ service, tasks }) => new StopBudget(view, service).refusal('reboot', tasks))
+  const stops = stopsOf(view, node, pinnedIds);
+  const staying = stops.filter(({ waitsForNode }) => waitsForNode).flatMap(({ tasks }) => tasks);
+  // The members of a group that move do so one at a time, and those that stay stop together.
+  const moving = stops.filter(({ waitsForNode }) => !waitsForNode).map(({ tasks }) => tasks);
+  return [staying, ...moving]
+    .flatMap((tasks) => byBudget(view, tasks))
+    .map(({ budget, tasks }) => budget.refusal('reboot', tasks))
     .find(Boolean);
 }
 

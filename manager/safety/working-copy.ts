@@ -13,7 +13,7 @@ import { placementOf } from '../model/services/placement-labels.ts';
 import { restartPolicyOf } from '../model/services/service-policy.ts';
 import { hasLocalVolume } from '../model/volumes/local-volume.ts';
 import { setOfTask } from '../model/volumes/locations/volume-set.ts';
-import { hasData } from '../model/volumes/task-data.ts';
+import { isStateful } from '../model/volumes/task-data.ts';
 import type { ReadView } from '../store/types.ts';
 import { CAUSES, type StopCause } from './causes.ts';
 
@@ -29,7 +29,7 @@ export function awaitsReplacement(
 ): boolean {
   if (cause === 'constraint' || restartPolicyOf(task).condition === 'none') return false;
   if (cause === 'drain') {
-    if (!hasData(service, task.spec) || CAUSES.drain.isExempt(view, service, task)) return false;
+    if (!isStateful(service, task.spec) || CAUSES.drain.isExempt(view, service, task)) return false;
   }
   const isRequired =
     placementOf(service.spec?.labels ?? {})?.volume === 'require' && hasLocalVolume(task.spec);

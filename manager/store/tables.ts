@@ -77,6 +77,14 @@ export function removeAction(table: TableName, id: string, version = 0): StoreAc
   return { action: { $case: 'remove', value: { kind: table, id, version } } };
 }
 
+/**
+ * Fails the transaction with `out-of-sequence` if the object has changed since it was read, even by an earlier action of
+ * the same transaction. All managers must support the feature `availability-groups`.
+ */
+export function expectAction(table: TableName, { id, meta }: AnyObject): StoreAction {
+  return { action: { $case: 'expect', value: { kind: table, id, version: meta?.version ?? 0 } } };
+}
+
 /** Updates a task's status. It never conflicts, because a status that does not advance the task is ignored. */
 export function taskStatusAction(
   taskId: string,

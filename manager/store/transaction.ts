@@ -92,6 +92,8 @@ class Draft {
         return this.#update(action.value);
       case 'remove':
         return this.#remove(action.value);
+      case 'expect':
+        return this.#expect(action.value);
       case 'taskStatus': {
         const { taskId, status } = action.value;
         const task = this.#get('task', taskId);
@@ -200,6 +202,11 @@ class Draft {
       model: model !== undefined && model.observedMs > 0 ? model : undefined,
     };
     this.#put('autoscaling', object);
+  }
+
+  #expect({ kind: table, id, version }: ObjectRef): Rejection | undefined {
+    if (!isTableName(table)) return reject('invalid-argument', `unknown table "${table}"`);
+    return this.#get(table, id)?.meta?.version === version ? undefined : outOfSequence;
   }
 
   #remove({ kind: table, id, version }: ObjectRef): Rejection | undefined {

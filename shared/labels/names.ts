@@ -2,6 +2,7 @@
 // name has an entry there. The descriptions are a separate file so that the daemons and the dashboard do not load them.
 
 export const ALLOW_FROM_LABEL = 'shoal.allow-from';
+export const AVAILABILITY_GROUP_LABEL = 'shoal.availability-group';
 export const BLOCK_MAINTENANCE_LABEL = 'shoal.block-maintenance';
 export const DRAIN_DELAY_LABEL = 'shoal.drain-delay';
 export const LIFECYCLE_LABEL = 'shoal.lifecycle';

@@ -263,6 +263,12 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     description: "Copies these headers from that service's response to the request.",
   },
 
+  [names.AVAILABILITY_GROUP_LABEL]: {
+    ...setting('updates', 'service'),
+    format: 'A name',
+    description:
+      'Planned actions stop one replica at a time among the services of a stack that have the same name here, and the scheduler spreads them. `x-availability-group` sets it.',
+  },
   [names.UPDATE_DEADLINE_LABEL]: {
     ...setting('updates', 'service'),
     format: 'A duration from `1s` to `24h`',

@@ -132,12 +132,16 @@ export const FIELDS = {
   // Refusals of the safety rules. `override` completes "to override, ...".
   'too-few-ready': {
     service: 'string',
+    /** The service's availability group. The numbers are then those of the group. */
+    group: 'string?',
     ready: 'number',
     replicas: 'number',
     minimum: 'number',
     missing: 'reason?',
     override: 'string',
   },
+  'member-updating': { service: 'string', group: 'string' },
+  'member-failed': { service: 'string', group: 'string', override: 'string' },
   'replica-unavailable': { task: 'string', isInDoubt: 'boolean' },
   'node-in-doubt': { task: 'string', override: 'string' },
   /** A refusal of the availability rule, as an older manager has worded it. */

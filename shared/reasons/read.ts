@@ -78,7 +78,10 @@ export function findReason<C extends Code>(
 
 /** Reports whether the availability rule is the cause, so that `--allow-downtime` would override it. */
 export function isAvailabilityRefusal(reason: Reason | undefined): boolean {
-  return findReason(reason, 'too-few-ready', 'node-in-doubt', 'availability-rule') !== undefined;
+  return (
+    findReason(reason, 'too-few-ready', 'member-failed', 'node-in-doubt', 'availability-rule') !==
+    undefined
+  );
 }
 
 /** Reports whether the scheduler has found no node for a task. */

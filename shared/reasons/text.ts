@@ -141,8 +141,12 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'node-disk-pressure': ({ node, pressure }) => `node ${node}: disk pressure: ${pressure}`,
   'stop-refused': ({ cause }) => `more ready replicas: ${reasonText(cause)}`,
 
-  'too-few-ready': ({ service, ready, replicas, minimum, missing, override }) =>
-    `service ${service} would have ${ready} of ${replicas} replicas ready, but needs ${minimum}${missing ? `, and ${reasonText(missing)}` : ''} (to override, ${override})`,
+  'too-few-ready': ({ service, group, ready, replicas, minimum, missing, override }) =>
+    `${group ? `availability group ${group}` : `service ${service}`} would have ${ready} of ${replicas} replicas ready, but needs ${minimum}${missing ? `, and ${reasonText(missing)}` : ''} (to override, ${override})`,
+  'member-updating': ({ service, group }) =>
+    `service ${service} in availability group ${group} is being updated`,
+  'member-failed': ({ service, group, override }) =>
+    `the update of service ${service} in availability group ${group} has failed (to override, ${override})`,
   'replica-unavailable': ({ task, isInDoubt }) =>
     isInDoubt ? `the node of ${task} ${IN_DOUBT}` : `${task} is unavailable`,
   'node-in-doubt': ({ task, override }) =>

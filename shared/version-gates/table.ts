@@ -17,6 +17,7 @@ import type {
 import type { VolumeSpec } from '../gen/shoal/v1/storage.ts';
 import {
   ALLOW_FROM_LABEL,
+  AVAILABILITY_GROUP_LABEL,
   BINDS_LABEL,
   CANARY_ANALYSIS_LABEL,
   CANARY_SHARE_LABEL,
@@ -615,6 +616,14 @@ const TABLE = {
     detect: { cluster: ({ addressRanges }) => addressRanges },
     requiredInLog: true,
     requiresAllNodes: true,
+  },
+  'availability-groups': {
+    title: 'availability groups',
+    usage: `A service with \`x-availability-group\` or the label \`${AVAILABILITY_GROUP_LABEL}\``,
+    since: '0.5.0',
+    // An older leader would stop all members at once.
+    detect: { service: ({ labels }) => AVAILABILITY_GROUP_LABEL in labels },
+    requiredInLog: true,
   },
 } satisfies Record<string, VersionGate>;
 

@@ -4,6 +4,7 @@ import { isDataPath } from '../../../shared/model/volume/bind-paths.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import { expandedName } from '../../../shared/model/volume/expanded-name.ts';
 import { unwrittenOn } from '../../../shared/model/volume/unwritten.ts';
+import { availabilityGroupOf } from '../services/availability-group.ts';
 import { placementOf } from '../services/placement-labels.ts';
 import { hasLocalVolume } from './local-volume.ts';
 import { placementGroupOf } from './locations/slot-volumes.ts';
@@ -49,4 +50,9 @@ export function hasWrittenData(service: Service, task: Task, node: Node | undefi
 /** Reports whether a task keeps data on its node or in a cluster volume. */
 export function hasData(service: Service, spec: TaskSpec | undefined): boolean {
   return hasDataOnNode(service, spec) || clusterMounts(spec).length > 0;
+}
+
+/** Reports whether updates and drains respect a task's availability, because it has data or is in an availability group. */
+export function isStateful(service: Service, spec: TaskSpec | undefined): boolean {
+  return hasData(service, spec) || availabilityGroupOf(service) !== undefined;
 }

@@ -4,6 +4,7 @@ import { type Node, NodeState, type VolumeLocation } from '../../../shared/gen/s
 import { reasonText } from '../../../shared/reasons/text.ts';
 import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import { disruptionOf } from '../../model/nodes/node-state.ts';
+import { otherMembersOf } from '../../model/services/availability-group.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
 import type { Need } from '../../model/volumes/locations/need.ts';
 import { avoidedNodes } from '../../model/volumes/locations/records.ts';
@@ -55,9 +56,14 @@ export function evaluateNodes(view: ReadView, set: VolumeSet, nowMs: number): Ve
     if (failed !== undefined) return reasonText(failed.detail(info));
     return avoided.get(info.node.id) ?? copyRefusal(set, info.node);
   };
+  const spreadIds = new Set(
+    set.members
+      .flatMap(({ service }) => [service, ...otherMembersOf(view, service)])
+      .map(({ id }) => id),
+  );
   const rankOf = ({ node, usage }: NodeInfo) => [
     -set.locations.filter(({ nodeId }) => nodeId === node.id).length,
-    set.members.reduce((sum, { service }) => sum + (usage.tasksOfService.get(service.id) ?? 0), 0),
+    [...spreadIds].reduce((sum, id) => sum + (usage.tasksOfService.get(id) ?? 0), 0),
     usage.tasks,
   ];
   return infos

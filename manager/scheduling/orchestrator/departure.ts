@@ -10,7 +10,7 @@ import { isDown, isDrained } from '../../model/nodes/node-state.ts';
 import { losesVolume } from '../../model/volumes/claims.ts';
 import { MOVE_TIMEOUT_MS } from '../../model/volumes/move-timeouts.ts';
 import { isReplicatedService, rebootEffect } from '../../model/volumes/reboot.ts';
-import { hasData } from '../../model/volumes/task-data.ts';
+import { isStateful } from '../../model/volumes/task-data.ts';
 import type { ClusterContext, Departure } from './context.ts';
 import type { DirtyCheck } from './dirty.ts';
 import { breaksConstraints } from './eviction-reason.ts';
@@ -38,7 +38,7 @@ export function leavingCheck(
       const cause = isScaledIn(node, cluster) ? 'scale-in' : 'drain';
       const untilMs = drainUntilMs(task, cluster);
       const isEvicted =
-        cause === 'drain' && untilMs <= cluster.nowMs && !hasData(service, task.spec);
+        cause === 'drain' && untilMs <= cluster.nowMs && !isStateful(service, task.spec);
       return isEvicted ? undefined : { cause, untilMs };
     }
     if (effect === 'move') return { cause: 'reboot', untilMs: NO_DEADLINE };
@@ -47,7 +47,7 @@ export function leavingCheck(
     // Tasks on a paused node are left alone.
     if (node.spec?.availability !== NodeAvailability.ACTIVE) return undefined;
     if (breaksConstraints(service, task, node, dirty))
-      return hasData(service, task.spec) ? { cause: 'constraint', untilMs: 0 } : undefined;
+      return isStateful(service, task.spec) ? { cause: 'constraint', untilMs: 0 } : undefined;
     if (leavesUnreachableNode(cluster, service, task))
       return { cause: 'unreachable', untilMs: NO_DEADLINE };
     return undefined;

@@ -210,9 +210,10 @@ export class ServiceDraft {
     const ofService = [this.steps, ...this.permitted].flatMap(({ entries }) =>
       entries.flatMap(actionsOf),
     );
-    if (this.service !== undefined && this.service !== this.#storedService) {
+    const record = this.budget?.record(this.service) ?? [];
+    if (record.length === 0 && this.service !== undefined && this.service !== this.#storedService) {
       ofService.unshift(updateAction('service', this.service));
-    } else ofService.unshift(...(this.budget?.record() ?? []));
+    } else ofService.unshift(...record);
     const units: Unit[] = ofService.length > 0 ? [ofService] : [];
     for (const slot of this.slots.values()) {
       if (slot.entries.every(isUnchanged) || this.permitted.has(slot)) continue;

@@ -64,6 +64,7 @@ export function reconcileService(
     if (runnable) scaleGlobal(draft, runnable, context);
     for (const slot of draft.slots.values()) superviseSlot(draft, service, slot, context);
     roll(draft, service, context);
+    explainMoves(draft, service, context);
   } else {
     stepJob(draft, service, context);
   }

@@ -24,6 +24,7 @@ import { TaskScan } from '../../model/loop/task-scan.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { outwardOnlyNodes } from '../../model/nodes/outward-only.ts';
 import { closedPortsOf } from '../../model/routes/route-readiness.ts';
+import { budgetKeyOf } from '../../model/services/availability-group.ts';
 import { type SlotId, slotIdOf } from '../../model/services/replica-tasks.ts';
 import { isUpdating } from '../../model/services/service-policy.ts';
 import { peersOf, setOfLocation } from '../../model/volumes/locations/volume-set.ts';
@@ -116,8 +117,13 @@ export class Orchestrator implements LoopBody {
     const units: Unit[] = [];
     let examinedTasks = 0;
     this.#inProgress = [];
+    // The members of an availability group share a budget, so the writes of a second one would conflict.
+    const written = new Set<string>();
     for (const id of this.#dirty) {
       if (units.length >= ROUND_UNITS || examinedTasks >= ROUND_TASKS) break;
+      const service = store.get('service', id);
+      const budgetKey = service === undefined ? id : budgetKeyOf(service);
+      if (written.has(budgetKey)) continue;
       this.#dirty.delete(id);
       this.#wakeAtMs.delete(id);
       this.#inProgress.push(id);
@@ -128,6 +134,7 @@ export class Orchestrator implements LoopBody {
         else this.#work.delete(id);
         examinedTasks += 1 + outcome.examinedTasks;
         for (const unit of outcome.units) units.push(unit);
+        if (outcome.units.length > 0) written.add(budgetKey);
         if (outcome.wakeAtMs !== undefined) this.#wakeAtMs.set(id, outcome.wakeAtMs);
       } catch (error) {
         this.#deps.log.error('failed to reconcile service', { id, error: messageOf(error) });

@@ -22,6 +22,7 @@ import {
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { diskPressureCheck } from './disk-pressure.ts';
 import { isRunning, isServing, type ServiceDraft, type Slot } from './draft.ts';
+import { evictionReasonOf } from './eviction-reason.ts';
 import { finishSlot, hasRoutes, READY_TIMEOUT_MS, unreadyUntilMs } from './handover.ts';
 import { awaitsListener, isNeededForRoutes, startsFirst, stopBlockingTasks } from './order.ts';
 import { mayStillRun } from './partition.ts';
@@ -46,7 +47,11 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   const slots = [...draft.slots.values()].filter(isOccupied);
   for (const slot of slots) finishSlot(draft, slot, context);
   if (isPaused(service)) return;
-  const dirty = slots.filter((slot) => isDirtySlot(slot, context));
+  // The task of a global service that a drain has yet to stop cannot be replaced on its node.
+  const isDrained = ({ wanted }: Slot) =>
+    draft.isGlobal &&
+    wanted.some(({ task }) => evictionReasonOf(context, service, task) === 'drained');
+  const dirty = slots.filter((slot) => isDirtySlot(slot, context) && !isDrained(slot));
   const active = isUpdating(service);
   if (!active && dirty.length === 0) return;
 

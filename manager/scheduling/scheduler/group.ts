@@ -3,6 +3,7 @@ import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import { needsInbound } from '../../model/nodes/outward-only.ts';
+import { otherMembersOf } from '../../model/services/availability-group.ts';
 import { networkNeeds } from '../../model/services/network-needs.ts';
 import { hostnameOf, needsPlugin } from '../../model/volumes/claims.ts';
 import { drillObstacle, drillTask, isDrill } from '../../model/volumes/drill.ts';
@@ -65,9 +66,11 @@ export function separateGroupOf(
   service: Service | undefined = store.get('service', tasks[0].serviceId),
 ): Group {
   const [first] = tasks;
+  const members = service === undefined ? [] : otherMembersOf(store, service);
   return {
     key: groupKey(first),
     serviceId: first.serviceId,
+    ...(members.length > 0 && { memberIds: members.map(({ id }) => id) }),
     nodeId: first.nodeId || undefined,
     plugins: pluginsOf(store, isDrill(store) ? drillTask(first) : first),
     ...(isDrill(store) && { isDrill: true, drillObstacle: drillObstacle(store, first) }),

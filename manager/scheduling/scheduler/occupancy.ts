@@ -2,6 +2,7 @@ import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import type { Unit } from '../../model/loop/loop.ts';
 import type { Presence } from '../../model/loop/presence.ts';
+import { budgetKeyOf } from '../../model/services/availability-group.ts';
 import { updatePolicyOf } from '../../model/services/service-policy.ts';
 import { StopBudget } from '../../safety/availability.ts';
 import { requestPermit, type StopApproval } from '../../safety/stop.ts';
@@ -15,9 +16,11 @@ export class StoreOccupancy implements Occupancy {
   readonly #priorities: Pick<Mirror, 'priorityOf' | 'leastPriority'>;
   readonly #store: ReadView;
   readonly #presence: Presence | undefined;
+  /** By budget key, so that the members of an availability group share an entry. */
   readonly #budgets = new Map<string, StopBudget>();
-  /** The number of tasks that can still stop, by service id. A task that is not ready counts too. */
+  /** The number of tasks that can still stop, by budget key. A task that is not ready counts too. */
   readonly #spare = new Map<string, number>();
+  readonly #isFixed = new Map<string, boolean>();
   /** The tasks that were chosen to stop, by id. The value is undefined if the budget has refused the stop. */
   readonly #stopped = new Map<string, StopApproval | undefined>();
 
@@ -50,35 +53,45 @@ export class StoreOccupancy implements Occupancy {
     }
   }
 
+  budgetKeyOf(serviceId: string): string {
+    const service = this.#store.get('service', serviceId);
+    return service === undefined ? serviceId : budgetKeyOf(service);
+  }
+
   spareOf(serviceId: string): number {
-    const known = this.#spare.get(serviceId);
-    if (known !== undefined) return known;
     const service = this.#store.get('service', serviceId);
     if (service === undefined) return 0;
-    const budget = new StopBudget(this.#store, service, this.#presence);
-    this.#budgets.set(serviceId, budget);
+    const key = budgetKeyOf(service);
+    if (!this.#budgets.has(key)) {
+      const budget = new StopBudget(this.#store, service, this.#presence);
+      this.#budgets.set(key, budget);
+      this.#spare.set(key, Math.max(0, budget.spare));
+    }
     // A service that starts replacements first never accepts fewer tasks.
-    const isFixed = !isJob(service.spec) && updatePolicyOf(service, false).order === 'start-first';
-    const spare = isFixed ? 0 : Math.max(0, budget.spare);
-    this.#spare.set(serviceId, spare);
-    return spare;
+    if (!this.#isFixed.has(serviceId)) {
+      const isFixed =
+        !isJob(service.spec) && updatePolicyOf(service, false).order === 'start-first';
+      this.#isFixed.set(serviceId, isFixed);
+    }
+    return this.#isFixed.get(serviceId) ? 0 : (this.#spare.get(key) ?? 0);
   }
 
   stopped(task: Task): void {
-    const { id, serviceId } = task;
-    this.#spare.set(serviceId, this.spareOf(serviceId) - 1);
-    const budget = this.#budgets.get(serviceId);
-    this.#stopped.set(id, budget && requestPermit(budget, 'preemption', [task]).approval);
+    const key = this.budgetKeyOf(task.serviceId);
+    this.#spare.set(key, this.spareOf(task.serviceId) - 1);
+    const budget = this.#budgets.get(key);
+    this.#stopped.set(task.id, budget && requestPermit(budget, 'preemption', [task]).approval);
   }
 
-  /** Returns the writes that stop the victims with a permit. Those of one service are atomic with the use of its budget. */
+  /** Returns the writes that stop the victims with a permit. Those of one budget are atomic with its use. */
   stopUnits(victims: readonly Victim[]): Unit[] {
-    return [...Map.groupBy(victims, ({ victim }) => victim.serviceId)].flatMap(([id, own]) => {
+    const byBudget = Map.groupBy(victims, ({ victim }) => this.budgetKeyOf(victim.serviceId));
+    return [...byBudget].flatMap(([key, own]) => {
       const stops = own.flatMap(
         ({ victim, reason }) =>
           this.#stopped.get(victim.id)?.approve(taskStopAction(victim, reason)) ?? [],
       );
-      const record = this.#budgets.get(id)?.record() ?? [];
+      const record = this.#budgets.get(key)?.record() ?? [];
       return record.length === 0 ? stops.map((stop) => [stop]) : [[...record, ...stops]];
     });
   }

@@ -24,6 +24,8 @@ import { VolumeLedger } from './volume-ledger.ts';
 export type Group = Readonly<{
   key: string;
   serviceId: string;
+  /** The other services of its availability group. The spread counts their tasks like those of the service. */
+  memberIds?: readonly string[] | undefined;
   /** The group's tasks. The list is never empty. */
   tasks: readonly Task[];
   /** The preassigned node, for tasks of a global service. */
@@ -76,10 +78,19 @@ export function candidateOf(
   cluster: ClusterView,
   node: Node,
   usage: NodeUsage,
-  { key, serviceId }: Pick<Group, 'key' | 'serviceId'>,
+  group: Pick<Group, 'key' | 'serviceId' | 'memberIds'>,
 ): Candidate {
-  const failing = cluster.failures(node.id, key) >= FAILURES_TO_AVOID;
-  return rankOf(node, usage, usage.tasksOfService.get(serviceId) ?? 0, failing);
+  const failing = cluster.failures(node.id, group.key) >= FAILURES_TO_AVOID;
+  return rankOf(node, usage, spreadCount(usage, group), failing);
+}
+
+/** Returns the number of a node's tasks that belong to the service or to its availability group. */
+function spreadCount(
+  { tasksOfService }: NodeUsage,
+  { serviceId, memberIds }: Pick<Group, 'serviceId' | 'memberIds'>,
+): number {
+  const own = tasksOfService.get(serviceId) ?? 0;
+  return memberIds?.reduce((sum, id) => sum + (tasksOfService.get(id) ?? 0), own) ?? own;
 }
 
 /**
@@ -299,21 +310,22 @@ export class Planner {
         decisions.push(this.#assign(group, task, node));
         for (const filter of spreading) filter.placed?.(node);
         const seen = this.#infoOf(node);
-        rerank(candidate, seen.usage, seen.usage.tasksOfService.get(group.serviceId) ?? 0);
+        rerank(candidate, seen.usage, spreadCount(seen.usage, group));
         return passesAll(changing, seen);
       });
     }
   }
 
   #treeOf(group: Group, filters: readonly Filter[]): Branch {
-    const { serviceId } = group;
     const subjects = spreadSubjects(group.tasks[0]?.spec?.placement?.spreadOver ?? []);
     const index = this.#indexes.candidates(filters, subjects, group.rules?.order ?? 'spread');
     const tasksIn = new Map<Domain, number>();
     if (subjects.length > 0) {
-      for (const { node, usage } of this.#nodesOfService(serviceId)) {
-        const count = usage.tasksOfService.get(serviceId);
-        if (count !== undefined) index.addTo(tasksIn, node, count);
+      for (const serviceId of [group.serviceId, ...(group.memberIds ?? [])]) {
+        for (const { node, usage } of this.#nodesOfService(serviceId)) {
+          const count = usage.tasksOfService.get(serviceId);
+          if (count !== undefined) index.addTo(tasksIn, node, count);
+        }
       }
       for (const id of group.relievedNodeIds ?? []) {
         const node = this.#cluster.node(id);

@@ -22,6 +22,8 @@ export interface Occupancy {
   readonly leastPriority: number;
   /** Returns how many tasks of the service can stop without leaving fewer running than a rolling update would. */
   spareOf(serviceId: string): number;
+  /** Returns a key that is equal for the services whose tasks count towards the same `spareOf`. */
+  budgetKeyOf(serviceId: string): string;
 }
 
 export type Victim = Readonly<{ victim: Task; reason: Reason }>;
@@ -72,7 +74,8 @@ export function preempt(
     expected.push({ task, nodeId });
   };
   const taken = new Map<string, number>();
-  const spareOf = (id: string) => occupancy.spareOf(id) - (taken.get(id) ?? 0);
+  const spareOf = (id: string) =>
+    occupancy.spareOf(id) - (taken.get(occupancy.budgetKeyOf(id)) ?? 0);
   const priority = ({ serviceId }: Group) => occupancy.priorityOf(serviceId);
   let evaluationsLeft = maxEvaluations;
   const { leastPriority } = occupancy;
@@ -108,7 +111,8 @@ export function preempt(
           victim,
           reason: { code: 'preempted', by: slotName(task), priority, ownPriority },
         });
-        taken.set(victim.serviceId, (taken.get(victim.serviceId) ?? 0) + 1);
+        const key = occupancy.budgetKeyOf(victim.serviceId);
+        taken.set(key, (taken.get(key) ?? 0) + 1);
         later.remove(victim);
       }
       group.ledger?.place(task, best.node);
@@ -226,6 +230,7 @@ function fewest(
 ): readonly Task[] | undefined {
   const chosen: Task[] = [];
   const sizeOf = sizeOn(node);
+  const keyOf = ({ serviceId }: Task) => occupancy.budgetKeyOf(serviceId);
   const frees = (task: Task) => {
     usage.subtract(claimOf(task));
     const isEnough = fits();
@@ -240,8 +245,7 @@ function fewest(
         !chosen.includes(task) &&
         // Skip tasks that free none of the missing resources. They would be stopped and rescheduled in a loop.
         (!isPartial || reliefOf(task) > 0) &&
-        chosen.filter(({ serviceId }) => serviceId === task.serviceId).length <
-          spareOf(task.serviceId),
+        chosen.filter((other) => keyOf(other) === keyOf(task)).length < spareOf(task.serviceId),
     );
     const sufficient = left.filter(frees).sort(
       (a, b) =>

@@ -13,6 +13,7 @@ import { formatSingleUnitDuration } from '../../docker/duration.ts';
 import { isSameImageName, withoutDigest, withTag } from '../../docker/reference.ts';
 import { formatExactSize } from '../../docker/size.ts';
 import {
+  AVAILABILITY_GROUP_LABEL,
   MAY_FINISH_LABEL,
   STACK_IMAGE_LABEL,
   STACK_LABEL,
@@ -169,6 +170,7 @@ function serviceTree(
     const aliases = Aliases.filter((_, index) => index !== Aliases.lastIndexOf(name));
     return [key, tree({ aliases, driver_opts: DriverOpts })] as const;
   });
+  const { [AVAILABILITY_GROUP_LABEL]: group, ...labels } = spec.Labels ?? {};
   const isDefault = networks.length === 1 && networks[0]?.[0] === 'default';
   const hasOptions = networks.some(([, options]) => Object.keys(options).length > 0);
   return tree({
@@ -184,7 +186,8 @@ function serviceTree(
     ports: (endpoint?.Ports ?? []).flatMap(portEntries),
     logging: tree({ driver: task.LogDriver?.Name, options: task.LogDriver?.Options }),
     pre_start: writePreStart(spec),
-    deploy: deployTree(spec),
+    deploy: deployTree({ ...spec, Labels: labels }),
+    'x-availability-group': group,
   });
 }
 

@@ -2,6 +2,7 @@ import { Store } from '../../../manager/store/store.ts';
 import { createAction } from '../../../manager/store/tables.ts';
 import type { TableName, Tables } from '../../../manager/store/types.ts';
 import { type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { AVAILABILITY_GROUP_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
 import { clusterFixture, nodeFixture, serviceFixture, taskOf } from '../../support/objects.ts';
 import { applyDirect } from '../../support/store.ts';
 
@@ -25,6 +26,16 @@ export const database = (spec: Spec = {}, fields: Partial<Service> = {}) =>
     ...fields,
     specVersion: 1,
     spec: { name: 'db', ...replicas(3), ...mounting('volume', 'data-{{.Task.Slot}}'), ...spec },
+  });
+
+/** A service with one replica and a volume, in the availability group `db` of the stack `app`. */
+export const member = (number: number, spec: Spec = {}) =>
+  database({
+    name: `db${number}`,
+    labels: { [STACK_LABEL]: 'app', [AVAILABILITY_GROUP_LABEL]: 'db' },
+    ...replicas(1),
+    ...mounting('volume', `data${number}`),
+    ...spec,
   });
 
 /** Returns the nodes h1 to h3, whose ids are their names. */

@@ -14,7 +14,7 @@ const MANAGER = { role: NodeRole.MANAGER };
 const CURRENT = { features: [...FEATURES], shoalVersion: '0.2.0' };
 
 test('every name that was ever announced is still announced', (t) => {
-  const unreleased: readonly string[] = [];
+  const unreleased: readonly string[] = ['availability-groups'];
   t.deepEqual([...FEATURES].sort(), [...FEATURES_OF_7149FA48, ...unreleased].sort());
 });
 
@@ -64,6 +64,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'cluster-dashboard',
       'mesh',
       'address-ranges',
+      'availability-groups',
     ],
   );
   t.false(FEATURES.some((feature) => supports([], feature)));

@@ -63,6 +63,12 @@ export function placementGroup(name: string, { spec }: Context): Restriction[] {
   return [setting('unscoped', `the placement group ${name} outside of a stack`)];
 }
 
+/** Outside of a stack, a member that is never ready would delay the updates of other teams' services. */
+export function availabilityGroup(name: string, { spec }: Context): Restriction[] {
+  if (spec.labels[STACK_LABEL]) return [];
+  return [setting('unscoped', `the availability group ${name} outside of a stack`)];
+}
+
 /** Reports whether a name is in the caller's scope regardless of labels. */
 export function hasScopePrefix({ caller }: Context, name: string): boolean {
   return isInScope(caller.scope, { name, labels: {} });

@@ -23,6 +23,7 @@ import type {
 import type { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import {
   ALLOW_FROM_LABEL,
+  AVAILABILITY_GROUP_LABEL,
   BINDS_LABEL,
   BLOCK_MAINTENANCE_LABEL,
   CANARY_ANALYSIS_LABEL,
@@ -110,6 +111,7 @@ import { capturedConnections, clusterSecret, metricSource, sourceSecret } from '
 import { aliases, hostname, serviceName } from './network-names.ts';
 import {
   antiAffinity,
+  availabilityGroup,
   objectName,
   placementGroup,
   preemption,
@@ -166,6 +168,7 @@ const SERVICE_LABELS: KeyRules<ServiceSpec> &
   [MAY_FINISH_LABEL]: own,
   [REQUESTED_IMAGE_LABEL]: own,
   [ALLOW_FROM_LABEL]: own,
+  [AVAILABILITY_GROUP_LABEL]: availabilityGroup,
   [BLOCK_MAINTENANCE_LABEL]: () => [setting('hosts', `the label ${BLOCK_MAINTENANCE_LABEL}`)],
   [DRAIN_DELAY_LABEL]: own,
   [PARTITION_LABEL]: own,

@@ -22,6 +22,7 @@ import {
   interfaceNameProblem,
 } from '../../../../shared/model/network/endpoint-options.ts';
 import { hasHostAddress } from '../../../../shared/model/network/port-address.ts';
+import { availabilityGroupErrors } from '../../../../shared/model/service/availability-group.ts';
 import {
   MAX_SPREAD_LEVELS,
   parseConstraints,
@@ -86,6 +87,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   const problems = [
     ...rolloutErrors(spec.labels),
     ...placementErrors(spec.labels),
+    ...availabilityGroupErrors(spec.labels, isJob(spec)),
     ...rebalanceErrors(spec.labels),
     ...driverLabelErrors(spec.labels),
     ...lifecycleErrors(spec.labels),

@@ -34,6 +34,12 @@ export interface StoreAction {
      * silently lose part of the state.
      */
     { $case: "require"; value: RequiredFeature }
+    | //
+    /**
+     * Changes nothing, but rejects the transaction unless the object has this version after the earlier actions. It must
+     * follow a `require` of the feature availability-groups.
+     */
+    { $case: "expect"; value: ObjectRef }
     | undefined;
 }
 
@@ -116,6 +122,9 @@ export const StoreAction: MessageFns<StoreAction> = {
       case "require":
         RequiredFeature.encode(message.action.value, writer.uint32(58).fork()).join();
         break;
+      case "expect":
+        ObjectRef.encode(message.action.value, writer.uint32(66).fork()).join();
+        break;
     }
     return writer;
   },
@@ -192,6 +201,14 @@ export const StoreAction: MessageFns<StoreAction> = {
             message.action = { $case: "require", value: RequiredFeature.decode(reader, reader.uint32()) };
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.action = { $case: "expect", value: ObjectRef.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -252,6 +269,12 @@ export const StoreAction: MessageFns<StoreAction> = {
       case "require": {
         if (object.action?.value !== undefined && object.action?.value !== null) {
           message.action = { $case: "require", value: RequiredFeature.fromPartial(object.action.value) };
+        }
+        break;
+      }
+      case "expect": {
+        if (object.action?.value !== undefined && object.action?.value !== null) {
+          message.action = { $case: "expect", value: ObjectRef.fromPartial(object.action.value) };
         }
         break;
       }

@@ -81,6 +81,7 @@ test('preempt() stops as few tasks as possible, and none if that would not be en
           priorityOf: (id) => (id === urgent.id ? 1 : 0),
           leastPriority: 0,
           spareOf: () => 1,
+          budgetKeyOf: (id) => id,
         };
         const task = taskOf(urgent);
         const group = { key: groupKey(task), serviceId: urgent.id, tasks: [task] };
@@ -104,6 +105,7 @@ test("victimsOfOverbooking() stops only the excess tasks, within each service's 
     priorityOf: () => 0,
     leastPriority: 0,
     spareOf: () => spare,
+    budgetKeyOf: (id) => id,
   });
   const [node] = [...view.nodes()] as [Node];
   const stopped = (spare: number) =>
@@ -132,6 +134,7 @@ function oneNode(resources: object, services: readonly Service[], urgent?: Servi
     priorityOf: (id) => (id === urgent?.id ? 1 : 0),
     leastPriority: 0,
     spareOf,
+    budgetKeyOf: (id) => id,
   });
   return { node, view, occupancy };
 }
