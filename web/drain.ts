@@ -1,5 +1,6 @@
-import { isEnded, rowName, type TaskRow } from '../shared/dashboard/tasks.ts';
+import { rowName, type TaskRow } from '../shared/dashboard/tasks.ts';
 import type { VolumeLocationJson } from '../shared/docker/api/volume-location.ts';
+import { isEnded } from '../shared/model/replica/task.ts';
 import type { Cluster } from './model.ts';
 
 /** A task or volume that keeps a node from being drained. */

@@ -2,7 +2,6 @@ import { nodeState } from '../shared/dashboard/node-state.ts';
 import { causeText } from '../shared/dashboard/problem-text.ts';
 import {
   compareNames,
-  isEnded,
   type Level,
   type NameOf,
   observedTask,
@@ -19,6 +18,7 @@ import { STACK_LABEL } from '../shared/labels/names.ts';
 import { routesOf } from '../shared/model/http/routes.ts';
 import { completions } from '../shared/model/jobs/completions.ts';
 import { hostAddressesOf } from '../shared/model/network/port-address.ts';
+import { isEnded } from '../shared/model/replica/task.ts';
 import { expectedTasks } from '../shared/model/service/expected-tasks.ts';
 import { updateObstacle } from '../shared/model/service/waiting.ts';
 import { type Address, addressesOf } from './addresses.ts';

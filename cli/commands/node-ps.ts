@@ -1,5 +1,5 @@
-import { isEnded } from '../../shared/dashboard/tasks.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
+import { isEnded } from '../../shared/model/replica/task.ts';
 import { command, STALE } from '../command-line/command.ts';
 import { printList } from '../output/io/output.ts';
 import { taskRows } from '../output/rows.ts';

@@ -1,4 +1,3 @@
-import { isEnded } from '../../shared/dashboard/tasks.ts';
 import type { ContainerJson } from '../../shared/docker/api/container.ts';
 import type { ImageJson, NetworkJson } from '../../shared/docker/api/engine.ts';
 import type { PortJson } from '../../shared/docker/api/service-spec.ts';
@@ -6,6 +5,7 @@ import type { FileJson, NodeJson, ServiceJson, TaskJson } from '../../shared/doc
 import { withoutDigest } from '../../shared/docker/reference.ts';
 import { joinHostPort } from '../../shared/model/network/host-port.ts';
 import { hostAddressesOf } from '../../shared/model/network/port-address.ts';
+import { isEnded } from '../../shared/model/replica/task.ts';
 import { stepName } from '../../shared/model/service/one-off.ts';
 import { hasSchedule } from '../jobs/cron.ts';
 import { modeText, replicasText } from '../jobs/job-progress.ts';

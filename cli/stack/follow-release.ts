@@ -115,7 +115,7 @@ async function problemOf(engine: Engine, release: ReleaseJson): Promise<string> 
   if (State === 'paused') return `${Message}\nRelease ${number} continues when the update does.`;
   if (FailedTaskID === undefined) return Message;
   const output = await engine.get<TaskJson>(`/tasks/${FailedTaskID}`).then(
-    (task) => lastOutput(engine, task),
+    ({ ID, Spec }) => lastOutput(engine, { id: ID, hasTty: Spec.ContainerSpec?.TTY === true }),
     (error: unknown) => [`Cannot read the log of task ${FailedTaskID}: ${messageOf(error)}`],
   );
   return [Message, ...output].join('\n');

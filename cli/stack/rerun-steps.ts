@@ -1,19 +1,21 @@
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
+import { replicasOfJson } from '../../shared/model/replica/json.ts';
 import { finishesOnSuccess } from '../../shared/model/service/lifecycle.ts';
 import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 import type { Stack } from '../../shared/project/compose/stack.ts';
-import { serviceState } from '../../shared/project/deploy/service-state.ts';
+import { stateOfJson } from '../../shared/project/deploy/json-state.ts';
 import type { Step } from '../../shared/project/plan/plan.ts';
+import { updateJsonReason } from '../../shared/reasons/read.ts';
 import type { Engine } from '../engine/io/engine.ts';
 
 type Change = (spec: ServiceSpecJson) => ServiceSpecJson;
 
 /**
  * Returns steps for the unchanged services that a deployment runs again. These are jobs, as in Docker, services with
- * `restart: "no"` or without `restart` that have exited, as in `docker compose up`, and services that have stopped at a
- * failure. Scheduled jobs wait for their schedule.
+ * `restart: "no"` or without `restart` that have exited, as in `docker compose up`, servers that have exited, and
+ * services that have stopped at a failure. Scheduled jobs wait for their schedule.
  */
 export async function rerunSteps(
   engine: Pick<Engine, 'get'>,
@@ -35,7 +37,7 @@ export async function rerunSteps(
   return unchanged.flatMap((name): Step[] => {
     const service = services.find(({ Spec }) => Spec.Name === name);
     const own = tasks.filter(({ ServiceID }) => ServiceID === service?.ID);
-    const change = service && rerunOf(service, own, after.oneShots.has(name));
+    const change = service && rerunOf(service, own, after);
     return change ? [{ kind: 'update', name, replaces: true, change }] : [];
   });
 }
@@ -44,7 +46,7 @@ export async function rerunSteps(
 function rerunOf(
   service: ServiceJson,
   tasks: readonly TaskJson[],
-  isOneShot: boolean,
+  { oneShots, needs }: Stack,
 ): Change | undefined {
   const { Spec, UpdateStatus, PreStartStatus } = service;
   const { Mode, Labels = {}, EndpointSpec } = Spec;
@@ -52,15 +54,19 @@ function rerunOf(
   if (PreStartStatus !== undefined) return PreStartStatus.Failed ? forced : undefined;
   const hasExited =
     tasks.length > 0 && tasks.every(({ DesiredState }) => DesiredState === 'shutdown');
-  if (hasExited && (isOneShot || finishesOnSuccess(Labels, EndpointSpec?.Ports))) return forced;
-  const { slotFailures, reached, running } = serviceState(service, tasks);
-  if (!reached.healthy && slotFailures.some(({ isAbandoned }) => isAbandoned)) return forced;
+  if (hasExited && (oneShots.has(Spec.Name) || finishesOnSuccess(Labels, EndpointSpec?.Ports)))
+    return forced;
+  const waits = needs.filter(({ on }) => on === Spec.Name).map(({ until }) => until);
+  const replicas = replicasOfJson(Spec, tasks, waits);
+  if (hasExited && replicas.some(({ state }) => state === 'exited')) return forced;
+  const { failing, reached, running } = stateOfJson(service, tasks);
+  if (!reached.healthy && failing.some(({ state }) => state === 'abandoned')) return forced;
   // Submitting the same spec continues a paused update, and keeps the updated tasks and the rollback target. The managers
   // ignore that for a service with canary rules.
-  if (/^(update|rollback) paused due to/.test(UpdateStatus?.Message ?? ''))
+  if (updateJsonReason(UpdateStatus)?.code === 'update-failed')
     return canaryRulesOf(Labels ?? {}) === undefined ? resubmitted : forced;
   // A new task does not wait for the restart delay, and gets the registry credentials of this deployment.
-  const cannotStart = slotFailures.some(({ cause }) => cause.kind !== 'crash');
+  const cannotStart = failing.some(({ failure }) => failure.cause.kind !== 'crash');
   return cannotStart && running.length === 0 && !reached.started ? forced : undefined;
 }
 

@@ -1,7 +1,7 @@
 // Interprets the status of the task of `shoal run`.
 
 import type { TaskJson } from '../../shared/docker/api/swarm.ts';
-import { hasEnded } from '../../shared/project/deploy/slots.ts';
+import { isEnded } from '../../shared/model/replica/task.ts';
 
 /** `exited` means that the command has run to its end. `cause` is set if something else than the command caused the exit. */
 export type OneOffResult =
@@ -19,7 +19,7 @@ export function oneOffResult(task: TaskJson | undefined): OneOffResult | undefin
   const [, code, cause] = /^task: non-zero exit \((\d+)\)(?:: (.+))?/s.exec(Err) ?? [];
   if (State === 'failed' && code !== undefined)
     return { kind: 'exited', exitCode: Number(code), cause };
-  if (hasEnded(task)) return { kind: 'failed', reason: Err || `it was stopped: ${Message}` };
+  if (isEnded(State)) return { kind: 'failed', reason: Err || `it was stopped: ${Message}` };
   // The managers stop a task that has lost its node or its volume, and the node may never report the end.
   return task.DesiredState === 'shutdown' ? { kind: 'failed', reason: Err } : undefined;
 }

@@ -1,8 +1,10 @@
 // The rules about nodes.
 import { MeshPhase, type Node, NodeState } from '../../shared/gen/shoal/v1/objects.ts';
+import { isRunning } from '../../shared/model/replica/task.ts';
 import { displayName } from '../model/find.ts';
 import { isDown, isDrained, isJoining } from '../model/nodes/node-state.ts';
 import { isOutwardOnly, isUnreachable } from '../model/nodes/outward-only.ts';
+import { StoredTask } from '../model/services/replicas.ts';
 import type { ReadView } from '../store/types.ts';
 import {
   causeIf,
@@ -14,7 +16,6 @@ import {
   UNCHANGED,
   UNOBSERVED,
 } from './finding.ts';
-import { isRunning } from './slots.ts';
 
 const DAY_MS = 86_400_000;
 const REBOOT_OVERDUE_DAYS = 14;
@@ -121,7 +122,8 @@ function rebootOverdue({ nowMs }: Facts, { description }: Node): Finding {
 /** The cause names no service, because every role can read the problems of nodes. */
 function drainStalled({ view }: Facts, { id }: Node): Finding {
   const staying = [...view.tasksOfNode(id)].filter(
-    (task) => task.slot > 0 && task.jobIteration === undefined && isRunning(view, task),
+    (task) =>
+      task.slot > 0 && task.jobIteration === undefined && isRunning(new StoredTask(view, task)),
   ).length;
   if (staying === 0) return {};
   const isCopying = view

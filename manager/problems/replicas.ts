@@ -1,15 +1,13 @@
 // The rules about tasks that do not run. Each missing replica is reported by the most specific rule.
-import {
-  MovePhase,
-  type Service,
-  type Task,
-  TaskState,
-} from '../../shared/gen/shoal/v1/objects.ts';
+import { MovePhase, type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
+import { isPresent, isUnhealthy } from '../../shared/model/replica/replica.ts';
+import { isFailure } from '../../shared/model/replica/task.ts';
+import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
-import { isWanted, taskStateName } from '../../shared/model/service/task-state.ts';
 import { displayName } from '../model/find.ts';
-import { isDown, isDrained, meets } from '../model/nodes/node-state.ts';
+import { isDrained, meets } from '../model/nodes/node-state.ts';
+import { type StoredReplica, StoredTask, storedReplicas } from '../model/services/replicas.ts';
 import { lossReason } from '../model/volumes/locations/home.ts';
 import {
   isActive,
@@ -26,14 +24,16 @@ import {
   isRestartingAsPlanned,
   UNCHANGED,
 } from './finding.ts';
-import { isFailure, isRunning, nameOfTask, type Slot, slotsOf, stateOf } from './slots.ts';
+import { nameOfTask } from './task-text.ts';
 
 /** Time for a task to start if it replaces no lost task. It covers the pull of a large image. */
 const PLANNED_START_MS = 5 * 60_000;
 
-export function taskFindings(facts: Facts, service: Service, tasks: readonly Task[]): Findings {
+export function taskFindings(facts: Facts, service: Service, all: readonly Task[]): Findings {
   const { view } = facts;
-  const slots = slotsOf(tasks, facts.deletedFailures(service.id));
+  // The client of a one-off task reports why it waits. A step that waits keeps the service from starting.
+  const tasks = all.filter((task) => !isOneOff(task));
+  const slots = storedReplicas(view, service, tasks, facts.deletedFailures(service.id));
   const lost = dataUnavailable(view, service, tasks);
   const isPlanned = plannedAbsence(view, service);
   const pending = facts.active('task-pending', service.id)
@@ -49,10 +49,12 @@ export function taskFindings(facts: Facts, service: Service, tasks: readonly Tas
     const failed = jobFailed(facts, service, slots);
     return { 'job-failed': failed, 'task-pending': pending, 'data-unavailable': lost };
   }
-  const replicas = slots.filter((slot) => isReplica(view, service, slot));
+  const replicas = slots.filter((slot) => isCurrent(view, service, slot));
   const { finding, crashed } = crashLoop(facts, service, replicas);
-  const wanted = replicasOf(service.spec) ?? replicas.filter(({ live }) => live).length;
-  const present = new Set(replicas.filter((slot) => isPresent(view, slot)));
+  const wanted =
+    replicasOf(service.spec) ??
+    replicas.filter(({ live, state }) => live || state === 'exited').length;
+  const present = new Set(replicas.filter(isPresent));
   const missing = replicas.filter((slot) => !present.has(slot) && !crashed.has(slot));
   const shortage: Finding =
     present.size >= wanted ? {} : shortageOf(view, service, missing[0], present.size, wanted);
@@ -111,10 +113,10 @@ export function dataUnavailable(
 
 /** Detects long-pending tasks. While the problem is active, the tasks that replace them count at once. */
 function pendingTasks(facts: Facts, tasks: readonly Task[], hasStarted: boolean): Finding {
-  const { nowMs, pendingMs, adjust } = facts;
+  const { view, nowMs, pendingMs, adjust } = facts;
   const createdMs = ({ meta }: Task) => adjust(meta?.createdAtMs ?? 0);
   const waiting = tasks
-    .filter(isWaiting)
+    .filter((task) => isWaiting(new StoredTask(view, task)))
     .sort((a, b) => createdMs(a) - createdMs(b) || (a.id < b.id ? -1 : 1));
   const [oldest] = waiting;
   if (oldest === undefined) return {};
@@ -126,10 +128,8 @@ function pendingTasks(facts: Facts, tasks: readonly Task[], hasStarted: boolean)
 }
 
 /** Reports whether a task has no node, or keeps running although it has never passed its health check. */
-function isWaiting(task: Task): boolean {
-  const state = stateOf(task);
-  const isUnhealthy = state === TaskState.STARTING && task.status?.err !== '';
-  return isWanted(task.desiredState) && (state < TaskState.ASSIGNED || isUnhealthy);
+function isWaiting(task: StoredTask): boolean {
+  return (task.isWanted && (task.state === 'new' || task.state === 'pending')) || isUnhealthy(task);
 }
 
 /** Returns a test for the tasks that wait for a planned restart of their node, or for the move of their data. */
@@ -147,7 +147,7 @@ function plannedAbsence(view: ReadView, service: Service): (task: Task) => boole
 }
 
 /** A global service keeps the history of the nodes that no longer qualify for it. */
-function isReplica(view: ReadView, { spec }: Service, { newest, live }: Slot): boolean {
+function isCurrent(view: ReadView, { spec }: Service, { newest, live }: StoredReplica): boolean {
   if (newest.slot > 0 || live !== undefined) return true;
   const node = view.get('node', newest.nodeId);
   return (
@@ -155,40 +155,23 @@ function isReplica(view: ReadView, { spec }: Service, { newest, live }: Slot): b
   );
 }
 
-/** Reports whether a replica runs, or has finished its work and at most waits for its restart delay. */
-function isPresent(view: ReadView, { tasks, live }: Slot): boolean {
-  if (tasks.some((task) => isRunning(view, task) && !isKept(task, tasks))) return true;
-  const last = tasks.find((task) => task !== live);
-  if (last === undefined || stateOf(last) !== TaskState.COMPLETE || isFailure(last)) return false;
-  return (
-    live === undefined ||
-    (live.desiredState === TaskState.READY && stateOf(live) === TaskState.READY)
-  );
-}
-
-/** Reports whether a task was kept while its node was down. Its status can date from before, even if the node has returned. */
-function isKept({ id }: Task, tasks: readonly Task[]): boolean {
-  return tasks.some((task) => task.fallbackFor === id && isActive(task));
-}
-
 /** Returns when a replica that does not run starts to count as missing. */
 function dueMsOf(
-  { view, adjust }: Facts,
-  { tasks, live }: Slot,
+  { adjust }: Facts,
+  { state, tasks, newest, live }: StoredReplica,
   isPlanned: (task: Task) => boolean,
 ): number {
-  if (live === undefined) return tasks[0]?.slot === 0 ? Infinity : 0;
-  if (isPlanned(live) || isWaiting(live)) return Infinity;
-  const isLost = ({ nodeId }: Task) => nodeId !== '' && isDown(view.get('node', nodeId));
+  if (live === undefined) return newest.slot === 0 && state !== 'exited' ? Infinity : 0;
+  if (isPlanned(live.stored) || isWaiting(live)) return Infinity;
   const previous = tasks.find((task) => task !== live);
-  if (isLost(live) || (previous && (isFailure(previous) || isLost(previous)))) return 0;
-  return adjust(live.meta?.createdAtMs ?? 0) + PLANNED_START_MS;
+  if (live.isNodeDown || (previous && (isFailure(previous) || previous.isNodeDown))) return 0;
+  return adjust(live.createdAtMs) + PLANNED_START_MS;
 }
 
 function shortageOf(
   view: ReadView,
   service: Service,
-  example: Slot | undefined,
+  example: StoredReplica | undefined,
   present: number,
   wanted: number,
 ): Finding {
@@ -199,12 +182,14 @@ function shortageOf(
   };
 }
 
-function absenceText(view: ReadView, { tasks, newest, live = newest }: Slot): string {
-  const name = nameOfTask(view, live);
-  const node = view.get('node', live.nodeId);
-  if (node && isDown(node)) return `${name} is on ${displayName('node', node)}, which is down`;
-  if (isKept(live, tasks)) return `the node of ${name} has only just returned`;
-  if (!isActive(live)) return `${name} has stopped and is not replaced`;
-  const detail = live.status?.err ? ` (${live.status.err})` : '';
-  return `${name} is in the state ${taskStateName(stateOf(live))}${detail}`;
+function absenceText(view: ReadView, { state, newest, live }: StoredReplica): string {
+  const task = live ?? newest;
+  const name = nameOfTask(view, task.stored);
+  const node = view.get('node', task.nodeId);
+  if (state === 'exited')
+    return `${name} exited with code 0, and its restart policy does not start it again`;
+  if (node && task.isNodeDown) return `${name} is on ${displayName('node', node)}, which is down`;
+  if (state === 'unconfirmed') return `the node of ${name} has only just returned`;
+  if (live === undefined) return `${name} has stopped and is not replaced`;
+  return `${name} is in the state ${task.state}${task.error && ` (${task.error})`}`;
 }

@@ -2,6 +2,7 @@ import type { Timer } from '../../shared/clock.ts';
 import { ClockSteps } from '../../shared/clock-steps.ts';
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isHeartbeat } from '../../shared/model/cluster/alert-sink.ts';
+import { isFailure } from '../../shared/model/replica/task.ts';
 import { isProblemKind, PROBLEM_KINDS, type SubjectType } from '../../shared/problems/kinds.ts';
 import { problemId, problemOf } from '../../shared/problems/problem.ts';
 import {
@@ -17,6 +18,7 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../model/loop/loop.ts';
+import { StoredTask } from '../model/services/replicas.ts';
 import { managerWithoutAlerts } from '../model/version-gates.ts';
 import type { Consensus, MemberStatus } from '../raft/client/consensus.ts';
 import { ANY_ROUTE } from '../store/route-keys.ts';
@@ -29,7 +31,6 @@ import { type Evaluation, type Facts, UNCHANGED } from './finding.ts';
 import { evaluateNode } from './nodes.ts';
 import { stepOf } from './record.ts';
 import { evaluateService, evaluateStack, isPreview } from './services.ts';
-import { isFailure } from './slots.ts';
 import { pollVolumeUsage, type VolumeUsageDeps } from './volume-usage.ts';
 import { keyOf, type SubjectRef, WorkQueue } from './work-queue.ts';
 
@@ -253,7 +254,7 @@ class ProblemTracker implements LoopBody {
     if (table === 'service') this.#deletedFailures.delete(object.id);
     if (
       table !== 'task' ||
-      !isFailure(object) ||
+      !isFailure(new StoredTask(this.#deps.store, object)) ||
       !this.#deps.store.get('service', object.serviceId)
     )
       return;

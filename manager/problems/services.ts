@@ -28,7 +28,7 @@ import {
 } from './finding.ts';
 import { portConflict } from './host-ports.ts';
 import { taskFindings } from './replicas.ts';
-import { nameOfTask } from './slots.ts';
+import { nameOfTask } from './task-text.ts';
 
 const STALLED_MS = 3_600_000;
 const MAX_ERROR_RATIO = 0.05;

@@ -5,12 +5,12 @@ import {
   NodeAvailability,
   type Service,
   type Task,
-  TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { CSI_ID_LABEL } from '../../shared/labels/names.ts';
 import { stopsAllTasks } from '../../shared/maintenance/plan.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
+import { isReadyTask } from '../../shared/model/replica/replica.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
@@ -20,6 +20,7 @@ import type { Presence } from '../model/loop/presence.ts';
 import { isDown, isDrained, meets } from '../model/nodes/node-state.ts';
 import { availabilityGroupOf, otherMembersOf } from '../model/services/availability-group.ts';
 import { replicaTasks, type SlotId, slotIdOf } from '../model/services/replica-tasks.ts';
+import { StoredTask } from '../model/services/replicas.ts';
 import { currentPolicyOf } from '../model/services/service-policy.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { nameOf, setOfLocation } from '../model/volumes/locations/volume-set.ts';
@@ -44,17 +45,9 @@ type Census = Readonly<{
   surplus: number;
 }>;
 
-/** Reports whether a task is meant to run, has passed its readiness check, and is on a node that is not down. */
-export function isReady(
-  view: Pick<ReadView, 'get'>,
-  { desiredState, status, nodeId }: Task,
-): boolean {
-  return (
-    isWanted(desiredState) &&
-    status?.state === TaskState.RUNNING &&
-    status.healthy &&
-    !isDown(view.get('node', nodeId))
-  );
+/** Reports whether a task makes its replica ready. */
+export function isReady(view: Pick<ReadView, 'get'>, task: Task): boolean {
+  return isReadyTask(new StoredTask(view, task));
 }
 
 /**

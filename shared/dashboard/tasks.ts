@@ -2,7 +2,8 @@
 // all tasks. The browser runs the same functions only if the daemon is too old to do that.
 
 import type { TaskSummaryJson } from '../docker/api/extensions.ts';
-import { stepName } from '../model/service/one-off.ts';
+import { conditionOf, isEnded, type TaskCondition } from '../model/replica/task.ts';
+import { ONE_OFF_STEP, stepName } from '../model/service/one-off.ts';
 
 /** The health of an object. `bad` needs attention, and `busy` is still converging to the desired state. */
 export type Level = 'ok' | 'busy' | 'bad' | 'off';
@@ -46,31 +47,38 @@ export type TaskPage = Readonly<{
 /** Returns the name of a service or node. */
 export type NameOf = (id: string) => string | undefined;
 
-const ENDED = new Set(['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned']);
-const FAILED = new Set(['failed', 'rejected', 'orphaned']);
 const UNKNOWN = 'unknown';
+const LEVELS: Readonly<Record<TaskCondition, Level>> = {
+  pending: 'busy',
+  starting: 'busy',
+  running: 'ok',
+  ready: 'ok',
+  'node-down': 'bad',
+  stopping: 'off',
+  stopped: 'off',
+  completed: 'off',
+  failed: 'bad',
+  orphaned: 'bad',
+};
 
-/** Reports whether a state, by Docker's name for it, is final. */
-export function isEnded(state: string): boolean {
-  return ENDED.has(state);
+/** Reports whether a state, by Docker's name for it, is final and was not intended. */
+function isFault(state: string): boolean {
+  return LEVELS[conditionOf({ state, isWanted: false })] === 'bad';
 }
 
 /** Returns a task's error, or else its status message if that explains why the task is not running. */
 export function reasonOf(state: string, error = '', message = ''): string {
-  return error || (state === 'pending' || FAILED.has(state) ? message : '');
+  return error || (state === 'pending' || isFault(state) ? message : '');
 }
 
 /** Returns a task as it is shown. A task on a down node keeps the state that the node last reported, which is outdated. */
 export function observedTask(task: TaskRow, isNodeDown: boolean): TaskRow {
-  if (!isNodeDown || ENDED.has(task.state)) return task;
+  if (!isNodeDown || isEnded(task.state)) return task;
   return { ...task, state: UNKNOWN, reason: `the node is down, and last reported "${task.state}"` };
 }
 
 export function taskLevel({ state, isWanted }: TaskRow): Level {
-  if (FAILED.has(state)) return 'bad';
-  if (!isWanted || ENDED.has(state)) return 'off';
-  if (state === UNKNOWN) return 'bad';
-  return state === 'running' ? 'ok' : 'busy';
+  return LEVELS[conditionOf({ state, isWanted, isNodeDown: state === UNKNOWN })];
 }
 
 /** Returns `service.slot`. Tasks of a global service have no slot and are distinguished by their node. */
@@ -93,8 +101,8 @@ export function summarizeTasks(
   const nodes = new Map<string, { Tasks: number; NanoCPUs: number; MemoryBytes: number }>();
   const explained: TaskRow[] = [];
   for (const task of tasks) {
-    if (task.reason !== '') explained.push(task);
-    if (task.nodeId === '' || ENDED.has(task.state)) continue;
+    if (task.reason !== '' && task.step !== ONE_OFF_STEP) explained.push(task);
+    if (task.nodeId === '' || isEnded(task.state)) continue;
     let node = nodes.get(task.nodeId);
     if (node === undefined) {
       node = { Tasks: 0, NanoCPUs: 0, MemoryBytes: 0 };
@@ -113,13 +121,15 @@ export function summarizeTasks(
   };
 }
 
-/** Explains missing replicas with the most common reason among pending tasks, or else with the latest task failure. */
+/** Explains missing replicas with the most common reason among pending tasks, or else with the latest failure of a replica. */
 function unavailableReason(tasks: readonly TaskRow[]): string {
   const waiting = tasks.filter(({ state, isWanted }) => isWanted && state === 'pending');
   const counts = [...Map.groupBy(waiting, ({ reason }) => reason)];
   const [mostCommon] = counts.sort(([, a], [, b]) => b.length - a.length);
   if (mostCommon !== undefined) return `${mostCommon[1].length} pending: ${mostCommon[0]}`;
-  const [last] = tasks.filter(({ state }) => FAILED.has(state)).sort(byAge);
+  const [last] = tasks
+    .filter(({ state, step }) => step === undefined && isFault(state))
+    .sort(byAge);
   return last === undefined ? '' : `last task ${last.state}: ${last.reason}`;
 }
 

@@ -45,6 +45,8 @@ export const FIELDS = {
   /** `error` is the registry's error. It is absent if the registry has answered that it has no such image. */
   'image-missing': { image: 'string', error: 'string?' },
   'bind-missing': { source: 'string', hint: 'string?' },
+  /** The node could not prepare or start the task, because something is unavailable or exhausted for now. */
+  'setup-delayed': { text: 'string' },
   'preparation-slow': { steps: 'string' },
   'awaits-writer': {},
   'not-listening': { ports: 'string' },
@@ -52,6 +54,8 @@ export const FIELDS = {
   'port-closed': { text: 'string' },
   /** The task is about to stop, and waits until no node sends connections to it. */
   'drain-slow': { nodes: 'string' },
+  /** The task is about to stop, and waits for the end of the import into its new data. */
+  'awaits-import': { ports: 'string', minutes: 'number' },
   'data-incomplete': { text: 'string' },
 
   // The statuses of tasks whose node will not report again.

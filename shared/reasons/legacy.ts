@@ -36,6 +36,10 @@ const TASK_ERRORS: readonly Pattern[] = [
     (source = '') => ({ code: 'bind-missing', source }),
   ],
   [
+    /^(not enough disk space for .*|port \S+ is already in use on this host)$/s,
+    (text) => ({ code: 'setup-delayed', text }),
+  ],
+  [
     /^no suitable node \((volume \S+ is on \S+|its group runs on \S+|the volumes of this slot are on \S+): (.*?)\)(?:; (volume .*))?$/s,
     (home, cause, move) => ({
       code: 'home-unsuitable',

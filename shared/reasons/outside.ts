@@ -17,10 +17,24 @@ export function missingShellCommand(output: string): string | undefined {
 }
 
 /** Classifies the error of a pull. Returns undefined if another attempt can succeed. */
-export function pullFault(error: string): 'wrong-platform' | 'refused' | undefined {
+export function pullFault(error: string): 'wrong-platform' | 'refused' | 'untrusted' | undefined {
   if (error.includes('no matching manifest')) return 'wrong-platform';
+  if (/certificate|HTTP response to an HTTPS client/.test(error)) return 'untrusted';
   if (/toomanyrequests|rate limit/i.test(error)) return undefined;
   return /manifest for \S+ not found|pull access denied/.test(error) ? 'refused' : undefined;
+}
+
+/** The errors of the kernel, the network and the runtime that can pass without a change of the service. */
+const TRANSIENT = [
+  /no space left|quota exceeded|too many open files|cannot allocate memory|\b(ENOSPC|EDQUOT|EMFILE|ENFILE|ENOMEM)\b/i,
+  /temporar(y|ily)|try again|resource busy|file busy|address already in use|\b(EAGAIN|EAI_AGAIN|EBUSY|EADDRINUSE)\b/i,
+  /timed out|i\/o timeout|deadline exceeded|\bETIMEDOUT\b/i,
+  /connection (refused|reset)|is unreachable|no route to host|\bE(CONNREFUSED|CONNRESET|HOSTUNREACH|NETUNREACH)\b/i,
+];
+
+/** Reports whether an error in creating or starting a container is on the list of temporary ones. */
+export function isTransient(error: string): boolean {
+  return TRANSIENT.some((pattern) => pattern.test(error));
 }
 
 export type LogFault = 'wrong-format' | 'no-interpreter' | 'line-endings';

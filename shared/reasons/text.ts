@@ -51,12 +51,15 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
     `No such image: ${image}${error === undefined ? '' : ` (${error})`}`,
   'bind-missing': ({ source, hint = '' }) =>
     `invalid mount config for type "bind": bind source path does not exist: ${source}${hint}`,
+  'setup-delayed': ({ text }) => text,
   'preparation-slow': ({ steps }) => steps,
   'awaits-writer': () => 'waiting for an earlier task with the same data to exit',
   'not-listening': ({ ports }) =>
     `started: waiting for the container to listen on ${ports || 'a port'}`,
   'port-closed': ({ text }) => text,
   'drain-slow': ({ nodes }) => `cannot stop yet: ${nodes} may still send connections to this task`,
+  'awaits-import': ({ ports, minutes }) =>
+    `cannot stop yet: it may be importing its new data, so it keeps running until it listens on ${ports}, at most ${minutes} minutes after its start (to override, scale the service to 0)`,
   'data-incomplete': ({ text }) => text,
 
   'node-removed': () => "the task's node was removed from the cluster",

@@ -1,8 +1,9 @@
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../../../shared/labels/names.ts';
 import { completions } from '../../../shared/model/jobs/completions.ts';
+import { stateOfJson } from '../../../shared/project/deploy/json-state.ts';
 import { isSettled, unreadyWarnings } from '../../../shared/project/deploy/order.ts';
-import { type ServiceStates, serviceState } from '../../../shared/project/deploy/service-state.ts';
+import type { ServiceStates } from '../../../shared/project/deploy/service-state.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { warn } from '../../output/io/output.ts';
@@ -99,7 +100,7 @@ export async function converge(engine: Engine, id: string, signal?: AbortSignal)
 async function checkJob(engine: Engine, service: ServiceJson): Promise<void> {
   const filters = { service: [service.ID], '_up-to-date': ['true'] };
   const tasks = await engine.get<TaskJson[]>('/tasks', filters);
-  const { name, failure, failedTask } = serviceState(service, tasks);
+  const { name, failure, failedTask } = stateOfJson(service, tasks);
   if (failure === undefined) return;
   const output = failedTask ? await lastOutput(engine, failedTask) : [];
   throw new Error([`${name}: ${failure}`, ...output].join('\n'));
@@ -108,7 +109,7 @@ async function checkJob(engine: Engine, service: ServiceJson): Promise<void> {
 /** Throws if a service can have no tasks, because it has no earlier version and its `pre_start` steps have stopped. */
 function checkSteps(service: ServiceJson): void {
   if (service.PreStartStatus === undefined || service.PreviousSpec !== undefined) return;
-  const { name, failure } = serviceState(service, []);
+  const { name, failure } = stateOfJson(service, []);
   if (failure !== undefined)
     throw new Error(
       `${name} has no tasks, because ${failure}: see "shoal service explain ${name}"`,

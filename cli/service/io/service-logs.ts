@@ -1,7 +1,7 @@
-import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { FrameReader } from '../../../shared/docker/stream-frames.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { logRemedy } from '../../../shared/project/deploy/causes.ts';
+import { logRemedy } from '../../../shared/project/deploy/remedies.ts';
+import type { FailedTask } from '../../../shared/project/deploy/service-state.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 
@@ -9,24 +9,19 @@ const LAST_LINES = 20;
 const LAST_OUTPUT_TIMEOUT_MS = 10_000;
 
 /** Returns the last log lines of a task under a heading and the remedy that they suggest, or the reason why they are not available. */
-export async function lastOutput(
-  engine: Engine,
-  { ID, Spec }: Pick<TaskJson, 'ID' | 'Spec'>,
-): Promise<string[]> {
+export async function lastOutput(engine: Engine, { id, hasTty }: FailedTask): Promise<string[]> {
   const chunks: Uint8Array[] = [];
   try {
-    const response = await engine.stream(`/tasks/${ID}/logs?stdout=1&stderr=1&tail=${LAST_LINES}`);
+    const response = await engine.stream(`/tasks/${id}/logs?stdout=1&stderr=1&tail=${LAST_LINES}`);
     const late = () => response.destroy(new Error('its node did not respond'));
     response.setTimeout(LAST_OUTPUT_TIMEOUT_MS, late);
     const frames = new FrameReader();
     for await (const chunk of response) {
       const bytes = chunk as Uint8Array;
-      chunks.push(
-        ...(Spec.ContainerSpec?.TTY ? [bytes] : frames.push(bytes).map(({ data }) => data)),
-      );
+      chunks.push(...(hasTty ? [bytes] : frames.push(bytes).map(({ data }) => data)));
     }
   } catch (error) {
-    return [`Cannot read the log of task ${ID}: ${messageOf(error)}`];
+    return [`Cannot read the log of task ${id}: ${messageOf(error)}`];
   }
   const text = Buffer.concat(chunks).toString().trimEnd();
   if (text === '') return [];

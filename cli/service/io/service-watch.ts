@@ -1,10 +1,7 @@
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
+import { stateOfJson } from '../../../shared/project/deploy/json-state.ts';
 import { monitor, type Observations } from '../../../shared/project/deploy/monitor.ts';
-import {
-  isOpen,
-  type ServiceStates,
-  serviceState,
-} from '../../../shared/project/deploy/service-state.ts';
+import { isOpen, type ServiceStates } from '../../../shared/project/deploy/service-state.ts';
 import { beginWait, checkWait, type WaitRules } from '../../../shared/project/deploy/wait.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
@@ -68,6 +65,6 @@ async function statesOf(
     ...(!ignoresUpdates && { '_up-to-date': ['true'] }),
   });
   const stateOf = (service: ServiceJson) =>
-    serviceState(ignoresUpdates ? { ...service, UpdateStatus: {} } : service, tasks);
+    stateOfJson(ignoresUpdates ? { ...service, UpdateStatus: {} } : service, tasks);
   return new Map(services.map((service) => [service.Spec.Name, stateOf(service)]));
 }

@@ -1,4 +1,5 @@
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
+import { isEnded } from '../../../shared/model/replica/task.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow, type Operation } from '../../follow/io/follow.ts';
 import { printNote, reasonPrinter, warn } from '../../output/io/output.ts';
@@ -11,12 +12,11 @@ const STOP_TIMEOUT_MS = 300_000;
 const PLACEMENT_MS = 10_000;
 /** Maximum number of services whose reasons are read at once. Their IDs are part of the request's URL. */
 const MAX_EXPLAINED = 50;
-const ENDED = ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'];
 
 /** The tasks that have not stopped yet, and the managers' reasons for keeping them. */
 type Remaining = Readonly<{ tasks: number; reasons: readonly string[] }>;
 
-const isLive = ({ Status }: TaskJson) => !ENDED.includes(Status.State);
+const isLive = ({ Status }: TaskJson) => !isEnded(Status.State);
 
 /** Waits until no task is left on a node, and shows the progress. */
 export function waitForDrain(engine: Engine, nodeId: string, withinMs: number): Promise<void> {

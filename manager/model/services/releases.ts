@@ -42,3 +42,12 @@ export function interruptReleases(view: ReadView): StoreAction[] {
     stateAction(release, 'failed', message),
   ]);
 }
+
+/** Returns the dependencies of a deployment, or of the deployment to which a rollback has returned. */
+export function declaredNeeds(view: ReadView, release: Release): Release['needs'] {
+  if (kindOf(release) === 'deploy') return release.needs;
+  const target = view
+    .byKey('release', 'stack', release.stack)
+    .find(({ number }) => number === release.rollbackTo);
+  return target ? declaredNeeds(view, target) : [];
+}

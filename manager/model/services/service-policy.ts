@@ -1,12 +1,16 @@
 import { nsToMs } from '../../../shared/docker/units.ts';
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { type UpdateOrder, updateOrderOf } from '../../../shared/model/http/update-order.ts';
-import { finishesOnSuccess } from '../../../shared/model/service/lifecycle.ts';
+import {
+  finishesOnSuccess,
+  type RestartCondition,
+  restartCondition,
+} from '../../../shared/model/service/lifecycle.ts';
 import { rolloutOf } from '../../../shared/model/service/rollout-labels.ts';
 import { isUnderAnalysis } from './canary.ts';
 
 export type RestartPolicy = Readonly<{
-  condition: 'none' | 'on-failure' | 'any';
+  condition: RestartCondition;
   /** The restart delay. If it is undefined, a backoff that grows with consecutive failures is used. */
   delayMs: number | undefined;
   /** Maximum number of restarts, or 0 for no limit. */
@@ -17,13 +21,9 @@ export type RestartPolicy = Readonly<{
 
 export function restartPolicyOf(task: Task): RestartPolicy {
   const restart = task.spec?.restart;
-  const condition = restart?.condition;
-  // A completed job task is never restarted, regardless of the policy.
-  const finishes =
-    task.jobIteration !== undefined || finishesOnSuccess(task.serviceLabels, task.ports);
-  const otherwise = finishes ? 'on-failure' : 'any';
+  const isJob = task.jobIteration !== undefined;
   return {
-    condition: condition === 'none' || condition === 'on-failure' ? condition : otherwise,
+    condition: restartCondition(restart?.condition, isJob, task.serviceLabels, task.ports),
     delayMs: restart?.delayNs === undefined ? undefined : nsToMs(restart.delayNs),
     maxAttempts: restart?.maxAttempts ?? 0,
     windowMs: nsToMs(restart?.windowNs ?? 0),

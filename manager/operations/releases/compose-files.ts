@@ -16,12 +16,11 @@ import { MAX_SOURCE_BYTES, sourceBytes } from '../../../shared/project/deploy/li
 import { createFile } from '../../api/control/files.ts';
 import { subjectOf } from '../../api/control/permissions/method-permissions.ts';
 import { invalid } from '../../model/errors.ts';
-import { kindOf } from '../../model/services/releases.ts';
 import { toStoreObject } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Actor, authorize, canChange, type Draft } from './changes.ts';
 import { objectsOf, specsOf } from './history.ts';
-import { type Recorder, releaseId } from './record.ts';
+import type { Recorder } from './record.ts';
 
 type Values = Pick<StackSource, 'variables' | 'envFiles'>;
 
@@ -97,11 +96,4 @@ export function sourceOf(view: ReadView, release: Release): StackSource | undefi
   const files = view.get('releaseSpec', release.sourceId)?.source;
   const values = files && valuesIn(view, files.secretId);
   return values && { files, ...values };
-}
-
-/** Returns the dependencies of a deployment, or of the deployment to which a rollback has returned. */
-export function declaredNeeds(view: ReadView, release: Release): Release['needs'] {
-  if (kindOf(release) === 'deploy') return release.needs;
-  const target = view.get('release', releaseId(release.stack, release.rollbackTo));
-  return target ? declaredNeeds(view, target) : [];
 }

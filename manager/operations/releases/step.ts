@@ -142,7 +142,7 @@ export function step(
   if (result.kind === 'failed') {
     const { message, service, task } = result;
     const undoes = release.atomic;
-    return { memory, effect: { kind: 'fail', message, service, taskId: task?.ID ?? '', undoes } };
+    return { memory, effect: { kind: 'fail', message, service, taskId: task?.id ?? '', undoes } };
   }
   if (result.kind === 'open') {
     const [state, message] = held ? (['paused', held] as const) : (['deploying', ''] as const);

@@ -1,6 +1,6 @@
 import type { ServiceJson } from '../../docker/api/swarm.ts';
 import { completions } from '../jobs/completions.ts';
-import { finishesOnSuccess } from './lifecycle.ts';
+import { isServerSpec, restartCondition } from './lifecycle.ts';
 
 /**
  * Returns how many tasks of a service should be running now. Unlike `DesiredTasks`, it excludes the replicas that have
@@ -10,8 +10,8 @@ export function expectedTasks(service: ServiceJson): number {
   const { Spec, ServiceStatus } = service;
   const { RunningTasks = 0, DesiredTasks = 0, CompletedTasks = 0 } = ServiceStatus ?? {};
   if (completions(service) !== undefined) return RunningTasks;
-  const { Condition = 'any' } = Spec.TaskTemplate.RestartPolicy ?? {};
-  if (Condition === 'any' && !finishesOnSuccess(Spec.Labels, Spec.EndpointSpec?.Ports))
-    return DesiredTasks;
+  const given = Spec.TaskTemplate.RestartPolicy?.Condition;
+  const condition = restartCondition(given, false, Spec.Labels, Spec.EndpointSpec?.Ports);
+  if (condition === 'any' || isServerSpec(Spec)) return DesiredTasks;
   return Math.max(Math.min(RunningTasks, DesiredTasks), DesiredTasks - CompletedTasks);
 }

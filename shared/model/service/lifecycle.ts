@@ -1,6 +1,7 @@
 // The service labels that make tasks behave like the containers of `docker compose up`. They are not part of the task
 // spec, so a change replaces no task.
-import { HTTP_PREFIX, LIFECYCLE_LABEL, MAY_FINISH_LABEL } from '../../labels/names.ts';
+import type { ContainerSpecJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import { HTTP_PREFIX, LIFECYCLE_LABEL, MAY_FINISH_LABEL, STACK_LABEL } from '../../labels/names.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -29,11 +30,28 @@ export function finishesOnSuccess(labels: Labels = {}, ports: readonly unknown[]
   return !Object.keys(labels).some((label) => label.startsWith(HTTP_PREFIX));
 }
 
+export type RestartCondition = 'none' | 'on-failure' | 'any';
+
+/** Returns the restart condition that applies. A completed job task is never restarted, regardless of the policy. */
+export function restartCondition(
+  given: string | undefined,
+  isJob: boolean,
+  labels?: Labels,
+  ports?: readonly unknown[],
+): RestartCondition {
+  if (given === 'none' || given === 'on-failure') return given;
+  return isJob || finishesOnSuccess(labels, ports) ? 'on-failure' : 'any';
+}
+
 /** Reports whether a spec's health check exists and is not disabled. */
 export function declaresHealthcheck(
   check: Readonly<{ test?: readonly string[] | undefined }> | undefined,
 ): boolean {
   return check !== undefined && check.test?.[0] !== 'NONE';
+}
+
+export function hasHealthcheck({ Healthcheck: check }: ContainerSpecJson = {}): boolean {
+  return declaresHealthcheck(check ? { test: check.Test } : undefined);
 }
 
 /**
@@ -42,6 +60,16 @@ export function declaresHealthcheck(
  */
 export function isServer(hasHealthcheck: boolean, waits: readonly string[]): boolean {
   return !waits.includes('completed') && (hasHealthcheck || waits.includes('healthy'));
+}
+
+/** Like `isServer`, for a deployed service. */
+export function isServerSpec(
+  { Labels = {}, Mode, TaskTemplate }: ServiceSpecJson,
+  waits: readonly string[] = [],
+): boolean {
+  const isJob = Mode.ReplicatedJob !== undefined || Mode.GlobalJob !== undefined;
+  if (Labels[STACK_LABEL] === undefined || isJob || mayFinish(Labels)) return false;
+  return isServer(hasHealthcheck(TaskTemplate.ContainerSpec), waits);
 }
 
 /** Returns an error message for each of the labels that has an invalid value. */

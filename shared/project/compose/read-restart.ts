@@ -1,6 +1,6 @@
-import type { ContainerSpecJson, TaskSpecJson } from '../../docker/api/service-spec.ts';
+import type { TaskSpecJson } from '../../docker/api/service-spec.ts';
 import { LIFECYCLE_LABEL } from '../../labels/names.ts';
-import { declaresHealthcheck, LIFECYCLE_LABELS } from '../../model/service/lifecycle.ts';
+import { LIFECYCLE_LABELS } from '../../model/service/lifecycle.ts';
 import type { Meaning } from './meaning.ts';
 import { type Entry, invalidValue } from './reader.ts';
 
@@ -20,10 +20,6 @@ export function lifecycleLabels(
   return !canFinish || hasPolicy
     ? { [LIFECYCLE_LABEL]: LIFECYCLE_LABELS[LIFECYCLE_LABEL] }
     : LIFECYCLE_LABELS;
-}
-
-export function hasHealthcheck({ Healthcheck: check }: ContainerSpecJson = {}): boolean {
-  return declaresHealthcheck(check ? { test: check.Test } : undefined);
 }
 
 /** Reads `deploy.restart_policy`, or else converts `restart`. A service without either key gets no policy. */

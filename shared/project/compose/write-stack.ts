@@ -20,7 +20,7 @@ import {
   STACK_MEANING_LABEL,
 } from '../../labels/names.ts';
 import { hostAddressesOf } from '../../model/network/port-address.ts';
-import { mayFinish } from '../../model/service/lifecycle.ts';
+import { hasHealthcheck, mayFinish } from '../../model/service/lifecycle.ts';
 import { groupOfSource } from '../../model/volume/cluster-mounts.ts';
 import { withOptionKeys } from './container-options.ts';
 import { escaped } from './interpolate.ts';
@@ -28,7 +28,6 @@ import { type MeaningOf, withoutLifecycle, writableMeanings } from './meaning.ts
 import { BIND_RECURSIVE, hasTmpfsOptions } from './mount-options.ts';
 import { writePreStart } from './pre-start.ts';
 import { writePrivilegesAndSwap } from './privileges.ts';
-import { hasHealthcheck } from './read-restart.ts';
 import { isTree, type Tree } from './reader.ts';
 import { withoutDefaults } from './without-defaults.ts';
 import { writeClusterVolume } from './x-cluster-spec.ts';

@@ -1,8 +1,15 @@
 // Decides what a single observation of a service cannot show: whether its tasks stay up, and whether it keeps failing.
 
-import { withRemedy } from './causes.ts';
-import { isOpen, type Obstacle, type ServiceState, type ServiceStates } from './service-state.ts';
-import type { SlotFailure } from './slots.ts';
+import type { CauseKind } from '../../model/replica/cause.ts';
+import { isUp } from '../../model/replica/replica.ts';
+import { withRemedy } from './remedies.ts';
+import {
+  type FailingReplica,
+  isOpen,
+  type Obstacle,
+  type ServiceState,
+  type ServiceStates,
+} from './service-state.ts';
 
 /** How long a service can crash after another one has become ready. A database may still be creating its files. */
 const WARM_UP_MS = 25_000;
@@ -21,15 +28,18 @@ type SeenFailure = Readonly<{
   taskId: string;
   atMs: number;
   count: number;
+  kind: CauseKind;
+  /** Whether the failure before it had the same kind. */
+  isRepeated: boolean;
   /** The number of the replica's failures that were observed, by node id. */
-  countByNode: ReadonlyMap<string | undefined, number>;
+  countByNode: ReadonlyMap<string, number>;
 }>;
 
 /** What a wait has observed of one service. All times are monotonic. */
 type Observed = Readonly<{
   /** By task id. */
   runningSinceMs: ReadonlyMap<string, number>;
-  /** By slot. */
+  /** By the key of the replica. */
   failures: ReadonlyMap<string, SeenFailure>;
   /** When the service was last starting or in its monitor period. */
   startingAtMs: number;
@@ -73,15 +83,21 @@ function observe(given: ServiceState, before: Observed | undefined, now: Now) {
   const stableAtMs =
     [...runningSinceMs.values()].reduce((a, b) => Math.max(a, b), NEVER) + given.monitorMs;
   const state = { ...given, isStable: stableAtMs <= nowMs };
-  const failures = given.slotFailures.map(({ slot, task, count }): [string, SeenFailure] => {
-    const known = before?.failures.get(slot);
-    if (known?.taskId === task.ID) return [slot, known];
+  const failures = given.failing.map(({ key, failure }): [string, SeenFailure] => {
+    const {
+      task,
+      count,
+      cause: { kind },
+    } = failure;
+    const known = before?.failures.get(key);
+    if (known?.taskId === task.id) return [key, known];
     // The task history can be shorter than the crash loop.
     const total = Math.max(count, (known?.count ?? 0) + 1);
+    const isRepeated = failure.isRepeated || known?.kind === kind;
     const countByNode = new Map(known?.countByNode);
-    countByNode.set(task.NodeID, (countByNode.get(task.NodeID) ?? 0) + 1);
+    countByNode.set(task.nodeId, (countByNode.get(task.nodeId) ?? 0) + 1);
     const atMs = before === undefined ? NEVER : nowMs;
-    return [slot, { taskId: task.ID, atMs, count: total, countByNode }];
+    return [key, { taskId: task.id, atMs, count: total, kind, isRepeated, countByNode }];
   });
   const seen: Observed = {
     runningSinceMs,
@@ -108,7 +124,7 @@ function blockedOf(
 
 /** A service that crashes itself does not excuse the crashes of another one. */
 function isCrashing(state: ServiceState): boolean {
-  return isOpen(state) && state.slotFailures.some(({ cause }) => cause.kind !== 'temporary');
+  return isOpen(state) && state.failing.some(({ failure }) => failure.cause.kind !== 'temporary');
 }
 
 type Verdict = Pick<ServiceState, 'failure' | 'failedTask'>;
@@ -116,24 +132,31 @@ type Verdict = Pick<ServiceState, 'failure' | 'failedTask'>;
 function crashLoop(state: ServiceState, seen: Observed, warmAtMs: number): Verdict | undefined {
   // The failure action of an update in progress comes first.
   if (state.isUpdating) return undefined;
-  const isFinal = ({ slot, task, cause, isDown }: SlotFailure) => {
-    const { atMs = NEVER, count = 0, countByNode } = seen.failures.get(slot) ?? {};
-    if (!isDown || atMs === NEVER || cause.kind === 'temporary') return false;
+  const isFinal = (replica: FailingReplica) => {
+    const { task, cause } = replica.failure;
+    const {
+      atMs = NEVER,
+      count = 0,
+      isRepeated,
+      countByNode,
+    } = seen.failures.get(replica.key) ?? {};
+    if (isUp(replica) || atMs === NEVER || cause.kind === 'temporary') return false;
     // The task of a global service has no slot, and cannot move.
-    const canMove = task.Slot && (countByNode?.get(task.NodeID) ?? 0) < LAST_NODE_FAILURES;
-    if (cause.kind === 'node' && canMove) return false;
+    const canMove = task.slot > 0 && (countByNode?.get(task.nodeId) ?? 0) < LAST_NODE_FAILURES;
+    if ((cause.kind === 'node' && canMove) || (cause.kind === 'setup' && !isRepeated)) return false;
     return cause.kind === 'permanent' || (count >= state.maxCrashes && atMs >= warmAtMs);
   };
-  const final = state.slotFailures.find(isFinal);
+  const final = state.failing.find(isFinal);
   if (final === undefined) return undefined;
-  const { slot, cause, task } = final;
-  const summary =
-    cause.kind === 'crash'
-      ? `a task failed ${seen.failures.get(slot)?.count} times in a row`
-      : 'a task cannot start';
+  const { cause, task } = final.failure;
+  // The log of a task that has failed to start can still explain the error, but a rejected task has no container.
+  const isCrash = cause.kind !== 'permanent' && task.state !== 'rejected';
+  const summary = isCrash
+    ? `a task failed ${seen.failures.get(final.key)?.count} times in a row`
+    : 'a task cannot start';
   return {
     failure: withRemedy(`${summary}: ${cause.reason}`, cause.remedy),
-    failedTask: cause.kind === 'crash' ? task : undefined,
+    failedTask: isCrash ? task : undefined,
   };
 }
 

@@ -62,9 +62,11 @@ export function isSettled(states: ServiceStates, optional: ReadonlySet<string>):
 /** Returns a warning for each service of a settled stack that is not ready, or that nothing serves. */
 export function unreadyWarnings(states: ServiceStates): string[] {
   return [...states.values()].flatMap((state) => {
-    const { name, failure, isUnserved, portWarning } = state;
+    const { name, failure, isUnserved, hasExited, portWarning } = state;
     if (isUnserved)
       return `${name} exited with status 0, so nothing serves its ports: run the server in the foreground`;
+    if (hasExited)
+      return `${name} exited with status 0, and its restart policy does not start it again: set restart: always, or disable its health check if it is meant to finish`;
     if (!isOpen(state)) return portWarning ? `${name}: ${portWarning}` : [];
     return failure === undefined
       ? `${name} exited with status 0 and will be restarted: to run it once, set restart: "no"`

@@ -1,22 +1,42 @@
-import type { ServiceJson, TaskJson } from '../../docker/api/swarm.ts';
-import { nsToMs } from '../../docker/units.ts';
 import { CRON_SCHEDULE_LABEL } from '../../labels/names.ts';
 import { routePorts, routesOf } from '../../model/http/routes.ts';
-import { completions } from '../../model/jobs/completions.ts';
-import { finishesOnSuccess, hasComposeLifecycle } from '../../model/service/lifecycle.ts';
-import { hasPromotionHint, updateObstacle } from '../../model/service/waiting.ts';
+import { causeOf } from '../../model/replica/cause.ts';
+import { type Failure, isUp, type Replica } from '../../model/replica/replica.ts';
+import { hasClients, isEnded, isRunning, type TaskFacts } from '../../model/replica/task.ts';
+import { hasComposeLifecycle } from '../../model/service/lifecycle.ts';
+import type { Reason } from '../../reasons/codes.ts';
+import { findReason, isAvailabilityRefusal } from '../../reasons/read.ts';
+import { placementDetails, reasonText } from '../../reasons/text.ts';
 import { printable } from '../../text/text.ts';
 import type { Wait } from '../compose/stack.ts';
-import { withRemedy } from './causes.ts';
-import {
-  causeOf,
-  hasEnded,
-  isWanted,
-  newestFirst,
-  type SlotFailure,
-  slotFailures,
-  statusTimeMs,
-} from './slots.ts';
+import { withRemedy } from './remedies.ts';
+
+/** A service, independent of whether it was read from the store or from the Engine API. */
+export type ServiceFacts = Readonly<{
+  name: string;
+  labels: Readonly<Record<string, string>>;
+  /** Undefined unless the service is replicated. */
+  replicas: number | undefined;
+  job: Readonly<{ done: number; total: number }> | undefined;
+  /** The managers' count, which excludes the tasks on a node that is down. */
+  runningTasks: number | undefined;
+  desiredTasks: number;
+  maxAttempts: number;
+  /** The update's monitor period, or 0 for the default. */
+  monitorMs: number;
+  /** The targets of the published ports. */
+  targetPorts: readonly number[];
+  /** The state is empty if the service has had no update. */
+  update: Readonly<{ state: string; message: string; reason: Reason | undefined }>;
+  /** Set until all `pre_start` steps of the spec have succeeded. */
+  steps: Readonly<{ failedTaskId: string | undefined }> | undefined;
+}>;
+
+/** The part of a task that is needed to read its log. */
+export type FailedTask = Pick<TaskFacts, 'id' | 'hasTty'>;
+
+/** A replica whose last task to end has failed. */
+export type FailingReplica = Replica & Readonly<{ failure: Failure<TaskFacts> }>;
 
 /** Why a task gets no node. A `permanent` obstacle would remain even if all nodes were available and empty. */
 export type Obstacle = Readonly<{ kind: 'permanent' | 'lasting'; reason: string; remedy: string }>;
@@ -30,7 +50,7 @@ export type ServiceState = Readonly<{
   /** The reason why the service cannot converge without intervention. */
   failure: string | undefined;
   /** The task whose output explains `failure`, `rollbackReason` or `lastError`. */
-  failedTask: Pick<TaskJson, 'ID' | 'Spec'> | undefined;
+  failedTask: FailedTask | undefined;
   /** Whether the running tasks listen on their routed or published ports. A dependent service may be the one that opens them. */
   isListening: boolean;
   /** The error of a task that listens, but not on the port of a route or on a published one. The task may still open that port. */
@@ -47,6 +67,8 @@ export type ServiceState = Readonly<{
   notice: string | undefined;
   /** Whether the service has a published port or a route, but all of its tasks have finished. */
   isUnserved: boolean;
+  /** Whether the service is a server, but a task has exited with status 0 and is not restarted. */
+  hasExited: boolean;
   /** Whether an update or a rollback has begun and has not completed. */
   isUpdating: boolean;
   /** Whether the update is paused because its canary waits for the operator. `failure` then describes how to continue. */
@@ -56,7 +78,8 @@ export type ServiceState = Readonly<{
   /** The tasks that have to stay up for `monitorMs`, with their start by the clocks of the nodes. */
   running: readonly Readonly<{ id: string; sinceMs: number }>[];
   monitorMs: number;
-  slotFailures: readonly SlotFailure[];
+  /** The replicas with a failure that counts for a deployment, the latest failure first. */
+  failing: readonly FailingReplica[];
   /** The number of crashes in a row after which a replica has failed. */
   maxCrashes: number;
   /** Set while a task waits for a node. Returns undefined if the task can still get one. */
@@ -82,94 +105,73 @@ const STOPPED = ['paused', 'rollback_paused'];
 const STARTED = ['starting', 'running', 'complete'];
 const EXITED = ['complete', 'failed'];
 
-const listensElsewhere = ({ ClosedPorts, ClosedTargets }: TaskJson['Status']) =>
-  (ClosedPorts ?? ClosedTargets)?.ListensElsewhere === true;
+const latestFirst = (a: TaskFacts, b: TaskFacts) => b.statusAtMs - a.statusAtMs;
 
 /**
- * Computes the progress of a service. `tasks` must contain only tasks that match their service's current spec.
+ * Computes the progress of a service. `replicas` must contain only tasks that match the service's current spec.
  * `replaced` has the service's tasks of the spec before that, which explain a rollback.
  */
 export function serviceState(
-  service: ServiceJson,
-  tasks: readonly TaskJson[],
-  replaced: readonly TaskJson[] = [],
+  service: ServiceFacts,
+  replicas: readonly Replica[],
+  replaced: readonly TaskFacts[] = [],
 ): ServiceState {
-  const { Spec, ServiceStatus, UpdateStatus, PreStartStatus } = service;
-  if (PreStartStatus !== undefined) return preStartState(service, PreStartStatus);
-  const message = printable(UpdateStatus?.Message ?? '');
-  const own = tasks.filter(({ ServiceID }) => ServiceID === service.ID);
-  const states = own.map(({ Status }) => Status.State);
-  const started = own.filter(
-    ({ Status, DesiredState }) => Status.State === 'running' && DesiredState === 'running',
-  );
-  // A task on a down node keeps its last state, but the managers do not count it.
-  const running = Math.min(started.length, ServiceStatus?.RunningTasks ?? started.length);
-  const ports = routePorts(routesOf(Spec.Labels ?? {}));
-  const targets = (Spec.EndpointSpec?.Ports ?? []).map(({ TargetPort }) => TargetPort);
-  const unserved = started.filter(({ Status }) =>
-    Status.ClosedTargets?.Ports.some((port) => targets.includes(port)),
-  );
-  // A task that has opened no port within its readiness wait may be a slow starter, so it causes only a warning. So does
-  // any task of a service that has Swarm's lifecycle.
-  const tolerated = unserved.filter(
-    ({ Status }) => Status.Err && !(listensElsewhere(Status) && hasComposeLifecycle(Spec.Labels)),
-  );
-  const notListening = [
-    ...started.filter(({ Status }) =>
-      Status.ClosedPorts?.Ports.some((port) => ports.includes(port)),
-    ),
-    ...unserved.filter((task) => !tolerated.includes(task)),
-  ];
-  const canaryResult = /^rollback completed: (.+)/.exec(message)?.[1];
-  const job = completions(service);
-  const desired = ServiceStatus?.DesiredTasks ?? 0;
-  const wanted = Spec.Mode.Replicated?.Replicas ?? desired;
-  const isOver = own.length > 0 && own.every(hasEnded);
-  const { Condition = 'any', MaxAttempts = 0 } = Spec.TaskTemplate.RestartPolicy ?? {};
-  const restartsOnSuccess =
-    Condition === 'any' && !finishesOnSuccess(Spec.Labels, Spec.EndpointSpec?.Ports);
-  const completed = states.filter((state) => state === 'complete').length;
-  const hasClients = ports.length > 0 || (Spec.EndpointSpec?.Ports?.length ?? 0) > 0;
-  const failures = slotFailures(Spec, own, !job && restartsOnSuccess && hasClients);
-  const down = failures.filter(({ isDown }) => isDown);
-  const final =
-    Condition === 'none' || (job !== undefined && isOver && desired === 0)
-      ? down[0]
-      : down.find(({ isAbandoned }) => isAbandoned && MaxAttempts > 0 && (!job || isOver));
-  const hasGivenUp = final !== undefined || (job !== undefined && isOver && desired === 0);
+  const { name, labels, job, update, desiredTasks: desired } = service;
+  if (service.steps !== undefined) return stepState(service, service.steps.failedTaskId);
+  const message = printable(update.message);
+  const tasks = replicas.flatMap((replica) => replica.tasks);
+  const started = job ? [] : tasks.filter(isRunning);
+  // A client cannot see that a task's node is down, but the managers do not count such a task.
+  const running = Math.min(replicas.filter(isUp).length, service.runningTasks ?? Infinity);
+  const wanted = service.replicas ?? desired;
+  const failing = replicas
+    .filter(isFailing)
+    .sort((a, b) => latestFirst(a.failure.task, b.failure.task));
+  const down = failing.filter((replica) => !isUp(replica));
+  const isOver = replicas.length > 0 && tasks.every(({ state }) => isEnded(state));
+  const isJobOver = job !== undefined && isOver && desired === 0;
+  // The other slots of a job can still supply its completions, unless nothing is retried.
+  const isFinal = ({ state, newest }: Replica) =>
+    state === 'abandoned' && (!job || isOver || newest.restart.condition === 'none');
+  const final = (isJobOver ? down[0] : down.find(isFinal))?.failure;
+  const completed = replicas.filter(hasCompleted).length;
   const isDone = job
     ? job.total > 0 && job.done >= job.total
-    : completed > 0 && isOver && !hasGivenUp && failures.length === 0;
-  const succeeded = running + (restartsOnSuccess ? 0 : completed);
-  const hasAllTasks = succeeded >= Math.min(wanted, desired) && (desired > 0 || wanted === 0);
-  const hasSchedule = Spec.Labels?.[CRON_SCHEDULE_LABEL] !== undefined;
-  const isStopped = STOPPED.includes(UpdateStatus?.State ?? '');
-  const isReady = job
-    ? isDone || hasSchedule
-    : (hasAllTasks && !isBusy(UpdateStatus?.State)) || isDone;
-  const isRolledBack = UpdateStatus?.State === 'rollback_completed';
-  // The message of a paused update names its task, but not that task's error. A finished rollback names neither.
+    : isOver &&
+      completed > 0 &&
+      failing.length === 0 &&
+      replicas.every((one) => hasCompleted(one) || one.state === 'stopped');
+  const hasGivenUp = final !== undefined || isJobOver;
+  const hasAllTasks =
+    running + completed >= Math.min(wanted, desired) && (desired > 0 || wanted === 0);
+  const hasSchedule = labels[CRON_SCHEDULE_LABEL] !== undefined;
+  const isStopped = STOPPED.includes(update.state);
+  const isBusy = update.state === 'updating' || update.state === 'rollback_started';
+  const isReady = job ? isDone || hasSchedule : (hasAllTasks && !isBusy) || isDone;
+  const isRolledBack = update.state === 'rollback_completed';
+  // The reason of a paused update names its task, but not that task's error. A finished rollback names neither.
+  const culpritId = isStopped ? findReason(update.reason, 'task-failed')?.taskId : undefined;
   const culprit = isRolledBack
-    ? replaced
-        .filter(({ Status }) => ['rejected', ...EXITED].includes(Status.State))
-        .sort(newestFirst)[0]
-    : own.find(({ ID }) => isStopped && message.endsWith(` task ${ID}`));
-  const cause = culprit && causeOf(culprit, Spec);
+    ? replaced.filter(({ state }) => ['rejected', ...EXITED].includes(state)).sort(latestFirst)[0]
+    : tasks.find(({ id }) => id === culpritId);
+  const cause = culprit && causeOf(culprit);
   const causeText = cause?.reason && withRemedy(cause.reason, cause.remedy);
-  const delay = updateObstacle(service);
-  const [last] = own
-    .filter((task) => down.some((one) => one.task === task) || isHeldUp(task))
-    .sort(newestFirst);
-  const lastError = last && (hasEnded(last) ? causeOf(last, Spec).reason : waitText(last));
-  const exited = [culprit, last].find((task) => EXITED.includes(task?.Status.State ?? ''));
-  const disk =
-    isBusy(UpdateStatus?.State) && /; waiting for (node \S+: disk pressure.*)/.exec(message)?.[1];
-  const monitorMs = nsToMs(Spec.UpdateConfig?.Monitor ?? 0) || DEFAULT_MONITOR_MS;
+  const delay = isBusy && isAvailabilityRefusal(update.reason) ? update.message : undefined;
+  const [last] = [
+    ...down.map(({ failure }) => failure.task),
+    ...tasks.filter(isHeldUp),
+    ...replaced.filter((task) => !task.isWanted && isHeldUp(task)),
+  ].sort(latestFirst);
+  const hasFailed = last !== undefined && isEnded(last.state);
+  const lastError = last && (hasFailed ? causeOf(last).reason : waitText(last));
+  const exited = [culprit, last].find((task) => EXITED.includes(task?.state ?? ''));
+  const disk = isBusy && findReason(update.reason, 'node-disk-pressure');
+  const repeating = new Set(replicas.filter(isRepeating));
   return {
-    name: Spec.Name,
+    name,
     text: job ? `${job.done}/${job.total} completed` : `${running}/${wanted} tasks running`,
     reached: {
-      started: states.some((state) => STARTED.includes(state)) || isReady,
+      started: tasks.some(({ state }) => STARTED.includes(state)) || isReady,
       healthy: isReady,
       completed: isDone,
     },
@@ -183,68 +185,115 @@ export function serviceState(
           ? `the update is paused: ${message}${causeText ? `: ${causeText}` : ''}`
           : undefined,
     failedTask: hasGivenUp && !isDone ? final?.task : exited,
-    isListening: notListening.length === 0,
-    wrongPort: notListening.find(({ Status }) => listensElsewhere(Status))?.Status.Err,
-    ...(tolerated[0] && { portWarning: tolerated[0].Status.Err }),
+    ...portState(service, started),
     isRepeating:
-      !job &&
-      restartsOnSuccess &&
       !isStopped &&
-      !isBusy(UpdateStatus?.State) &&
-      !hasClients &&
-      failures.length === 0 &&
-      completed > 0 &&
-      running + completed >= wanted,
+      !isBusy &&
+      failing.length === 0 &&
+      repeating.size > 0 &&
+      replicas.filter((one) => isUp(one) || repeating.has(one)).length >= wanted,
     rollbackReason: isRolledBack
-      ? (canaryResult ?? (causeText || lastError) ?? 'see "service ps"')
+      ? printable(findReason(update.reason, 'update-completed')?.canaryResult ?? '') ||
+        causeText ||
+        lastError ||
+        'see "service ps"'
       : undefined,
     lastError: delay ?? lastError,
-    notice:
-      delay ??
-      (lastError && `a task ${last && hasEnded(last) ? 'failed' : 'is waiting'}: ${lastError}`),
-    isUnserved: !job && hasClients && isDone,
-    isUpdating: isStopped || isBusy(UpdateStatus?.State),
-    awaitsPromotion: isStopped && !hasGivenUp && hasPromotionHint(message, Spec.Name),
+    notice: delay ?? (lastError && `a task ${hasFailed ? 'failed' : 'is waiting'}: ${lastError}`),
+    isUnserved: !job && isDone && hasClients(labels, service.targetPorts),
+    hasExited: replicas.some(({ state }) => state === 'exited'),
+    isUpdating: isStopped || isBusy,
+    awaitsPromotion: isStopped && !hasGivenUp && update.reason?.code === 'awaits-promotion',
     isStable: true,
-    running: (job ? [] : started).map((task) => ({
-      id: task.ID,
-      sinceMs: Math.max(statusTimeMs(task), Date.parse(task.CreatedAt ?? '') || 0),
+    running: started.map(({ id, statusAtMs, createdAtMs }) => ({
+      id,
+      sinceMs: Math.max(statusAtMs, createdAtMs),
     })),
-    monitorMs: Math.min(monitorMs, MAX_MONITOR_MS),
-    slotFailures: hasSchedule ? [] : failures,
-    maxCrashes: Math.min(Math.max(CRASHES.min, MaxAttempts + 1), CRASHES.max),
+    monitorMs: Math.min(service.monitorMs || DEFAULT_MONITOR_MS, MAX_MONITOR_MS),
+    failing: hasSchedule ? [] : failing,
+    maxCrashes: Math.min(Math.max(CRASHES.min, service.maxAttempts + 1), CRASHES.max),
     findObstacle: disk
-      ? () => ({ kind: 'lasting', reason: `the update waits for ${disk}`, remedy: DISK_REMEDY })
+      ? () => ({
+          kind: 'lasting',
+          reason: printable(`the update waits for ${reasonText(disk)}`),
+          remedy: DISK_REMEDY,
+        })
       : undefined,
   };
 }
 
+/** A deployment only warns about a process without clients that exits with 0. */
+function isFailing(replica: Replica): replica is FailingReplica {
+  return replica.failure !== undefined && replica.failure.cause.kind !== 'early-exit';
+}
+
+/** Reports whether a replica has exited with 0, and is not restarted. */
+function hasCompleted(replica: Replica): boolean {
+  const { state } = replica;
+  return (
+    state === 'finished' || state === 'exited' || (state === 'abandoned' && !isFailing(replica))
+  );
+}
+
+/** Reports whether the last task of a replica to end has exited with 0, and is restarted. */
+function isRepeating({ tasks }: Replica): boolean {
+  const last = tasks.find(({ state }) => isEnded(state));
+  return last?.state === 'complete' && last.restart.condition === 'any' && !last.hasClients;
+}
+
+/** Compares the ports that the running tasks listen on with the routed and the published ones. */
+function portState(
+  { labels, targetPorts }: ServiceFacts,
+  running: readonly TaskFacts[],
+): Pick<ServiceState, 'isListening' | 'wrongPort' | 'portWarning'> {
+  const routed = routePorts(routesOf(labels));
+  const listensElsewhere = (task: TaskFacts) =>
+    (task.closedPorts ?? task.closedTargets)?.listensElsewhere === true;
+  const unserved = running.filter(({ closedTargets }) =>
+    closedTargets?.ports.some((port) => targetPorts.includes(port)),
+  );
+  // A task that has opened no port within its readiness wait may be a slow starter, so it causes only a warning. So does
+  // any task of a service that has Swarm's lifecycle.
+  const tolerated = unserved.filter(
+    (task) => task.error && !(listensElsewhere(task) && hasComposeLifecycle(labels)),
+  );
+  const closed = [
+    ...running.filter(({ closedPorts }) =>
+      closedPorts?.ports.some((port) => routed.includes(port)),
+    ),
+    ...unserved.filter((task) => !tolerated.includes(task)),
+  ];
+  return {
+    isListening: closed.length === 0,
+    wrongPort: closed.find(listensElsewhere)?.error || undefined,
+    ...(tolerated[0] && { portWarning: tolerated[0].error }),
+  };
+}
+
 /** Reports whether a task that is meant to run has an error that delays it. A task that is being stopped delays its successor. */
-function isHeldUp(task: TaskJson): boolean {
-  const { State, Err, Message, ClosedPorts, ClosedTargets } = task.Status;
-  if (!Err || hasEnded(task)) return false;
-  if (!isWanted(task)) return Message === 'stopping';
-  return State !== 'running' || (ClosedPorts ?? ClosedTargets) !== undefined;
+function isHeldUp(task: TaskFacts): boolean {
+  if (!task.error || isEnded(task.state)) return false;
+  if (!task.isWanted)
+    return task.reason?.code === 'drain-slow' || task.reason?.code === 'awaits-import';
+  return task.state !== 'running' || (task.closedPorts ?? task.closedTargets) !== undefined;
 }
 
 /** Returns the error of a task that has not ended, with the scheduler's detailed reasons if it is pending. */
-function waitText({ Status: { Err = '', Message = '' } }: TaskJson): string {
-  const detail = /^pending task scheduling: (.+)/s.exec(Message)?.[1];
-  return printable(detail === undefined ? Err : `${Err}: ${detail}`);
+function waitText({ error, reason }: TaskFacts): string {
+  const details = placementDetails(reason);
+  return printable(details === undefined ? error : `${error}: ${details}`);
 }
 
 /** Returns the state of a service whose `pre_start` steps have not all succeeded. Its tasks belong to an earlier spec. */
-function preStartState(
-  { Spec, UpdateStatus }: ServiceJson,
-  { Failed, TaskID }: NonNullable<ServiceJson['PreStartStatus']>,
-): ServiceState {
-  const Message = printable(UpdateStatus?.Message ?? '');
-  const isStopped = STOPPED.includes(UpdateStatus?.State ?? '');
+function stepState({ name, update }: ServiceFacts, failedTaskId: string | undefined): ServiceState {
+  const message = printable(update.message);
+  const isStopped = STOPPED.includes(update.state);
+  const isOfStep = findReason(update.reason, 'step-active', 'step-waiting', 'step-failed');
   return {
-    ...waitingState(Spec.Name, Message),
-    failure: isStopped ? `the update is paused: ${Message}` : undefined,
-    failedTask: Failed && TaskID !== undefined ? { ID: TaskID, Spec: {} } : undefined,
-    notice: isStopped || !Message.startsWith('pre_start') ? undefined : Message,
+    ...waitingState(name, message),
+    failure: isStopped ? `the update is paused: ${message}` : undefined,
+    failedTask: failedTaskId === undefined ? undefined : { id: failedTaskId, hasTty: false },
+    notice: isStopped || !isOfStep ? undefined : message,
   };
 }
 
@@ -268,10 +317,9 @@ export function waitingState(name: string, text: string): ServiceState {
     isStable: true,
     running: [],
     monitorMs: 0,
-    slotFailures: [],
+    failing: [],
+    hasExited: false,
     maxCrashes: CRASHES.min,
     findObstacle: undefined,
   };
 }
-
-const isBusy = (state: string | undefined) => state === 'updating' || state === 'rollback_started';

@@ -85,6 +85,23 @@ const firstRelease = (fields: Shape<typeof Release.fromPartial>): Objects => ({
   release: [Release.fromPartial({ id: 'shop/1', stack: 'shop', ...fields })],
 });
 
+const runsOnce = (container: object) => ({
+  labels: { [STACK_LABEL]: 'shop' },
+  task: { container, restart: { condition: 'none' } },
+});
+const awaited = (until: string, container: object): Objects => ({
+  ...web({ spec: runsOnce(container) }, COMPLETE),
+  release: [
+    Release.fromPartial({
+      id: 'shop/1',
+      stack: 'shop',
+      kind: 'deploy',
+      state: 'deployed',
+      needs: [{ on: 'web', until }],
+    }),
+  ],
+});
+
 const cluster = (fields: Shape<typeof Cluster.fromPartial>): Objects => ({
   cluster: [clusterFixture(fields)],
 });
@@ -131,6 +148,12 @@ const ROWS: readonly (readonly [title: string, objects: Objects, afterMs: number
   ['a running service', web({}, RUNNING), DAY, NONE],
   ['a service that is scaled to zero', web({ spec: { mode: { $case: 'replicated', value: { replicas: 0 } } } }), DAY, NONE],
   ['a service that was allowed to finish', web({ spec: { labels: { [MAY_FINISH_LABEL]: 'true' } } }, COMPLETE), DAY, NONE],
+  ['a server that has exited with 0 and is not restarted', web({ spec: runsOnce({ healthcheck: { test: ['CMD', 'true'] } }) }, COMPLETE), MINUTE, /^service-incomplete critical: 0 of 1 .*web\.1 exited with code 0, .*$/],
+  ['a global server that has exited with 0', web({ spec: { ...runsOnce({ healthcheck: {} }), mode: { $case: 'global', value: {} } } }, { ...COMPLETE, slot: 0 }), MINUTE, /^service-incomplete critical: 0 of 1 .*$/],
+  ['an exited service that another needs healthy', awaited('healthy', {}), MINUTE, /^service-incomplete critical.*$/],
+  ['an exited service whose completion another awaits', awaited('completed', { healthcheck: {} }), DAY, NONE],
+  ['an exited service with a disabled health check', web({ spec: runsOnce({ healthcheck: { test: ['NONE'] } }) }, COMPLETE), DAY, NONE],
+  ['a one-off task that has failed or waits', web({}, RUNNING, { ...FAILED, preStart: { step: 0 } }, { status: { state: TaskState.PENDING }, preStart: { step: 0 } }), DAY, NONE],
   ['a script whose restart delay is its schedule', web({ spec: { task: { restart: { delayNs: 3600e9 } } } }, COMPLETE, { desiredState: TaskState.READY, status: { state: TaskState.READY } }), HOUR, NONE],
   ['a server that exits with 0 at once', web({}, COMPLETE, RUNNING), 2_000, /^crash-loop warning: web\.1 .*code 0, but must keep running$/],
   ['a worker that exits with 0 after each batch', web({}, COMPLETE, COMPLETE, COMPLETE, RUNNING), 2_000, /^crash-loop warning/],

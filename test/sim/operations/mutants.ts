@@ -94,7 +94,7 @@ const ROWS: readonly Row[] = [
   ['a task whose node has just returned counts as broken', BUDGET, 'one.unconfirmed.has(id)', 'false', UNAVAILABLE, story('two members return to drained nodes')],
   ['a replica on a silent node counts as ready', BUDGET, 'presence?.isConfirmed(task) === false', 'false', UNAVAILABLE, story('an election delays marking a member as down')],
   ['a replica counts as ready at the first heartbeat of its node', 'manager/nodes/dispatcher/contact.ts', 'nowMs - contact.returnedAtMs >= SETTLE_MS', 'true', UNAVAILABLE, story('a host restarts before it is marked as down, and reports the exit of its member late')],
-  ['a replica on a node that is down counts as ready', BUDGET, "!isDown(view.get('node', nodeId))", 'true', UNAVAILABLE, story('a move is decided before the task of a lost node is replaced')],
+  ['a replica on a node that is down counts as ready', 'shared/model/replica/task.ts', "if (task.isNodeDown) return 'node-down';", '', UNAVAILABLE, story('a move is decided before the task of a lost node is replaced')],
   ['a permission is not recorded', BUDGET, 'this.#users.size === 0', 'true', UNAVAILABLE, story('a move is decided while the permission of another is in flight')],
   ['an update needs no permission', BUDGET, IS_GUARDED, `${IS_GUARDED} && cause !== 'update'`, UNAVAILABLE, story('an update continues after its first task has failed')],
   ['an eviction needs no permission', BUDGET, IS_GUARDED, `${IS_GUARDED} && cause !== 'drain'`, UNAVAILABLE, story('both nodes of a service with a bind are drained at once')],

@@ -1,5 +1,4 @@
 import {
-  isEnded,
   observedTask,
   reasonOf,
   summarizeTasks,
@@ -14,6 +13,7 @@ import type {
 } from '../../../../shared/gen/shoal/v1/control.ts';
 import { type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { shownDesiredState, shownSlot } from '../../../../shared/model/jobs/jobs.ts';
+import { isEnded } from '../../../../shared/model/replica/task.ts';
 import { taskStateName } from '../../../../shared/model/service/task-state.ts';
 import { invalid } from '../../../model/errors.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';

@@ -4,13 +4,14 @@ import type {
 } from '../../../../shared/gen/shoal/v1/advice.ts';
 import { type Service, type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { jobIterationOf } from '../../../../shared/model/jobs/jobs.ts';
+import { isFailure } from '../../../../shared/model/replica/task.ts';
 import { isOneOff } from '../../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../../shared/model/service/pre-start.ts';
 import { slotName } from '../../../../shared/model/service/task-name.ts';
 import { newestFirst } from '../../../../shared/model/service/task-order.ts';
 import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { displayName } from '../../../model/find.ts';
-import { restartPolicyOf } from '../../../model/services/service-policy.ts';
+import { StoredTask } from '../../../model/services/replicas.ts';
 import { stateOf } from '../../../scheduling/orchestrator/draft.ts';
 import type { ReadView } from '../../../store/types.ts';
 
@@ -31,11 +32,13 @@ export function serviceFailures(
   const affected: FailedSlot[] = [];
   let truncated = false;
   for (const tasks of slotsWithFailures(view, service)) {
-    const failed = tasks.filter(isFailure);
+    const failed = tasks.filter((task) => isReported(view, task));
     const [latest] = failed;
     const [newest] = tasks;
     if (latest === undefined || newest === undefined) continue;
-    const next = isPreStart(latest) ? nextOfStep(service, latest) : nextOf(service, newest, nowMs);
+    const next = isPreStart(latest)
+      ? nextOfStep(service, latest)
+      : nextOf(view, service, newest, nowMs);
     const recent = failed.filter((task) => nowMs - (task.status?.atMs ?? 0) <= RECENT_MS);
     if (recent.length === 0 && !UNRECOVERED.has(next.outcome)) continue;
     // A task with a restart delay replaced a failed task. If it is the oldest, that predecessor has been deleted.
@@ -77,20 +80,19 @@ function slotsWithFailures(view: ReadView, service: Service): Task[][] {
         : `${task.jobIteration}/${task.slot || task.nodeId}`;
   const slots = new Map<string, Task[]>();
   for (const task of view.tasksOfService(service.id)) {
-    if (isFailure(task)) slots.set(keyOf(task), []);
+    if (isReported(view, task)) slots.set(keyOf(task), []);
   }
   if (slots.size === 0) return [];
   for (const task of view.tasksOfService(service.id)) slots.get(keyOf(task))?.push(task);
   return [...slots.values()].map((tasks) => tasks.sort(newestFirst));
 }
 
-/** A task that exits with code 0 counts as a failure only if it was meant to keep running. */
-function isFailure(task: Task): boolean {
+/** The report also covers the `pre_start` steps, which fail if the managers stop them. */
+function isReported(view: ReadView, task: Task): boolean {
   if (task.desiredState === TaskState.REMOVE || isOneOff(task)) return false;
-  const state = stateOf(task);
-  if (state === TaskState.COMPLETE) return restartPolicyOf(task).condition === 'any';
-  if (isPreStart(task) && task.stopReason !== undefined) return true;
-  return state === TaskState.FAILED || state === TaskState.REJECTED;
+  if (isPreStart(task) && task.stopReason !== undefined)
+    return stateOf(task) !== TaskState.COMPLETE;
+  return isFailure(new StoredTask(view, task));
 }
 
 /** Returns the status of a failed step. If the managers stopped the step, their reason is its error. */
@@ -103,12 +105,12 @@ function nextOfStep({ preStart }: Service, failed: Task): Next {
 }
 
 /** Describes the state of a slot by its newest task. */
-function nextOf(service: Service, newest: Task, nowMs: number): Next {
+function nextOf(view: ReadView, service: Service, newest: Task, nowMs: number): Next {
   const state = stateOf(newest);
-  if (state === TaskState.COMPLETE && !isFailure(newest)) return { outcome: 'completed' };
+  if (state === TaskState.COMPLETE && !isReported(view, newest)) return { outcome: 'completed' };
   if (!isWanted(newest.desiredState)) {
     const isCurrent = newest.jobIteration === jobIterationOf(service);
-    return { outcome: isCurrent && isFailure(newest) ? 'abandoned' : 'stopped' };
+    return { outcome: isCurrent && isReported(view, newest) ? 'abandoned' : 'stopped' };
   }
   // This includes a task that was rejected during its delay. The orchestrator replaces it when the delay ends.
   if (newest.startNotBeforeMs > nowMs) {

@@ -1,17 +1,22 @@
 import test from 'ava';
 import type { ServiceJson, TaskJson } from '../../../../shared/docker/api/swarm.ts';
+import { stateOfJson } from '../../../../shared/project/deploy/json-state.ts';
 import { unreadyWarnings } from '../../../../shared/project/deploy/order.ts';
-import { serviceState } from '../../../../shared/project/deploy/service-state.ts';
 import { beginWait, checkWait } from '../../../../shared/project/deploy/wait.ts';
 
 const REPLICATED = { Replicated: { Replicas: 2 } };
 const JOB = { ReplicatedJob: { TotalCompletions: 1 } };
 
+/** Each entry of `slots` has the states of one replica's tasks, oldest first. */
 function stateOf(
   Mode: ServiceJson['Spec']['Mode'],
-  states: readonly string[],
+  slots: readonly string[],
   more: Partial<ServiceJson> = {},
 ) {
+  const all = slots.flatMap((slot, at) =>
+    slot.split(' ').map((State) => ({ State, Slot: at + 1 })),
+  );
+  const states = all.map(({ State }) => State);
   const DesiredTasks = states.filter((state) => !['complete', 'failed'].includes(state)).length;
   const RunningTasks = states.filter((state) => state === 'running').length;
   const CompletedTasks = states.filter((state) => state === 'complete').length;
@@ -23,10 +28,11 @@ function stateOf(
     ServiceStatus: { RunningTasks, DesiredTasks, CompletedTasks },
     ...more,
   };
-  const tasks = states.map(
-    (State, index): TaskJson => ({
+  const tasks = all.map(
+    ({ State, Slot }, index): TaskJson => ({
       ID: String(index),
       ServiceID: 's',
+      Slot,
       Spec: TaskTemplate,
       DesiredState: 'running',
       Status: {
@@ -37,7 +43,7 @@ function stateOf(
       },
     }),
   );
-  return serviceState(service, tasks);
+  return stateOfJson(service, tasks);
 }
 
 for (const [mode, states, started, healthy, completed] of [
@@ -46,12 +52,12 @@ for (const [mode, states, started, healthy, completed] of [
   [REPLICATED, ['starting', 'preparing'], true, false, false],
   [REPLICATED, ['running', 'starting'], true, false, false],
   [REPLICATED, ['running', 'running'], true, true, false],
-  [REPLICATED, ['complete', 'complete'], true, true, true],
+  [REPLICATED, ['complete', 'complete'], true, false, false],
   [{ Replicated: { Replicas: 0 } }, [], true, true, false],
   [{ Global: {} }, ['running'], true, true, false],
   [JOB, ['running'], true, false, false],
   [JOB, ['complete'], true, true, true],
-  [JOB, ['failed', 'preparing'], false, false, false],
+  [JOB, ['failed preparing'], false, false, false],
 ] as const) {
   test(`${JSON.stringify(mode)} with tasks ${states.join(', ') || 'none'}`, (t) => {
     t.deepEqual(stateOf(mode, states).reached, { started, healthy, completed });
@@ -75,13 +81,13 @@ test('a paused update and a timeout report the task that has exited', (t) => {
     return checkWait(all, false, { withinMs: 1000, updated: new Set() }, beginWait(0), 2000);
   };
   const Message = 'update paused due to failure or early termination of task 0';
-  t.like(waitFor(['failed', 'preparing'], { UpdateStatus: { State: 'paused', Message } }), {
+  t.like(waitFor(['failed preparing'], { UpdateStatus: { State: 'paused', Message } }), {
     message: `web: the update is paused: ${Message}: exit 1`,
-    task: { ID: '0' },
+    task: { id: '0' },
   });
-  t.like(waitFor(['failed', 'failed', 'ready']), { kind: 'failed', task: { ID: '1' } });
+  t.like(waitFor(['failed failed ready']), { kind: 'failed', task: { id: '1' } });
   // The earlier failure does not explain why the new task is late.
-  t.like(waitFor(['failed', 'preparing']), { kind: 'failed', task: undefined });
+  t.like(waitFor(['failed preparing']), { kind: 'failed', task: undefined });
 });
 
 test('a timeout states what is pending for a service whose tasks are all running', (t) => {
@@ -136,18 +142,18 @@ test('a service that is not restarted is ready after status 0, and fails after a
   t.like(stateOf(REPLICATED, ['complete', 'failed'], once), {
     reached: { healthy: false, completed: false },
     failure: 'a task failed and will not be retried: exit 1',
-    failedTask: { ID: '1' },
+    failedTask: { id: '1' },
   });
-  t.is(stateOf(REPLICATED, ['failed', 'ready'], withPolicy('on-failure')).failure, undefined);
+  t.is(stateOf(REPLICATED, ['failed ready'], withPolicy('on-failure')).failure, undefined);
 });
 
 test('a service that is restarted after status 0 is repeating, not healthy', (t) => {
   const state = (...states: string[]) => stateOf(REPLICATED, states, withPolicy('any'));
-  t.like(state('complete', 'complete', 'ready'), {
+  t.like(state('complete ready', 'complete'), {
     isRepeating: true,
     reached: { healthy: false },
   });
-  t.false(state('complete', 'complete', 'failed', 'ready').isRepeating);
+  t.false(state('complete', 'complete failed ready').isRepeating);
 });
 
 test('a job that is not restarted fails at once, although its task is still desired', (t) => {
@@ -164,7 +170,7 @@ test('a closed port counts only while a route uses it', (t) => {
   const Status = { State: 'running', Timestamp: '', Err: 'wrong port', ClosedPorts };
   const task = { ID: '1', ServiceID: 's', Spec: TaskTemplate, DesiredState: 'running', Status };
   const stateWith = (Labels: Record<string, string>) =>
-    serviceState(
+    stateOfJson(
       {
         ID: 's',
         Version: { Index: 1 },
@@ -190,7 +196,7 @@ test('a service is not ready while it has outstanding steps, even if its tasks a
   t.like(during('paused', true), {
     reached,
     failure: 'the update is paused: pre_start step 1 of 1',
-    failedTask: { ID: 'step' },
+    failedTask: { id: 'step' },
   });
 });
 
@@ -225,7 +231,7 @@ test('a closed target port delays a deployment, but a task that opens no port on
     const ClosedTargets = { Ports: [80], ListensElsewhere };
     const Status = { State: 'running', Timestamp: '', Err, ClosedTargets };
     const EndpointSpec = { Ports: [{ TargetPort }] };
-    return serviceState(
+    return stateOfJson(
       {
         ID: 's',
         Version: { Index: 1 },
@@ -262,14 +268,40 @@ test('neither a planned stop nor the failure of a replica that has recovered is 
     taskOf(2, 'running', 'running'),
     taskOf(3, 'shutdown', 'running', 'preempted'),
   ];
-  t.like(serviceState(WEB, tasks), { notice: undefined, lastError: undefined });
+  t.like(stateOfJson(WEB, tasks), { notice: undefined, lastError: undefined });
 });
 
 test('a replica that has used up its attempts fails the service, with its error on one line', (t) => {
   const Spec = { ...WEB.Spec, TaskTemplate: { RestartPolicy: { MaxAttempts: 1 } } };
   const tasks = [taskOf(1, 'running', 'running'), taskOf(2, 'shutdown', 'failed', 'a\nDeployed')];
   t.is(
-    serviceState({ ...WEB, Spec }, tasks).failure,
+    stateOfJson({ ...WEB, Spec }, tasks).failure,
     'a task failed and will not be retried: a?Deployed',
   );
+});
+
+test('a step or a one-off task neither counts as a replica nor fails its service', (t) => {
+  const step = (PreStartStep: number, State: string): TaskJson => ({
+    ...{ ID: `step ${State}`, ServiceID: 's', PreStartStep, NodeID: 'n', Spec: {} },
+    ...{ DesiredState: 'complete', Status: { State, Err: 'exit 1', Timestamp: '2026-01-02' } },
+  });
+  const tasks = [taskOf(1, 'running', 'running'), step(0, 'failed'), step(1, 'running')];
+  t.like(stateOfJson(WEB, tasks), { text: '1/2 tasks running', lastError: undefined, failing: [] });
+});
+
+test('two running tasks of one slot are one replica', (t) => {
+  t.is(stateOf(REPLICATED, ['running running', 'pending']).text, '1/2 tasks running');
+});
+
+test('a server that has exited with 0 and is not restarted causes a warning', (t) => {
+  const warningsOf = (Test: string[]) => {
+    const TaskTemplate = {
+      ContainerSpec: { Healthcheck: { Test } },
+      RestartPolicy: { Condition: 'none' },
+    };
+    const Spec = { ...WEB.Spec, Labels: { 'com.docker.stack.namespace': 'shop' }, TaskTemplate };
+    return unreadyWarnings(new Map([['web', stateOf(REPLICATED, ['complete'], { Spec })]])).join();
+  };
+  t.regex(warningsOf(['CMD', 'true']), /^web exited with status 0, and its restart policy/);
+  t.is(warningsOf(['NONE']), '');
 });

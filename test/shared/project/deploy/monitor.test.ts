@@ -1,10 +1,17 @@
 import test from 'ava';
 import type { ServiceJson, TaskJson } from '../../../../shared/docker/api/swarm.ts';
+import { stateOfJson } from '../../../../shared/project/deploy/json-state.ts';
 import { monitor, type Observations } from '../../../../shared/project/deploy/monitor.ts';
-import { serviceState } from '../../../../shared/project/deploy/service-state.ts';
+
+const MISSING_BIND = 'invalid mount config for type "bind": bind source path does not exist: /srv';
 
 /** Rejects a task on each of the nodes in turn. Returns the number of rejections at which the wait fails, and why. */
-function failureAfter(nodeIds: string, Mode: ServiceJson['Spec']['Mode']) {
+function failureAfter(
+  nodeIds: string,
+  Mode: ServiceJson['Spec']['Mode'],
+  errors = [MISSING_BIND],
+  history = 5,
+) {
   const Spec = { Name: 'web', Mode, TaskTemplate: {} };
   const ServiceStatus = { RunningTasks: 0, DesiredTasks: 1, CompletedTasks: 0 };
   const service = { ID: 's', Version: { Index: 1 }, Spec, ServiceStatus };
@@ -13,7 +20,7 @@ function failureAfter(nodeIds: string, Mode: ServiceJson['Spec']['Mode']) {
   for (const [index, NodeID] of [...nodeIds].entries()) {
     const atMs = 5_000 * index;
     const Timestamp = new Date(atMs).toISOString();
-    const Err = 'invalid mount config for type "bind": bind source path does not exist: /srv';
+    const Err = errors[Math.min(index, errors.length - 1)] ?? '';
     tasks.push({
       ID: `t${index}`,
       ServiceID: 's',
@@ -23,7 +30,7 @@ function failureAfter(nodeIds: string, Mode: ServiceJson['Spec']['Mode']) {
       DesiredState: 'shutdown',
       Status: { State: 'rejected', Timestamp, Message: '', Err },
     });
-    const found = new Map([['web', serviceState(service, tasks.slice(-5))]]);
+    const found = new Map([['web', stateOfJson(service, tasks.slice(-history))]]);
     const { states, observations } = monitor(found, seen, { monotonicMs: atMs, wallMs: atMs });
     seen = observations;
     const failure = states.get('web')?.failure;
@@ -41,4 +48,22 @@ test('a missing bind source fails a wait once the scheduler has no other node to
   t.is(failureAfter('aaaaabbbbb', REPLICATED), undefined);
   t.is(failureAfter('aaaaabbbbbab', REPLICATED)?.count, 11);
   t.is(failureAfter('aaaaaaaa', { Global: {} })?.count, 3);
+});
+
+const NO_USER = 'unable to find user app: no matching entries in passwd file';
+const OUTAGE = 'No such image: web:1 (Get "https://registry.test/v2/": connection refused)';
+
+test('an error in creating a container fails a wait once it repeats', (t) => {
+  for (const history of [1, 5]) {
+    t.deepEqual(failureAfter('aaaaaaaa', REPLICATED, [NO_USER], history), {
+      count: 3,
+      failure: `a task cannot start: ${NO_USER}`,
+    });
+  }
+  t.is(failureAfter('aaaaaaaa', REPLICATED, [OUTAGE, OUTAGE, OUTAGE, NO_USER])?.count, 5);
+  t.is(failureAfter('aaaaaaaa', REPLICATED, [OUTAGE, OUTAGE, NO_USER, OUTAGE]), undefined);
+});
+
+test('a temporary error never fails a wait', (t) => {
+  t.is(failureAfter('a'.repeat(20), REPLICATED, [OUTAGE]), undefined);
 });

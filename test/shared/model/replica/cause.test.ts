@@ -1,5 +1,5 @@
 import test from 'ava';
-import { logRemedy, taskCause } from '../../../../shared/project/deploy/causes.ts';
+import { causeOf as taskCause } from '../../../../shared/model/replica/cause.ts';
 import { taskJsonReason } from '../../../../shared/reasons/read.ts';
 
 const pinned = (error: string) =>
@@ -13,7 +13,17 @@ for (const [error, kind] of [
   ['No such image: web:1 (pull access denied for web: toomanyrequests)', 'temporary'],
   ['No such image: web:1 (Get "https://registry.test/v2/": connection refused)', 'temporary'],
   [pinned('received unexpected HTTP status: 503 Service Unavailable'), 'temporary'],
+  [
+    'No such image: web:1 (Get "https://r.test/v2/": certificate signed by an unknown authority)',
+    'setup',
+  ],
   ['bind source path does not exist: /srv', 'node'],
+  ['not enough disk space for the pull: 1 GiB must stay free', 'temporary'],
+  ['port 80/tcp is already in use on this host', 'temporary'],
+  ['mount.nfs: Connection timed out', 'temporary'],
+  ['write /var/lib/shoal/x: no space left on device', 'temporary'],
+  ['unable to find user app: no matching entries in passwd file', 'setup'],
+  ['rejected by the image policy of h1: no signature', 'setup'],
 ] as const) {
   test(`a rejection is ${kind}: ${error}`, (t) => {
     t.like(causeOf(error, true), { kind, reason: error });
@@ -23,8 +33,14 @@ for (const [error, kind] of [
 const START =
   'failed to create task for container: OCI runtime create failed: runc create failed: unable to start container process';
 
-const causeOf = (Err: string, isRejected: boolean, mountTargets?: string[]) =>
-  taskCause(Err, taskJsonReason({ Err }), isRejected, mountTargets);
+const causeOf = (Err: string, isRejected: boolean, mountTargets: string[] = []) =>
+  taskCause({
+    state: isRejected ? 'rejected' : 'failed',
+    error: Err,
+    reason: taskJsonReason({ Err }),
+    hasClients: false,
+    mountTargets,
+  });
 
 test('a missing command is permanent, unless a mount can still provide it', (t) => {
   const error = `${START}: exec: "/app/run": stat /app/run: no such file or directory: unknown`;
@@ -51,14 +67,8 @@ for (const [output, kind] of [
   });
 }
 
-test('logRemedy() recognizes Windows line endings and a wrong platform', (t) => {
-  for (const log of [
-    'exec /start.sh: no such file or directory',
-    "start.sh: line 2: $'\\r': command not found",
-    'start.sh: line 2: \r: not found',
-    "env: can't execute 'bash\r': No such file or directory",
-  ])
-    t.regex(logRemedy(log) ?? '', /CRLF/, log);
-  t.regex(logRemedy('exec /app: exec format error') ?? '', /another platform/);
-  t.is(logRemedy('open /etc/app.conf: no such file or directory\r\nuser: not found'), undefined);
+test('an error in starting a container is classified like a rejection, and an exit is not', (t) => {
+  t.is(causeOf(`${START}: chdir to cwd ("/app"): not a directory`, false).kind, 'setup');
+  t.is(causeOf(`${START}: fork: resource temporarily unavailable`, false).kind, 'temporary');
+  t.is(causeOf('task: non-zero exit (1): connection refused', false).kind, 'crash');
 });

@@ -1,0 +1,136 @@
+// Reads replicas from the store.
+import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { isJob } from '../../../shared/model/jobs/jobs.ts';
+import { isDown } from '../../../shared/model/node/down.ts';
+import { type Replica, replicasIn } from '../../../shared/model/replica/replica.ts';
+import { hasClients, type TaskFacts } from '../../../shared/model/replica/task.ts';
+import {
+  declaresHealthcheck,
+  isServer,
+  mayFinish,
+} from '../../../shared/model/service/lifecycle.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
+import { newestFirst } from '../../../shared/model/service/task-order.ts';
+import { isWanted, taskStateName } from '../../../shared/model/service/task-state.ts';
+import { taskReason } from '../../../shared/reasons/read.ts';
+import type { ReadView } from '../../store/types.ts';
+import { declaredNeeds } from './releases.ts';
+import { restartPolicyOf } from './service-policy.ts';
+
+/** The facts of a stored task. Each is computed on access, because most decisions read only a few. */
+export class StoredTask implements TaskFacts {
+  readonly #view: Pick<ReadView, 'get'>;
+  readonly stored: Task;
+
+  constructor(view: Pick<ReadView, 'get'>, stored: Task) {
+    this.#view = view;
+    this.stored = stored;
+  }
+
+  get id() {
+    return this.stored.id;
+  }
+  get slot() {
+    return this.stored.slot;
+  }
+  get nodeId() {
+    return this.stored.nodeId;
+  }
+  get jobIteration() {
+    return this.stored.jobIteration;
+  }
+  get fallbackFor() {
+    return this.stored.fallbackFor;
+  }
+  get isStep() {
+    return isPreStart(this.stored);
+  }
+  get state() {
+    return taskStateName(this.stored.status?.state ?? TaskState.NEW);
+  }
+  get isWanted() {
+    return isWanted(this.stored.desiredState);
+  }
+  get isRemoved() {
+    return this.stored.desiredState === TaskState.REMOVE;
+  }
+  get isHeldBack() {
+    return this.stored.desiredState === TaskState.READY;
+  }
+  get isNodeDown() {
+    return this.nodeId !== '' && isDown(this.#view.get('node', this.nodeId));
+  }
+  get isHealthy() {
+    return this.stored.status?.healthy === true;
+  }
+  get hasStopReason() {
+    return this.stored.stopReason !== undefined;
+  }
+  get error() {
+    return this.stored.status?.err ?? '';
+  }
+  get reason() {
+    return taskReason(this.stored.status);
+  }
+  get createdAtMs() {
+    return this.stored.meta?.createdAtMs ?? 0;
+  }
+  /** When a leader stored the task's last change. */
+  get changedAtMs() {
+    return this.stored.meta?.updatedAtMs ?? 0;
+  }
+  get statusAtMs() {
+    return this.stored.status?.atMs ?? 0;
+  }
+  get lifetimeMs() {
+    return Math.max(0, this.changedAtMs - Math.max(this.createdAtMs, this.stored.startNotBeforeMs));
+  }
+  get restart() {
+    return restartPolicyOf(this.stored);
+  }
+  get hasClients() {
+    return hasClients(this.stored.serviceLabels, this.stored.ports);
+  }
+  get hasTty() {
+    return this.stored.spec?.container?.tty === true;
+  }
+  get mountTargets() {
+    return (this.stored.spec?.container?.mounts ?? []).map(({ target }) => target);
+  }
+  get closedPorts() {
+    return this.stored.status?.closedPorts;
+  }
+  get closedTargets() {
+    return this.stored.status?.closedTargets;
+  }
+}
+
+export type StoredReplica = Replica<StoredTask>;
+
+/** Returns the replicas that the given tasks of a service belong to. The `deleted` tasks extend their history. */
+export function storedReplicas(
+  view: ReadView,
+  service: Service,
+  tasks: readonly Task[],
+  deleted: readonly Task[] = [],
+): StoredReplica[] {
+  const read = (task: Task) => new StoredTask(view, task);
+  let known: boolean | undefined;
+  return replicasIn(tasks.map(read), {
+    newestFirst: (a, b) => newestFirst(a.stored, b.stored),
+    isServer: () => (known ??= isStackServer(view, service)),
+    deleted: deleted.map(read),
+  });
+}
+
+/** Only a release records which services of a stack wait for each other. */
+function isStackServer(view: ReadView, { spec }: Service): boolean {
+  const stack = spec?.labels[STACK_LABEL];
+  if (spec === undefined || stack === undefined || isJob(spec) || mayFinish(spec.labels))
+    return false;
+  const [release] = view.byKey('release', 'stack', stack).toSorted((a, b) => b.number - a.number);
+  const needs = release ? declaredNeeds(view, release).filter(({ on }) => on === spec.name) : [];
+  const waits = needs.map(({ until }) => until);
+  return isServer(declaresHealthcheck(spec.task?.container?.healthcheck), waits);
+}

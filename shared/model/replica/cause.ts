@@ -1,0 +1,108 @@
+// Explains why a task has failed, and decides whether another attempt can succeed.
+import { badCommand, isTransient, missingShellCommand, pullFault } from '../../reasons/outside.ts';
+import { printable } from '../../text/text.ts';
+import type { TaskFacts } from './task.ts';
+
+export type CauseKind =
+  /** Another attempt cannot succeed. */
+  | 'permanent'
+  /** The container could not be created or started. The error is permanent if it repeats. */
+  | 'setup'
+  /** The task can start only on another node. */
+  | 'node'
+  /** The container could not be created or started, but the cause can pass, like an outage of the registry. */
+  | 'temporary'
+  /** The process has failed, which can pass once another service is up. */
+  | 'crash'
+  /** A process without clients has exited with 0, which may be its normal behavior. */
+  | 'early-exit';
+
+export type Cause = Readonly<{
+  /** The error on one line, without the prefixes of the container runtime. */
+  reason: string;
+  remedy?: string;
+  kind: CauseKind;
+}>;
+
+type Failed = Pick<TaskFacts, 'state' | 'error' | 'reason' | 'hasClients' | 'mountTargets'>;
+
+export const OTHER_PLATFORM =
+  'Use an image for the platform of the nodes, or build it with "platform" in the Compose file.';
+
+/** Explains the error of a task, or its exit with status 0. */
+export function causeOf(task: Failed): Cause {
+  if (task.state === 'complete') {
+    return {
+      reason: 'its process exited with status 0, but a service must keep running',
+      remedy: 'Run the server in the foreground, not as a daemon.',
+      kind: task.hasClients ? 'crash' : 'early-exit',
+    };
+  }
+  const { reason: coded } = task;
+  const reason = printable(task.error);
+  switch (coded?.code) {
+    case 'unhealthy':
+    case 'initializing':
+      return healthCause(reason, printable(coded.output));
+    case 'out-of-memory': {
+      const remedy = 'Raise deploy.resources.limits.memory, or make the program use less memory.';
+      return { reason, remedy, kind: 'crash' };
+    }
+    case 'exited':
+    case 'restarted':
+    case 'container-lost':
+      return { reason, kind: 'crash' };
+    case 'bind-missing': {
+      const remedy = 'Create the path on the node, or add a constraint for a node that has it.';
+      return { reason, remedy, kind: 'node' };
+    }
+    case 'image-missing':
+      return pullCause(reason, coded.error);
+    case 'setup-delayed':
+      return { reason, kind: 'temporary' };
+    default:
+      return (
+        commandCause(reason, task) ?? { reason, kind: isTransient(reason) ? 'temporary' : 'setup' }
+      );
+  }
+}
+
+/** Explains a command that the runtime cannot run. Another service can still provide a command below a mount. */
+function commandCause(error: string, { mountTargets }: Failed): Cause | undefined {
+  const { quoted, isPresent } = badCommand(error) ?? {};
+  if (quoted === undefined) return undefined;
+  const isMounted = mountTargets.some((target) => quoted.startsWith(`"${target}`));
+  const kind = isMounted ? 'crash' : 'permanent';
+  if (isPresent) {
+    const remedy = 'Make the file executable with "chmod +x".';
+    return { reason: `the command ${quoted} is not executable`, remedy, kind };
+  }
+  const remedy = 'Correct "command" or "entrypoint", or install the program in the image.';
+  return { reason: `the command ${quoted} is not in the image`, remedy, kind };
+}
+
+function healthCause(reason: string, output: string): Cause {
+  const word = missingShellCommand(output);
+  const command = badCommand(output)?.quoted ?? (word && `"${word}"`);
+  if (!command) return { reason, kind: 'crash' };
+  return {
+    reason: `the health check needs ${command}, which the image cannot run`,
+    remedy: 'Install the program in the image, or change "healthcheck.test".',
+    kind: 'permanent',
+  };
+}
+
+/** `error` is undefined if the registry has answered that it has no such image. */
+function pullCause(reason: string, error: string | undefined): Cause {
+  const fault = error === undefined ? 'refused' : pullFault(error);
+  if (fault === undefined) return { reason, kind: 'temporary' };
+  if (fault === 'wrong-platform') return { reason, remedy: OTHER_PLATFORM, kind: 'permanent' };
+  if (fault === 'untrusted') {
+    const remedy =
+      'Install the CA certificate of the registry, or add the registry to "insecure-registries".';
+    return { reason, remedy, kind: 'setup' };
+  }
+  const remedy =
+    'Check the name and the tag of the image. If it is private, run "shoal login" and deploy with --with-registry-auth.';
+  return { reason, remedy, kind: 'permanent' };
+}
