@@ -128,6 +128,9 @@ const RELEASE_FLAGS = {
   'allow-downtime': {
     about: 'Update services even if that leaves them with too few ready replicas',
   },
+  'allow-shared-volumes': {
+    about: 'Let services write to a volume of the same name that another stack writes to',
+  },
 } as const satisfies Flags;
 
 function releaseTimeoutMs(timeout: string | undefined): number | undefined {
@@ -172,6 +175,7 @@ export async function deployStack(
     timeoutMs: releaseTimeoutMs(flags.timeout),
     atomic: flags.atomic,
     allowDowntime: flags['allow-downtime'],
+    allowSharedVolumes: flags['allow-shared-volumes'],
     note: flags.note && noteOf(flags.note),
     expiresInMs: parseExpiryMs(flags.expires),
   };
@@ -298,6 +302,7 @@ export const rollback = command({
       TimeoutMs: releaseTimeoutMs(flags.timeout),
       AllowDowntime: flags['allow-downtime'],
       AllowEmptyVolumes: flags['allow-empty-volumes'],
+      AllowSharedVolumes: flags['allow-shared-volumes'],
     };
     await requireReleases(engine, '"stack rollback"');
     await interruptible(engine, async (signal) => {

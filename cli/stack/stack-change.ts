@@ -29,6 +29,7 @@ import { type DifferenceLine, differenceOf } from '../../shared/project/plan/io/
 import { planOf, recordingMeaning, type Step } from '../../shared/project/plan/plan.ts';
 import {
   clusterVolumesIn,
+  foreignVolumeRefusals,
   planVolumes,
   withVolumes,
 } from '../../shared/project/plan/plan-volumes.ts';
@@ -77,6 +78,8 @@ export type StackChange = Readonly<{
   others: readonly string[];
   /** Names of the cluster volumes that the file declares as its own, although another stack has created them. */
   foreignVolumes: readonly string[];
+  /** The refusals of those volumes that `--allow-shared-volumes` overrides. */
+  sharingRefusals: readonly string[];
   builds: readonly ComposeBuild[];
   held: readonly HeldChange[];
   storage: StorageChange;
@@ -225,6 +228,7 @@ export async function stackChange(
       .filter(({ Name }) => after.volumes.some((volume) => volume.Name === Name))
       .filter(({ Labels }) => (Labels[STACK_LABEL] ?? stack) !== stack)
       .map(({ Name }) => Name),
+    sharingRefusals: foreignVolumeRefusals(after, liveVolumes, specs),
     builds,
     held,
     storage,

@@ -23,6 +23,7 @@ import {
 import { changeLocation } from '../../shared/project/stack/volume-locations.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
+import { requiringSupport } from '../engine/io/unsupported-flag.ts';
 import { createOnce, repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
@@ -38,7 +39,10 @@ import { STEP_LABELS } from './step-labels.ts';
 
 export type DeployOptions = FollowOptions &
   Pick<WatchOptions, 'withinMs'> &
-  Pick<ReleaseRequest, 'note' | 'atomic' | 'expiresInMs' | 'allowDowntime' | 'timeoutMs'>;
+  Pick<
+    ReleaseRequest,
+    'note' | 'atomic' | 'expiresInMs' | 'allowDowntime' | 'allowSharedVolumes' | 'timeoutMs'
+  >;
 
 const isService = ({ kind }: Step) => kind === 'create' || kind === 'update';
 
@@ -46,7 +50,10 @@ const isService = ({ kind }: Step) => kind === 'create' || kind === 'update';
 export async function refusalsOf(
   engine: Engine,
   change: StackChange,
-  expiresInMs?: number,
+  {
+    expiresInMs,
+    allowSharedVolumes,
+  }: Pick<DeployOptions, 'expiresInMs' | 'allowSharedVolumes'> = {},
 ): Promise<readonly string[]> {
   const { stack, steps, needs, services, hasReleases, foreignVolumes } = change;
   const ordered = [
@@ -60,7 +67,9 @@ export async function refusalsOf(
     );
   if (foreignVolumes.length > 0 && (expiresInMs ?? (await releasesOf(engine, stack))[0]?.ExpiresAt))
     return foreignVolumes.map((volume) => foreignVolumeText(stack, volume));
-  return checkRelease(engine, stack, { steps, services, expiresInMs });
+  if (!allowSharedVolumes && change.sharingRefusals.length > 0) return change.sharingRefusals;
+  const check = checkRelease(engine, stack, { steps, services, expiresInMs, allowSharedVolumes });
+  return requiringSupport({ 'allow-shared-volumes': allowSharedVolumes }, check);
 }
 
 /** Adds the remedy to the managers' error for a missing external object, whose wording is Docker's. */
@@ -80,7 +89,7 @@ export async function deploy(
 ): Promise<void> {
   const { steps, outdated, storage } = change;
   await checkReleaseOptions(engine, change, options);
-  const refusals = await refusalsOf(engine, change, options.expiresInMs);
+  const refusals = await refusalsOf(engine, change, options);
   if (refusals.length > 0) throw new Error([...refusals, 'Nothing was changed.'].join('\n'));
   if (steps.length > 0) for (const line of storage.summary) printLine(line);
   for (const step of steps.filter((each) => !changesService(each)))
@@ -123,12 +132,21 @@ async function checkReleaseOptions(
 async function recordRelease(
   engine: Engine,
   { stack, hasReleases, steps, services, needs, source }: StackChange,
-  { signal, timeoutMs, note, atomic, expiresInMs, allowDowntime }: DeployOptions,
+  {
+    signal,
+    timeoutMs,
+    note,
+    atomic,
+    expiresInMs,
+    allowDowntime,
+    allowSharedVolumes,
+  }: DeployOptions,
 ): Promise<ReleaseJson | undefined> {
   if (!hasReleases || (services.length === 0 && !steps.some(changesService))) return undefined;
   signal.throwIfAborted();
   const { Release, Warnings } = await startDeployment(engine, stack, {
     ...{ steps, services, needs, source, note, atomic, expiresInMs, allowDowntime, timeoutMs },
+    allowSharedVolumes,
     loginFor: (image) => engine.loginFor(image),
   });
   for (const warning of Warnings) warn(warning);

@@ -10,7 +10,7 @@ import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
 import { isUnselected } from '../../shared/volumes/backup-coverage.ts';
 import { volumeHealth } from '../../shared/volumes/health.ts';
 import { NEARLY_FULL_PERCENT } from '../../shared/volumes/row-text.ts';
-import { moveText } from '../model/volumes/locations/home.ts';
+import { moveText } from '../model/volumes/locations/placed.ts';
 import { type LocationView, nameOf } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
 import {

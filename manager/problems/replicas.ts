@@ -8,13 +8,13 @@ import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { displayName } from '../model/find.ts';
 import { isDrained, meets } from '../model/nodes/node-state.ts';
 import { type StoredReplica, StoredTask, storedReplicas } from '../model/services/replicas.ts';
-import { lossReason } from '../model/volumes/locations/home.ts';
 import {
   isActive,
   type LocationView,
   nameOf,
   setOfTask,
 } from '../model/volumes/locations/volume-set.ts';
+import { lossReason } from '../safety/home.ts';
 import type { ReadView } from '../store/types.ts';
 import { crashLoop, jobFailed } from './failures.ts';
 import {

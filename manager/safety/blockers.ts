@@ -15,7 +15,7 @@ import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { reasonText } from '../../shared/reasons/text.ts';
 import { disruptionOf } from '../model/nodes/node-state.ts';
 import { isUpdating, restartPolicyOf } from '../model/services/service-policy.ts';
-import { leavesForReboot } from '../model/volumes/locations/home.ts';
+import { leavesForReboot } from '../model/volumes/locations/placed.ts';
 import { isActive, nameOf, setOfLocation } from '../model/volumes/locations/volume-set.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 import type { ReadView } from '../store/types.ts';

@@ -16,9 +16,9 @@ import { otherMembersOf } from '../model/services/availability-group.ts';
 import { runnableVersion } from '../model/services/pre-start.ts';
 import { runningReleases } from '../model/services/releases.ts';
 import { hostnameOf, losesVolume, type StorageView } from '../model/volumes/claims.ts';
-import { tieOf } from '../model/volumes/locations/home.ts';
 import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
+import { tieOf } from './home.ts';
 
 export type StopCause =
   | 'update'

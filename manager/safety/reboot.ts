@@ -11,6 +11,7 @@ import { restartsInPlace } from '../model/volumes/reboot.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady, StopBudget } from './availability.ts';
 import { byBudget, type Grant, grantStop } from './grant.ts';
+import { canStartFirst } from './slot-writers.ts';
 
 /** Ready tasks of one service that are unavailable at the same time. */
 type Stop = Readonly<{ service: Service; tasks: readonly Task[]; waitsForNode: boolean }>;
@@ -80,7 +81,8 @@ function stopsOf(view: ReadView, node: Node, pinnedIds: readonly string[]): Stop
     const startsFirst = (task: Task) =>
       task.volumes === undefined &&
       task.localVolumes === undefined &&
-      (order === 'start-first' || (order === 'automatic' && toleratesOverlap(task)));
+      ((order === 'start-first' && canStartFirst(view, service.spec, task)) ||
+        (order === 'automatic' && toleratesOverlap(task)));
     const moving = tasks.filter((task) => !startsFirst(task));
     const budget = new StopBudget(view, service);
     const isGuarded = moving.some((task) => budget.guards('reboot', task));

@@ -1,8 +1,7 @@
 // The rule of one writer. If writable data passes from one service to another, the new service starts only after the
 // tasks of the old one have exited. File locks do not protect the data, because each container has its own process ids.
 import {
-  type Mount,
-  Service,
+  type Service,
   type ServiceSpec,
   type Task,
   TaskState,
@@ -10,17 +9,14 @@ import {
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
-import { isDataPath, isWithin } from '../../shared/model/volume/bind-paths.ts';
-import { groupOfSource, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
-import { expandedName } from '../../shared/model/volume/expanded-name.ts';
+import { isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { isRecreation } from '../model/services/releases.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { slotCount } from '../model/volumes/locations/slot-volumes.ts';
 import type { ReadView } from '../store/types.ts';
-
-/** A volume or a directory of a host, as `volume NAME[/SUBPATH]` or `path /DIRECTORY`. */
-type Data = string;
+import { permissionFor } from './write-gate.ts';
+import { type Data, dataOf, isWritable, overlap, uncovered, writesOfTask } from './written-data.ts';
 
 /** The spec of a service now and after a release. A spec is undefined while the service does not exist. */
 export type Transition = Readonly<{
@@ -35,11 +31,9 @@ export type Handover = Readonly<{ from: string; to: string; data: Data }>;
 /** A service that can still write to the data that another one is about to get. */
 export type FormerWriter = Readonly<{ service: string; reason: string }>;
 
-const writtenBySpec = new WeakMap<ServiceSpec, readonly Data[]>();
-
 /** Returns the data that passes from one service to another. Data that both services keep is shared on purpose. */
 export function handoversOf(transitions: readonly Transition[]): Handover[] {
-  return matches(transitions, ({ before, after }) => uncovered(dataOf(before), dataOf(after)));
+  return matches(transitions, ({ before, after }) => exclusive(dataOf(before), dataOf(after)));
 }
 
 /**
@@ -51,7 +45,7 @@ export function undeclaredSharing(
   declaredOf: (name: string) => ServiceSpec | undefined,
 ): Handover[] {
   return matches(transitions, ({ name, after }) =>
-    slotCount(after) === 0 ? [] : uncovered(dataOf(after), dataOf(declaredOf(name))),
+    slotCount(after) === 0 ? [] : exclusive(dataOf(after), dataOf(declaredOf(name))),
   );
 }
 
@@ -65,7 +59,7 @@ export function formerWriterOf(
   if (gained.length === 0) return undefined;
   for (const { name, after } of transitions) {
     const service = name === taker.name ? undefined : view.byName('service', name);
-    const data = service && overlap(gained, uncovered(startableData(service), dataOf(after)));
+    const data = service && overlap(gained, exclusive(startableData(service), dataOf(after)));
     if (data) return { service: name, reason: `waiting for ${name} to stop writing to ${data}` };
   }
   const [found] = formerTasks(view, taker, transitions);
@@ -98,7 +92,7 @@ export function unreachableWriter(
  */
 export function isAwaitedWriter(view: Pick<ReadView, 'get' | 'byKey'>, task: Task): boolean {
   const service = view.get('service', task.serviceId);
-  if (uncovered(dataOfTask(task, true), dataOf(service?.spec)).length === 0) return false;
+  if (exclusive(dataOfTask(task, true), dataOf(service?.spec)).length === 0) return false;
   return view
     .byKey('release', 'stack', task.serviceLabels[STACK_LABEL] ?? '')
     .flatMap(({ services }) => services)
@@ -107,16 +101,6 @@ export function isAwaitedWriter(view: Pick<ReadView, 'get' | 'byKey'>, task: Tas
         ? entry.name === task.serviceName
         : entry.serviceId === task.serviceId && entry.action === (service ? 'update' : 'remove'),
     );
-}
-
-/** Returns the sources that a mount has in the given slots. A source that no later task would mount is omitted. */
-export function sourcesOf(spec: ServiceSpec, { source }: Mount, slots = slotsOf(spec)): string[] {
-  if (!source.includes('{{')) return source === '' ? [] : [source];
-  if (/\.Task\.(ID|Name)/.test(source)) return [];
-  // The name replaces the id, which a new service does not have yet.
-  const service = { ...Service.create(), id: spec.name, spec };
-  const perNode = source.replace(/\{\{\s*\.Service\.(Name|ID)\s*\}\}/g, () => spec.name);
-  return [...new Set(slots.map((slot) => expandedName(service, source, slot) ?? perNode))];
 }
 
 function matches(
@@ -151,7 +135,7 @@ function formerTasks(view: ReadView, taker: Transition, transitions: readonly Tr
       const kept = exists ? dataOf(others.get(task.serviceName)) : [];
       // The claims of a cluster volume decide when it can leave a node that is down.
       const written = dataOfTask(task, isOnLostNode(view, task));
-      const data = overlap(gained, uncovered(written, kept));
+      const data = overlap(gained, exclusive(written, kept));
       if (data !== undefined) found.push({ task, data });
     }
   }
@@ -178,61 +162,16 @@ function gainedData({ before, after }: Transition): Data[] {
   return uncovered(dataOf(after), dataOf(before));
 }
 
-function dataOf(spec: ServiceSpec | undefined): readonly Data[] {
-  if (spec === undefined) return [];
-  const known = writtenBySpec.get(spec);
-  if (known !== undefined) return known;
-  const data = (spec.task?.container?.mounts ?? []).flatMap((mount) => dataOfMount(spec, mount));
-  writtenBySpec.set(spec, data);
-  return data;
+/** Returns the part of a writer's data that no other service can start to write. `declared` is the data of its wanted spec. */
+function exclusive(written: readonly Data[], declared: readonly Data[]): Data[] {
+  const dropped = new Set(uncovered(written, declared));
+  return written.filter((data) => !permissionFor('stack', { isDeclared: !dropped.has(data) }));
 }
 
 function dataOfTask(task: Task, isLocalOnly: boolean): Data[] {
-  const mounts = (task.spec?.container?.mounts ?? []).filter(
-    (mount) => isWritable(mount) && !(isLocalOnly && isClusterMount(mount)),
-  );
-  if (mounts.length === 0) return [];
-  const { spec } = Service.fromPartial({
-    spec: { name: task.serviceName, labels: task.serviceLabels },
-  });
-  const slot = task.jobIteration === undefined ? task.slot : task.slot - 1;
-  return spec ? mounts.flatMap((mount) => dataOfMount(spec, mount, [slot])) : [];
-}
-
-function dataOfMount(spec: ServiceSpec, mount: Mount, slots?: number[]): Data[] {
-  if (!isWritable(mount)) return [];
-  const sources = sourcesOf(spec, mount, slots);
-  if (mount.type === 'bind')
-    return sources
-      .map((source) => `/${withoutDots(source)}`)
-      .filter(isDataPath)
-      .map((path) => `path ${path}`);
-  return sources.map((name) => `volume ${withoutDots(`${name}/${mount.volume?.subpath ?? ''}`)}`);
-}
-
-function slotsOf(spec: ServiceSpec): number[] {
-  const length = slotCount(spec);
-  return length === undefined ? [0] : Array.from({ length }, (_, index) => index + 1);
-}
-
-function isWritable({ type, source, readOnly }: Mount): boolean {
-  return !readOnly && type !== 'tmpfs' && source !== '' && groupOfSource(source) === undefined;
-}
-
-const withoutDots = (path: string) =>
-  path
-    .split('/')
-    .filter((part) => part !== '' && part !== '.')
-    .join('/');
-
-/** Returns the data that is not part of any of `others`. */
-function uncovered(data: readonly Data[], others: readonly Data[]): Data[] {
-  const same = new Set(others);
-  return data.filter((one) => !same.has(one) && !others.some((other) => isWithin(other, one)));
-}
-
-function overlap(data: readonly Data[], others: readonly Data[]): Data | undefined {
-  return data.find((one) => others.some((other) => isWithin(other, one) || isWithin(one, other)));
+  return writesOfTask(task)
+    .filter(({ mount }) => !(isLocalOnly && isClusterMount(mount)))
+    .map(({ data }) => data);
 }
 
 function isOnLostNode(view: ReadView, { nodeId }: Task): boolean {

@@ -576,9 +576,15 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     topic: 'internal',
     objects: ['service'],
     setBy: 'Shoal',
-    format: '`compose`',
+    format: '`compose` or `swarm`',
     description:
-      'Marks a stack service whose keys have their Compose meaning instead of their Swarm meaning.',
+      'Marks a service that Shoal has deployed, and records whether its keys have their Compose or their Swarm meaning.',
+  },
+  [names.SHARED_MOUNTS_LABEL]: {
+    ...setting('storage', 'service'),
+    format: 'Paths in the container, such as `/uploads,/cache`',
+    description:
+      'Lists the mounts that an old and a new task can [write at once](safety.md#one-writer). The key `x-shared` sets it.',
   },
   [names.STACK_LABEL]: {
     topic: 'docker',

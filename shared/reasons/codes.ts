@@ -156,6 +156,12 @@ export const FIELDS = {
   'no-successor-node': { task: 'string' },
   'replacement-delayed': { task: 'string', error: 'string' },
 
+  // The refusals and warnings of the gate for writing. `operations` names updates, rollbacks or both.
+  'stops-first': { operations: 'string', data: 'string', canBeShared: 'boolean' },
+  'two-writers': { operations: 'string', data: 'string', canBeShared: 'boolean' },
+  'second-stack': { volume: 'string' },
+  'foreign-volume': { volume: 'string' },
+
   // The moves of local volumes.
   'move-running': { volume: 'string', to: 'string?' },
   'move-blocked': { volume: 'string', cause: 'reason' },

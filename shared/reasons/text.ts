@@ -168,6 +168,15 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'replacement-delayed': ({ task, error }) =>
     `task ${task} keeps running until its replacement can start: ${error}`,
 
+  'stops-first': ({ operations, data, canBeShared }) =>
+    `${operations} use stop-first instead of start-first, because two tasks would write to ${data} at once${canBeShared ? '. If that is safe, mark it with "x-shared: true". If the service only reads it, mount it read-only' : ''}`,
+  'two-writers': ({ operations, data, canBeShared }) =>
+    `${operations} start first, so two tasks write to ${data} at once, which corrupts a database: use the order stop-first${canBeShared ? ', or mark it with "x-shared: true" if that is safe' : ''}`,
+  'second-stack': ({ volume }) =>
+    `another stack writes to volume ${volume}, and a second writer can corrupt it: remove the volume's "name" to get a separate volume. To share it, declare it "external: true", or pass --allow-shared-volumes`,
+  'foreign-volume': ({ volume }) =>
+    `volume ${volume} belongs to another stack, and two services that write to it can corrupt it: remove the volume's "name" to get a separate volume, or declare it "external: true"`,
+
   'move-running': ({ volume, to = 'another node' }) => `volume ${volume} is being moved to ${to}`,
   'move-blocked': ({ volume, cause }) => `volume ${volume} cannot move yet: ${reasonText(cause)}`,
 };

@@ -38,7 +38,7 @@ import type {
   ChangeMaintenanceRequest,
   ChangeMaintenanceResponse,
 } from '../../../shared/gen/shoal/v1/maintenance.ts';
-import type { Service, StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Service, ServiceSpec, StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
   ChangeOneOffTaskRequest,
   ChangeOneOffTaskResponse,
@@ -84,6 +84,7 @@ import {
   removeService,
   updateService,
 } from './services/services.ts';
+import { withWarnings } from './services/warnings.ts';
 import { actOnVolume } from './volumes/volume-actions.ts';
 import { changeVolumeLocation, listVolumeLocations } from './volumes/volume-locations.ts';
 import { isVolumeStep, stepVolumeMove } from './volumes/volume-move.ts';
@@ -229,7 +230,7 @@ export class Control {
         const id = needsExclusiveLock(spec)
           ? await this.#lock.exclusive(create, signal)
           : await this.#lock.shared(create, signal);
-        return this.#response('service', id);
+        return withWarnings(this.#deps.store, this.#response('service', id), undefined);
       }
       case 'network': {
         const spec = required(kind.value.spec, 'network');
@@ -291,13 +292,17 @@ export class Control {
           confinesLogin,
           inScope,
         };
-        const update = () => updateService(this.#deps, id, kind.value.spec, options, signal);
+        let before: ServiceSpec | undefined;
+        const update = () => {
+          before = find(this.#deps.store, 'service', id).spec;
+          return updateService(this.#deps, id, kind.value.spec, options, signal);
+        };
         // A rollback locks exclusively, because its target spec and ports are known only once it holds the lock.
         const updated =
           rollback || needsExclusiveLock(kind.value.spec)
             ? await this.#lock.exclusive(update, signal)
             : await this.#lock.shared(update, signal);
-        return this.#response('service', updated);
+        return withWarnings(this.#deps.store, this.#response('service', updated), before);
       }
       case 'node': {
         const spec = required(kind.value.spec, 'node');

@@ -13,7 +13,7 @@ import { gateKey } from '../../store/route-keys.ts';
 import type { ReadView } from '../../store/types.ts';
 import { canarySplitOf } from '../services/canary.ts';
 import { holdsConnections } from '../services/scaling.ts';
-import { wasStoppedForMove } from '../volumes/locations/home.ts';
+import { wasStoppedForMove } from '../volumes/locations/placed.ts';
 import { isActive, nameOf } from '../volumes/locations/volume-set.ts';
 import { awaitsFirstListener, notListeningIds, servesRoutes } from './route-readiness.ts';
 import { previousTargetsOf } from './route-targets.ts';

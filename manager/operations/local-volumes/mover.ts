@@ -14,8 +14,8 @@ import { problemFields } from '../../../shared/reasons/write.ts';
 import { blockingNode, supports } from '../../../shared/version-gates/support.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
-import { placedLocations } from '../../model/volumes/locations/home.ts';
 import { needOf } from '../../model/volumes/locations/need.ts';
+import { placedLocations } from '../../model/volumes/locations/placed.ts';
 import { locationActions, movedTo } from '../../model/volumes/locations/records.ts';
 import {
   isActive,
@@ -40,6 +40,8 @@ const SETTLE_MS = 10_000;
 const CONCURRENT_COPIES = 4;
 /** Grace periods are at most an hour. */
 const STOP_TIMEOUT_MS = 3_900_000;
+/** A node measures a volume before it responds, which takes a while if the volume has many files. */
+const RESPONSE_MS = 300_000;
 const WRITE_ATTEMPTS = 10;
 
 /**
@@ -67,6 +69,8 @@ export class Mover {
       case 'drop':
         await this.#write(dropped(set, 'the source node was removed'), signal);
         return 'again';
+      case 'end':
+        return await this.#end(id, signal);
       case 'consider':
         return await this.#consider(id, signal);
       case 'begin':
@@ -77,6 +81,38 @@ export class Mover {
         return 'done';
       default:
         return await this.#advance(id, step, signal);
+    }
+  }
+
+  /**
+   * Ends a move that is no longer needed, once its sources have responded. A pass fails long before a lost source is marked
+   * as down, and only the move keeps the policy `prefer` from starting the tasks without their data.
+   */
+  async #end(id: string, signal: AbortSignal): Promise<Outcome> {
+    const set = this.#setOf(id);
+    if (set === undefined) return 'done';
+    // The tasks must be able to restart on the source in the meantime.
+    if (set.locations.some(({ move }) => move && move.phase !== MovePhase.WAITING)) {
+      await this.#begin(set, '', signal);
+      return 'again';
+    }
+    await this.#reachSources(set, signal);
+    await this.#write(dropped(set, ''), signal);
+    return 'again';
+  }
+
+  /** Throws unless the nodes that have the data of a set respond. */
+  async #reachSources(set: VolumeSet, signal: AbortSignal): Promise<void> {
+    const { store, copier, clock } = this.#deps;
+    const expiry = new AbortController();
+    const timer = clock.after(RESPONSE_MS, () => expiry.abort(new Error('no response')));
+    try {
+      for (const { nodeId, volume } of placedLocations(set)) {
+        if (supports(store.get('node', nodeId)?.description?.features, 'volume-copies'))
+          await copier.inspect(nodeId, volume, AbortSignal.any([signal, expiry.signal]));
+      }
+    } finally {
+      timer.cancel();
     }
   }
 
@@ -133,6 +169,7 @@ export class Mover {
     const { set, move } = this.#required(attempt);
     const need = needOf(store, set) ?? 'drain';
     if (need === 'capacity' && this.#fitsAtHome(set)) {
+      await this.#reachSources(set, attempt.signal);
       await this.#change(attempt, (now) => ({ locations: dropped(now, '') }));
       return;
     }

@@ -11,7 +11,7 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../../model/loop/loop.ts';
-import { isLeaving } from '../../model/volumes/locations/home.ts';
+import { isLeaving } from '../../model/volumes/locations/placed.ts';
 import { locationActions, recordRunning } from '../../model/volumes/locations/records.ts';
 import { hasPlainVolumes, slotVolumes } from '../../model/volumes/locations/slot-volumes.ts';
 import {

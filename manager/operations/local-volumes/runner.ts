@@ -7,7 +7,7 @@ import { isCordoned } from '../../../shared/maintenance/plan.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import { disruptionOf, isJoining } from '../../model/nodes/node-state.ts';
-import { isLeaving } from '../../model/volumes/locations/home.ts';
+import { isLeaving } from '../../model/volumes/locations/placed.ts';
 import { nameOf, peersOf, setOfLocation } from '../../model/volumes/locations/volume-set.ts';
 import type { Change } from '../../store/types.ts';
 import { cleanUp, forgetIfRemoved } from './cleanup.ts';

@@ -7,8 +7,8 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { disruptionOf, isDown } from '../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
-import { leavesForReboot, placedLocations } from '../../model/volumes/locations/home.ts';
 import { needOf, sourceObstacle } from '../../model/volumes/locations/need.ts';
+import { leavesForReboot, placedLocations } from '../../model/volumes/locations/placed.ts';
 import { withoutMove } from '../../model/volumes/locations/records.ts';
 import {
   activeTasks,
@@ -25,7 +25,10 @@ export type Step =
   | Readonly<{ kind: 'begin'; problem: string }>
   /** Starts a move if the set does not fit on its node. */
   | Readonly<{ kind: 'consider' }>
+  /** Ends a move whose source was removed. */
   | Readonly<{ kind: 'drop' }>
+  /** Ends a move that has failed or is no longer needed, if its source is still reachable. */
+  | Readonly<{ kind: 'end' }>
   | Readonly<{ kind: 'wait'; problem: string }>
   | Readonly<{ kind: 'choose' | 'copy' | 'finish'; move: LocationMove }>;
 
@@ -52,7 +55,7 @@ export function nextStep(view: LocationView, set: VolumeSet): Step {
   if (placed.some(({ nodeId }) => view.get('node', nodeId) === undefined)) return { kind: 'drop' };
   // A move whose source is down stays, so that no task starts without the data in the meantime.
   const isUnreachable = placed.some(({ nodeId }) => isDown(view.get('node', nodeId)));
-  if (need === undefined && !isUnreachable) return { kind: 'drop' };
+  if (need === undefined && !isUnreachable) return { kind: 'end' };
   if (placed.some((one) => one.move?.id !== move.id || one.move.phase !== move.phase)) {
     return { kind: 'begin', problem: 'the services that share the volume have changed' };
   }

@@ -5,7 +5,11 @@ import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { foreignVolumeText } from '../../../shared/project/deploy/limits.ts';
-import { sourcesOf, undeclaredSharing, unreachableWriter } from '../../safety/writers.ts';
+import { reasonText } from '../../../shared/reasons/text.ts';
+import { foreignWrites } from '../../safety/foreign-writers.ts';
+import { orderWarnings } from '../../safety/write-warnings.ts';
+import { undeclaredSharing, unreachableWriter } from '../../safety/writers.ts';
+import { sourcesOf } from '../../safety/written-data.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Entry, type Refusal, refusalOf, transitionsOf } from './plan.ts';
 
@@ -64,15 +68,46 @@ export function previewRefusals(
   );
 }
 
-/** Warns about such mounts in a permanent stack. Compose projects share volumes by name, so they are allowed. */
+/** Refuses the changes that would write a volume of another stack only because both files give it the same name. */
+export function secondStackRefusals(
+  view: ReadView,
+  stack: string,
+  entries: readonly Entry[],
+  isAllowed: boolean,
+): Refusal[] {
+  const changed = entries.filter(({ action }) => action !== 'keep');
+  const refused = foreignWrites(view, {
+    stack,
+    before: entries.flatMap(({ live }) => live?.spec ?? []),
+    after: changed.flatMap(({ spec }) => spec ?? []),
+    isAllowed,
+    isOfDockerClient: false,
+  }).filter(({ permission }) => permission === undefined);
+  return changed.flatMap((entry) => {
+    const found = refused.find(({ service }) => service === entry.name);
+    return found
+      ? [refusalOf(entry, reasonText({ code: 'second-stack', volume: found.volume }))]
+      : [];
+  });
+}
+
+/** Warns about the mounts of another stack's volume that are not refused, such as read-only ones. */
 export function foreignVolumeWarnings(
   view: ReadView,
   stack: string,
   entries: readonly Entry[],
 ): string[] {
   return foreignMounts(view, stack, entries).map(
-    ({ entry, volume }) =>
-      `${entry.name}: volume ${volume} belongs to another stack, and two services that write to it can corrupt it: remove the volume's "name" to get a separate volume, or declare it "external: true"`,
+    ({ entry, volume }) => `${entry.name}: ${reasonText({ code: 'foreign-volume', volume })}`,
+  );
+}
+
+/** Warns about the changed services that ask for start-first and write data. */
+export function startFirstWarnings(view: ReadView, entries: readonly Entry[]): string[] {
+  return entries.flatMap(({ action, name, spec, live }) =>
+    action === 'keep' || spec === undefined
+      ? []
+      : orderWarnings(view, spec, live?.spec).map((reason) => `${name}: ${reasonText(reason)}`),
   );
 }
 

@@ -13,6 +13,8 @@ import {
   foreignVolumeWarnings,
   oldClientRefusals,
   previewRefusals,
+  secondStackRefusals,
+  startFirstWarnings,
   writerRefusals,
 } from './data-checks.ts';
 import { declaredSpec, isEquivalent, isUpdating, servicesOf, specOf } from './history.ts';
@@ -50,12 +52,13 @@ export async function planDeployment(
   const { needs, atomic } = deployment;
   const wanted = entriesOf(draft.store, deployment, facts);
   const dataErrors = dataRefusals(draft.store, wanted, deployment, facts);
-  const warnings = foreignVolumeWarnings(draft.store, facts.stack, wanted);
+  const foreign = foreignVolumeWarnings(draft.store, facts.stack, wanted);
   const planned = atomic ? withDeferredRemovals(wanted) : wanted;
   const { entries, refusals } = await rehearse(draft, actor, planned, false);
   checkRefusals(refusals);
   checkRefusals(dataErrors);
   const undoable = entries.map((entry) => withRunnableUndo(draft.store, actor, entry));
+  const warnings = [...foreign, ...startFirstWarnings(draft.store, entries)];
   return { kind: 'deploy', entries: undoable, needs, atomic, warnings };
 }
 
@@ -63,13 +66,16 @@ export async function planDeployment(
 export function dataRefusals(
   view: ReadView,
   entries: readonly Entry[],
-  { watched }: Deployment,
+  { watched, allowSharedVolumes }: Deployment,
   { stack, isTemporary }: StackFacts,
 ): Refusal[] {
+  const ofPreview = isTemporary ? previewRefusals(view, stack, entries) : [];
   return [
     ...writerRefusals(view, entries, watched),
     ...oldClientRefusals(entries),
-    ...(isTemporary ? previewRefusals(view, stack, entries) : []),
+    ...(ofPreview.length > 0
+      ? ofPreview
+      : secondStackRefusals(view, stack, entries, allowSharedVolumes)),
   ];
 }
 

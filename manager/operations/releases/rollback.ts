@@ -7,6 +7,7 @@ import { precondition } from '../../model/errors.ts';
 import { isRecreation, isRunning, kindOf, stateOf } from '../../model/services/releases.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Actor, callerOfAuthor, type Draft, draftOf } from './changes.ts';
+import { secondStackRefusals, startFirstWarnings } from './data-checks.ts';
 import { declaredSpec, isEquivalent, servicesOf, specOf, specsOf } from './history.ts';
 import { mergedSpec } from './merge.ts';
 import { observe } from './observe.ts';
@@ -36,7 +37,7 @@ type Return = Readonly<{
   undone?: readonly string[];
 }>;
 
-export type RollbackRequest = Pick<Rollback, 'to' | 'allowEmptyVolumes'> &
+export type RollbackRequest = Pick<Rollback, 'to' | 'allowEmptyVolumes' | 'allowSharedVolumes'> &
   Readonly<{ found: FoundSources }>;
 
 /**
@@ -49,7 +50,7 @@ export async function planRollback(
   rehearsal: Draft | undefined,
   actor: Actor,
   history: readonly Release[],
-  { to, allowEmptyVolumes, found }: RollbackRequest,
+  { to, allowEmptyVolumes, allowSharedVolumes, found }: RollbackRequest,
 ): Promise<Plan> {
   const { store } = files;
   const target = to === 0 ? await defaultTarget(files, actor, history) : numbered(history, to);
@@ -70,13 +71,15 @@ export async function planRollback(
     allowsEmpty: allowEmptyVolumes,
     isUndo: false,
   });
+  obstacles.push(...secondStackRefusals(store, target.stack, planned.entries, allowSharedVolumes));
+  const warnings = [...planned.warnings, ...startFirstWarnings(store, planned.entries)];
   const { number: rollbackTo, sourceId } = target;
-  const plan = { ...planned, kind: 'rollback', rollbackTo, sourceId } as const;
+  const plan = { ...planned, warnings, kind: 'rollback', rollbackTo, sourceId } as const;
   if (rehearsal === undefined) {
     const failures = obstacles.map(
       ({ entry, error }) => `${entry.name}: the rollback would be refused: ${error.message}`,
     );
-    return { ...plan, warnings: [...planned.warnings, ...failures] };
+    return { ...plan, warnings: [...warnings, ...failures] };
   }
   const { entries, refusals } = await rehearse(rehearsal, actor, planned.entries, true);
   checkRefusals(refusals);

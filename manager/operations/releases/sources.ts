@@ -19,7 +19,7 @@ import {
   type NodeGet,
 } from '../../../shared/volumes/node-report.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
-import { sourcesOf } from '../../safety/writers.ts';
+import { sourcesOf } from '../../safety/written-data.ts';
 import type { ReadView } from '../../store/types.ts';
 
 const TIMEOUT_MS = 10_000;

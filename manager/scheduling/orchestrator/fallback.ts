@@ -3,9 +3,9 @@
 import { adjustDeadline } from '../../../shared/clock-steps.ts';
 import { type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
-import { lossReason } from '../../model/volumes/locations/home.ts';
 import { setOfTask } from '../../model/volumes/locations/volume-set.ts';
 import { isReplicatedService } from '../../model/volumes/reboot.ts';
+import { lossReason } from '../../safety/home.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { isExclusive } from './partition.ts';

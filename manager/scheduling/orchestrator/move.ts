@@ -98,10 +98,12 @@ function beginHandover(
 ): boolean {
   const { cluster, nowMs } = context;
   const { task } = old;
-  const isStartedFirst =
-    startsFirst(currentPolicyOf(service).order, task, context) && canReplace(old);
+  const { order } = currentPolicyOf(service);
+  const isStartedFirst = startsFirst(service, order, task, context) && canReplace(old);
+  // A task that stops first only because of its data still keeps running until its replacement is prepared.
+  const isPreparedFirst = isStartedFirst || (order === 'start-first' && canReplace(old));
   const mustWait = awaitsReplacement(cluster.view, service, task, cause);
-  if (!isStartedFirst && !mustWait) return false;
+  if (!isPreparedFirst && !mustWait) return false;
   if (canOverlap(cluster, service, task, 'move')) {
     const desiredState = isStartedFirst ? TaskState.RUNNING : TaskState.READY;
     draft.create(slot, newReplacement(cluster, service, task, { slot, desiredState }));

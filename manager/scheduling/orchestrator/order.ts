@@ -11,6 +11,7 @@ import {
   servesRoutes,
 } from '../../model/routes/route-readiness.ts';
 import { currentPolicyOf } from '../../model/services/service-policy.ts';
+import { canStartFirst, canWriteBeside } from '../../safety/slot-writers.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { mayStillRun } from './partition.ts';
@@ -23,18 +24,43 @@ const OCCUPIED: readonly PlacementRule[] = ['resources', 'anti-affinity'];
 const RESCHEDULE_MS = 2_000;
 
 /** Reports whether the order lets a replacement start while `old` runs. The old task can have other mounts than the spec. */
-export function startsFirst(order: UpdateOrder, old: Task, context: ServiceContext): boolean {
-  if (order !== 'automatic') return order === 'start-first';
-  return toleratesOverlap(old) && !sharesNetwork(old, context);
+export function startsFirst(
+  { spec }: Service,
+  order: UpdateOrder,
+  old: Task,
+  context: ServiceContext,
+): boolean {
+  if (order === 'automatic') return toleratesOverlap(old) && !sharesNetwork(old, context);
+  return order === 'start-first' && canStartFirst(context.cluster.view, spec, old);
+}
+
+/** Returns the other tasks of a slot that have to exit before `next` starts, because both would write the same data. */
+export function rivalWriters(
+  service: Service,
+  slot: Slot,
+  next: Task,
+  context: ServiceContext,
+): Entry[] {
+  if (slot.entries.length === 1) return [];
+  const started = slot.entries.filter(
+    ({ task, removed }) =>
+      !removed &&
+      task.id !== next.id &&
+      task.desiredState >= TaskState.RUNNING &&
+      mayStillRun(task, context),
+  );
+  if (started.length === 0) return [];
+  const { order } = currentPolicyOf(service);
+  return started.filter(({ task }) => !canWriteBeside(context.cluster.view, order, next, task));
 }
 
 /** Reports whether the slot has a started task beside which a new one can be prepared, but must not start. */
 export function awaitsHandover(service: Service, slot: Slot, context: ServiceContext): boolean {
-  return slot.wanted.some(
-    ({ task }) =>
-      task.desiredState === TaskState.RUNNING &&
-      isOnNode(task) &&
-      !startsFirst(currentPolicyOf(service).order, task, context),
+  return slot.wanted.some(({ task }) =>
+    task.desiredState === TaskState.RUNNING
+      ? isOnNode(task) && !startsFirst(service, currentPolicyOf(service).order, task, context)
+      : // While an update is paused, a prepared task can have other mounts than the spec.
+        rivalWriters(service, slot, task, context).some((old) => isWanted(old.task.desiredState)),
   );
 }
 

@@ -4,25 +4,32 @@ import { isTerminal, isWanted } from '../../../shared/model/service/task-state.t
 import type { ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { fallbackOf } from './fallback.ts';
-import { awaitsHandover } from './order.ts';
+import { awaitsHandover, rivalWriters } from './order.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
 import { createdAtMs, startDueMs } from './tasks.ts';
 
 /** A replacement starts anyway if the old task is still running this long after its grace period. */
 const STOP_ALLOWANCE_MS = 15_000;
-/** Recheck interval while waiting for an exclusive task to stop. Its exit also triggers a reconciliation. */
+/** Recheck interval while waiting for an exclusive task or a writer to stop. Its exit also triggers a reconciliation. */
 const RECHECK_MS = 60_000;
 const MIN_STOP_LIMIT_MS = 60_000; // as in Swarm, wait this long for an old task, regardless of its grace period
 
 /**
  * Moves tasks from desired state READY to RUNNING once their restart delay has passed and the tasks that they replace
- * have stopped.
+ * have stopped. Every replica passes through here before it starts, so this also applies the gate for writing.
  */
 export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceContext): void {
   const { nowMs, cluster } = context;
   for (const entry of slot.wanted) {
     const { task, stored } = entry;
-    if (stored === undefined || task.desiredState >= TaskState.RUNNING) continue;
+    if (stored !== undefined && task.desiredState >= TaskState.RUNNING) continue;
+    if (draft.service && rivalWriters(draft.service, slot, task, context).length > 0) {
+      // The task waits until the node reports the exit of each rival or is marked as down, however long that takes.
+      entry.task = stored === undefined ? { ...task, desiredState: TaskState.READY } : task;
+      draft.wakeAt(nowMs + RECHECK_MS);
+      continue;
+    }
+    if (stored === undefined) continue;
     if (isTerminal(observed(entry)) || fallbackOf(slot)?.fallback === entry) continue;
     if (draft.service && awaitsHandover(draft.service, slot, context)) continue;
     const stopping = slot.entries.filter(

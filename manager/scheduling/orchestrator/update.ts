@@ -378,13 +378,15 @@ function updateSlot(
   const { wanted } = slot;
   const overlaps = wanted.every(
     ({ task }) =>
-      startsFirst(policy.order, task, context) && canOverlap(cluster, service, task, 'update'),
+      startsFirst(service, policy.order, task, context) &&
+      canOverlap(cluster, service, task, 'update'),
   );
   // A stopping task of an earlier update can still have a writable mount.
   const awaitsStop =
     policy.order === 'automatic' &&
     slot.entries.some(
-      ({ task }) => mayStillRun(task, context) && !startsFirst(policy.order, task, context),
+      ({ task }) =>
+        mayStillRun(task, context) && !startsFirst(service, policy.order, task, context),
     );
   if (overlaps && !awaitsStop && wanted.some(isRunning)) {
     draft.create(slot, newTask(cluster, service, { slot, desiredState: TaskState.RUNNING }));

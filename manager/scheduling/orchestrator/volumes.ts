@@ -16,9 +16,9 @@ import {
   sharingOf,
   writesTo,
 } from '../../model/volumes/claims.ts';
-import { type Tie, tieOf } from '../../model/volumes/locations/home.ts';
 import { setOfTask } from '../../model/volumes/locations/volume-set.ts';
 import { volumesOfSource } from '../../model/volumes/volumes.ts';
+import { type Tie, tieOf } from '../../safety/home.ts';
 import type { ClusterContext } from './context.ts';
 import type { Slot } from './draft.ts';
 

@@ -1,7 +1,7 @@
 import { Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { other } from '../../../shared/reasons/codes.ts';
 import { placementOf } from '../../model/services/placement-labels.ts';
-import { placedLocations } from '../../model/volumes/locations/home.ts';
+import { placedLocations } from '../../model/volumes/locations/placed.ts';
 import { avoidedNodes } from '../../model/volumes/locations/records.ts';
 import { type Member, nameOf, type VolumeSet } from '../../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../../store/types.ts';

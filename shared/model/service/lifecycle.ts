@@ -1,7 +1,13 @@
 // The service labels that make tasks behave like the containers of `docker compose up`. They are not part of the task
 // spec, so a change replaces no task.
 import type { ContainerSpecJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
-import { HTTP_PREFIX, LIFECYCLE_LABEL, MAY_FINISH_LABEL, STACK_LABEL } from '../../labels/names.ts';
+import {
+  HTTP_PREFIX,
+  LIFECYCLE_LABEL,
+  MAY_FINISH_LABEL,
+  STACK_LABEL,
+  STACK_MEANING_LABEL,
+} from '../../labels/names.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -14,6 +20,11 @@ export const LIFECYCLE_LABELS = {
 /** Reports whether a service with these labels has the Compose life cycle instead of Swarm's. */
 export function hasComposeLifecycle(labels: Labels = {}): boolean {
   return labels[LIFECYCLE_LABEL] === LIFECYCLE_LABELS[LIFECYCLE_LABEL];
+}
+
+/** Reports whether a deployment of Shoal has set a service's labels. `docker stack deploy` removes both of these. */
+export function isDeployedByShoal(labels: Labels): boolean {
+  return STACK_MEANING_LABEL in labels || hasComposeLifecycle(labels);
 }
 
 /** Reports whether a service has the label that stands for a Compose service that has no restart policy and is no server. */

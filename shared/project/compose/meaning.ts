@@ -32,11 +32,10 @@ export function meaningOfSpec(spec: ServiceSpecJson): Meaning {
   return hasComposeLifecycle(spec.Labels) ? 'compose' : 'compose-0.3';
 }
 
-/** Returns the spec with the label that records whether the given meaning is a Compose meaning. */
+/** Returns the spec with the label that marks it as deployed by Shoal, with a Compose meaning or with the Swarm meaning. */
 export function withMeaning(spec: ServiceSpecJson, meaning: Meaning): ServiceSpecJson {
-  const { [STACK_MEANING_LABEL]: _, ...others } = spec.Labels ?? {};
-  const Labels = meaning === 'swarm' ? others : { ...others, [STACK_MEANING_LABEL]: 'compose' };
-  return { ...spec, Labels };
+  const value = meaning === 'swarm' ? meaning : 'compose';
+  return { ...spec, Labels: { ...spec.Labels, [STACK_MEANING_LABEL]: value } };
 }
 
 /** Returns the meanings of the deployed services of a stack. A service that is not deployed has the Compose meaning. */

@@ -24,6 +24,7 @@ import { Entry, filled, invalidValue, isFilled, PlaceError } from './reader.ts';
 import type { StackContext } from './stack-context.ts';
 import { httpLabels } from './x-http.ts';
 import { labelsOfService } from './x-labels.ts';
+import { readSharedMounts } from './x-shared.ts';
 
 /** Converts one service of a Compose file to the body of `POST /services/create`. */
 export function readService(name: string, service: Entry, around: StackContext): ServiceSpecJson {
@@ -58,6 +59,7 @@ export function readService(name: string, service: Entry, around: StackContext):
       ...(meaning === 'compose' && stack !== '' && lifecycleLabels(service, canFinish)),
       ...(deploy.at('labels').isGiven && deploy.at('labels').words),
       ...own,
+      ...readSharedMounts(service, around.volumes),
       ...httpLabels(service, {
         secret: (key) => around.nameOf('secrets', key),
         service: (key) => (stack !== '' && around.hasService(key) ? `${stack}_${key}` : key),

@@ -24,6 +24,7 @@ import {
 } from './shape.ts';
 import { SINGLE_NODE_KEY } from './single-node.ts';
 import { CLUSTER_SPEC, CLUSTER_SPEC_KEY } from './x-cluster-spec.ts';
+import { SHARED_KEY } from './x-shared.ts';
 
 const RESOURCES = 'set deploy.resources';
 
@@ -340,6 +341,7 @@ const service = keys({
           nocopy: flag,
           subpath: text,
         }),
+        [SHARED_KEY]: flag,
       }),
     ),
   ),
@@ -399,6 +401,7 @@ export const COMPOSE: Shape = keys({
       labels: pairs,
       name: text,
       [CLUSTER_SPEC_KEY]: CLUSTER_SPEC,
+      [SHARED_KEY]: flag,
     }),
   ),
   secrets: map(keys({ ...content, driver: text, driver_opts: map(text) })),

@@ -22,6 +22,8 @@ export type StackContext = Readonly<{
   /** Reports whether the file defines a service with this key. */
   hasService: (key: string) => boolean;
   volume: (name: string) => MountJson['VolumeOptions'];
+  /** The top-level section `volumes`. */
+  volumes: Entry;
   /** Reports whether the file declares the volume with `x-cluster-spec` and a CSI driver. */
   isCsiVolume: (name: string) => boolean;
 }>;

@@ -238,6 +238,7 @@ function stackContext(
       return nameOf(declared.at(key), key, stack);
     },
     volume: (key) => (stack === '' ? undefined : volumeOptions(file.at('volumes').at(key), stack)),
+    volumes: file.at('volumes'),
     isCsiVolume: (key) => stack !== '' && clusterKindOf(file.at('volumes').at(key)) === 'csi',
   };
 }

@@ -3,7 +3,7 @@
 
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { sameValue } from '../../model/equal.ts';
-import { type MeaningOf, withMeaning } from '../compose/meaning.ts';
+import { type MeaningOf, meaningOfSpec, withMeaning } from '../compose/meaning.ts';
 import type { Stack } from '../compose/stack.ts';
 import { planOf, type Step } from '../plan/plan.ts';
 import type { Deployed } from './deployed.ts';
@@ -85,10 +85,15 @@ export function serviceSteps(
       notes.push(`${name} was removed, and is created again because you have edited it`);
       return fromFile(name);
     }
-    const change = (spec: ServiceSpecJson) =>
+    const edited = (spec: ServiceSpecJson) =>
       step.change(start ? withRestartsOf(spec, start) : spec);
+    if (sameValue(edited(current), current)) return [];
+    // A service that Docker's client or an early release has deployed lacks the label.
+    const change = (spec: ServiceSpecJson) => {
+      const result = edited(spec);
+      return withMeaning(result, meaningOfSpec(result));
+    };
     const next = change(current);
-    if (sameValue(next, current)) return [];
     specs.set(name, next);
     const replaces = step.replaces || !sameValue(next.TaskTemplate, current.TaskTemplate);
     return [{ ...step, replaces, change }];

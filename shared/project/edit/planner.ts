@@ -15,7 +15,7 @@ import { MAX_SOURCE_BYTES, sourceBytes } from '../deploy/limits.ts';
 import { type ClusterApi, type FoundImage, findImage, withFoundImage } from '../plan/apply.ts';
 import { type DifferenceLine, specDifference } from '../plan/io/difference.ts';
 import type { Step } from '../plan/plan.ts';
-import { planVolumes } from '../plan/plan-volumes.ts';
+import { foreignVolumeRefusals, planVolumes } from '../plan/plan-volumes.ts';
 import { recordsOf } from '../stack/bind-records.ts';
 import type { BindFiles, Project } from '../stack/client.ts';
 import { type ConvertedStack, StackConverter } from '../stack/converter.ts';
@@ -140,7 +140,11 @@ export class EditPlanner {
       [before, pinned],
       this.#meaningOf(source),
     );
-    if (services.errors.length > 0) return { errors: services.errors, missingFiles: [] };
+    const refusals = [
+      ...services.errors,
+      ...foreignVolumeRefusals(after, this.#deployed.volumes, this.#specs),
+    ];
+    if (refusals.length > 0) return { errors: refusals, missingFiles: [] };
     const volumes = planVolumes(after.volumes, this.#deployed.volumes);
     const names = after.services
       .map(({ Name }) => Name)

@@ -17,6 +17,7 @@ export type ReleaseRequest = Readonly<{
   note?: string | undefined;
   atomic?: boolean | undefined;
   allowDowntime?: boolean | undefined;
+  allowSharedVolumes?: boolean | undefined;
   /** If undefined, the managers use a default that leaves time for the `pre_start` steps. */
   timeoutMs?: number | undefined;
   /** 0 makes the stack permanent. If undefined, the stack keeps its expiry. */
@@ -49,7 +50,7 @@ export async function submitRelease(
 export async function checkRelease(
   api: ClusterApi,
   stack: string,
-  request: Pick<ReleaseRequest, 'steps' | 'services' | 'expiresInMs'>,
+  request: Pick<ReleaseRequest, 'steps' | 'services' | 'expiresInMs' | 'allowSharedVolumes'>,
 ): Promise<readonly string[]> {
   const body = await bodyOf(api, { ...request, needs: [] });
   if (!body.Changes.some(({ Spec }) => Spec?.TaskTemplate.ContainerSpec?.Mounts?.length)) return [];
@@ -87,6 +88,7 @@ async function bodyOf(
     TimeoutMs: options.timeoutMs,
     ExpiresInMs: options.expiresInMs,
     ...(options.allowDowntime && { AllowDowntime: true }),
+    ...(options.allowSharedVolumes && { AllowSharedVolumes: true }),
   };
 }
 

@@ -61,7 +61,8 @@ const PLAN = 'manager/operations/maintenance';
 const PROBLEMS = 'manager/problems';
 const MOVER = 'manager/operations/local-volumes/mover.ts';
 const CLEANUP = 'manager/operations/local-volumes/cleanup.ts';
-const HOME = 'manager/model/volumes/locations/home.ts';
+const HOME = 'manager/safety/home.ts';
+const GATE = 'manager/safety/write-gate.ts';
 const POOL = 'manager/operations/host-pool/runner.ts';
 const RELEASE = 'manager/operations/releases';
 const FOLLOWER = 'agent/cluster/maintenance/follower.ts';
@@ -138,6 +139,14 @@ const ROWS: readonly Row[] = [
   ['prefer gives up on a rebooted node', HOME, '|| isCordoned(node);', ';', LOST, story('a node with a volume of the policy prefer does not return from its reboot')],
   ['a task restarts on a drained node that is rebooting', HOME, '&& !isCordoned(node)', '', /assigned to a node that is being rebooted/, story('a drained node reboots while no other node has space for its volume')],
   ['a rebooting node keeps an unused claim', 'manager/scheduling/volumes/transitions.ts', '!isCordoned(node) &&', '', /keeps a volume/, story('a node with a CSI volume reboots')],
+  // The gate for writing
+  ['every volume counts as shared', GATE, '&& it.isMarkedShared', '', TWO_WRITERS, story('a database on a volume asks for start-first')],
+  ['every service counts as routed', GATE, '&& it.hasRoute', '', TWO_WRITERS, story('a database on a bind asks for start-first')],
+  ["a stack behaves like a service of Docker's client", GATE, 'it.allowsTwoWriters && it.isOfDockerClient', 'it.allowsTwoWriters', TWO_WRITERS, story('a database on a volume asks for start-first')],
+  ["a route lets two tasks write an image's volume", 'manager/safety/slot-writers.ts', "volumeKindOf(one.mount) !== 'image'", 'true', TWO_WRITERS, story('a service with a route and the volume of its image asks for start-first')],
+  ['a second stack needs no flag', GATE, '(it) => it.isAllowed', '() => true', TWO_WRITERS, story('a second stack names the same volume')],
+  ['a failed move ends before its source has responded', MOVER, 'await this.#reachSources(set, signal);', '', LOST, story('the source of a requested move is lost')],
+  ['a cancelled move ends before its source has responded', 'manager/api/control/volumes/volume-locations.ts', 'move: LocationMove.fromPartial({ id, isInUse: one.move?.isInUse === true }),', '', LOST, story('a move is cancelled after its source was lost')],
   // One writer, and deferred work
   ['a service does not wait for the former writer', `${RELEASE}/step.ts`, 'handovers.formerWriter(name) === undefined', 'true', TWO_WRITERS, story('a service is renamed atomically, and the renaming is rolled back')],
   ['a writer counts as gone once it is asked to stop', 'manager/safety/writers.ts', "return task.nodeId !== '' && !hasExited;", 'return false;', TWO_WRITERS, story('a service is renamed atomically, and the renaming is rolled back')],
@@ -165,7 +174,7 @@ const ROWS: readonly Row[] = [
   ['the source of a move is not marked', CLEANUP, "kind === 'retire' ||", '', /is not marked/, KILLS],
   ['an abandoned copy is not marked', CLEANUP, '|| facts.copyId === copyId', '', /is not marked/, KILLS, 119],
   ['a placement group is ignored', 'manager/model/volumes/locations/volume-set.ts', 'if (group === undefined)', 'if (1)', /group is split|has lost writes/, KILLS],
-  ['follow does not wait for its node', HOME, "!failsOver(view, set, location) ||", '', LOST, MOVES],
+  ['follow does not wait for its node', HOME, 'policy: set.policy', "policy: 'prefer'", LOST, MOVES],
   ['all moves have one copy id', MOVER, 'newId(this.#deps.random)', "'same'", /to settle|has lost writes/, MOVES],
   // The steps of a plan
   ['the leader is upgraded first', `${PLAN}/step.ts`, 'id !== leaderId', 'id === leaderId', /precedes a follower/, plan('upgrade')],

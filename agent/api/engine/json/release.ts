@@ -83,6 +83,7 @@ export const deploymentBody = exact<
     watched: string[];
     needs: ReleaseNeed[];
     atomic: boolean;
+    allowSharedVolumes: boolean;
     expiresInMs: number | undefined;
     source: SourceBody | undefined;
   }
@@ -91,6 +92,7 @@ export const deploymentBody = exact<
   watched: ['Watch', texts],
   needs: ['Needs', list(need)],
   atomic: ['Atomic', flag],
+  allowSharedVolumes: ['AllowSharedVolumes', flag],
   source: ['Source', maybe(sourceBody)],
   expiresInMs: ['ExpiresInMs', maybe(uint64)],
   allowDowntime: ['AllowDowntime', flag],
@@ -100,11 +102,17 @@ export const deploymentBody = exact<
 
 /** The body of `POST /stacks/{name}/rollback`. */
 export const rollbackBody = exact<
-  CommonBody & { to: number; dryRun: boolean; allowEmptyVolumes: boolean }
+  CommonBody & {
+    to: number;
+    dryRun: boolean;
+    allowEmptyVolumes: boolean;
+    allowSharedVolumes: boolean;
+  }
 >({
   to: ['To', uint64],
   dryRun: ['DryRun', flag],
   allowEmptyVolumes: ['AllowEmptyVolumes', flag],
+  allowSharedVolumes: ['AllowSharedVolumes', flag],
   allowDowntime: ['AllowDowntime', flag],
   note: ['Note', text],
   timeoutMs: ['TimeoutMs', maybe(uint64)],

@@ -219,7 +219,10 @@ async function update(deps: Deps, call: Call): Promise<Reply> {
   const updated = await control.update(request);
   const after = updated.kind?.$case === 'service' ? updated.kind.value : undefined;
   if (after === undefined) return json({ Warnings: null });
-  if (request.rollback) return json({ Warnings: orNull(rollbackWarnings(before, after)) });
+  if (request.rollback) {
+    const all = [...rollbackWarnings(before, after), ...(after.warnings?.texts ?? [])];
+    return json({ Warnings: orNull(all) });
+  }
   const ofCluster = await clusterWarnings(deps, call, given, before.spec);
   return json({ Warnings: warningsOf(given, before, after, [...warnings, ...ofCluster]) });
 }
@@ -247,6 +250,7 @@ function warningsOf(
 ): string[] | null {
   const all = [
     ...others,
+    ...(after.warnings?.texts ?? []),
     ...(autoscaleWarnings(spec, before, after) ?? []),
     ...ignoredSettingWarnings(spec),
     ...labelWarnings(spec.labels, spec.task?.container?.labels),

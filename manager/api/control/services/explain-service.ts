@@ -20,7 +20,7 @@ import { portProblemOf } from '../../../model/routes/route-readiness.ts';
 import { explainCanary } from '../../../model/services/canary.ts';
 import { rebalancePolicyOf } from '../../../model/services/rebalance-labels.ts';
 import { claimId, claimObstacle } from '../../../model/volumes/claims.ts';
-import { moveText } from '../../../model/volumes/locations/home.ts';
+import { moveText } from '../../../model/volumes/locations/placed.ts';
 import { setOfTask } from '../../../model/volumes/locations/volume-set.ts';
 import { stateOf } from '../../../scheduling/orchestrator/draft.ts';
 import { nextTask } from '../../../scheduling/orchestrator/next-task.ts';

@@ -10,11 +10,12 @@ import { replicasOf } from '../../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { precondition } from '../../../model/errors.ts';
 import { replicaTasks } from '../../../model/services/replica-tasks.ts';
+import { canStartFirst } from '../../../safety/slot-writers.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 /**
  * Rejects a start-first update that could never progress because no node can run an additional task. Tasks that are not
- * running are replaced in place, so a service without running tasks can always be updated.
+ * running, or that stop first because of their data, are replaced in place.
  */
 export function checkUpdateCapacity(
   view: ReadView,
@@ -25,7 +26,7 @@ export function checkUpdateCapacity(
   const config = isRollback ? spec.rollback : spec.update;
   if (config?.order !== 'start-first') return;
   const limit = limitOf(spec);
-  if (limit === undefined || !hasRunningTask(view, stored.id)) return;
+  if (limit === undefined || !overlapsRunningTask(view, stored.id, spec)) return;
   const advice = `use the ${isRollback ? 'rollback' : 'update'} order stop-first`;
   if (spec.mode?.$case === 'global') {
     if (!limit.isPort) return; // Global services have no per-node replica limit.
@@ -54,9 +55,12 @@ function limitOf(spec: ServiceSpec): Limit | undefined {
   return perNode > 0 ? { perNode, why: 'replicas-max-per-node', isPort: false } : undefined;
 }
 
-function hasRunningTask(view: ReadView, serviceId: string): boolean {
+function overlapsRunningTask(view: ReadView, serviceId: string, spec: ServiceSpec): boolean {
   return replicaTasks(view, serviceId).some(
-    ({ status, desiredState }) => status?.state === TaskState.RUNNING && isWanted(desiredState),
+    (task) =>
+      task.status?.state === TaskState.RUNNING &&
+      isWanted(task.desiredState) &&
+      canStartFirst(view, spec, task),
   );
 }
 

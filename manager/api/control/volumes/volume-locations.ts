@@ -19,8 +19,8 @@ import { find } from '../../../model/find.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
 import { checkFeature } from '../../../model/version-gates.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
-import { lossReason, placedLocations } from '../../../model/volumes/locations/home.ts';
 import { needOf, sourceObstacle } from '../../../model/volumes/locations/need.ts';
+import { placedLocations } from '../../../model/volumes/locations/placed.ts';
 import {
   locationActions,
   relocated,
@@ -34,6 +34,7 @@ import {
   type VolumeSet,
 } from '../../../model/volumes/locations/volume-set.ts';
 import { grantStop } from '../../../safety/grant.ts';
+import { lossReason } from '../../../safety/home.ts';
 import { removeAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { contendedWrite } from '../contended-write.ts';
@@ -101,8 +102,16 @@ function changesOf(view: ReadView, request: ChangeVolumeLocationRequest, id: str
       const to = find(view, 'node', request.node);
       return { locations: requested(view, set, to, id, request.allowDowntime === true) };
     }
-    case 'cancel':
-      return { locations: set.locations.filter(({ move }) => move?.isRequested).map(withoutMove) };
+    case 'cancel': {
+      // The leader removes the remaining move once the source has responded, because the source may be lost.
+      const locations = set.locations
+        .filter(({ move }) => move?.isRequested)
+        .map((one) => ({
+          ...withoutMove(one),
+          move: LocationMove.fromPartial({ id, isInUse: one.move?.isInUse === true }),
+        }));
+      return { locations };
+    }
     default:
       throw invalid(`unknown action ${JSON.stringify(action)}`);
   }

@@ -1,7 +1,7 @@
 import { TaskState, type VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { supports, unsupportedMessage } from '../../../../shared/version-gates/support.ts';
 import { isDown } from '../../nodes/node-state.ts';
-import { isLeaving, leavesForReboot, placedLocations } from './home.ts';
+import { isLeaving, leavesForReboot, placedLocations } from './placed.ts';
 import { activeTasks, isPinned, type LocationView, type VolumeSet } from './volume-set.ts';
 
 /** Why a set has to leave its node. `capacity` means only that one of its tasks cannot be scheduled. */

@@ -9,7 +9,7 @@ import { unwrittenOn } from '../../../../shared/model/volume/unwritten.ts';
 import { createAction, requireAction, updateAction } from '../../../store/tables.ts';
 import { isDown } from '../../nodes/node-state.ts';
 import { hostnameOf } from '../claims.ts';
-import { placedLocations } from './home.ts';
+import { placedLocations } from './placed.ts';
 import { slotVolumes } from './slot-volumes.ts';
 import { type LocationView, nameOf, newLocation, type VolumeSet } from './volume-set.ts';
 

@@ -781,7 +781,15 @@ export interface Service {
     | string
     | undefined;
   /** Set from the start of a disaster recovery until the service can run. */
-  hold?: RecoveryHold | undefined;
+  hold?:
+    | RecoveryHold
+    | undefined;
+  /** Set only in the response to a creation or an update, and never stored. */
+  warnings?: SpecWarnings | undefined;
+}
+
+export interface SpecWarnings {
+  texts: string[];
 }
 
 export interface RebalancedTasks {
@@ -7811,6 +7819,7 @@ function createBaseService(): Service {
     downtimeSpecVersion: undefined,
     moveProblem: undefined,
     hold: undefined,
+    warnings: undefined,
   };
 }
 
@@ -7872,6 +7881,9 @@ export const Service: MessageFns<Service> = {
     }
     if (message.hold !== undefined) {
       RecoveryHold.encode(message.hold, writer.uint32(402).fork()).join();
+    }
+    if (message.warnings !== undefined) {
+      SpecWarnings.encode(message.warnings, writer.uint32(482).fork()).join();
     }
     return writer;
   },
@@ -8041,6 +8053,14 @@ export const Service: MessageFns<Service> = {
             message.hold = RecoveryHold.decode(reader, reader.uint32());
             continue;
           }
+          case 60: {
+            if (tag !== 482) {
+              break;
+            }
+
+            message.warnings = SpecWarnings.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8095,6 +8115,64 @@ export const Service: MessageFns<Service> = {
     message.hold = (object.hold !== undefined && object.hold !== null)
       ? RecoveryHold.fromPartial(object.hold)
       : undefined;
+    message.warnings = (object.warnings !== undefined && object.warnings !== null)
+      ? SpecWarnings.fromPartial(object.warnings)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseSpecWarnings(): SpecWarnings {
+  return { texts: [] };
+}
+
+export const SpecWarnings: MessageFns<SpecWarnings> = {
+  encode(message: SpecWarnings, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.texts) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SpecWarnings {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSpecWarnings();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.texts.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SpecWarnings>): SpecWarnings {
+    return SpecWarnings.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SpecWarnings>): SpecWarnings {
+    const message = createBaseSpecWarnings();
+    message.texts = object.texts?.map((e) => e) || [];
     return message;
   },
 };

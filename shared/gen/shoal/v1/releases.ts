@@ -51,7 +51,11 @@ export interface Deployment {
   needs: ReleaseNeed[];
   atomic: boolean;
   /** The time until the stack is removed. 0 makes the stack permanent. If absent, the stack keeps its expiry. */
-  expiresInMs?: number | undefined;
+  expiresInMs?:
+    | number
+    | undefined;
+  /** If true, a service can start to write a volume that another stack writes, although the volume is not external. */
+  allowSharedVolumes: boolean;
 }
 
 export interface ServiceChange {
@@ -69,6 +73,8 @@ export interface Rollback {
   dryRun: boolean;
   /** If true, a service can return to a volume or a bind source that no longer exists. */
   allowEmptyVolumes: boolean;
+  /** As in `Deployment`. */
+  allowSharedVolumes: boolean;
 }
 
 export interface CreateReleaseResponse {
@@ -550,7 +556,7 @@ export const StackSource_EnvFilesEntry: MessageFns<StackSource_EnvFilesEntry> = 
 };
 
 function createBaseDeployment(): Deployment {
-  return { changes: [], watched: [], needs: [], atomic: false, expiresInMs: undefined };
+  return { changes: [], watched: [], needs: [], atomic: false, expiresInMs: undefined, allowSharedVolumes: false };
 }
 
 export const Deployment: MessageFns<Deployment> = {
@@ -569,6 +575,9 @@ export const Deployment: MessageFns<Deployment> = {
     }
     if (message.expiresInMs !== undefined) {
       writer.uint32(40).int64(message.expiresInMs);
+    }
+    if (message.allowSharedVolumes !== false) {
+      writer.uint32(48).bool(message.allowSharedVolumes);
     }
     return writer;
   },
@@ -626,6 +635,14 @@ export const Deployment: MessageFns<Deployment> = {
             message.expiresInMs = longToNumber(reader.int64());
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.allowSharedVolumes = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -648,6 +665,7 @@ export const Deployment: MessageFns<Deployment> = {
     message.needs = object.needs?.map((e) => ReleaseNeed.fromPartial(e)) || [];
     message.atomic = object.atomic ?? false;
     message.expiresInMs = object.expiresInMs ?? undefined;
+    message.allowSharedVolumes = object.allowSharedVolumes ?? false;
     return message;
   },
 };
@@ -734,7 +752,7 @@ export const ServiceChange: MessageFns<ServiceChange> = {
 };
 
 function createBaseRollback(): Rollback {
-  return { to: 0, dryRun: false, allowEmptyVolumes: false };
+  return { to: 0, dryRun: false, allowEmptyVolumes: false, allowSharedVolumes: false };
 }
 
 export const Rollback: MessageFns<Rollback> = {
@@ -747,6 +765,9 @@ export const Rollback: MessageFns<Rollback> = {
     }
     if (message.allowEmptyVolumes !== false) {
       writer.uint32(24).bool(message.allowEmptyVolumes);
+    }
+    if (message.allowSharedVolumes !== false) {
+      writer.uint32(32).bool(message.allowSharedVolumes);
     }
     return writer;
   },
@@ -788,6 +809,14 @@ export const Rollback: MessageFns<Rollback> = {
             message.allowEmptyVolumes = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.allowSharedVolumes = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -808,6 +837,7 @@ export const Rollback: MessageFns<Rollback> = {
     message.to = object.to ?? 0;
     message.dryRun = object.dryRun ?? false;
     message.allowEmptyVolumes = object.allowEmptyVolumes ?? false;
+    message.allowSharedVolumes = object.allowSharedVolumes ?? false;
     return message;
   },
 };

@@ -207,20 +207,6 @@ test("a temporary stack mounts another stack's volume only if it is external", a
   );
 });
 
-test("a permanent stack gets a warning if it mounts another stack's volume as its own", async (t) => {
-  const { world } = t.context;
-  const other = { ...spec('db', 'slow'), name: 'prod_db', labels: { [STACK_LABEL]: 'prod' } };
-  const idle = {
-    ...other,
-    task: writer('db', 'live').task,
-    mode: { $case: 'replicated', value: { replicas: 0 } },
-  };
-  await world.client.create('service', idle);
-  const release = await world.deploy([writer('db', 'live')]);
-  t.is(release?.state, 'deployed');
-  t.regex(release?.warnings.join() ?? '', /shop_db: volume live belongs to another stack/);
-});
-
 for (const source of ['old', '/srv/old']) {
   test(`a rollback starts no service on the missing ${source} unless it is asked to`, async (t) => {
     const { world } = t.context;

@@ -12,24 +12,27 @@ import { isRebooting, isUp, updatesOf } from './facts.ts';
 
 /**
  * Checks that two services never write to one volume or bind, unless a placement group shares it on purpose, and that no
- * task starts while the stopped task of its slot still writes.
+ * task starts while the stopped task of its slot still writes. A task that keeps running counts too, unless the manual
+ * lets the two overlap.
  */
 export function oneWriterRule(world: World): Observer {
   return {
     starting(host, task) {
-      const isReplaced = ({ id, slot, preStart }: Task) =>
-        slot === task.slot &&
-        !preStart &&
+      const isStopping = ({ id }: Task) =>
         (world.store.get('task', id)?.desiredState ?? TaskState.REMOVE) > TaskState.RUNNING;
-      const isRival = (other: Task) =>
+      const isReplaced = (other: Task, source: string) =>
+        other.slot === task.slot &&
+        !other.preStart &&
+        (isStopping(other) || !mayOverlap(task, other, source));
+      const isRival = (other: Task, source: string) =>
         other.serviceId === task.serviceId
-          ? isReplaced(other)
+          ? isReplaced(other, source)
           : !('shoal.place-group' in task.serviceLabels);
       for (const type of ['volume', 'bind']) {
         for (const source of sourcesOf(task, type)) {
           if (world.ledger.untracked.has(source)) continue;
           const other = host.tasks.running.find(
-            (one) => isRival(one) && sourcesOf(one, type).includes(source),
+            (one) => isRival(one, source) && sourcesOf(one, type).includes(source),
           );
           if (other)
             world.fail(
@@ -42,12 +45,32 @@ export function oneWriterRule(world: World): Observer {
   };
 }
 
+/** Reports whether a task can write to a source while the running task of its slot does. */
+function mayOverlap(task: Task, old: Task, source: string): boolean {
+  const { preStart, serviceLabels: labels, slot, spec } = task;
+  const mount = spec?.container?.mounts.find(
+    (one) => one.source.replace('{{.Task.Slot}}', String(slot)) === source,
+  );
+  if (preStart) return true;
+  if (mount?.volume?.labels['stack.image-volume'] !== undefined) return false;
+  const isOfDocker = [task, old].every(
+    ({ serviceLabels }) =>
+      !('stack.meaning' in serviceLabels || 'shoal.lifecycle' in serviceLabels),
+  );
+  const isMarked = labels['stack.shared-mounts']?.split(',').includes(mount?.target ?? '') === true;
+  return isOfDocker || isMarked || 'shoal.http.host' in labels;
+}
+
 /**
  * Decides when the ledger lets a volume continue without its acknowledged writes. That takes the operator's choice of a
  * copy, or the documented failover of the policy `prefer`, which the record lists for its alert.
  */
 export function dataRule(world: World): Observer {
   const failovers = new WeakMap<Write, Set<string>>();
+  /** The sources of the moves that ended while their source was unreachable, by record, until the source returns. */
+  const interrupted = new Map<string, string>();
+  const isConnected = (nodeId: string) =>
+    world.hosts.some(({ id, isConnected }) => id === nodeId && isConnected);
   return {
     proposed(write) {
       if (write.author !== 'scheduler') return;
@@ -55,11 +78,19 @@ export function dataRule(world: World): Observer {
       const allowed = updatesOf(store, write, 'location').filter(
         ([next, stored]) =>
           next.left.some(({ nodeId }) => nodeId === stored.nodeId) &&
+          !(interrupted.has(stored.id) && store.get('node', stored.nodeId)) &&
           mayFailOver(world, stored, store.get('node', stored.nodeId)),
       );
       if (allowed.length > 0) failovers.set(write, new Set(allowed.map(([{ id }]) => id)));
     },
     committed({ changes }, write) {
+      for (const { table, object, previous } of changes) {
+        if (table !== 'location' || previous === undefined) continue;
+        if (object.copyId !== previous.copyId) interrupted.delete(object.id);
+        else if (previous.move?.toNodeId && object.move?.id !== previous.move.id)
+          interrupted.set(object.id, object.nodeId);
+      }
+      for (const [id, nodeId] of interrupted) if (isConnected(nodeId)) interrupted.delete(id);
       for (const { table, object, previous } of changes) {
         if (table !== 'location' || previous === undefined || object.copyId === previous.copyId)
           continue;

@@ -3,11 +3,13 @@ import { HANDOVER_STORIES } from './handovers.ts';
 import { MEMBER_STORIES } from './members.ts';
 import { PROBLEM_STORIES } from './problems.ts';
 import { STOP_STORIES } from './stops.ts';
+import { WRITER_STORIES } from './writers.ts';
 
 export const STORIES = {
   ...MEMBER_STORIES,
   ...STOP_STORIES,
   ...BLOCKER_STORIES,
   ...HANDOVER_STORIES,
+  ...WRITER_STORIES,
   ...PROBLEM_STORIES,
 };

@@ -1,24 +1,27 @@
+// Decides where the tasks of a volume set can start. Only the gate for writing lets them start without their recorded data.
 import {
-  CopyStart,
   MovePhase,
-  type Node,
   NodeAvailability,
   type Service,
   type Task,
-  TaskState,
   type VolumeLocation,
-} from '../../../../shared/gen/shoal/v1/objects.ts';
-import { PLACE_GROUP_LABEL } from '../../../../shared/labels/names.ts';
-import { isCordoned, phaseOf } from '../../../../shared/maintenance/plan.ts';
-import { hasComposeLifecycle } from '../../../../shared/model/service/lifecycle.ts';
-import { usesOfVolume } from '../../../../shared/model/volume/service-volumes.ts';
-import { mountsDerivedVolume, unwrittenOn } from '../../../../shared/model/volume/unwritten.ts';
-import type { Reason } from '../../../../shared/reasons/codes.ts';
-import { moveReason, stopReasonOf } from '../../../../shared/reasons/read.ts';
-import { reasonText } from '../../../../shared/reasons/text.ts';
-import { isDown } from '../../nodes/node-state.ts';
-import { hostnameOf } from '../claims.ts';
-import { restartsInPlace } from '../reboot.ts';
+} from '../../shared/gen/shoal/v1/objects.ts';
+import { PLACE_GROUP_LABEL } from '../../shared/labels/names.ts';
+import { isCordoned } from '../../shared/maintenance/plan.ts';
+import { hasComposeLifecycle } from '../../shared/model/service/lifecycle.ts';
+import { usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
+import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
+import type { Reason } from '../../shared/reasons/codes.ts';
+import { reasonText } from '../../shared/reasons/text.ts';
+import { isDown } from '../model/nodes/node-state.ts';
+import { hostnameOf } from '../model/volumes/claims.ts';
+import {
+  isLeaving,
+  leavesForReboot,
+  moveProgress,
+  moveText,
+  placedLocations,
+} from '../model/volumes/locations/placed.ts';
 import {
   activeTasks,
   isPinned,
@@ -26,7 +29,8 @@ import {
   policyOf,
   setOfTask,
   type VolumeSet,
-} from './volume-set.ts';
+} from '../model/volumes/locations/volume-set.ts';
+import { permissionFor } from './write-gate.ts';
 
 /** Where the tasks of a set can start. */
 export type Home =
@@ -98,45 +102,11 @@ export function tieOf(view: LocationView, service: Service, task: Task): Tie | u
   return moves && !isPinned(view, set, node.id) ? { kind: 'stay' } : undefined;
 }
 
-/** Reports whether a node is drained, and its volumes are to move to other nodes. */
-export function isLeaving(node: Node | undefined): boolean {
-  return node?.spec?.availability === NodeAvailability.DRAIN && !node.spec.keepVolumes;
-}
-
-/**
- * Reports whether a set moves off a node that is being emptied for a reboot, as a task without data does. Its unwritten
- * volumes are copied, because the task can still write to them, for example when it stops.
- */
-export function leavesForReboot(set: VolumeSet, node: Node | undefined): boolean {
-  if (node === undefined || phaseOf(node.maintenance) !== 'moving') return false;
-  const [member, other] = set.members;
-  if (member === undefined || other !== undefined) return false;
-  if (!mountsDerivedVolume(member.service.spec?.task)) return false;
-  if (set.locations.some(({ move }) => move?.phase === MovePhase.STOPPING)) return true;
-  const pinnedIds = node.maintenance?.pinnedServiceIds ?? [];
-  return activeTasks(set).some((task) => !restartsInPlace(member.service, task, node, pinnedIds));
-}
-
-/** Reports whether a task was stopped for the final pass of a move. */
-export function wasStoppedForMove(task: Task): boolean {
-  return stopReasonOf(task)?.code === 'volume-moving';
-}
-
-/** Returns the records of a set that bind it to a node. */
-export function placedLocations(set: VolumeSet): VolumeLocation[] {
-  return set.locations.filter((location) => location.nodeId !== '' && !isVoid(set, location));
-}
-
 /** Returns why a set waits for a node that is down or was removed, and the operator's choices. */
 export function lossReason(view: LocationView, set: VolumeSet): string | undefined {
-  const awaited = placedLocations(set).find((location) => {
-    const { nodeId, move, isArriving } = location;
-    const node = view.get('node', nodeId);
-    if (!isDown(node)) return false;
-    const isExpected =
-      move !== undefined || isArriving || node?.spec?.keepVolumes === true || isCordoned(node);
-    return !failsOver(view, set, location) || (node !== undefined && isExpected);
-  });
+  const awaited = placedLocations(set).find(
+    (location) => isDown(view.get('node', location.nodeId)) && !failsOver(view, set, location),
+  );
   if (awaited === undefined) return undefined;
   const { volume, nodeId, nodeName } = awaited;
   const [state, wait] = view.get('node', nodeId)
@@ -145,16 +115,25 @@ export function lossReason(view: LocationView, set: VolumeSet): string | undefin
   return `volume ${volume} is on ${nodeName}, which ${state}: ${wait}restore a backup on another node with "shoal backup restore volume", or start without the data with "shoal volume use ${volume} --empty"`;
 }
 
-/**
- * Reports whether tasks continue without a volume when its node is lost. A deployment sets the policy `follow` for the
- * volumes and binds in the file, so that policy covers neither an unwritten bind nor the image's volumes beside them.
- */
+/** Reports whether tasks continue without a volume whose node is lost. */
 function failsOver(view: LocationView, set: VolumeSet, location: VolumeLocation): boolean {
-  const { volume, nodeId, copyId } = location;
-  if (set.policy !== 'follow') return set.policy === 'prefer';
-  const isUnwritten = unwrittenOn(view.get('node', nodeId), volume, copyId) !== undefined;
-  if (isUnwritten && set.members.every(({ service }) => hasComposeLifecycle(service.spec?.labels)))
-    return true;
+  const { volume, nodeId, copyId, move, isArriving } = location;
+  const node = view.get('node', nodeId);
+  const isExpected =
+    move !== undefined || isArriving || node?.spec?.keepVolumes === true || isCordoned(node);
+  const permission = permissionFor('lostData', {
+    policy: set.policy,
+    isExpectedBack: node !== undefined && isExpected,
+    isUnwritten:
+      unwrittenOn(node, volume, copyId) !== undefined &&
+      set.members.every(({ service }) => hasComposeLifecycle(service.spec?.labels)),
+    isIncidental: isIncidental(set, volume),
+  });
+  return permission !== undefined;
+}
+
+/** Reports whether a volume belongs to an image, and the user has not chosen the policy `follow` for it. */
+function isIncidental(set: VolumeSet, volume: string): boolean {
   const users = set.members.filter(({ volumes }) => volumes.includes(volume));
   return (
     users.length > 0 &&
@@ -166,18 +145,6 @@ function failsOver(view: LocationView, set: VolumeSet, location: VolumeLocation)
       return kindOf(volume) === 'image' && !isChosenByUser;
     })
   );
-}
-
-/** Describes the state of a record's move. */
-export function moveText(view: LocationView, location: VolumeLocation): string {
-  return reasonText(moveProgress(view, location));
-}
-
-function moveProgress(view: LocationView, { volume, move }: VolumeLocation): Reason {
-  const cause = moveReason(move);
-  if (cause !== undefined) return { code: 'move-blocked', volume, cause };
-  const to = move?.toNodeId ? hostnameOf(view, move.toNodeId) : undefined;
-  return { code: 'move-running', volume, to };
 }
 
 /** Returns why no task can start while a volume is copied, by the leader or by the client of an earlier release. */
@@ -212,13 +179,4 @@ function homeOfGroup(view: LocationView, set: VolumeSet): Home {
   if (other === undefined || set.members.length === 1) return { kind: 'anywhere' };
   const reason = `its group runs on ${hostnameOf(view, other.nodeId)}`;
   return { kind: 'node', nodeId: other.nodeId, reason, ignoresDrain: false };
-}
-
-/** Reports whether the node rejected every task that was to create the volume, so that the volume has no data there. */
-function isVoid({ members }: VolumeSet, { start, copyId, move }: VolumeLocation): boolean {
-  if ((start !== CopyStart.REUSE && start !== CopyStart.EMPTY) || move !== undefined) return false;
-  const tried = members
-    .flatMap(({ tasks }) => tasks)
-    .filter(({ localVolumes }) => localVolumes?.uses.some((use) => use.copyId === copyId));
-  return tried.length > 0 && tried.every(({ status }) => status?.state === TaskState.REJECTED);
 }

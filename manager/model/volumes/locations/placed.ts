@@ -1,0 +1,68 @@
+// The records that bind a volume set to a node, and the state of their moves.
+import {
+  CopyStart,
+  MovePhase,
+  type Node,
+  NodeAvailability,
+  type Task,
+  TaskState,
+  type VolumeLocation,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { phaseOf } from '../../../../shared/maintenance/plan.ts';
+import { mountsDerivedVolume } from '../../../../shared/model/volume/unwritten.ts';
+import type { Reason } from '../../../../shared/reasons/codes.ts';
+import { moveReason, stopReasonOf } from '../../../../shared/reasons/read.ts';
+import { reasonText } from '../../../../shared/reasons/text.ts';
+import { hostnameOf } from '../claims.ts';
+import { restartsInPlace } from '../reboot.ts';
+import { activeTasks, type LocationView, type VolumeSet } from './volume-set.ts';
+
+/** Reports whether a node is drained, and its volumes are to move to other nodes. */
+export function isLeaving(node: Node | undefined): boolean {
+  return node?.spec?.availability === NodeAvailability.DRAIN && !node.spec.keepVolumes;
+}
+
+/**
+ * Reports whether a set moves off a node that is being emptied for a reboot, as a task without data does. Its unwritten
+ * volumes are copied, because the task can still write to them, for example when it stops.
+ */
+export function leavesForReboot(set: VolumeSet, node: Node | undefined): boolean {
+  if (node === undefined || phaseOf(node.maintenance) !== 'moving') return false;
+  const [member, other] = set.members;
+  if (member === undefined || other !== undefined) return false;
+  if (!mountsDerivedVolume(member.service.spec?.task)) return false;
+  if (set.locations.some(({ move }) => move?.phase === MovePhase.STOPPING)) return true;
+  const pinnedIds = node.maintenance?.pinnedServiceIds ?? [];
+  return activeTasks(set).some((task) => !restartsInPlace(member.service, task, node, pinnedIds));
+}
+
+/** Reports whether a task was stopped for the final pass of a move. */
+export function wasStoppedForMove(task: Task): boolean {
+  return stopReasonOf(task)?.code === 'volume-moving';
+}
+
+/** Returns the records of a set that bind it to a node. */
+export function placedLocations(set: VolumeSet): VolumeLocation[] {
+  return set.locations.filter((location) => location.nodeId !== '' && !isVoid(set, location));
+}
+
+/** Describes the state of a record's move. */
+export function moveText(view: LocationView, location: VolumeLocation): string {
+  return reasonText(moveProgress(view, location));
+}
+
+export function moveProgress(view: LocationView, { volume, move }: VolumeLocation): Reason {
+  const cause = moveReason(move);
+  if (cause !== undefined) return { code: 'move-blocked', volume, cause };
+  const to = move?.toNodeId ? hostnameOf(view, move.toNodeId) : undefined;
+  return { code: 'move-running', volume, to };
+}
+
+/** Reports whether the node rejected every task that was to create the volume, so that the volume has no data there. */
+function isVoid({ members }: VolumeSet, { start, copyId, move }: VolumeLocation): boolean {
+  if ((start !== CopyStart.REUSE && start !== CopyStart.EMPTY) || move !== undefined) return false;
+  const tried = members
+    .flatMap(({ tasks }) => tasks)
+    .filter(({ localVolumes }) => localVolumes?.uses.some((use) => use.copyId === copyId));
+  return tried.length > 0 && tried.every(({ status }) => status?.state === TaskState.REJECTED);
+}

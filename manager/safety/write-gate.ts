@@ -1,0 +1,96 @@
+// The gate for writing. It decides whether a task can start beside another writer of its data, or without the recorded
+// data of a volume. Whatever no row of the table permits is refused.
+import type { UpdateOrder } from '../../shared/model/http/update-order.ts';
+
+/** The facts of each situation in which a task needs a permission to start. */
+type Situations = Readonly<{
+  /** An earlier task of the same slot still writes the data. */
+  slot: Readonly<{
+    order: UpdateOrder;
+    /** False for the volume of an image, and for a cluster volume whose access mode allows only one writer. */
+    allowsTwoWriters: boolean;
+    isMarkedShared: boolean;
+    hasRoute: boolean;
+    /** Whether neither task comes from a deployment of Shoal. */
+    isOfDockerClient: boolean;
+  }>;
+  /** Another replica or service of the same stack writes the data. */
+  stack: Readonly<{
+    /** Whether the other writer is meant to keep the data. A writer that is removed or gives the data away is not. */
+    isDeclared: boolean;
+  }>;
+  /** A service outside of the stack writes the volume. */
+  otherStack: Readonly<{
+    isExternal: boolean;
+    /** Whether the volume has the stack's default name, and the other service mounts it as an external volume. */
+    isLent: boolean;
+    isAlreadyShared: boolean;
+    /** Whether the operator has passed `--allow-shared-volumes`. */
+    isAllowed: boolean;
+    isOfDockerClient: boolean;
+  }>;
+  /** The node with the recorded data of the volume is down or was removed. */
+  lostData: Readonly<{
+    policy: 'prefer' | 'follow' | 'require';
+    /** Whether the node is still in the cluster, and a move or a planned absence of the node is unfinished. */
+    isExpectedBack: boolean;
+    /** Whether the node's last report shows that no task has written to the volume. */
+    isUnwritten: boolean;
+    /** Whether it is the volume of an image, and has its policy only from the other volumes of its services. */
+    isIncidental: boolean;
+  }>;
+}>;
+
+type Situation = keyof Situations;
+
+/** The row that permits a start. With `warns`, the user gets a warning, because the data can still be at risk. */
+export type Permission = Readonly<{ name: string; warns?: true }>;
+
+type Row<S extends Situation> = Permission &
+  Readonly<{ applies: (facts: Situations[S]) => boolean }>;
+
+/** The first row that applies decides. */
+const PERMISSIONS: { readonly [S in Situation]: readonly Row<S>[] } = {
+  slot: [
+    {
+      name: 'marked-shared',
+      applies: (it) => it.allowsTwoWriters && it.order === 'start-first' && it.isMarkedShared,
+    },
+    {
+      // As in Swarm, such a task also starts if the old one does not exit in time.
+      name: 'docker-client',
+      warns: true,
+      applies: (it) => it.allowsTwoWriters && it.isOfDockerClient,
+    },
+    {
+      // A web application usually keeps uploads in its volume, and would lose requests if it stopped first.
+      name: 'route',
+      warns: true,
+      applies: (it) => it.allowsTwoWriters && it.order === 'start-first' && it.hasRoute,
+    },
+  ],
+  stack: [{ name: 'declared-together', applies: (it) => it.isDeclared }],
+  otherStack: [
+    { name: 'external', applies: (it) => it.isExternal || it.isLent },
+    { name: 'already-shared', applies: (it) => it.isAlreadyShared },
+    { name: 'allowed', applies: (it) => it.isAllowed },
+    { name: 'docker-client', warns: true, applies: (it) => it.isOfDockerClient },
+  ],
+  lostData: [
+    { name: 'prefer', applies: (it) => !it.isExpectedBack && it.policy === 'prefer' },
+    {
+      // A deployment sets the policy `follow` for the volumes and binds in the file. It covers neither of these.
+      name: 'not-covered-by-follow',
+      applies: (it) =>
+        !it.isExpectedBack && it.policy === 'follow' && (it.isUnwritten || it.isIncidental),
+    },
+  ],
+};
+
+/** Returns the permission for a task to start in a situation, or undefined if the start is refused. */
+export function permissionFor<S extends Situation>(
+  situation: S,
+  facts: Situations[S],
+): Permission | undefined {
+  return PERMISSIONS[situation].find(({ applies }) => applies(facts));
+}

@@ -1,0 +1,95 @@
+// The volumes and host directories that a spec or a task writes to.
+import { type Mount, Service, ServiceSpec, type Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { isDataPath, isWithin } from '../../shared/model/volume/bind-paths.ts';
+import { groupOfSource } from '../../shared/model/volume/cluster-mounts.ts';
+import { expandedName } from '../../shared/model/volume/expanded-name.ts';
+import { slotCount } from '../model/volumes/locations/slot-volumes.ts';
+
+/** A volume or a directory of a host, as `volume NAME[/SUBPATH]` or `path /DIRECTORY`. */
+export type Data = string;
+
+/** Data that a task writes, with its mount, the mount's expanded source, and the labels of the task's service. */
+export type Write = Readonly<{
+  data: Data;
+  source: string;
+  mount: Mount;
+  labels: Readonly<Record<string, string>>;
+}>;
+
+/** The fields of a task that determine what it writes. */
+export type Writer = Pick<Task, 'spec' | 'serviceName' | 'serviceLabels' | 'slot' | 'jobIteration'>;
+
+const writtenBySpec = new WeakMap<ServiceSpec, readonly Write[]>();
+
+/** Returns the writes of all slots of a spec. */
+export function writesOf(spec: ServiceSpec | undefined): readonly Write[] {
+  if (spec === undefined) return [];
+  const known = writtenBySpec.get(spec);
+  if (known !== undefined) return known;
+  const mounts = (spec.task?.container?.mounts ?? []).filter(isWritable);
+  const writes = mounts.flatMap((mount) => writesOfMount(spec, mount));
+  writtenBySpec.set(spec, writes);
+  return writes;
+}
+
+export function dataOf(spec: ServiceSpec | undefined): readonly Data[] {
+  return writesOf(spec).map(({ data }) => data);
+}
+
+export function writesOfTask(task: Writer): Write[] {
+  const mounts = (task.spec?.container?.mounts ?? []).filter(isWritable);
+  if (mounts.length === 0) return [];
+  const spec = { ...ServiceSpec.create(), name: task.serviceName, labels: task.serviceLabels };
+  const slot = task.jobIteration === undefined ? task.slot : task.slot - 1;
+  return mounts.flatMap((mount) => writesOfMount(spec, mount, [slot]));
+}
+
+/** Returns the sources that a mount has in the given slots. A source that no later task would mount is omitted. */
+export function sourcesOf(spec: ServiceSpec, { source }: Mount, slots = slotsOf(spec)): string[] {
+  if (!source.includes('{{')) return source === '' ? [] : [source];
+  if (/\.Task\.(ID|Name)/.test(source)) return [];
+  // The name replaces the id, which a new service does not have yet.
+  const service = { ...Service.create(), id: spec.name, spec };
+  const perNode = source.replace(/\{\{\s*\.Service\.(Name|ID)\s*\}\}/g, () => spec.name);
+  return [...new Set(slots.map((slot) => expandedName(service, source, slot) ?? perNode))];
+}
+
+function writesOfMount(spec: ServiceSpec, mount: Mount, slots?: number[]): Write[] {
+  const { labels } = spec;
+  return sourcesOf(spec, mount, slots).flatMap((source) => {
+    const path = `/${withoutDots(source)}`;
+    if (mount.type === 'bind')
+      return isDataPath(path) ? { data: `path ${path}`, source, mount, labels } : [];
+    const data = `volume ${withoutDots(`${source}/${mount.volume?.subpath ?? ''}`)}`;
+    return { data, source, mount, labels };
+  });
+}
+
+function slotsOf(spec: ServiceSpec): number[] {
+  const length = slotCount(spec);
+  return length === undefined ? [0] : Array.from({ length }, (_, index) => index + 1);
+}
+
+export function isWritable({ type, source, readOnly }: Mount): boolean {
+  return !readOnly && type !== 'tmpfs' && source !== '' && groupOfSource(source) === undefined;
+}
+
+const withoutDots = (path: string) =>
+  path
+    .split('/')
+    .filter((part) => part !== '' && part !== '.')
+    .join('/');
+
+/** Returns the data that is not part of any of `others`. */
+export function uncovered(data: readonly Data[], others: readonly Data[]): Data[] {
+  const same = new Set(others);
+  return data.filter((one) => !same.has(one) && !others.some((other) => isWithin(other, one)));
+}
+
+export function overlap(data: readonly Data[], others: readonly Data[]): Data | undefined {
+  return data.find((one) => others.some((other) => intersects(one, other)));
+}
+
+export function intersects(one: Data, other: Data): boolean {
+  return isWithin(other, one) || isWithin(one, other);
+}

@@ -1,0 +1,175 @@
+// Tests the gate for writing through the API, with the leader's loops running.
+import test from 'ava';
+import { type ServiceSpec, StoreObject, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { Deployment } from '../../../shared/gen/shoal/v1/releases.ts';
+import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { STACK } from '../../sim/operations/client.ts';
+import { StackFixture, spec } from '../../sim/operations/scripts/stack.ts';
+import { type SpecOptions, serviceSpec } from '../../sim/operations/specs.ts';
+
+const COMPOSE = { 'stack.meaning': 'compose' };
+const MARKED = { ...COMPOSE, 'stack.shared-mounts': '/data' };
+const ROUTED = { ...COMPOSE, 'shoal.http.host': 'shop.example.com', 'shoal.http.port': '80' };
+const STOPS_FIRST = /^shop_db: updates and rollbacks use stop-first instead of start-first/;
+const OVERLAPS = /^shop_db: updates and rollbacks start first, so two tasks write to volume data/;
+
+const volume = (more: object = {}) => ({
+  type: 'volume',
+  source: 'data',
+  target: '/data',
+  ...more,
+});
+const ofStack = (stack: string, more: object = {}) =>
+  volume({ volume: { labels: { [STACK_LABEL]: stack } }, ...more });
+const mounting = (mount: object, more: SpecOptions = {}): SpecOptions => ({
+  ...more,
+  task: { container: { mounts: [mount] } },
+});
+
+/** Starts a stack whose tasks stop slowly. `overlaps` reports whether a slot had two started tasks since the last call. */
+async function start(stopMs = 1000) {
+  const world = await StackFixture.start();
+  const { behaviorOf } = world.cluster;
+  world.cluster.behaviorOf = (task) => ({ ...behaviorOf(task), stopMs });
+  let hasOverlapped = false;
+  world.store.onCommit(() => {
+    const started = [...world.store.all('task')]
+      .filter(({ desiredState }) => desiredState >= TaskState.RUNNING)
+      .filter(({ status }) => (status?.state ?? TaskState.NEW) <= TaskState.RUNNING);
+    const slots = new Set(started.map(({ serviceId, slot }) => `${serviceId}/${slot}`));
+    hasOverlapped ||= slots.size < started.length;
+  });
+  const overlaps = () => {
+    const result = hasOverlapped;
+    hasOverlapped = false;
+    return result;
+  };
+  return { world, overlaps };
+}
+
+const IMAGE_VOLUME = volume({ volume: { labels: { 'stack.image-volume': 'true' } } });
+const NFS = volume({ volume: { driverOptions: { type: 'nfs', device: ':/data' } } });
+
+// biome-ignore format: a table
+const UPDATES: readonly [title: string, labels: Record<string, string>, mount: object, overlaps: boolean, warning: RegExp][] = [
+  ['a named volume', COMPOSE, volume(), false, STOPS_FIRST],
+  ['a service with the Swarm meaning', { 'stack.meaning': 'swarm' }, volume(), false, STOPS_FIRST],
+  ['a bind', COMPOSE, { type: 'bind', source: '/srv/data', target: '/data' }, false, STOPS_FIRST],
+  ['a remote volume', COMPOSE, NFS, false, STOPS_FIRST],
+  ['a mark for another mount', { ...COMPOSE, 'stack.shared-mounts': '/uploads' }, volume(), false, STOPS_FIRST],
+  ["an image's volume with a mark and a route", { ...MARKED, ...ROUTED }, IMAGE_VOLUME, false, STOPS_FIRST],
+  ['a marked volume', MARKED, volume(), true, /^$/],
+  ['a route', ROUTED, volume(), true, OVERLAPS],
+  ["a service of Docker's client", {}, volume(), true, OVERLAPS],
+  ['a read-only volume', COMPOSE, volume({ readOnly: true }), true, /^$/],
+  ['a socket', COMPOSE, { type: 'bind', source: '/run/app.sock', target: '/app.sock' }, true, /^$/],
+];
+
+for (const [title, labels, mount, isExpected, warning] of UPDATES) {
+  test(`start-first with ${title} ${isExpected ? 'is honored' : 'stops first'}`, async (t) => {
+    const { world, overlaps } = await start();
+    await world.deploy([spec('db', 'db:1', mounting(mount, { labels }))]);
+    const update = await world.deploy([spec('db', 'db:2', mounting(mount, { labels }))]);
+    t.deepEqual([update.state, overlaps()], ['deployed', isExpected]);
+    t.regex(update.warnings.join(), warning);
+    await world.cluster.run(2000);
+    overlaps();
+    const rollback = await world.rollBack();
+    t.deepEqual([rollback.state, overlaps()], ['deployed', isExpected]);
+    t.regex(rollback.warnings.join(), warning);
+    t.deepEqual(world.cluster.violations, []);
+  });
+}
+
+test('a mark does not change the default order', async (t) => {
+  const { world, overlaps } = await start();
+  const options = mounting(volume(), { labels: { ...MARKED, ...ROUTED }, update: { order: '' } });
+  await world.deploy([spec('db', 'db:1', options)]);
+  t.like(await world.deploy([spec('db', 'db:2', options)]), { state: 'deployed' });
+  t.false(overlaps());
+});
+
+test('a drain starts the new writer of a remote volume after the old one has exited, however late', async (t) => {
+  const { world, overlaps } = await start(200_000);
+  world.cluster.ledger.untracked.add('data');
+  await world.deploy([spec('db', 'db:1', mounting(NFS, { labels: COMPOSE }))]);
+  const [old] = world.ready('db');
+  await world.client.drain(old?.nodeId ?? '');
+  await world.cluster.run(210_000);
+  t.deepEqual(
+    world.ready('db').map(({ nodeId }) => nodeId !== old?.nodeId),
+    [true],
+  );
+  t.false(overlaps());
+});
+
+test('a service that is scaled to 0 and back starts after its old task has exited', async (t) => {
+  const { world, overlaps } = await start(5000);
+  const scaled = (replicas: number) => [
+    spec('db', 'db:1', mounting(NFS, { labels: COMPOSE, replicas })),
+  ];
+  world.cluster.ledger.untracked.add('data');
+  await world.deploy(scaled(1));
+  await world.submit(scaled(0));
+  await world.cluster.run(500);
+  t.like(await world.deploy(scaled(1)), { state: 'deployed' });
+  t.false(overlaps());
+});
+
+const prod = (mount: object): ServiceSpec =>
+  serviceSpec(
+    'prod_db',
+    'db:1',
+    mounting(mount, { labels: { [STACK_LABEL]: 'prod' }, replicas: 0 }),
+  );
+const SECOND_STACK = { message: /another stack writes to volume data.*--allow-shared-volumes/ };
+
+test('a second stack writes a volume with the same name only with the flag, and then keeps it', async (t) => {
+  const { world } = await start();
+  await world.client.create('service', prod(ofStack('prod')));
+  const own = (image: string) => spec('db', image, mounting(ofStack(STACK)));
+  await t.throwsAsync(world.submit([own('db:1')]), SECOND_STACK);
+  const changes = [{ action: 'create', name: 'shop_db', spec: own('db:1') }];
+  const check = { stack: STACK, deployment: Deployment.fromPartial({ changes }) };
+  t.regex((await world.api().check(check)).refusals.join(), SECOND_STACK.message);
+  const allowed = await world.deploy([own('db:1')], { allowSharedVolumes: true });
+  t.regex(allowed.warnings.join(), /shop_db: volume data belongs to another stack/);
+  t.like(await world.deploy([own('db:2')]), { state: 'deployed' });
+
+  await world.deploy([spec('db', 'db:3')]);
+  await t.throwsAsync(world.submitRollback(), SECOND_STACK);
+  t.truthy(await world.client.rollBack({ allowSharedVolumes: true }));
+});
+
+test('a second stack can read a volume, but needs the flag to start writing it', async (t) => {
+  const { world } = await start();
+  await world.client.create('service', prod(ofStack('prod')));
+  const own = (readOnly: boolean) => [spec('db', 'db:1', mounting(ofStack(STACK, { readOnly })))];
+  t.like(await world.deploy(own(true)), { state: 'deployed' });
+  await t.throwsAsync(world.submit(own(false)), SECOND_STACK);
+});
+
+for (const [title, theirs, ours] of [
+  ['declares it external', ofStack('prod'), volume()],
+  ['is its only writer', ofStack('prod', { readOnly: true }), ofStack(STACK)],
+  ['owns it', volume({ source: 'shop_data' }), ofStack(STACK, { source: 'shop_data' })],
+] as const) {
+  test(`a stack writes a volume that another stack mounts if it ${title}`, async (t) => {
+    const { world } = await start();
+    await world.client.create('service', prod(theirs));
+    t.like(await world.deploy([spec('db', 'db:1', mounting(ours))]), { state: 'deployed' });
+  });
+}
+
+test("a service of Docker's client is created with warnings, which are not stored", async (t) => {
+  const { world } = await start();
+  await world.client.create('service', prod(ofStack('prod')));
+  const value = { spec: spec('db', 'db:1', mounting(ofStack(STACK))) };
+  const object = StoreObject.fromPartial({ kind: { $case: 'service', value } });
+  const { kind } = await world.client.call((control) => control.create({ object }));
+  const [order = '', foreign = ''] =
+    (kind?.$case === 'service' && kind.value.warnings?.texts) || [];
+  t.regex(`shop_db: ${order}`, OVERLAPS);
+  t.regex(foreign, /^volume data belongs to another stack/);
+  t.like(world.service('db'), { specVersion: 1, warnings: undefined });
+});

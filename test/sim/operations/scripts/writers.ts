@@ -1,0 +1,70 @@
+// The gate for writing: start-first updates of services with data, a second stack, and interrupted moves.
+import { MovePhase, type ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../../../shared/labels/names.ts';
+import { STACK } from '../client.ts';
+import { type SpecOptions, serviceSpec, stackSpec } from '../specs.ts';
+import { on, type Steps, type Story } from './story.ts';
+
+const DEPLOYED = { 'stack.meaning': 'compose' };
+const ROUTE = { 'shoal.http.host': 'db.example.com', 'shoal.http.port': '80' };
+
+const labeledVolume = (source: string, labels: Record<string, string>) => ({
+  ...on('n0'),
+  container: { mounts: [{ type: 'volume', source, target: '/data0', volume: { labels } }] },
+});
+
+/** Deploys a service with the order start-first, updates it, and rolls the update back. */
+async function updateAndRollBack(steps: Steps, options: SpecOptions): Promise<void> {
+  const labels = { ...DEPLOYED, ...options.labels };
+  const version = (image: string): ServiceSpec[] => [
+    stackSpec('db', image, { order: 'start-first', task: on('n0'), ...options, labels }),
+  ];
+  const expectImage = async (image: string) => {
+    await steps.world.run(5_000);
+    const images = steps.ready('shop_db').map(({ spec }) => spec?.container?.image);
+    steps.expect(images.join() === image, `the database runs [${images}] instead of ${image}`);
+  };
+  await steps.release(version('db:1'));
+  await steps.release(version('db:2'));
+  await expectImage('db:2');
+  await steps.rollBack();
+  await steps.untilReleased();
+  await expectImage('db:1');
+}
+
+/** Moves a volume with the policy `prefer`, and kills its source during the first pass. */
+async function loseSource(steps: Steps, afterLoss?: () => Promise<unknown>): Promise<void> {
+  const { world } = steps;
+  const source = await steps.startOne(serviceSpec('db', 'db:1', { data: ['data'] }));
+  await steps.changeLocation('move', 'data', steps.idleNode);
+  await steps.untilMove(MovePhase.COPYING);
+  world.host(source).die();
+  await afterLoss?.();
+  await world.run(40_000);
+  world.host(source).repair();
+  const isBack = () =>
+    steps.nodesOf('db').join() === source && !world.store.get('location', 'data')?.move;
+  await world.until('the database to return', isBack);
+}
+
+export const WRITER_STORIES = {
+  'a database on a volume asks for start-first': (steps) =>
+    updateAndRollBack(steps, { data: ['data'] }),
+  'a database on a bind asks for start-first': (steps) =>
+    updateAndRollBack(steps, { data: ['/srv/data'] }),
+  'a service with a route and the volume of its image asks for start-first': (steps) =>
+    updateAndRollBack(steps, {
+      labels: ROUTE,
+      task: labeledVolume('data', { 'stack.image-volume': 'true' }),
+    }),
+  'a second stack names the same volume': async (steps) => {
+    const ofStack = (stack: string) => labeledVolume('live', { [STACK_LABEL]: stack });
+    const labels = { [STACK_LABEL]: 'prod' };
+    await steps.start(serviceSpec('prod_db', 'db:1', { labels, task: ofStack('prod') }));
+    const copy = stackSpec('db', 'db:1', { task: ofStack(STACK) });
+    await steps.refused(steps.deploy([copy]), /another stack writes to volume live/);
+  },
+  'the source of a requested move is lost': (steps) => loseSource(steps),
+  'a move is cancelled after its source was lost': (steps) =>
+    loseSource(steps, () => steps.changeLocation('cancel', 'data')),
+} satisfies Record<string, Story>;
