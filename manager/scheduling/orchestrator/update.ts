@@ -19,10 +19,12 @@ import {
   type UpdatePolicy,
   updatePolicyOf,
 } from '../../model/services/service-policy.ts';
+import { CAUSES } from '../../safety/causes.ts';
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { diskPressureCheck } from './disk-pressure.ts';
 import { isRunning, isServing, type ServiceDraft, type Slot } from './draft.ts';
 import { evictionReasonOf } from './eviction-reason.ts';
+import { awaitingLostNodes } from './fallback.ts';
 import { finishSlot, hasRoutes, READY_TIMEOUT_MS, unreadyUntilMs } from './handover.ts';
 import { awaitsListener, isNeededForRoutes, startsFirst, stopBlockingTasks } from './order.ts';
 import { mayStillRun } from './partition.ts';
@@ -70,7 +72,9 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   const count = Math.min(dirty.length, budgetOf(draft, service, context).openings('update', busy));
   const isHeld = policy.canary > 0 && dirty.length > 0;
   const canaries = isHeld
-    ? canaryCount(service, policy, slots.length) - countNew(slots, service)
+    ? canaryCount(service, policy, slots.length) -
+      countNew(slots, service) +
+      progress.skipped.length
     : count;
   if (canaries <= 0 && isHeld && isQuiet(progress, context)) {
     hold(draft, service, startedAtMs, slots.length - dirty.length, slots.length);
@@ -89,7 +93,8 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
       ? undefined
       : permits.find(({ refusal }) => refusal)?.refusal;
 
-  const done = dirty.length === 0 && progress.waitingFor.length === 0 && progress.inFlight === 0;
+  const waitingFor = [...progress.waitingFor, ...progress.skipped];
+  const done = dirty.length === 0 && waitingFor.length === 0 && progress.inFlight === 0;
   // A canary update pauses only after its tasks have survived the monitor period.
   if (isHeld && picked.length === 0) draft.wakeAt(progress.watchedUntilMs);
   if (done && progress.watchedUntilMs <= context.nowMs) {
@@ -98,7 +103,7 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
     return;
   }
   if (done) draft.wakeAt(progress.watchedUntilMs);
-  const stuck = progress.waitingFor.find((task) => task.status?.err);
+  const stuck = waitingFor.find((task) => task.status?.err);
   const obstacle: Reason | undefined =
     stuck === undefined
       ? (dirty.map(blocker).find(Boolean) ?? (refusal && { code: 'stop-refused', cause: refusal }))
@@ -175,6 +180,8 @@ type Progress = {
   startingUntilMs: number;
   /** New tasks that are not running yet. */
   waitingFor: Task[];
+  /** New tasks that wait for a lost node. They delay no other slot, because the operator has allowed downtime. */
+  skipped: Task[];
   /** The first failed task of each slot. */
   failed: Failure[];
   /** When the monitor period of all running new tasks ends. */
@@ -195,6 +202,7 @@ function measure(
     unready: 0,
     startingUntilMs: 0,
     waitingFor: [],
+    skipped: [],
     failed: [],
     watchedUntilMs: nowMs,
   };
@@ -206,6 +214,7 @@ function measure(
   const up: { sinceMs: number; unreadyUntilMs: number }[] = [];
   const routed = hasRoutes(draft) ? slots.flatMap(({ wanted }) => wanted) : [];
   const old = routed.filter(({ task }) => isDirty(context, task));
+  const lost = awaitingLostNodes(service, slots, context);
   for (const slot of slots) {
     const created = slot.entries.filter(({ task }) => isCreatedBy(service, startedAtMs, task));
     if (created.length > 0) progress.updatedSlots += 1;
@@ -213,6 +222,10 @@ function measure(
     if (failed !== undefined) progress.failed.push({ task: failed.task });
     const current = slot.wanted.find(({ task }) => !isDirty(context, task));
     if (current === undefined) continue;
+    if (lost.has(current.task) && CAUSES.update.isExempt(cluster.view, service, current.task)) {
+      progress.skipped.push(current.task);
+      continue;
+    }
     const runningSinceMs = cluster.lifetime(current.task.id)?.runningSinceMs;
     // A task that cannot serve the routes of the old tasks yet counts as starting, however long that takes.
     if (

@@ -98,6 +98,7 @@ const ROWS: readonly Row[] = [
   ['a replica on a node that is down counts as ready', 'shared/model/replica/task.ts', "if (task.isNodeDown) return 'node-down';", '', UNAVAILABLE, story('a move is decided before the task of a lost node is replaced')],
   ['a permission is not recorded', BUDGET, 'this.#users.size === 0', 'true', UNAVAILABLE, story('a move is decided while the permission of another is in flight')],
   ['an update needs no permission', BUDGET, IS_GUARDED, `${IS_GUARDED} && cause !== 'update'`, UNAVAILABLE, story('an update continues after its first task has failed')],
+  ['a replica on a lost node delays an update that allows downtime', `${ORCHESTRATOR}/update.ts`, 'lost.has(current.task)', 'false', /surviving members are updated/, story('an update allows downtime while the node of a volume is lost')],
   ['an eviction needs no permission', BUDGET, IS_GUARDED, `${IS_GUARDED} && cause !== 'drain'`, UNAVAILABLE, story('both nodes of a service with a bind are drained at once')],
   ['a handover needs no permission', `${ORCHESTRATOR}/handover.ts`, 'const cause = context.leaving(', 'if (draft.budget) draft.budget.guards = () => false; const cause = context.leaving(', UNAVAILABLE, story('a replica crashes while the replacement of another is prepared')],
   ['a move needs no permission', MOVER, 'actions === undefined ||', '', UNAVAILABLE, story('a node is drained while another reboots')],

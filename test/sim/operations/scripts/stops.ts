@@ -1,7 +1,7 @@
 // Planned stops of tasks that have no recorded volume, and their replacements.
 import { OverlayReach } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState } from '../../../../shared/gen/shoal/v1/storage.ts';
-import { restarted, serviceSpec } from '../specs.ts';
+import { restarted, serviceSpec, stackSpec } from '../specs.ts';
 import { CSI_DRIVER } from '../world/storage.ts';
 import { FOLLOW, type Steps, type Story } from './story.ts';
 
@@ -87,6 +87,10 @@ export const STOP_STORIES = {
     await steps.updateNode('n2', { labels });
     await untilGone(steps, 'web', 1, 'n1');
   },
+  'an update allows downtime while the node of a volume is lost': (steps) =>
+    updateSurvivors(steps, 'data-{{.Task.Slot}}'),
+  'an update allows downtime while the node of a bind is lost': (steps) =>
+    updateSurvivors(steps, '/srv/data'),
   'a node with a volume of the policy prefer does not return from its reboot': async (steps) => {
     const id = await steps.startOne(serviceSpec('db', 'db:1', { data: ['data'] }));
     await loseInReboot(steps, id);
@@ -131,3 +135,24 @@ export const STOP_STORIES = {
     await untilGone(steps, 'media', 1, id);
   },
 } satisfies Record<string, Story>;
+
+/** Deploys a new image to three members, one of which has lost its node and can run on no other. */
+async function updateSurvivors(steps: Steps, source: string): Promise<void> {
+  const { world } = steps;
+  const placement = { constraints: ['node.id!=n3', 'node.id!=n4'], maxReplicasPerNode: 1 };
+  const db = (image: string) =>
+    stackSpec('db', image, { replicas: 3, data: [source], labels: FOLLOW, task: { placement } });
+  const updated = () =>
+    steps.ready('shop_db').filter(({ spec }) => spec?.container?.image === 'db:2').length;
+  await steps.release([db('db:1')]);
+  const lost = world.host(steps.nodesOf('shop_db')[0] ?? '');
+  lost.die();
+  await world.run(10_000);
+  await steps.deploy([db('db:2')], { allowDowntime: true, timeoutMs: 120_000 });
+  await world.run(20_000);
+  steps.expect(updated() === 2, `${updated()} of 2 surviving members are updated`);
+  steps.expect(steps.isReleasing, 'the release has ended although a member is missing');
+  lost.repair();
+  await world.until('the update of the last member', () => updated() === 3);
+  await steps.untilReleased();
+}
