@@ -27,6 +27,7 @@ import { TaskScan } from '../../model/loop/task-scan.ts';
 import { isDown, isJoining } from '../../model/nodes/node-state.ts';
 import { isReady as isReadyTask } from '../../safety/availability.ts';
 import { Blockers } from '../../safety/blockers.ts';
+import { hypotheticalReplacement } from '../../scheduling/orchestrator/next-task.ts';
 import { isPending } from '../../scheduling/scheduler/mirror.ts';
 import { groupKey } from '../../scheduling/scheduler/plan.ts';
 import { pluginsOf } from '../../scheduling/scheduler/plugins.ts';
@@ -319,6 +320,7 @@ class PoolLoop implements LoopBody {
       pool: candidateIds,
       isEverywhere: (id) => this.#isEverywhere(id),
       pluginsOf: (task) => pluginsOf(store, task),
+      replacementOf: (task) => hypotheticalReplacement(store, task),
     });
   }
 

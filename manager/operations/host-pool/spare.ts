@@ -12,6 +12,8 @@ export type SpareView = Readonly<{
   /** Reports whether a service is global. Its tasks do not need to move. */
   isEverywhere: (serviceId: string) => boolean;
   pluginsOf: (task: Task) => readonly string[];
+  /** Returns the unassigned task that would replace a task on another node. */
+  replacementOf: (task: Task) => Task;
 }>;
 
 /**
@@ -58,13 +60,8 @@ function hasLocalData({ spec }: Task): boolean {
   return spec?.container?.mounts.some(({ type }) => type !== 'tmpfs') ?? false;
 }
 
-function groupsOf(tasks: readonly Task[], { pluginsOf }: SpareView): Group[] {
-  const groups = new Map<string, Task[]>();
-  for (const task of tasks) {
-    const key = groupKey(task);
-    // Clear the task's node and assigned resources to model its replacement, which is not scheduled yet.
-    groups.set(key, [...(groups.get(key) ?? []), { ...task, nodeId: '', assignedResources: [] }]);
-  }
+function groupsOf(tasks: readonly Task[], { pluginsOf, replacementOf }: SpareView): Group[] {
+  const groups = Map.groupBy(tasks.map(replacementOf), groupKey);
   return [...groups].flatMap(([key, members]) => {
     const [first] = members;
     if (first === undefined) return [];

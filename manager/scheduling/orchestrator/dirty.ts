@@ -42,6 +42,17 @@ export class DirtyCheck {
   }
 }
 
+/**
+ * Returns the spec that applies to a task which an update has yet to replace. A change of only the constraints replaces no
+ * task, so the task's own constraints can be older than those of the service's previous spec.
+ */
+export function outdatedSpecOf({ previousSpec }: Service, { spec }: Task): TaskSpec | undefined {
+  const previous = previousSpec?.task;
+  if (spec === undefined || previous === undefined || compare(spec, previous) !== 'constraints')
+    return spec;
+  return { ...spec, placement: previous.placement };
+}
+
 function compare(spec: TaskSpec, wanted: TaskSpec): Difference {
   // Ignore the task's log driver if the service sets none, because it is then the cluster's default.
   const comparable: TaskSpec =

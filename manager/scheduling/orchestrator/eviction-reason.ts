@@ -10,7 +10,7 @@ import { isDown, isDrained, meets } from '../../model/nodes/node-state.ts';
 import { losesVolume } from '../../model/volumes/claims.ts';
 import { rebootEffect } from '../../model/volumes/reboot.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
-import type { DirtyCheck } from './dirty.ts';
+import { type DirtyCheck, outdatedSpecOf } from './dirty.ts';
 import { awaitsFailover, isNeededPlugin, localTie } from './volumes.ts';
 
 /** The reason why a task cannot stay on its node. */
@@ -44,7 +44,8 @@ export function evictionReasonOf(
 
 /**
  * Reports whether a task's node fails its constraints. An up-to-date task is checked against the service's current
- * constraints. A task that a rolling update has yet to replace is checked against the constraints in its own spec.
+ * constraints. A task that a rolling update has yet to replace can stay if its node meets its own constraints, or those
+ * that the service had before the update.
  */
 export function breaksConstraints(
   service: Service,
@@ -55,5 +56,8 @@ export function breaksConstraints(
   const wanted = service.spec?.task?.placement?.constraints ?? [];
   const own = task.spec?.placement?.constraints ?? [];
   if (wanted.length === 0 && own.length === 0) return false;
-  return !meets(dirty.isDirty(task, node) ? own : wanted, node);
+  if (!dirty.isDirty(task, node)) return !meets(wanted, node);
+  return (
+    !meets(own, node) && !meets(outdatedSpecOf(service, task)?.placement?.constraints ?? [], node)
+  );
 }

@@ -13,7 +13,7 @@ import { fallbackOf, isKept, removeFallback } from './fallback.ts';
 import { awaitsHandover } from './order.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
 import { evictionCause } from './permit.ts';
-import { type NewTask, newTask, startDueMs } from './tasks.ts';
+import { type NewTask, newTask, startDueMs, type TaskCreationContext } from './tasks.ts';
 import { localTie } from './volumes.ts';
 
 /**
@@ -186,7 +186,7 @@ function replace(
 
 /** Returns the task that replaces `old`. While an update is paused, it keeps the old spec so that the update does not spread. */
 export function newReplacement(
-  cluster: ServiceContext['cluster'],
+  cluster: TaskCreationContext,
   service: Service,
   old: Task,
   options: Omit<NewTask, 'like'>,

@@ -9,6 +9,7 @@ import { jobIterationOf } from '../../../shared/model/jobs/jobs.ts';
 import { hasOtherTargets, withRouteLabels } from '../../model/routes/route-targets.ts';
 import { hasLocalVolume } from '../../model/volumes/local-volume.ts';
 import type { ClusterContext } from './context.ts';
+import { outdatedSpecOf } from './dirty.ts';
 import type { Slot } from './draft.ts';
 import { previousVolumes } from './volumes.ts';
 
@@ -28,7 +29,8 @@ export function newTask(
   service: Service,
   { slot, desiredState, startNotBeforeMs = 0, like }: NewTask,
 ): Task {
-  const spec = like?.spec ?? withLogDriver(cluster, service.spec?.task);
+  const spec =
+    (like && outdatedSpecOf(service, like)) ?? withLogDriver(cluster, service.spec?.task);
   const volumes = previousVolumes(slot, spec);
   return {
     id: cluster.newId(),

@@ -9,6 +9,7 @@ import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { other } from '../../../shared/reasons/codes.ts';
 import { restartsInPlace } from '../../model/volumes/reboot.ts';
 import type { ReadView } from '../../store/types.ts';
+import { hypotheticalReplacement } from '../orchestrator/next-task.ts';
 import type { ClusterView } from '../scheduler/cluster-view.ts';
 import type { Filter } from '../scheduler/filter.ts';
 import { separateGroupOf } from '../scheduler/group.ts';
@@ -74,7 +75,7 @@ function fitOf(view: ReadView, mirror: Mirror, node: Node, tasks: readonly Task[
 
 /** Models the replacements of tasks. Their cluster volumes are still claimed, so only the copies of those count. */
 function replacementGroup(view: ReadView, mirror: Mirror, tasks: readonly Task[]): Group[] {
-  const [first, ...rest] = tasks.map((task) => ({ ...task, nodeId: '', assignedResources: [] }));
+  const [first, ...rest] = tasks.map((task) => hypotheticalReplacement(view, task));
   if (first === undefined) return [];
   const copies = (first.volumes?.attachments ?? []).flatMap(({ volumeId }) => {
     const record = view.get('volume', volumeId)?.replication;

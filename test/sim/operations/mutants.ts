@@ -100,6 +100,7 @@ const ROWS: readonly Row[] = [
   ['an update needs no permission', BUDGET, IS_GUARDED, `${IS_GUARDED} && cause !== 'update'`, UNAVAILABLE, story('an update continues after its first task has failed')],
   ['a replica on a lost node delays an update that allows downtime', `${ORCHESTRATOR}/update.ts`, 'lost.has(current.task)', 'false', /surviving members are updated/, story('an update allows downtime while the node of a volume is lost')],
   ['an eviction needs no permission', BUDGET, IS_GUARDED, `${IS_GUARDED} && cause !== 'drain'`, UNAVAILABLE, story('both nodes of a service with a bind are drained at once')],
+  ['an update applies a removed constraint', `${ORCHESTRATOR}/dirty.ts`, "compare(spec, previous) !== 'constraints'", 'true', /removed constraint evicts/, story('a service is updated after its former constraint has stopped matching')],
   ['a handover needs no permission', `${ORCHESTRATOR}/handover.ts`, 'const cause = context.leaving(', 'if (draft.budget) draft.budget.guards = () => false; const cause = context.leaving(', UNAVAILABLE, story('a replica crashes while the replacement of another is prepared')],
   ['a move needs no permission', MOVER, 'actions === undefined ||', '', UNAVAILABLE, story('a node is drained while another reboots')],
   ['a reboot needs no permission', `${PLAN}/node-step.ts`, 'checks.grant(node).refusal', 'undefined', UNAVAILABLE, story('a member is added while a node waits for load balancers')],
@@ -137,6 +138,7 @@ const ROWS: readonly Row[] = [
   ['the end of a hold starts no move', 'manager/operations/local-volumes/runner.ts', 'previous?.hold !== undefined', 'false', /waiting for the database/, story('the node of a held volume is drained during a recovery')],
   // Reboots
   ['a task without data waits for a lost node', 'manager/model/volumes/reboot.ts', 'if (isDown(node) && !hasDataOnNode(', 'if (false && !hasDataOnNode(', /waiting for web/, story('a node with a pinned task without data does not return from its reboot')],
+  ['a reboot reads the constraints of the old task', `${ORCHESTRATOR}/next-task.ts`, 'if (service === undefined) return unassigned;', 'return unassigned;', /no longer needs/, story('a node reboots after the constraint that named it was removed')],
   ['prefer gives up on a rebooted node', HOME, '|| isCordoned(node);', ';', LOST, story('a node with a volume of the policy prefer does not return from its reboot')],
   ['a task restarts on a drained node that is rebooting', HOME, '&& !isCordoned(node)', '', /assigned to a node that is being rebooted/, story('a drained node reboots while no other node has space for its volume')],
   ['a rebooting node keeps an unused claim', 'manager/scheduling/volumes/transitions.ts', '!isCordoned(node) &&', '', /keeps a volume/, story('a node with a CSI volume reboots')],

@@ -1,9 +1,9 @@
 // Planned stops of tasks that have no recorded volume, and their replacements.
-import { OverlayReach } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { OverlayReach, ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState } from '../../../../shared/gen/shoal/v1/storage.ts';
-import { restarted, serviceSpec, stackSpec } from '../specs.ts';
+import { restarted, serviceSpec, stackSpec, withContainer } from '../specs.ts';
 import { CSI_DRIVER } from '../world/storage.ts';
-import { FOLLOW, type Steps, type Story } from './story.ts';
+import { FOLLOW, on, type Steps, type Story } from './story.ts';
 
 const files = () => serviceSpec('files', 'files:1', { replicas: 2, data: ['/srv/files'] });
 
@@ -74,6 +74,38 @@ export const STOP_STORIES = {
     await steps.world.run(10_000);
     setRegistry(steps, true);
     await untilGone(steps, 'db', 1, id);
+  },
+  'a node reboots after the constraint that named it was removed': async (steps) => {
+    await steps.start(serviceSpec('web', 'web:1', { order: 'start-first', task: on('n1') }));
+    await steps.update('web', constrainedTo([]));
+    await steps.reboot('n1');
+    await steps.untilPhase('n1', 'rebooting');
+    steps.expect(steps.ready('web').length === 1, 'web waits for a node that it no longer needs');
+    await steps.untilPlanEnds();
+  },
+  'a node reboots after a constraint has named it': async (steps) => {
+    const id = await steps.startOne(serviceSpec('web', 'web:1', { order: 'start-first' }));
+    await steps.update('web', constrainedTo([`node.id==${id}`]));
+    await steps.reboot(id);
+    await steps.untilPlanEnds();
+    steps.expect(steps.world.host(id).reboots === 1, 'the plan waits for a task that cannot move');
+  },
+  'a service is updated after its former constraint has stopped matching': async (steps) => {
+    const { world } = steps;
+    await steps.updateNode('n1', { labels: { zone: 'a' } });
+    const placement = { constraints: ['node.labels.zone==a'] };
+    await steps.start(serviceSpec('web', 'web:1', { replicas: 3, task: { placement } }));
+    await steps.update('web', constrainedTo([]));
+    await steps.updateNode('n1', { labels: {} });
+    world.observers.push({
+      committed: () =>
+        steps.expect(steps.ready('web').length >= 2, 'a removed constraint evicts the tasks'),
+    });
+    await steps.update('web', withContainer({ image: 'web:2' }));
+    await world.until(
+      'the update',
+      () => steps.service('web')?.updateStatus?.state === 'completed',
+    );
   },
   'a node with a pinned task without data does not return from its reboot': async (steps) => {
     const labels = { zone: 'a' };
@@ -155,4 +187,9 @@ async function updateSurvivors(steps: Steps, source: string): Promise<void> {
   lost.repair();
   await world.until('the update of the last member', () => updated() === 3);
   await steps.untilReleased();
+}
+
+function constrainedTo(constraints: string[]): (spec: ServiceSpec) => ServiceSpec {
+  return (spec) =>
+    ServiceSpec.fromPartial({ ...spec, task: { ...spec.task, placement: { constraints } } });
 }
