@@ -29,7 +29,7 @@ export type Transition = Readonly<{
 export type Handover = Readonly<{ from: string; to: string; data: Data }>;
 
 /** A service that can still write to the data that another one is about to get. */
-export type FormerWriter = Readonly<{ service: string; reason: string }>;
+export type FormerWriter = Readonly<{ service: string; reason: string; task?: Task }>;
 
 /** Returns the data that passes from one service to another. Data that both services keep is shared on purpose. */
 export function handoversOf(transitions: readonly Transition[]): Handover[] {
@@ -67,7 +67,7 @@ export function formerWriterOf(
   const { task, data } = found;
   const waiting = `waiting for a task of ${task.serviceName} to exit, because it writes to ${data}`;
   const reason = isOnLostNode(view, task) ? `${waiting}. ${lostNodeText(view, task)}` : waiting;
-  return { service: task.serviceName, reason };
+  return { service: task.serviceName, reason, task };
 }
 
 /**
@@ -121,7 +121,7 @@ function matches(
 }
 
 /** Returns the tasks that can still write to the data that `taker` gains, although their service will not. */
-function formerTasks(view: ReadView, taker: Transition, transitions: readonly Transition[]) {
+export function formerTasks(view: ReadView, taker: Transition, transitions: readonly Transition[]) {
   const gained = gainedData(taker);
   const found: Readonly<{ task: Task; data: Data }>[] = [];
   if (gained.length === 0) return found;

@@ -32,7 +32,7 @@ import {
   step,
 } from './step.ts';
 
-export type RunnerDeps = Pick<LeaderDeps, 'store' | 'clock' | 'log'> &
+export type RunnerDeps = Pick<LeaderDeps, 'store' | 'clock' | 'log' | 'liveness'> &
   Pick<SourceDeps, 'getFromNode'> &
   Readonly<{ control: Pick<Control, 'exclusively'>; audit: AuditTrail }>;
 
@@ -148,7 +148,7 @@ class Runner {
     const { memory, effect } = step(
       release,
       (one) => observe(store, one),
-      handoversIn(store, release),
+      handoversIn(store, release, this.#deps.liveness),
       progress.memory,
       { monotonicMs: clock.monotonicMs(), wallMs: clock.now() },
     );

@@ -90,6 +90,17 @@ export function step(
   const elapsedMs = nowMs - memory.times.sinceMs;
   const isInLogGrace = kindOf(release) === 'undo' && elapsedMs < LOG_GRACE_MS;
   const isClear = ({ name }: ReleaseService) => handovers.formerWriter(name) === undefined;
+  // The node of a former writer can have failed just before the release was accepted. An undo has no alternative.
+  const obstacle = kindOf(release) === 'undo' ? undefined : handovers.obstacle();
+  if (obstacle?.lostReason !== undefined) {
+    const { service, lostReason } = obstacle;
+    const message = `${service}: ${lostReason}`;
+    return {
+      memory,
+      effect: { kind: 'fail', message, service, taskId: '', undoes: release.atomic },
+    };
+  }
+  if (obstacle !== undefined && elapsedMs < release.timeoutMs) return { memory };
   const removal = waiting.find(({ action }) => action === 'remove');
   if (removal?.isDeferred && isInLogGrace && !release.services.some(({ applied }) => applied))
     return { memory };
@@ -101,7 +112,13 @@ export function step(
   const { awaited, blocked } = waitOf(release, handovers);
   const optional = optionalServices(needs);
   const found = new Map<string, ServiceState>();
-  let held: string | undefined;
+  // The old service has already given up the data, so a timeout would leave the stack with neither service.
+  const unconfirmed = next.flatMap(({ name }) => {
+    const writer = handovers.formerWriter(name);
+    const contact = handovers.contactWith(writer?.task);
+    return writer && contact ? [{ contact, text: `${name}: ${writer.reason}` }] : [];
+  });
+  let held = unconfirmed.find(({ contact }) => contact === 'lost')?.text;
   for (const entry of awaited) {
     const { name } = entry;
     const state = observe(entry);
@@ -137,7 +154,10 @@ export function step(
   const isOver = waiting.length > 0 ? ready !== undefined : isSettled(states, optional);
   const rules = { withinMs: release.timeoutMs, updated: updatedServices(release), optional };
   // No timeout applies while an operator has to decide.
-  const times = held === undefined ? memory.times : { ...memory.times, sinceMs: nowMs };
+  const times =
+    held === undefined && unconfirmed.length === 0
+      ? memory.times
+      : { ...memory.times, sinceMs: nowMs };
   const result = checkWait(states, isOver, rules, times, nowMs);
   if (result.kind === 'failed') {
     const { message, service, task } = result;

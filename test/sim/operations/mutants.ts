@@ -155,6 +155,8 @@ const ROWS: readonly Row[] = [
   ['a writer counts as gone once it is asked to stop', 'manager/safety/writers.ts', "return task.nodeId !== '' && !hasExited;", 'return false;', TWO_WRITERS, story('a service is renamed atomically, and the renaming is rolled back')],
   ['a writer that can roll back is forgotten', 'manager/safety/writers.ts', 'preStart !== undefined || canRollBack', 'false', TWO_WRITERS, story('a service that gives its bind away rolls itself back')],
   ['a writer on a node that is down is forgotten', `${ORCHESTRATOR}/reap.ts`, '&& isAwaitedWriter(view, entry.task)', '&& false', /old task can write|has lost writes|^one writer/, story('the node of a renamed service is cut off')],
+  ['a service gives up its data on a silent node', `${RELEASE}/handovers.ts`, "presence?.isConfirmed(task) === false", 'false', /its node is silent/, story('a service is renamed after its node has missed a heartbeat')],
+  ['the wait for a lost writer times out', `${RELEASE}/step.ts`, 'writer && contact ?', 'false ?', /without either service/, story('a service is renamed just after its node has died')],
   ['an agent starts a task beside the stopping task of its slot', 'agent/cluster/task/predecessors.ts', 'other.slot === task.slot', 'false', TWO_WRITERS, story('a node returns with the task that its replacement waits for')],
   ['the removal of a former writer is deferred', `${RELEASE}/step.ts`, 'isDeferred && !open.some(({ from }) => from === name)', 'isDeferred', /the stack has/, story('a service is renamed atomically, and the renaming is rolled back')],
   ['two writers wait for each other', `${RELEASE}/step.ts`, 'if (stop !== undefined) return { memory, effect: stop };', '', /the stack has/, story('two services exchange their volumes')],

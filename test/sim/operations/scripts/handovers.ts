@@ -10,6 +10,8 @@ import { TEAM } from '../stack-file.ts';
 import { FOLLOW, on, type Steps, type Story } from './story.ts';
 
 const TIMEOUT = { timeoutMs: 20_000 };
+/** Longer than a heartbeat period plus 1 s, and shorter than the time after which a node is marked as down. */
+const SILENT_MS = 2_300;
 const writer = (key: string, source: string, more: SpecOptions = {}, image = 'app:1') =>
   stackSpec(key, image, { data: [source], labels: FOLLOW, task: on('n0'), ...more });
 const web = (image: string, more: SpecOptions = {}) =>
@@ -67,6 +69,33 @@ export const HANDOVER_STORIES = {
       'the new service is created while the old task can write',
     );
     world.host(id).repair();
+    await steps.untilReleased();
+    await expectStack(steps, 'postgres');
+  },
+  'a service is renamed after its node has missed a heartbeat': async (steps) => {
+    const { world } = steps;
+    await steps.release([writer('db', 'data', { task: {} })]);
+    const host = world.host(steps.nodesOf('shop_db')[0] ?? '');
+    host.die();
+    await world.run(SILENT_MS);
+    await steps.deploy([writer('postgres', 'data', { task: {} })], TIMEOUT);
+    await world.run(10_000);
+    const isKept = steps.service('shop_db') !== undefined && steps.history()[0]?.state === 'failed';
+    steps.expect(isKept, 'the old service is removed although its node is silent');
+    host.repair();
+  },
+  'a service is renamed just after its node has died': async (steps) => {
+    const { world } = steps;
+    await steps.release([writer('db', 'data', { task: {} })]);
+    const host = world.host(steps.nodesOf('shop_db')[0] ?? '');
+    host.die();
+    await steps.deploy([writer('postgres', 'data', { task: {} })], { atomic: true, ...TIMEOUT });
+    await world.run(3 * TIMEOUT.timeoutMs);
+    steps.expect(
+      steps.history()[0]?.state === 'paused',
+      'the release gives up without either service',
+    );
+    host.repair();
     await steps.untilReleased();
     await expectStack(steps, 'postgres');
   },
