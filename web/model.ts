@@ -21,6 +21,7 @@ import { hostAddressesOf } from '../shared/model/network/port-address.ts';
 import { isEnded } from '../shared/model/replica/task.ts';
 import { expectedTasks } from '../shared/model/service/expected-tasks.ts';
 import { updateObstacle } from '../shared/model/service/waiting.ts';
+import { isUnplaced as hasNoNode, taskJsonReason } from '../shared/reasons/read.ts';
 import { type Address, addressesOf } from './addresses.ts';
 
 export type ServiceRow = Readonly<{
@@ -111,6 +112,7 @@ export function taskOf(task: TaskJson): TaskRow {
     state: State,
     isWanted: !isEnded(task.DesiredState),
     reason: reasonOf(State, Err, Message),
+    ...(hasNoNode(taskJsonReason(task.Status)) && { isUnplaced: true }),
     atMs: Date.parse(Timestamp),
     nanoCpus: reserved?.NanoCPUs ?? 0,
     memoryBytes: reserved?.MemoryBytes ?? 0,
@@ -177,10 +179,9 @@ export function shownTask(task: TaskRow, { nodes }: Cluster): TaskRow {
 }
 
 /** Reports whether the scheduler has found no node for a task. */
-export function isUnplaced({ state, isWanted, reason, serviceId }: TaskRow): boolean {
-  return (
-    state === 'pending' && isWanted && reason.startsWith('no suitable node') && serviceId !== ''
-  );
+export function isUnplaced(task: TaskRow): boolean {
+  const { state, isWanted, serviceId } = task;
+  return state === 'pending' && isWanted && task.isUnplaced === true && serviceId !== '';
 }
 
 /** Sort order that puts unhealthy objects first. */

@@ -14,17 +14,25 @@ export class BuildError extends ShoalError {
   readonly exitCode: number | undefined;
   /** The failed command, including its shell. */
   readonly command: string | undefined;
+  /** True for a syntax error, whose message already names the line. */
+  readonly isParseError: boolean;
 
   constructor(
     code: ErrorCode,
     message: string,
     options: ErrorOptions &
-      Readonly<{ source: BuildError['source']; exitCode?: number; command?: string }>,
+      Readonly<{
+        source: BuildError['source'];
+        exitCode?: number;
+        command?: string;
+        isParseError?: boolean;
+      }>,
   ) {
     super(code, message, options);
     this.source = options.source;
     this.exitCode = options.exitCode;
     this.command = options.command;
+    this.isParseError = options.isParseError ?? false;
   }
 }
 

@@ -1,7 +1,6 @@
 import type { InfoJson } from '../../shared/docker/api/engine.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
-import { isAvailabilityReason } from '../../shared/model/service/waiting.ts';
 import { readLocations } from '../../shared/project/stack/volume-locations.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, STALE } from '../command-line/command.ts';
@@ -107,11 +106,11 @@ const drain = command({
     if (flags.wait) {
       const blocked = await waitForVolumes(engine, ID, withinMs);
       if (blocked !== undefined) {
-        const advice = isAvailabilityReason(blocked)
+        const advice = blocked.needsDowntime
           ? ''
           : '. To stop the tasks in place instead, use --keep-volumes';
         throw new Error(
-          `the drain has not finished: ${blocked}. The drain continues when the cause is fixed${advice}`,
+          `the drain has not finished: ${blocked.text}. The drain continues when the cause is fixed${advice}`,
         );
       }
       const now = await engine.get<NodeJson>(`/nodes/${ID}`);

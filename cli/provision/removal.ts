@@ -4,6 +4,7 @@ import type { VolumeLocationJson } from '../../shared/docker/api/volume-location
 import type { VolumeOverviewJson } from '../../shared/docker/api/volume-overview.ts';
 import { SSH_ADDRESS_LABEL, TASK_ID_LABEL } from '../../shared/labels/names.ts';
 import { isOnEveryNode, isWithin } from '../../shared/model/volume/bind-paths.ts';
+import { legacyNodeWarnings } from '../../shared/reasons/legacy.ts';
 import { isSsh, type KnownServer } from '../engine/cluster-tie.ts';
 import { hostnameOf } from '../output/hostname.ts';
 import { type DatedTask, slotOf, taskLine } from '../service/replacements.ts';
@@ -93,12 +94,13 @@ export function quorumProblem(nodes: readonly NodeJson[], node: NodeJson): strin
  */
 export function stayingVolumes(
   node: NodeJson,
-  { Volumes, Warnings }: Omit<VolumeOverviewJson, 'NodeID'>,
+  { Volumes, Warnings, NodeWarnings }: Omit<VolumeOverviewJson, 'NodeID'>,
   locations: readonly VolumeLocationJson[],
   containers: readonly ContainerJson[],
 ): string[] {
-  const prefixes = [hostnameOf(node), node.ID].map((name) => `node ${name}: `);
-  const unknown = Warnings.filter((text) => prefixes.some((prefix) => text.startsWith(prefix)));
+  const unknown =
+    NodeWarnings?.flatMap(({ NodeID, Warning }) => (NodeID === node.ID ? Warning : [])) ??
+    legacyNodeWarnings(Warnings, [hostnameOf(node), node.ID]);
   const staying = Volumes.flatMap(({ Name, Nodes, Copy, Unwritten }) => {
     const role = Nodes.find(({ ID }) => ID === node.ID)?.Role;
     if (role === undefined || role === 'attached' || Copy === 'outdated') return [];

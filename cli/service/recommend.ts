@@ -7,6 +7,7 @@ import {
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { formatBinarySize, formatExactSize } from '../../shared/docker/size.ts';
 import { NANO_CPUS_PER_CPU } from '../../shared/docker/units.ts';
+import { isOutsideError } from '../../shared/reasons/outside.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Output } from '../autoscale/autoscale.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
@@ -68,7 +69,7 @@ async function allServices(engine: Engine): Promise<string[]> {
 }
 
 function ifOld(error: unknown): never {
-  const isOld = error instanceof EngineError && error.message.includes('page not found');
+  const isOld = error instanceof EngineError && isOutsideError('no-route', error.message);
   throw isOld ? new Error('this daemon does not support recommendations: upgrade it') : error;
 }
 

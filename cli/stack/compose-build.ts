@@ -1,6 +1,7 @@
 import { messageOf } from '../../shared/errors.ts';
 import { ALL_COMPOSE } from '../../shared/project/compose/meaning.ts';
 import { usersOfBuilds, withBuiltImages } from '../../shared/project/stack/built-images.ts';
+import { isOutsideError } from '../../shared/reasons/outside.ts';
 import type { Output } from '../autoscale/autoscale.ts';
 import type { BuildPlace } from '../build/build-options.ts';
 import { checkBuild } from '../build/io/build-files.ts';
@@ -57,7 +58,7 @@ export async function builtImages(
 
 /** Adds the remedy to the builder's error for a missing source of `COPY` or `ADD`, whose wording is BuildKit's. */
 function withMissingFileHint(error: unknown): never {
-  if (!/^".*": not found\b/m.test(messageOf(error))) throw error;
+  if (!isOutsideError('copy-source-missing', messageOf(error))) throw error;
   const hint =
     'The file must be in the build context or in the stage of --from, and not excluded by .dockerignore.';
   throw new Error(`${messageOf(error)}\n${hint}`, { cause: error });

@@ -21,6 +21,7 @@ import {
   type ReleaseRequest,
 } from '../../shared/project/plan/release.ts';
 import { changeLocation } from '../../shared/project/stack/volume-locations.ts';
+import { missingFile } from '../../shared/reasons/outside.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { requiringSupport } from '../engine/io/unsupported-flag.ts';
@@ -74,7 +75,7 @@ export async function refusalsOf(
 
 /** Adds the remedy to the managers' error for a missing external object, whose wording is Docker's. */
 function withCreationHint(message: string): string {
-  const [, kind, name] = /^(secret|config) not found: (\S+)$/.exec(message) ?? [];
+  const { kind, name } = missingFile(message) ?? {};
   return kind ? `${message}: create it with "shoal ${kind} create ${name} FILE"` : message;
 }
 

@@ -2,6 +2,7 @@
 
 import type { TaskJson } from '../../shared/docker/api/swarm.ts';
 import { isEnded } from '../../shared/model/replica/task.ts';
+import { taskJsonReason } from '../../shared/reasons/read.ts';
 
 /** `exited` means that the command has run to its end. `cause` is set if something else than the command caused the exit. */
 export type OneOffResult =
@@ -16,9 +17,11 @@ export function oneOffResult(task: TaskJson | undefined): OneOffResult | undefin
   }
   const { State, Err = '', Message = '' } = task.Status;
   if (State === 'complete') return { kind: 'exited', exitCode: 0, cause: undefined };
-  const [, code, cause] = /^task: non-zero exit \((\d+)\)(?:: (.+))?/s.exec(Err) ?? [];
-  if (State === 'failed' && code !== undefined)
-    return { kind: 'exited', exitCode: Number(code), cause };
+  const reason = State === 'failed' ? taskJsonReason(task.Status) : undefined;
+  if (reason?.code === 'exited')
+    return { kind: 'exited', exitCode: reason.exitCode, cause: reason.error };
+  if (reason?.code === 'out-of-memory')
+    return { kind: 'exited', exitCode: reason.exitCode, cause: 'out of memory' };
   if (isEnded(State)) return { kind: 'failed', reason: Err || `it was stopped: ${Message}` };
   // The managers stop a task that has lost its node or its volume, and the node may never report the end.
   return task.DesiredState === 'shutdown' ? { kind: 'failed', reason: Err } : undefined;

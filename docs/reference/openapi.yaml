@@ -4389,6 +4389,19 @@ paths:
                     type: array
                     items:
                       type: string
+                  NodeWarnings:
+                    description: The warnings that concern one node.
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        NodeID:
+                          type: string
+                        Warning:
+                          type: string
+                      required:
+                        - NodeID
+                        - Warning
                 required:
                   - NodeID
                   - Volumes
@@ -7597,6 +7610,20 @@ components:
           format: int64
         Error:
           type: string
+        Reason:
+          description: The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none.
+          type: object
+          properties:
+            Code:
+              description: Such as `exited` or `no-suitable-node`.
+              type: string
+            Fields:
+              type: object
+              properties: {}
+              additionalProperties: true
+          required:
+            - Code
+            - Fields
         Failures:
           description: Number of recent failures of this replica.
           type: integer

@@ -45,6 +45,8 @@ export type ReplicaTarget = Readonly<{
   to: number;
   reason: ScaleReason;
   message: string;
+  /** The part of `message` that describes the measured load, if the replica count is steady. */
+  load?: string;
   /** The replica count after each step of the calculation. A step that did not run has the current count. */
   proposed: number;
   stabilized: number;
@@ -175,10 +177,9 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
   const to = allowed(limited);
   // This runs for every service in every second, and a literal is several times faster than spreading a common part.
   const { activeAtMs } = base;
-  const result = ({ reason, message }: Explanation): ReplicaTarget => ({
+  const result = (explanation: Explanation): ReplicaTarget => ({
     to,
-    reason,
-    message,
+    ...explanation,
     proposed,
     stabilized,
     limited,
@@ -242,7 +243,7 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
   return result(atLimit(question, to, proposed, load));
 }
 
-type Explanation = Readonly<{ reason: ScaleReason; message: string }>;
+type Explanation = Pick<ReplicaTarget, 'reason' | 'message' | 'load'>;
 
 function steady(
   { rules, replicas }: RecommendationInput,
@@ -264,14 +265,16 @@ function steady(
     const message = `steady: ${load}; too many tasks lack usable samples to scale`;
     return { reason: 'not-ready', message };
   }
+  const measured = loadPhrase(best.read, replicas);
   if (inside) {
     const width = (stable?.ratio ?? 1) > 1 ? rules.toleranceUp : rules.toleranceDown;
-    const message = `steady: ${loadPhrase(best.read, replicas)}, within ${percent(width)}`;
-    return { reason: 'within-tolerance', message };
+    const message = `steady: ${measured}, within ${percent(width)}`;
+    return { reason: 'within-tolerance', message, load: measured };
   }
   return {
     reason: 'as-needed',
-    message: `steady: ${loadPhrase(best.read, replicas)}, which needs ${tasks(replicas)}`,
+    message: `steady: ${measured}, which needs ${tasks(replicas)}`,
+    load: measured,
   };
 }
 

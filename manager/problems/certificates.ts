@@ -1,6 +1,7 @@
 // The rules about the certificates of HTTP routes.
 import type { RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { isOutsideError } from '../../shared/reasons/outside.ts';
 import { expiryAlertAtMs, servedCertificate } from '../model/routes/certificates.ts';
 import { type Evaluation, type Facts, type Finding, UNCHANGED } from './finding.ts';
 
@@ -8,7 +9,6 @@ import { type Evaluation, type Facts, type Finding, UNCHANGED } from './finding.
 const ORDER_RETRIES = 3;
 /** The expiry of a certificate becomes critical this long before it. */
 const LAST_DAY_MS = 86_400_000;
-const RATE_LIMIT = /rate ?limit/i;
 
 /** Remedies for the errors of an order. The first pattern that matches applies. */
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
@@ -57,7 +57,7 @@ function certificateFailed(record: RouteCertificate, nowMs: number): Finding {
   }
   const fix = REMEDIES.find(([pattern]) => pattern.test(cause))?.[1] ?? 'fix the cause';
   const remedy =
-    RATE_LIMIT.test(cause) || (!hasFailed && blockedUntilMs > 0)
+    isOutsideError('acme-rate-limit', cause) || (!hasFailed && blockedUntilMs > 0)
       ? 'wait for the next attempt, which "shoal cert ls" shows'
       : hasFailed
         ? `${fix}, then run "shoal cert renew '${id}'"`

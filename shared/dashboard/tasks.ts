@@ -20,6 +20,8 @@ export type TaskRow = Readonly<{
   isWanted: boolean;
   /** The reason why the task failed or is pending. */
   reason: string;
+  /** True if the scheduler has found no node for the task. Only the browser sets it. */
+  isUnplaced?: boolean;
   atMs: number;
   nanoCpus: number;
   memoryBytes: number;

@@ -1,4 +1,6 @@
 // Describes the failures of a service in sentences that the CLI and the dashboard share.
+
+import { taskJsonReason } from '../reasons/read.ts';
 import type { FailedSlotJson, FailuresJson } from './api/advice.ts';
 
 /** Returns a summary such as `at least 4 recent failures in 2 replicas`. */
@@ -11,11 +13,12 @@ export function failureSummary({ Failures, Truncated, Slots, MoreSlots }: Failur
 /** Returns why a task failed, such as `exit code 139 (SIGSEGV)`. */
 export function causeText(slot: FailedSlotJson): string {
   const { Cause, ExitCode, Signal, MemoryLimitBytes, Error: message } = slot;
+  const reason = taskJsonReason({ ...slot, Err: message });
   const exit = `exit code ${ExitCode}${Signal === undefined ? '' : ` (${Signal})`}`;
   switch (Cause) {
     case 'exit': {
       if (ExitCode === 0) return `${exit}: the process finished, but a service must keep running`;
-      return `${exit}${message.replace(/^task: non-zero exit \(-?\d+\)/, '')}`;
+      return reason?.code === 'exited' && reason.error ? `${exit}: ${reason.error}` : exit;
     }
     case 'out-of-memory': {
       const limit =
@@ -25,7 +28,9 @@ export function causeText(slot: FailedSlotJson): string {
       return `${exit}: out of memory (${limit})`;
     }
     case 'unhealthy':
-      return `health check failed${message.replace(/^task: unhealthy container(: $)?/, '')}`;
+      return reason?.code === 'unhealthy' && reason.output
+        ? `health check failed: ${reason.output}`
+        : 'health check failed';
     case 'rejected':
       return `rejected: ${message}`;
     default:

@@ -1,7 +1,7 @@
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isDiskFault } from '../disk-errors.ts';
 import { ShoalError } from '../errors.ts';
+import { isDiskFault } from '../reasons/disk-errors.ts';
 
 /** The name of the lock file in a locked directory. */
 export const DIRECTORY_LOCK = 'lock';

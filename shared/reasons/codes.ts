@@ -162,6 +162,12 @@ export const FIELDS = {
   'second-stack': { volume: 'string' },
   'foreign-volume': { volume: 'string' },
 
+  // Refusals of requests.
+  'restore-running': { volume: 'string' },
+  'volume-not-empty': { volume: 'string', isClusterVolume: 'boolean?' },
+  /** `volumes` has the names of the cluster volumes that use the secret. Without it, the backup schedule uses the secret. */
+  'secret-retained': { secret: 'string', volumes: 'string?', count: 'number?' },
+
   // The moves of local volumes.
   'move-running': { volume: 'string', to: 'string?' },
   'move-blocked': { volume: 'string', cause: 'reason' },

@@ -1,5 +1,5 @@
 import { type ErrorCode, messageOf, ShoalError } from '../errors.ts';
-import { other, type Reason } from './codes.ts';
+import { type Code, other, type Reason } from './codes.ts';
 import { reasonText } from './text.ts';
 
 /** An error whose message is rendered from a reason. */
@@ -14,4 +14,14 @@ export class ReasonError extends ShoalError {
 /** Returns the reason of any thrown value. */
 export function errorReason(error: unknown): Reason {
   return error instanceof ReasonError ? error.reason : other(messageOf(error));
+}
+
+/** The refusals whose code a response includes. Errors that dockerd also returns keep Docker's exact body. */
+const REFUSALS: readonly Code[] = ['restore-running', 'volume-not-empty', 'secret-retained'];
+
+/** Returns the refusal that an error or its direct cause carries. */
+export function carriedRefusal(error: unknown): Reason | undefined {
+  const cause = error instanceof Error ? error.cause : undefined;
+  const reason = [error, cause].find((one) => one instanceof ReasonError)?.reason;
+  return reason && REFUSALS.includes(reason.code) ? reason : undefined;
 }

@@ -178,3 +178,55 @@ export function legacyUpdateReason(message: string): Reason {
 export function legacyRefusal(text: string): Reason {
   return text.includes('--allow-downtime') ? { code: 'availability-rule', text } : other(text);
 }
+
+const REQUEST_ERRORS: readonly Pattern[] = [
+  [
+    /(?:volume (\S+): )?another restore is in progress/,
+    (volume = '') => ({ code: 'restore-running', volume }),
+  ],
+  [
+    /(?:volume (\S+): the volume )?is not empty/,
+    (volume = '') => ({ code: 'volume-not-empty', volume }),
+  ],
+  [
+    /secret '(.*)' is in use by the following volumes?: (.*)/,
+    (secret, volumes) => ({
+      code: 'secret-retained',
+      secret,
+      volumes,
+      count: volumes.split(', ').length,
+    }),
+  ],
+  [
+    /secret '(.*)' is in use by the backup schedule/,
+    (secret) => ({ code: 'secret-retained', secret }),
+  ],
+];
+
+/** Converts the error with which a daemon has refused a request. */
+export function legacyRequestReason(message: string): Reason {
+  return convert(REQUEST_ERRORS, message);
+}
+
+/** The errors with which a release answers a request of a later version. */
+const UNKNOWN_TO_RELEASE = {
+  method: /^unknown RPC method/,
+  kind: /kind "\w+" is unknown/,
+  'field or action': / is unknown: expected |unknown action /,
+};
+
+/** Reports whether an older daemon or manager has rejected a request because it lacks a feature. */
+export function isUnknownToRelease(
+  what: keyof typeof UNKNOWN_TO_RELEASE,
+  message: string,
+): boolean {
+  return UNKNOWN_TO_RELEASE[what].test(message);
+}
+
+/** Returns the warnings of a volume overview that concern the node with these names. */
+export function legacyNodeWarnings(
+  warnings: readonly string[],
+  names: readonly string[],
+): string[] {
+  return warnings.filter((text) => names.some((name) => text.startsWith(`node ${name}: `)));
+}

@@ -1,4 +1,80 @@
-// Recognizes the errors of programs that report no code: OCI runtimes, shells and registries.
+// Recognizes the errors of outside programs, which report no code.
+
+const ERRORS = {
+  // Docker's API and BuildKit. Shoal uses the same words, because Docker's clients match them.
+  'no-route': /^page not found$/,
+  'not-a-manager': /^This node is not a swarm manager/,
+  'out-of-sequence': /out of sequence/,
+  'copy-source-missing': /^".*": not found\b/m,
+  'caused-by-cancel': /context canceled/,
+  cancelled: /^context cancell?ed$/,
+
+  // containerd and OCI runtimes.
+  'exec-failed': /OCI runtime exec failed/,
+  'exec-prefix': /^OCI runtime exec failed/,
+  'start-failed': /OCI runtime (create|start) failed/,
+  'shim-gone': /ttrpc: closed|failed to start shim/,
+  'cannot-execute': /permission denied|is a directory|exec format error/i,
+  'command-not-found': /executable file not found|no such file or directory|not a directory/i,
+  'content-locked': /\bref \S+ locked\b/,
+  'unpack-host-fault':
+    /no space left|disk quota|input\/output error|read-only file system|cannot allocate|too many open|permission denied|operation not permitted|failed to mount|context /,
+  'link-to-directory': /: link .{0,9000}: operation not permitted/,
+
+  // The kernel, Node.js and system tools.
+  'disk-full': /\b(ENOSPC|EDQUOT)\b|no space left on|disk quota exceeded/i,
+  'disk-unwritable': /\b(EROFS|EIO)\b|read-only file system|input\/output error/i,
+  'write-without-path': /, (write|fsync|fdatasync|close)$/,
+  'file-exists': /File exists/,
+  'no-address-family': /Address family not supported/,
+  'nft-not-interactive': /interactive CLI not supported/,
+  'ssh-host-key': /Host key verification failed/,
+  'text-after-json': /after JSON/,
+
+  // Servers, and the libraries that connect to them.
+  'not-tls': /wrong version number|packet length/,
+  'untrusted-certificate': /self.signed certificate|unable to (get|verify) /,
+  'registry-denied': /^denied/,
+  'redis-needs-password': /^NOAUTH/,
+  'redis-connection-lost': /^Connection is closed\.|^Stream isn't writeable/,
+  'acme-account-limit': /too many new (orders|registrations)/i,
+  'acme-rate-limit': /rate ?limit/i,
+};
+
+/** Reports whether the message of an outside program describes the given error. */
+export function isOutsideError(error: keyof typeof ERRORS, message: string): boolean {
+  return ERRORS[error].test(message);
+}
+
+/** Returns the secret or config that Docker's error names as missing. */
+export function missingFile(error: string): Readonly<{ kind: string; name: string }> | undefined {
+  const [, kind, name] = /^(secret|config) not found: (\S+)$/.exec(error) ?? [];
+  return kind && name ? { kind, name } : undefined;
+}
+
+/** Returns the directory of a snapshot that containerd has failed to find. */
+export function lostSnapshotDirectory(error: string): string | undefined {
+  return /failed to stat parent: stat (\/.*\/snapshots\/\d+\/fs): no such file/.exec(error)?.[1];
+}
+
+/** Removes containerd's temporary mount path from the error of an unpack, because it means nothing to a client. */
+export function withoutUnpackMount(error: string): string {
+  return error
+    .replace(/^.*(mount callback failed on|failed to extract layer) \S+: /, '')
+    .replace(/\/\S{0,512}?(tmpmounts|containerd-mount)[^/\s:]*(\/containerd-mount\d+)?/g, '');
+}
+
+/** Removes the name of the error code that containerd appends to an error without one. */
+export const withoutUnknownCode = (error: string): string => error.replace(/: unknown(?=$|: )/, '');
+
+/** Removes the details from the error of a gRPC call that has timed out, because they differ for each call. */
+export const withoutElapsedTime = (error: string): string => error.replace(/ after [\d.]+s.*/, '');
+
+/** Returns the address to which a node of a Redis cluster redirects. */
+export function redisRedirect(error: string): Readonly<{ host: string; port: number }> | undefined {
+  const [, host, port] = /^MOVED \d+ (\S*):(\d+)$/.exec(error) ?? [];
+  return host === undefined ? undefined : { host, port: Number(port) };
+}
 
 const BAD_COMMAND =
   /exec: ("(?:[^"\\]|\\.)*"): (executable file not found|stat |permission denied)/;

@@ -1,7 +1,13 @@
 // Returns the reason of a stored object or of its JSON: the code if there is a valid one, or else the converted text.
 import { type Code, other, type Reason, type ReasonOf } from './codes.ts';
 import { decodeReason, type ReasonJson, reasonFromJson, type StoredReason } from './encoding.ts';
-import { legacyRefusal, legacyStopReason, legacyTaskReason, legacyUpdateReason } from './legacy.ts';
+import {
+  legacyRefusal,
+  legacyRequestReason,
+  legacyStopReason,
+  legacyTaskReason,
+  legacyUpdateReason,
+} from './legacy.ts';
 import { reasonText } from './text.ts';
 
 type Stored = StoredReason | undefined;
@@ -60,6 +66,13 @@ export function moveJsonReason(
   move: Readonly<{ Problem: string; Reason?: ReasonJson }> | undefined,
 ): Reason | undefined {
   return move?.Problem ? (reasonFromJson(move.Reason) ?? legacyRefusal(move.Problem)) : undefined;
+}
+
+/** Returns the reason of a client's error for a refused request. `Reason` is that field of the response. */
+export function requestReason(error: unknown): Reason | undefined {
+  if (!(error instanceof Error)) return undefined;
+  const { Reason: json } = error as { Reason?: ReasonJson };
+  return reasonFromJson(json) ?? legacyRequestReason(error.message);
 }
 
 /** Returns the first reason with one of the codes, among a reason and the reasons in its fields. */

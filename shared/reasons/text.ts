@@ -177,6 +177,15 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'foreign-volume': ({ volume }) =>
     `volume ${volume} belongs to another stack, and two services that write to it can corrupt it: remove the volume's "name" to get a separate volume, or declare it "external: true"`,
 
+  'restore-running': ({ volume }) =>
+    `cannot restore volume ${volume}: another restore is in progress`,
+  'volume-not-empty': ({ volume, isClusterVolume }) =>
+    `cannot restore volume ${volume}: the volume is not empty: ${isClusterVolume ? 'restore into a new volume' : 'remove it first, or restore under another name'}`,
+  'secret-retained': ({ secret, volumes, count }) =>
+    volumes === undefined
+      ? `secret '${secret}' is in use by the backup schedule: give the schedule another secret, or run "shoal backup off"`
+      : `secret '${secret}' is in use by the following ${count === 1 ? 'volume' : 'volumes'}: ${volumes}`,
+
   'move-running': ({ volume, to = 'another node' }) => `volume ${volume} is being moved to ${to}`,
   'move-blocked': ({ volume, cause }) => `volume ${volume} cannot move yet: ${reasonText(cause)}`,
 };

@@ -6,6 +6,9 @@ import {
   ShoalError,
 } from '../errors.ts';
 import type { Log } from '../log.ts';
+import type { Reason } from '../reasons/codes.ts';
+import { reasonField, reasonFromJson } from '../reasons/encoding.ts';
+import { ReasonError } from '../reasons/error.ts';
 
 /**
  * The one-to-one mapping between ShoalError codes and gRPC status codes. The ShoalError code is also sent in the
@@ -44,6 +47,9 @@ const CODE_OF_STATUS: ReadonlyMap<number, ErrorCode> = new Map<number, ErrorCode
 const CODE_KEY = 'shoal-code';
 const LEADER_KEY = 'shoal-leader';
 const REMOVED_KEY = 'shoal-removed';
+/** Trailer key for the reason of a ReasonError, as percent-encoded JSON. */
+const REASON_KEY = 'shoal-reason';
+const REASON_MAX_CHARACTERS = 2_000;
 
 /**
  * Maximum length of a status message. HTTP/2 header lists are limited to 16 KiB in total, and percent-encoding can
@@ -67,6 +73,10 @@ export function toStatus(error: unknown): RpcStatus {
   const metadata: Record<string, string> = { [CODE_KEY]: code };
   if (error instanceof NotLeaderError) metadata[LEADER_KEY] = error.leader ?? '';
   if (error instanceof NodeRemovedError) metadata[REMOVED_KEY] = error.nodeId;
+  if (error instanceof ReasonError) {
+    const json = encodeURIComponent(JSON.stringify(reasonField(error.reason).Reason));
+    if (json.length <= REASON_MAX_CHARACTERS) metadata[REASON_KEY] = json;
+  }
   return { code: GRPC_STATUS[code], details, metadata };
 }
 
@@ -97,7 +107,19 @@ export function fromStatus(status: ReceivedStatus, cause?: unknown): ShoalError 
   if (removed !== undefined) return new NodeRemovedError(removed, options);
   const named = status.metadata(CODE_KEY);
   const code = isErrorCode(named) ? named : (CODE_OF_STATUS.get(status.code) ?? 'internal');
+  const reason = reasonIn(status.metadata(REASON_KEY));
+  if (reason !== undefined) return new ReasonError(code, reason, options);
   return new ShoalError(code, simplifyDetails(status.details), options);
+}
+
+function reasonIn(trailer: string | undefined): Reason | undefined {
+  try {
+    return trailer === undefined
+      ? undefined
+      : reasonFromJson(JSON.parse(decodeURIComponent(trailer)));
+  } catch {
+    return undefined; // The trailer is malformed, so only the message counts.
+  }
 }
 
 /** Matches grpc-js connection errors, to strip their internal debugging details. */

@@ -1,5 +1,4 @@
-import { ShoalError } from '../errors.ts';
-import { templateError } from './error.ts';
+import { TemplateError, templateError } from './error.ts';
 import { checkLength, FUNCTIONS, type Functions } from './functions.ts';
 import {
   type Branch,
@@ -281,7 +280,6 @@ function* entriesOf(value: Value): Iterable<[Value, Value]> {
 
 /** Adds a line number to a template error, unless a nested action has already added one. */
 function withLine(error: unknown, line: number): unknown {
-  if (!(error instanceof ShoalError) || !error.message.startsWith('template: ')) return error;
-  const problem = error.message.slice('template: '.length);
-  return /^line \d+: /.test(problem) ? error : templateError(`line ${line}: ${problem}`);
+  const needsLine = error instanceof TemplateError && error.line === undefined;
+  return needsLine ? templateError(error.problem, line) : error;
 }

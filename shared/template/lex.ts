@@ -62,8 +62,7 @@ function lexAction(template: string, start: number, line: number): Action {
     if (comment !== undefined) {
       at += comment.length;
       const close = /^[ \t\r\n]*(-?)\}\}/.exec(template.slice(at, at + 64));
-      if (close === null)
-        throw templateError(`line ${line}: comment ends before closing delimiter`);
+      if (close === null) throw templateError('comment ends before closing delimiter', line);
       return { tokens: undefined, end: at + close[0].length, trims: close[1] === '-' };
     }
     if (template.startsWith('}}', at)) return { tokens, end: at + 2, trims: false };
@@ -76,7 +75,7 @@ function lexAction(template: string, start: number, line: number): Action {
         rest === '' || at >= template.length
           ? 'unclosed action'
           : `unexpected ${JSON.stringify(rest)}`;
-      throw templateError(`line ${line}: ${what}`);
+      throw templateError(what, line);
     }
     tokens.push(token.token);
     at = token.end;

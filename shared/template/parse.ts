@@ -45,7 +45,7 @@ const BRANCHES = ['if', 'with', 'range'] as const;
 export function parseTemplate(text: string): Template {
   const reader = new Reader(lex(text));
   const { nodes, end } = reader.list();
-  if (end !== undefined) throw templateError(`line ${end.line}: unexpected {{${end.word}}}`);
+  if (end !== undefined) throw templateError(`unexpected {{${end.word}}}`, end.line);
   return { nodes, definitions: reader.definitions };
 }
 
@@ -123,16 +123,15 @@ class Reader {
 
   #body(of: string, line: number, allowsElse = false): { nodes: Node[]; end: End } {
     const { nodes, end } = this.#deeper(line, () => this.list());
-    if (end === undefined) throw templateError(`line ${line}: {{${of}}} has no {{end}}`);
-    if (end.word === 'else' && !allowsElse)
-      throw templateError(`line ${end.line}: unexpected {{else}}`);
+    if (end === undefined) throw templateError(`{{${of}}} has no {{end}}`, line);
+    if (end.word === 'else' && !allowsElse) throw templateError('unexpected {{else}}', end.line);
     if (end.word === 'end') end.rest.done();
     return { nodes, end };
   }
 
   #deeper<T>(line: number, read: () => T): T {
     if (++this.#nested > MAX_DEPTH)
-      throw templateError(`line ${line}: more than ${MAX_DEPTH} nested blocks`);
+      throw templateError(`more than ${MAX_DEPTH} nested blocks`, line);
     const result = read();
     this.#nested -= 1;
     return result;
@@ -274,6 +273,6 @@ class Tokens {
   }
 
   #syntaxError(problem: string) {
-    return templateError(`line ${this.#line}: ${problem}`);
+    return templateError(problem, this.#line);
   }
 }

@@ -46,13 +46,16 @@ export function volumeOverview(
     ...locations.filter(({ nodeId }) => silent.has(nodeId)).map(unreachableRow),
   ];
   const key = ({ Name, Nodes }: VolumeRowJson) => `${Name} ${Nodes[0]?.Hostname}`;
+  const NodeWarnings = reports.flatMap(({ nodeId, hostname, report, problem }) =>
+    (report?.warnings ?? [`cannot read its volumes: ${problem}`]).map((text) => ({
+      NodeID: nodeId,
+      Warning: `node ${hostname}: ${text}`,
+    })),
+  );
   return {
     Volumes: rows.sort((a, b) => (key(a) < key(b) ? -1 : 1)),
-    Warnings: reports.flatMap(({ hostname, report, problem }) =>
-      (report?.warnings ?? [`cannot read its volumes: ${problem}`]).map(
-        (text) => `node ${hostname}: ${text}`,
-      ),
-    ),
+    Warnings: NodeWarnings.map(({ Warning }) => Warning),
+    ...(NodeWarnings.length > 0 && { NodeWarnings }),
   };
 }
 

@@ -1,5 +1,6 @@
 import { exactInteger, parseExactJson } from '../../shared/json/integers.ts';
 import { type ClusterApi, changeObject } from '../../shared/project/plan/apply.ts';
+import type { ReasonJson } from '../../shared/reasons/encoding.ts';
 import { handleSignedOut } from './unsaved.ts';
 
 /** The API path, relative to the page. */
@@ -14,9 +15,12 @@ const RESPONSE_HEADER_TIMEOUT_MS = 10_000;
 /** A failed request. `status` is 0 if there was no response. */
 export class ApiError extends Error {
   readonly status: number;
+  /** The field of the response that `requestReason` reads. */
+  readonly Reason: ReasonJson | undefined;
 
-  constructor(message: string, status = 0) {
+  constructor(message: string, status = 0, reason?: ReasonJson) {
     super(message);
+    this.Reason = reason;
     this.status = status;
   }
 }
@@ -149,17 +153,19 @@ async function call(path: string, options: RequestInit): Promise<Response> {
   });
   if (response.ok) return response;
   if (response.status === SIGNED_OUT) handleSignedOut();
-  const text = await response.text();
+  const { text, reason } = errorIn(await response.text());
   throw new ApiError(
-    messageIn(text) || `The server returned status ${response.status}`,
+    text || `The server returned status ${response.status}`,
     response.status,
+    reason,
   );
 }
 
-function messageIn(text: string): string {
+function errorIn(text: string): Readonly<{ text: string; reason?: ReasonJson | undefined }> {
   try {
-    return (JSON.parse(text) as { message?: string }).message ?? text;
+    const { message, Reason } = JSON.parse(text) as { message?: string; Reason?: ReasonJson };
+    return { text: message ?? text, reason: Reason };
   } catch {
-    return text; // The body is not JSON, so use it as the message.
+    return { text }; // The body is not JSON, so use it as the message.
   }
 }

@@ -3,6 +3,7 @@
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Volume } from '../../../shared/gen/shoal/v1/objects.ts';
 import { REPLICATED_DRIVER } from '../../../shared/model/volume/cluster-mounts.ts';
+import { isUnknownToRelease } from '../../../shared/reasons/legacy.ts';
 import { type Call, HttpError, type Reads } from '../http/http.ts';
 import type { EngineDeps } from './deps.ts';
 import { clusterVolumeJson } from './json/cluster-volume.ts';
@@ -163,7 +164,7 @@ async function read<T>(
     try {
       return control && (await query(control, signal));
     } catch (error) {
-      const isUnknownKind = /kind "\w+" is unknown/.test(messageOf(error));
+      const isUnknownKind = isUnknownToRelease('kind', messageOf(error));
       if (isUnknownKind || (error instanceof HttpError && error.status === 404)) return undefined;
       throw error;
     }

@@ -1,5 +1,5 @@
 import { type Clock, sleep } from '../../../shared/clock.ts';
-import { isOutOfSpace } from '../../../shared/disk-errors.ts';
+import { isOutOfSpace } from '../../../shared/reasons/disk-errors.ts';
 import type { DiskMonitor } from '../../containers/disk/monitor.ts';
 import type { Call, Handler, Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';

@@ -1,6 +1,9 @@
 import type { Caller } from '../../../shared/access/caller.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { parseExactJson } from '../../../shared/json/integers.ts';
+import { reasonField } from '../../../shared/reasons/encoding.ts';
+import { carriedRefusal } from '../../../shared/reasons/error.ts';
+import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { decodeJsonText } from '../../../shared/text/text.ts';
 import { type Call, errorResponse, HttpError, isTrue, json, type Reply } from '../http/http.ts';
 import { type Route, Router } from '../http/router.ts';
@@ -44,7 +47,7 @@ export function engineDispatch(routes: readonly Route[]): Dispatch {
       return { reply: await handleRequest(router, request) };
     } catch (error) {
       const { status, message } = errorResponse(error);
-      const reply = json({ message }, status);
+      const reply = json({ message, ...reasonField(carriedRefusal(error)) }, status);
       return status >= 500 && status !== 501 && status !== 503 ? { reply, error } : { reply };
     }
   };
@@ -139,7 +142,7 @@ function parseJson(text: string): unknown {
     if (cause instanceof RangeError)
       throw new HttpError(400, 'invalid JSON: exceeded max depth', { cause });
     const reason = cause instanceof Error ? cause.message : String(cause);
-    if (/after JSON/.test(reason)) {
+    if (isOutsideError('text-after-json', reason)) {
       throw new HttpError(400, 'unexpected content after JSON', { cause });
     }
     throw new HttpError(400, `invalid JSON: ${reason}`, { cause });

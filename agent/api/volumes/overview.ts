@@ -59,12 +59,17 @@ export async function readVolumeOverview(
       : undefined,
   ]);
   const own: NodeReport = { nodeId, hostname: deps.hostname, report };
-  const { Volumes, Warnings } = volumeOverview(objects, [own, ...reports], locations);
+  const { Volumes, Warnings, NodeWarnings } = volumeOverview(objects, [own, ...reports], locations);
   const isPartial = found === undefined && localState === 'active' && !clusterOnly;
   const notes = isPartial
     ? ['only the volumes of this host are listed: use a manager to list all']
     : [];
-  const overview = { NodeID: nodeId, Volumes, Warnings: [...notes, ...Warnings] };
+  const overview = {
+    NodeID: nodeId,
+    Volumes,
+    Warnings: [...notes, ...Warnings],
+    ...(NodeWarnings && { NodeWarnings }),
+  };
   if (backupFacts === undefined) return overview;
   return {
     ...overview,

@@ -20,7 +20,7 @@ export function atLines<T>(source: SourceText, lines: Lines, action: () => T, pr
     return action();
   } catch (error) {
     if (!(error instanceof ShoalError) || error instanceof BuildError) throw error;
-    throw lineError(source, lines, prefix + error.message, error);
+    throw lineError(source, lines, prefix + error.message, error, prefix !== '');
   }
 }
 
@@ -32,9 +32,11 @@ export function lineError(
   { firstLine, lastLine }: Lines,
   message: string,
   cause: ShoalError,
+  isParseError = false,
 ): BuildError {
   return new BuildError(cause.code, message, {
     cause,
+    isParseError,
     source: { name: source.name, content: source.content, firstLine, lastLine },
   });
 }

@@ -1,7 +1,8 @@
 import { type Clock, sleep } from '../../../shared/clock.ts';
-import { isDiskFault, isOutOfSpace } from '../../../shared/disk-errors.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
+import { isDiskFault, isOutOfSpace } from '../../../shared/reasons/disk-errors.ts';
+import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import type { FreeSpace } from '../../host/disk/free-space.ts';
 import {
   type DiskStatus,
@@ -36,8 +37,6 @@ export type DiskMonitorDeps = Readonly<{
 }>;
 
 const POLL_MS = 3_000;
-/** Matches the Node.js error for a failed write to an open file descriptor. That error does not include a path. */
-const UNNAMED_WRITE = /, (write|fsync|fdatasync|close)$/;
 
 /** Watches the disks that hold this host's state, and reports when they are under pressure. */
 export class DiskMonitor {
@@ -126,7 +125,7 @@ export class DiskMonitor {
     const disk = isOutOfSpace(message)
       ? (disks.find(({ causes }) => causes.length > 0) ??
         disks.findLast(({ path }) => message.includes(path)) ??
-        (UNNAMED_WRITE.test(message) ? disks[0] : undefined))
+        (isOutsideError('write-without-path', message) ? disks[0] : undefined))
       : disks.find(({ isWritable }) => !isWritable);
     if (disk === undefined || message.includes(remedyFor(disk))) return message;
     return `${message} (${usageText(disk)}: ${remedyFor(disk)})`;

@@ -1,6 +1,7 @@
 import { parseJson } from '../../../shared/json/fields.ts';
 import { isBoolean, isNumber, isString, objectWith, optional } from '../../../shared/json/shape.ts';
 import { TASK_ID_LABEL } from '../../../shared/labels/names.ts';
+import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { cgroupPath } from './cgroups/cgroup-location.ts';
 import type { OciSpec } from './spec/oci.ts';
 import type { ContainerConfig, ContainerMount, ContainerState } from './types.ts';
@@ -142,8 +143,7 @@ export function stoppedState({ shutdownExit, ...status }: StatusRecord): Contain
  * `fallback`.
  */
 export function startFailureCode(message: string, fallback = 128): number {
-  if (/permission denied|is a directory|exec format error/i.test(message)) return 126;
-  if (/executable file not found|no such file or directory|not a directory/i.test(message))
-    return 127;
+  if (isOutsideError('cannot-execute', message)) return 126;
+  if (isOutsideError('command-not-found', message)) return 127;
   return fallback;
 }

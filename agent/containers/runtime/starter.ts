@@ -2,6 +2,7 @@ import type { Clock } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Mount } from '../../../shared/gen/containerd/types.ts';
 import type { Log } from '../../../shared/log.ts';
+import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import type { ContainerStore, TaskStreams } from './containerd/io/container-store.ts';
 import { correctFirstProcess } from './containerd/io/crun-fixes.ts';
 import type { Entry } from './entry.ts';
@@ -40,8 +41,6 @@ export type StarterDeps = Readonly<{
   log: Log;
 }>;
 
-/** Matches errors from a shared containerd shim that was already exiting when it was asked to start a container. */
-const SHIM_GONE = /ttrpc: closed|failed to start shim/;
 const START_TRIES = 3;
 
 /** Starts containers. It builds the OCI spec, creates the task, and rolls back on failure. */
@@ -150,7 +149,8 @@ export class Starter {
         return await this.#deps.store.createTask(id, mounts, streams);
       } catch (error) {
         const leftover = isShoalError(error, 'already-exists');
-        const shimGone = isShoalError(error, 'internal') && SHIM_GONE.test(error.message);
+        const shimGone =
+          isShoalError(error, 'internal') && isOutsideError('shim-gone', error.message);
         if (tries === START_TRIES || !(leftover || shimGone)) throw error;
         this.#deps.log.debug('retrying container start', { id, error: error.message });
         if (leftover) await this.#refreshOrThrow(entry);
@@ -183,7 +183,7 @@ export class Starter {
     entry.closeWaitingClients();
     if (signal.aborted) return error;
     const [program = ''] = [...entry.config.entrypoint, ...entry.config.cmd];
-    const refused = isShoalError(error) && /OCI runtime (create|start) failed/.test(error.message);
+    const refused = isShoalError(error) && isOutsideError('start-failed', error.message);
     const failure = refused
       ? new ShoalError(
           'invalid-argument',

@@ -1,11 +1,11 @@
 import type { Clock } from '../../../shared/clock.ts';
-import { isDiskFault } from '../../../shared/disk-errors.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { newHexId } from '../../../shared/ids.ts';
 import type { Log } from '../../../shared/log.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isLogPlugin } from '../../../shared/model/logging/log-driver.ts';
 import type { Random } from '../../../shared/random.ts';
+import { isDiskFault } from '../../../shared/reasons/disk-errors.ts';
 import type { ImageGate } from '../../image/trust/types.ts';
 import type { Image, Images } from '../../image/types.ts';
 import type { HostNetworks } from '../../network/bridge/types.ts';

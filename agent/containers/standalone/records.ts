@@ -1,8 +1,8 @@
 import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
-import { isDiskFault } from '../../../shared/disk-errors.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
+import { isDiskFault } from '../../../shared/reasons/disk-errors.ts';
 import type { StandaloneRecord } from '../runtime/standalone-record.ts';
 import type { Runtime } from '../runtime/types.ts';
 

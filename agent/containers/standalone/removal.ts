@@ -1,5 +1,5 @@
-import { isOutOfSpace } from '../../../shared/disk-errors.ts';
 import { ShoalError } from '../../../shared/errors.ts';
+import { isOutOfSpace } from '../../../shared/reasons/disk-errors.ts';
 import { exclusiveVolumes } from '../common/remove-container.ts';
 import { containerEvent } from '../events/container-events.ts';
 import type { EventBus } from '../events/events.ts';

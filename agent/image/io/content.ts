@@ -9,6 +9,7 @@ import {
   type WriteResponse,
 } from '../../../shared/gen/containerd/content.ts';
 import { LeasesService } from '../../../shared/gen/containerd/leases.ts';
+import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { type ContainerdClient, containerdError } from '../../host/containerd/io/containerd.ts';
 import type { FreeSpace } from '../../host/disk/free-space.ts';
 import { MAX_DOCUMENT_BYTES } from '../manifest.ts';
@@ -280,7 +281,7 @@ export class ContentStore {
 }
 
 function isLocked(error: unknown): boolean {
-  return isShoalError(error, 'unavailable') && /\bref \S+ locked\b/.test(error.message);
+  return isShoalError(error, 'unavailable') && isOutsideError('content-locked', error.message);
 }
 
 /** A write stream in which each request gets one response. Waiting for that response provides flow control. */

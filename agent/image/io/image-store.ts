@@ -5,6 +5,11 @@ import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { DiffService } from '../../../shared/gen/containerd/diff.ts';
 import { type ImageRecord, ImagesService } from '../../../shared/gen/containerd/images.ts';
 import { SnapshotsService } from '../../../shared/gen/containerd/snapshots.ts';
+import {
+  isOutsideError,
+  lostSnapshotDirectory,
+  withoutUnpackMount,
+} from '../../../shared/reasons/outside.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
 import { layerDirectories, syncLayer } from '../../host/containerd/io/snapshot-files.ts';
 import type { FreeSpace } from '../../host/disk/free-space.ts';
@@ -52,12 +57,6 @@ const MAX_CACHED = 512;
  * which is more than any host needs.
  */
 const MAX_PREFIX = 3;
-/** Matches unpack errors that the host causes. All other errors are attributed to the layer's content. */
-const HOST_FAULT =
-  /no space left|disk quota|input\/output error|read-only file system|cannot allocate|too many open|permission denied|operation not permitted|failed to mount|context /;
-const LOST_DIRECTORY = /failed to stat parent: stat (\/.*\/snapshots\/\d+\/fs): no such file/;
-/** The kernel reports a hard link to a directory as a permission error. */
-const LINK_TO_DIRECTORY = /: link .{0,9000}: operation not permitted/;
 const LONG_DEADLINE_MS = 600_000;
 
 /** Manages image names, content and unpacked layers in containerd. */
@@ -271,7 +270,7 @@ export class ImageStore {
     const view = () => this.#client.call(SnapshotsService.view, request, { lease });
     const { mounts } = await view().catch(async (error: unknown) => {
       // If a layer's directory is missing, containerd reports its path only in the error message.
-      const [, lost] = LOST_DIRECTORY.exec(messageOf(error)) ?? [];
+      const lost = lostSnapshotDirectory(messageOf(error));
       if (lost === undefined) {
         if (isShoalError(error, 'not-found')) return { mounts: [] };
         throw error;
@@ -353,9 +352,11 @@ export class ImageStore {
       // Another daemon in the same containerd namespace committed the snapshot first.
       if (isShoalError(error, 'already-exists')) return;
       if (!isShoalError(error, 'internal')) throw error;
-      const message = `cannot unpack layer ${digestOf(layer)}: ${withoutMount(error.message)}`;
+      const message = `cannot unpack layer ${digestOf(layer)}: ${withoutUnpackMount(error.message)}`;
+      // The kernel reports a hard link to a directory as a permission error, but the layer's content causes it.
       const code =
-        HOST_FAULT.test(error.message) && !LINK_TO_DIRECTORY.test(error.message)
+        isOutsideError('unpack-host-fault', error.message) &&
+        !isOutsideError('link-to-directory', error.message)
           ? 'internal'
           : 'invalid-argument';
       throw new ShoalError(code, message, { cause: error });
@@ -407,13 +408,6 @@ export class ImageStore {
 
 function digestOf({ digest }: Descriptor): string {
   return digest.slice('sha256:'.length, 'sha256:'.length + 12);
-}
-
-/** Removes containerd's temporary mount path from an error message, because it means nothing to a client. */
-function withoutMount(message: string): string {
-  return message
-    .replace(/^.*(mount callback failed on|failed to extract layer) \S+: /, '')
-    .replace(/\/\S{0,512}?(tmpmounts|containerd-mount)[^/\s:]*(\/containerd-mount\d+)?/g, '');
 }
 
 /**

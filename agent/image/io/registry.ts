@@ -4,6 +4,7 @@ import {
   type Reference,
 } from '../../../shared/docker/reference.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { bodyOf, type HttpResponse, readBody } from '../../host/http/io/http.ts';
 import { isForRegistry } from '../auth.ts';
 import {
@@ -286,7 +287,7 @@ export class Repository implements ImageSource {
         const denied = 'denied: requested access to the resource is denied';
         const why = isScope ? denied : (detail ?? denied);
         return new ShoalError(
-          why.startsWith('denied') ? 'not-found' : 'unauthenticated',
+          isOutsideError('registry-denied', why) ? 'not-found' : 'unauthenticated',
           `pull access denied for ${repository}, repository does not exist or may require 'docker login': ${why}`,
         );
       }

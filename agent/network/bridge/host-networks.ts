@@ -568,10 +568,14 @@ export class HostNetworkController implements HostNetworks {
   }
 }
 
-const SETUP_ERROR_PREFIX = 'failed to set up container networking: ';
+/** The errors that already have Docker's prefix. */
+const prefixed = new WeakSet<ShoalError>();
 
 /** Adds Docker's message prefix to an attach error and keeps its code. */
 export function setupError(error: unknown): unknown {
-  if (!isShoalError(error) || error.message.startsWith(SETUP_ERROR_PREFIX)) return error;
-  return new ShoalError(error.code, SETUP_ERROR_PREFIX + error.message, { cause: error });
+  if (!isShoalError(error) || prefixed.has(error)) return error;
+  const message = `failed to set up container networking: ${error.message}`;
+  const result = new ShoalError(error.code, message, { cause: error });
+  prefixed.add(result);
+  return result;
 }

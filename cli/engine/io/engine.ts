@@ -11,6 +11,8 @@ import {
 } from '../../../shared/io/http-request.ts';
 import { systemClock } from '../../../shared/io/system.ts';
 import { exactInteger, parseExactJson } from '../../../shared/json/integers.ts';
+import type { ReasonJson } from '../../../shared/reasons/encoding.ts';
+import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { type ClusterTie, OtherClusterError } from '../cluster-tie.ts';
 import { imageOfCall } from '../registry-login.ts';
 import {
@@ -56,8 +58,11 @@ export class EngineError extends Error {
   readonly status: number;
   /** Whether the managers were unavailable, so that the same request can succeed later. */
   readonly isOutage: boolean;
-  constructor(status: number, message: string, isOutage = status === 503) {
+  /** The field of the response that `requestReason` reads. */
+  readonly Reason: ReasonJson | undefined;
+  constructor(status: number, message: string, isOutage = status === 503, reason?: ReasonJson) {
     super(message);
+    this.Reason = reason;
     this.status = status;
     this.isOutage = isOutage;
   }
@@ -65,7 +70,11 @@ export class EngineError extends Error {
 
 /** Reports whether the daemon has no route for the request, which means that its version is older than the client's. */
 export function isUnknownRoute(error: unknown): boolean {
-  return error instanceof EngineError && error.status === 404 && error.message === 'page not found';
+  return (
+    error instanceof EngineError &&
+    error.status === 404 &&
+    isOutsideError('no-route', error.message)
+  );
 }
 
 /** The daemon is not a manager, and the command has no other one to use. */
@@ -430,16 +439,17 @@ export function errorOf(
   body: string,
   expectsManager: boolean,
 ): EngineError {
+  const { text, reason } = errorIn(body);
   // The daemon adds the `rpc error` prefix only because Docker's clients match on it.
-  const [, code = '', message = ''] =
-    /^(?:rpc error: code = (\w+) desc = )?(.*)/s.exec(messageIn(body)) ?? [];
-  const isNoManager = status === 503 && message.startsWith('This node is not a swarm manager');
+  const [, code = '', message = ''] = /^(?:rpc error: code = (\w+) desc = )?(.*)/s.exec(text) ?? [];
+  const isNoManager = status === 503 && isOutsideError('not-a-manager', message);
   if (isNoManager && !expectsManager) return new NotManagerError(status, message);
   const isUnanswered =
     ['DeadlineExceeded', 'Canceled', 'Unknown'].includes(code) &&
-    !message.includes('out of sequence');
+    !isOutsideError('out-of-sequence', message);
   const isOfManagers = code !== '' || isNoManager || !RELAYED.test(path);
-  return new EngineError(status, message, isOfManagers && (status === 503 || isUnanswered));
+  const isOutage = isOfManagers && (status === 503 || isUnanswered);
+  return new EngineError(status, message, isOutage, reason);
 }
 
 /**
@@ -485,12 +495,12 @@ async function readAll(response: IncomingMessage): Promise<string> {
   return (await readLimited(response, Number.POSITIVE_INFINITY)).toString().trim();
 }
 
-function messageIn(text: string): string {
+function errorIn(text: string): Readonly<{ text: string; reason?: ReasonJson | undefined }> {
   try {
-    const { message } = JSON.parse(text) as { message?: string };
-    return message ?? text;
+    const { message, Reason } = JSON.parse(text) as { message?: string; Reason?: ReasonJson };
+    return { text: message ?? text, reason: Reason };
   } catch {
     // The body is not JSON, so use it as the message.
-    return text;
+    return { text };
   }
 }

@@ -1,7 +1,5 @@
+import { isUnknownToRelease } from '../../../shared/reasons/legacy.ts';
 import { EngineError } from './engine.ts';
-
-/** Matches a daemon's rejection of a field or an action that it does not have. */
-const UNKNOWN = / is unknown: expected |unknown action /;
 
 export function unsupportedFlag(flag: string, cause?: unknown): Error {
   const message = `the managers do not support ${flag}: run "shoal cluster upgrade"`;
@@ -20,7 +18,8 @@ export async function requiringSupport<T>(
     return await request;
   } catch (error) {
     const used = Object.keys(flags).filter((name) => flags[name] !== undefined);
-    const isUnknown = error instanceof EngineError && UNKNOWN.test(error.message);
+    const isUnknown =
+      error instanceof EngineError && isUnknownToRelease('field or action', error.message);
     if (!isUnknown || used.length === 0) throw error;
     throw unsupportedFlag(used.map((name) => `--${name}`).join(' and '), error);
   }

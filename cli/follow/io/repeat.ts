@@ -1,5 +1,6 @@
 // Repeats the requests that start an operation, and those between its waits, without applying a change twice.
 import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
+import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { ConnectionLostError, DaemonGoneError } from '../../engine/io/connection.ts';
 import {
   type Engine,
@@ -101,7 +102,7 @@ export function updateOnce<T extends Versioned>(
 
 /** Reports whether an update had an outdated version. The managers record progress in an object, which changes its version. */
 export function isConflict(error: unknown): boolean {
-  return error instanceof EngineError && error.message.includes('out of sequence');
+  return error instanceof EngineError && isOutsideError('out-of-sequence', error.message);
 }
 
 function ignoring(status: number, isRetry: boolean): (error: unknown) => undefined {

@@ -1,3 +1,4 @@
+import { requestReason } from '../../../shared/reasons/read.ts';
 import { DaemonGoneError } from '../../engine/io/connection.ts';
 import { EngineError, NotManagerError } from '../../engine/io/engine.ts';
 import { clearProgress } from '../../output/io/output.ts';
@@ -55,5 +56,5 @@ function isInterruption(error: unknown): boolean {
 }
 
 function isBusy(error: unknown): boolean {
-  return error instanceof EngineError && error.message.includes('another restore is in progress');
+  return error instanceof EngineError && requestReason(error)?.code === 'restore-running';
 }

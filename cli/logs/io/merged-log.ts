@@ -1,5 +1,6 @@
 import type { LogWarningJson } from '../../../shared/docker/api/merged-log.ts';
 import { parseSignedDuration } from '../../../shared/docker/duration.ts';
+import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { ConnectionLostError } from '../../engine/io/connection.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
@@ -42,7 +43,7 @@ export async function printMergedLog<E extends Timed>(
     if (range.follow) await followStream(engine, { subject: log.subject, path, read });
     else await read(await engine.stream(path()));
   } catch (error) {
-    const isOld = error instanceof EngineError && error.message.includes('page not found');
+    const isOld = error instanceof EngineError && isOutsideError('no-route', error.message);
     throw isOld ? new Error(log.unsupported) : error;
   }
   if (printer.hasFailed) exitWith(1);

@@ -4,7 +4,6 @@ import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { isAvailabilityReason } from '../../../shared/model/service/waiting.ts';
 import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
 import { addressesOfNode, OtherClusterError, withoutNode } from '../../engine/cluster-tie.ts';
 import { requireContext } from '../../engine/io/contexts.ts';
@@ -232,13 +231,13 @@ async function drain(
     throw new Error(`the drain of ${hostnameOf(node)} was cancelled`);
   }
   // `force` abandons only data that cannot move. This data can, as soon as downtime is allowed.
-  if (blocked !== undefined && isAvailabilityReason(blocked))
+  if (blocked?.needsDowntime)
     throw new Error(
-      `cannot remove ${hostnameOf(node)}, because ${blocked}\nThe node stays drained`,
+      `cannot remove ${hostnameOf(node)}, because ${blocked.text}\nThe node stays drained`,
     );
   // The tasks of a volume that cannot move stay on the node until it is removed.
   if (blocked === undefined) await waitForDrain(engine, ID, withinMs);
-  else refuseUnlessForced(blocked);
+  else refuseUnlessForced(blocked.text);
   // Until the node has marked the source of a move as outdated, that copy looks like data that stays.
   await waitFor('the node to mark its outdated volumes', withinMs, async () => {
     const locations = await readLocations(engine, {});

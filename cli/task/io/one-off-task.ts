@@ -2,6 +2,7 @@ import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts'
 import { newId } from '../../../shared/ids.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
 import { ONE_OFF_LEASE_MS } from '../../../shared/model/service/one-off.ts';
+import { isUnknownToRelease } from '../../../shared/reasons/legacy.ts';
 import { type Engine, EngineError, isUnknownRoute } from '../../engine/io/engine.ts';
 import { follow, type Operation, type Poll } from '../../follow/io/follow.ts';
 import { repeat } from '../../follow/io/repeat.ts';
@@ -137,7 +138,7 @@ function isNotFound(error: unknown): error is EngineError {
 
 /** Reports whether the manager has forwarded the request to a leader that has no one-off tasks. */
 function isUnknownToLeader(error: unknown): boolean {
-  return error instanceof EngineError && error.message.startsWith('unknown RPC method');
+  return error instanceof EngineError && isUnknownToRelease('method', error.message);
 }
 
 function ignoreNotFound(error: unknown): undefined {

@@ -1,6 +1,6 @@
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
-import { isAvailabilityReason } from '../../../shared/model/service/waiting.ts';
 import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
+import { isAvailabilityRefusal, moveJsonReason } from '../../../shared/reasons/read.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { printNote } from '../../output/io/output.ts';
@@ -32,6 +32,9 @@ export function followMoves(
   });
 }
 
+/** Why a volume does not move. `needsDowntime` is true if `--allow-downtime` would let it move. */
+type BlockedMove = Readonly<{ text: string; needsDowntime: boolean }>;
+
 /**
  * Waits until a drained node has no volume left that has to move. A move that copies has no time limit. If all
  * remaining moves are still blocked after `withinMs`, returns the reason for one of them. A move can wait for the replica
@@ -41,7 +44,7 @@ export async function waitForVolumes(
   engine: Engine,
   nodeId: string,
   withinMs: number,
-): Promise<string | undefined> {
+): Promise<BlockedMove | undefined> {
   let endMs = performance.now() + withinMs;
   let count = 0;
   const last = await followMoves(engine, { node: nodeId }, (locations) => {
@@ -51,6 +54,10 @@ export async function waitForVolumes(
     count = moves.length;
     return performance.now() >= endMs && moves.every(({ Problem }) => Problem !== '');
   });
-  const lines = last.flatMap((location) => moveLine(location) ?? []);
-  return lines.find(isAvailabilityReason) ?? lines[0];
+  const blocked = last.flatMap((location) => {
+    const text = moveLine(location);
+    const needsDowntime = isAvailabilityRefusal(moveJsonReason(location.Move));
+    return text === undefined ? [] : { text, needsDowntime };
+  });
+  return blocked.find(({ needsDowntime }) => needsDowntime) ?? blocked[0];
 }

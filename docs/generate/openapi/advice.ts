@@ -3,6 +3,7 @@ import {
   MAX_RECOMMENDED_SERVICES,
 } from '../../../shared/docker/api/advice.ts';
 import { SEVERITIES, SUBJECT_TYPES } from '../../../shared/problems/kinds.ts';
+import { REASON } from './docker-additions.ts';
 import { returns, type Section } from './operation.ts';
 import { array, boolean, integer, number, object, oneOf, ref, string, time } from './schema.ts';
 import { READS } from './services.ts';
@@ -65,6 +66,7 @@ export const ADVICE: Section = {
       'Signal?': string('The signal that an exit code above 128 stands for.'),
       'MemoryLimitBytes?': integer(),
       Error: string(),
+      'Reason?': REASON,
       Failures: integer('Number of recent failures of this replica.'),
       Outcome: oneOf(
         [

@@ -190,6 +190,10 @@ export const VOLUMES: Section = {
           ),
           'HostPaths?': array(USER, 'The host paths that services can write. No backup has them.'),
           Warnings: array(string(), 'The nodes and plugins that did not respond.'),
+          'NodeWarnings?': array(
+            object({ NodeID: string(), Warning: string() }),
+            'The warnings that concern one node.',
+          ),
         }),
       ),
     },

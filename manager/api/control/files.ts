@@ -15,6 +15,7 @@ import {
 import { sameValue } from '../../../shared/model/equal.ts';
 import { checkLabels } from '../../../shared/model/labels.ts';
 import { PLUGIN_NAME } from '../../../shared/plugins/plugin-file.ts';
+import { ReasonError } from '../../../shared/reasons/error.ts';
 import { parseSink } from '../../integrations/events/settings.ts';
 import { invalid, outOfSequence } from '../../model/errors.ts';
 import { MAX_DATA_BYTES } from '../../model/file-size-limits.ts';
@@ -107,17 +108,21 @@ export async function removeFile(
   const volumes = kind === 'secret' ? store.byKey('volume', 'secret', id) : [];
   if (volumes.length > 0) {
     const names = volumes.map((volume) => volume.spec?.name).sort();
-    throw invalid(
-      `secret '${spec?.name}' is in use by the following ${names.length === 1 ? 'volume' : 'volumes'}: ${names.join(', ')}`,
-    );
+    throw new ReasonError('invalid-argument', {
+      code: 'secret-retained',
+      secret: spec?.name ?? '',
+      volumes: names.join(', '),
+      count: names.length,
+    });
   }
   if (
     kind === 'secret' &&
     isBackupSecret(store.cluster()?.spec?.backupSchedule, spec?.name ?? '')
   ) {
-    throw invalid(
-      `secret '${spec?.name}' is in use by the backup schedule: give the schedule another secret, or run "shoal backup off"`,
-    );
+    throw new ReasonError('invalid-argument', {
+      code: 'secret-retained',
+      secret: spec?.name ?? '',
+    });
   }
   await writer.write([removeAction(kind, id)], signal);
 }

@@ -14,13 +14,12 @@ const REPLACEABLE: ReadonlySet<ScaleReason> = new Set([
 ]);
 
 /** Adds a metric's trial or bottleneck to the explanation of a decision. The replica count does not change. */
-export function withFinding<T extends Readonly<{ reason: ScaleReason; message: string }>>(
-  target: T,
-  reads: readonly Read[],
-): T {
+export function withFinding<
+  T extends Readonly<{ reason: ScaleReason; message: string; load?: string }>,
+>(target: T, reads: readonly Read[]): T {
   const finding = reads.find((read) => read.finding !== undefined)?.finding;
   if (finding === undefined || !REPLACEABLE.has(target.reason)) return target;
-  const load = target.message.replace(/^steady: |, (which needs \d+ tasks?|within [\d.]+ %)$/g, '');
+  const load = target.load ?? target.message;
   return { ...target, reason: finding.reason, message: `${finding.message}; ${load}` };
 }
 

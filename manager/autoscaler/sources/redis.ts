@@ -1,4 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
+import { redisRedirect } from '../../../shared/reasons/outside.ts';
 import type { RedisCall } from '../../integrations/outbound/io/redis.ts';
 
 /** The location of a key or master. An empty host means the host that was queried. */
@@ -6,8 +7,7 @@ export type Redirect = Readonly<{ host: string; port: number }>;
 
 /** Parses a Redis Cluster MOVED error. Returns undefined for any other message. */
 export function movedTo(message: string): Redirect | undefined {
-  const [, host, port] = /^MOVED \d+ (\S*):(\d+)$/.exec(message) ?? [];
-  return host === undefined ? undefined : { host, port: Number(port) };
+  return redisRedirect(message);
 }
 
 /** Asks a Sentinel for the address of a master. Throws ShoalError `failed-precondition` if the name is unknown. */

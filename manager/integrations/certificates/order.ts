@@ -4,6 +4,7 @@ import { messageOf, NotLeaderError } from '../../../shared/errors.ts';
 import type { AcmeOrder, AcmeSettings } from '../../../shared/gen/shoal/v1/certificates.ts';
 import type { RouteCertificate } from '../../../shared/gen/shoal/v1/objects.ts';
 import { type CertificateBundle, coversHost } from '../../../shared/pki/bundle.ts';
+import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { AccountReplaced, type Accounts } from './account.ts';
 import { changeTxtRecord } from './dns-challenge.ts';
@@ -245,8 +246,7 @@ async function updateAccount(
   error: AcmeError,
 ): Promise<void> {
   const account = ['issuer', settings.directory] as const;
-  const isAccountWide =
-    error.status === 503 || /too many new (orders|registrations)/i.test(error.message);
+  const isAccountWide = error.status === 503 || isOutsideError('acme-account-limit', error.message);
   if (!isAccountWide || error.retryAfterMs === 0) return;
   const pausedUntilMs = retryTime(error.retryAfterMs, deps.clock.now());
   await updateStored(deps, account, (stored) => ({ ...stored, pausedUntilMs }), signal);

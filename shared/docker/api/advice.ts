@@ -1,4 +1,5 @@
 // The responses of the routes that diagnose a service: its failures, its recent load and its resource recommendation.
+import type { ReasonJson } from '../../reasons/encoding.ts';
 
 export type FailureCause = 'exit' | 'out-of-memory' | 'unhealthy' | 'rejected' | 'error';
 
@@ -27,6 +28,7 @@ export type FailedSlotJson = Readonly<{
   Signal?: string;
   MemoryLimitBytes?: number;
   Error: string;
+  Reason?: ReasonJson;
   Failures: number;
   Outcome: string;
   BackoffMs?: number;

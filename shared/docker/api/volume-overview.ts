@@ -72,4 +72,6 @@ export type VolumeOverviewJson = Readonly<{
   HostPaths?: readonly VolumeUserJson[];
   /** Why the list can be incomplete, such as a node that did not respond. */
   Warnings: readonly string[];
+  /** The entries of `Warnings` that concern one node, if there are any. */
+  NodeWarnings?: readonly Readonly<{ NodeID: string; Warning: string }>[];
 }>;

@@ -3,6 +3,9 @@ import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import type { ServiceJson } from '../../docker/api/swarm.ts';
 import { messageOf } from '../../errors.ts';
 import { STACK_LABEL } from '../../labels/names.ts';
+import { isOutsideError } from '../../reasons/outside.ts';
+import { requestReason } from '../../reasons/read.ts';
+import { reasonText } from '../../reasons/text.ts';
 import type { Step } from './plan.ts';
 
 /** The subset of the Engine API that stack operations use. */
@@ -29,7 +32,7 @@ export async function changeObject<
   query = '',
 ): Promise<Warned> {
   // Managers record rollout progress in a service, so its version can change between a read and a write.
-  const isConflict = (error: unknown) => messageOf(error).includes('out of sequence');
+  const isConflict = (error: unknown) => isOutsideError('out-of-sequence', messageOf(error));
   return await retryConflicts(
     async () => {
       const { Version, Spec } = await api.getForUpdate<T>(path);
@@ -164,12 +167,9 @@ export async function removeStack(
       exists = true;
       report(`${kind} ${Spec?.Name ?? Name}`);
       await api.remove(`/${kind}s/${ID ?? Id}`).catch((error: unknown) => {
-        const [reason] =
-          /secret '.*' is in use by the (following volume|backup schedule).*/.exec(
-            messageOf(error),
-          ) ?? [];
-        if (reason === undefined) throw error;
-        keep(reason);
+        const reason = requestReason(error);
+        if (reason?.code !== 'secret-retained') throw error;
+        keep(reasonText(reason));
       });
     }
   }

@@ -10,13 +10,13 @@ const IMPORT = /^(?:import|export) (?!type )[^;]*?from '(\.[^']+)';/gm;
 
 let importers: Map<string, string[]> | undefined;
 
-/** Loads the production code with an edit. Only the edited file and the files that depend on it are loaded again. */
-export async function loadCode(name: string, edit: Edit): Promise<Code> {
+/** Loads the production code with edits. Only the edited files and the files that depend on them are loaded again. */
+export async function loadCode(name: string, ...edits: readonly Edit[]): Promise<Code> {
   importers ??= importersOf(`${ROOT}${ENTRY}`);
-  const affected = new Set([`${ROOT}${edit.file}`]);
+  const affected = new Set(edits.map(({ file }) => `${ROOT}${file}`));
   for (const url of affected)
     for (const importer of importers.get(url) ?? []) affected.add(importer);
-  return (await loadEdited(name, [edit], ENTRY, ROOT, (url) => affected.has(url))) as Code;
+  return (await loadEdited(name, edits, ENTRY, ROOT, (url) => affected.has(url))) as Code;
 }
 
 function importersOf(entry: string): Map<string, string[]> {

@@ -2,6 +2,7 @@ import { parseSignedDuration } from '../../../../shared/docker/duration.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Timestamp } from '../../../../shared/gen/buildkit/common.ts';
 import type { BuildHistoryRecord } from '../../../../shared/gen/buildkit/control.ts';
+import { isOutsideError } from '../../../../shared/reasons/outside.ts';
 
 type Condition = (record: BuildHistoryRecord) => boolean;
 
@@ -75,5 +76,5 @@ function boundOf(field: string, value: string, nowMs: number): number | undefine
 function statusOf({ completedAt, error }: BuildHistoryRecord): string {
   if (completedAt === undefined) return 'running';
   if (error === undefined) return 'completed';
-  return error.message.includes('context canceled') ? 'canceled' : 'error';
+  return isOutsideError('caused-by-cancel', error.message) ? 'canceled' : 'error';
 }

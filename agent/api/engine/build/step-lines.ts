@@ -1,3 +1,4 @@
+import { isOutsideError } from '../../../../shared/reasons/outside.ts';
 import type { BuildEvent, Vertex } from '../../../builder/types.ts';
 
 /** One JSON object in the response stream of `POST /build`. */
@@ -176,7 +177,7 @@ function streamLine(stream: string): StepLine {
 }
 
 function isFailed({ error }: Vertex): boolean {
-  return error !== undefined && !/^context cancell?ed$/.test(error);
+  return error !== undefined && !isOutsideError('cancelled', error);
 }
 
 /** Returns the 12-character id that `docker images` shows, such as `a1b2c3d4e5f6`. */

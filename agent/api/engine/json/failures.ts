@@ -6,6 +6,8 @@ import type {
 import { TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { signalOfExitCode } from '../../../../shared/model/container/signal.ts';
 import { failureCause } from '../../../../shared/model/service/task-failure.ts';
+import { reasonField } from '../../../../shared/reasons/encoding.ts';
+import { taskReason } from '../../../../shared/reasons/read.ts';
 import { rfc3339 } from './meta.ts';
 
 /** Returns the response of `GET /services/{id}/failures`, without the log. */
@@ -37,6 +39,7 @@ function slotJson(slot: FailedSlot): FailedSlotJson {
     ...(signal !== undefined && { Signal: signal }),
     ...(slot.memoryLimitBytes > 0 && { MemoryLimitBytes: slot.memoryLimitBytes }),
     Error: status.err,
+    ...reasonField(taskReason(status)),
     Failures: slot.failures,
     Outcome: slot.outcome,
     ...(slot.nextAttemptAtMs > 0 && {

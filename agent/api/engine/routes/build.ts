@@ -3,7 +3,6 @@ import { StatusResponse } from '../../../../shared/gen/buildkit/control.ts';
 import type { FetchedContext } from '../../../builder/context/types.ts';
 import { BuildError } from '../../../builder/errors.ts';
 import { contextKey } from '../../../builder/language/external-sources.ts';
-import { parseErrorAt } from '../../../builder/language/source.ts';
 import type {
   BuildEvent,
   Builder,
@@ -195,7 +194,7 @@ async function buildAndTag(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise
 function throwWithLine(error: unknown): never {
   if (!(error instanceof BuildError) || error.exitCode !== undefined) throw error;
   const { name, firstLine } = error.source;
-  if (error.message.startsWith(parseErrorAt(firstLine))) throw error;
+  if (error.isParseError) throw error;
   throw new ShoalError(error.code, `${error.message} (${name}:${firstLine})`, { cause: error });
 }
 

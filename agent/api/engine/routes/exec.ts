@@ -14,6 +14,7 @@ import {
   via,
 } from '../../../../shared/json/codec.ts';
 import { SIGKILL, signalNumber } from '../../../../shared/model/container/signal.ts';
+import { isOutsideError } from '../../../../shared/reasons/outside.ts';
 import { containerEvent, doneBy } from '../../../containers/events/container-events.ts';
 import { startFailureCode } from '../../../containers/runtime/record.ts';
 import type { ExecConfig, ExecProcess } from '../../../containers/runtime/types.ts';
@@ -257,7 +258,7 @@ async function relayStreams(
   } catch (error) {
     // The response has already started. The CLI prints this text and gets the exit code from inspect.
     const reason = messageOf(error);
-    const message = reason.startsWith('OCI runtime exec failed')
+    const message = isOutsideError('exec-prefix', reason)
       ? reason
       : `OCI runtime exec failed: ${reason}`;
     ended();

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { runProgram } from '../../../../shared/io/run-program.ts';
 import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
+import { isOutsideError } from '../../../../shared/reasons/outside.ts';
 import type { ClientSecrets } from '../../types.ts';
 import { type GitAccess, gitAccess } from '../git-access.ts';
 import type { GitSource } from '../git-url.ts';
@@ -114,7 +115,7 @@ async function run(
 
 function failure(verb: string, stderr: string, code: number | null): ShoalError {
   const message = stderr.trim().replace(/:\/\/[^/@\s]*@/g, '://') || `git exited with code ${code}`;
-  const hint = message.includes('Host key verification failed')
+  const hint = isOutsideError('ssh-host-key', message)
     ? " Add the server's key to /etc/ssh/ssh_known_hosts on the build host."
     : '';
   return new ShoalError(

@@ -1,6 +1,6 @@
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { isDiskFault } from '../../../../shared/disk-errors.ts';
+import { isDiskFault } from '../../../../shared/reasons/disk-errors.ts';
 
 /** Creates a directory for temporary files, or empties it. An existing directory is kept, because a full disk has no space for a new one. */
 export function emptyDirectory(path: string): void {

@@ -14,6 +14,7 @@ import { newHexId } from '../../../../shared/ids.ts';
 import { type ChildProcess, startProcess } from '../../../../shared/io/run-program.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { Random } from '../../../../shared/random.ts';
+import { withoutUnknownCode } from '../../../../shared/reasons/outside.ts';
 import { hostNameFiles } from '../../../containers/common/io/name-files.ts';
 import { hostsFile, resolvConf } from '../../../containers/common/name-files.ts';
 import type { TaskDefaults } from '../../../containers/common/task-defaults.ts';
@@ -318,7 +319,7 @@ export class StepRuntime {
     const [line = ''] = text.trim().split('\n').slice(-1);
     const reason = line.replace(/^\S+: /, '').replace(/^\[.*?\] /, '');
     const message = startErrorMessage(`OCI runtime create failed: ${reason}`, program);
-    throw new ShoalError('invalid-argument', message.replace(/: unknown(?=$|: )/, ''));
+    throw new ShoalError('invalid-argument', withoutUnknownCode(message));
   }
 
   async #removeCgroup(id: string): Promise<void> {

@@ -9,9 +9,9 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Clock } from '../../../../shared/clock.ts';
-import { isDiskFault, isOutOfSpace } from '../../../../shared/disk-errors.ts';
 import { MIB } from '../../../../shared/docker/units.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { isDiskFault, isOutOfSpace } from '../../../../shared/reasons/disk-errors.ts';
 import { run } from '../../../network/kernel/io/run.ts';
 import type { Reserve } from '../monitor.ts';
 import { CONTAINERD_DATABASE, diskUsage, RESERVE_FILE } from './usage.ts';

@@ -1,6 +1,6 @@
 import { accessSync, closeSync, constants, openSync, statfsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { isDiskFault, isOutOfSpace } from '../../../../shared/disk-errors.ts';
+import { isDiskFault, isOutOfSpace } from '../../../../shared/reasons/disk-errors.ts';
 import type { DiskUsage } from '../../../host/disk/pressure.ts';
 
 /** The metadata database of containerd, relative to its root directory. */

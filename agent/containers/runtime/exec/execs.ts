@@ -1,5 +1,6 @@
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
+import { isOutsideError } from '../../../../shared/reasons/outside.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { ContainerStore } from '../containerd/io/container-store.ts';
@@ -76,7 +77,7 @@ export class Execs {
       if (limits !== undefined) await this.#restoreLimits(started.pid, limits);
       return started;
     } catch (error) {
-      if (!isShoalError(error, 'internal') || !/OCI runtime exec failed/.test(error.message)) {
+      if (!isShoalError(error, 'internal') || !isOutsideError('exec-failed', error.message)) {
         throw error;
       }
       throw new ShoalError(

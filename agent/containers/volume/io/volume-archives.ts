@@ -2,6 +2,7 @@ import { lstat, mkdir, readdir, rename, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
+import { ReasonError } from '../../../../shared/reasons/error.ts';
 import { removeTree } from '../../../host/disk/io/remove-tree.ts';
 import { syncTree } from '../../../host/disk/io/tree-sync.ts';
 import type { FileTool, OnWarning } from '../../../host/file-tool/io/file-tool.ts';
@@ -101,7 +102,8 @@ export class VolumeArchives {
   ): Promise<string[]> {
     checkVolumeName(name);
     const { volumes, directory } = this.#deps;
-    if (this.#restoring.has(name)) throw restoreError(name, 'another restore is in progress');
+    if (this.#restoring.has(name))
+      throw new ReasonError('failed-precondition', { code: 'restore-running', volume: name });
     this.#restoring.add(name);
     const dir = join(directory, `${UNFINISHED}${name}`);
     try {
@@ -137,7 +139,8 @@ export class VolumeArchives {
   ): Promise<string[]> {
     const { tool } = this.#deps;
     const warnings: string[] = [];
-    if (this.#restoring.has(path)) throw restoreError(name, 'another restore is in progress');
+    if (this.#restoring.has(path))
+      throw new ReasonError('failed-precondition', { code: 'restore-running', volume: name });
     this.#restoring.add(path);
     try {
       // The commit is a separate step, because the tool would take an exit of shoald for the end of the archive.
@@ -153,7 +156,13 @@ export class VolumeArchives {
       await Promise.allSettled([
         tool.read(['restore', path, 'discard'], AbortSignal.timeout(DISCARD_TIMEOUT_MS)),
       ]);
-      throw isShoalError(error, 'failed-precondition') ? restoreError(name, error.message) : error;
+      // The tool reports this code only for a volume that has files.
+      if (!isShoalError(error, 'failed-precondition')) throw error;
+      throw new ReasonError(
+        error.code,
+        { code: 'volume-not-empty', volume: name, isClusterVolume: true },
+        { cause: error },
+      );
     } finally {
       this.#restoring.delete(path);
     }
@@ -205,10 +214,7 @@ export class VolumeArchives {
     if (volume === undefined) return undefined;
     requirePlainDirectory(volume);
     if ((await readdir(volume.mountpoint)).length > 0) {
-      throw restoreError(
-        name,
-        'the volume is not empty: remove it first, or restore under another name',
-      );
+      throw new ReasonError('failed-precondition', { code: 'volume-not-empty', volume: name });
     }
     return volume;
   }

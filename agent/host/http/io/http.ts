@@ -22,6 +22,7 @@ import {
   type ProxySettings,
   proxyFor,
 } from '../../../../shared/model/network/http-proxy.ts';
+import { isOutsideError } from '../../../../shared/reasons/outside.ts';
 
 /** `url` is the final URL after redirects, without its query string. */
 export type HttpResponse = Response & Readonly<{ url: string }>;
@@ -204,7 +205,7 @@ function requestError(method: string, url: URL, cause: unknown): ShoalError {
   let reason = messageOf(cause) || (errors ?? []).map(messageOf).join(', ') || code;
   if (/SELF_SIGNED|UNABLE_TO_(GET|VERIFY)/.test(code)) {
     reason = `certificate signed by an unknown authority: add the CA certificate as /etc/docker/certs.d/${url.host}/ca.crt, or add the registry to insecure-registries`;
-  } else if (code === 'EPROTO' && /wrong version number|packet length/.test(reason)) {
+  } else if (code === 'EPROTO' && isOutsideError('not-tls', reason)) {
     reason =
       'the server gave an HTTP response to an HTTPS client: add the registry to insecure-registries';
   }

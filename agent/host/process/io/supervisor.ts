@@ -2,11 +2,11 @@ import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { Backoff } from '../../../../shared/async/backoff.ts';
 import { type Clock, sleep, sleepOrAbort } from '../../../../shared/clock.ts';
-import { isDiskFault } from '../../../../shared/disk-errors.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
 import { type ChildProcess, startProcess } from '../../../../shared/io/run-program.ts';
 import type { Log } from '../../../../shared/log.ts';
+import { isDiskFault } from '../../../../shared/reasons/disk-errors.ts';
 import { trimLog } from './trim-log.ts';
 
 export type ProcessSpec = Readonly<{

@@ -2,6 +2,7 @@ import { readdir, readFile, statfs, unlink, writeFile } from 'node:fs/promises';
 import type { Clock } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
+import { isOutsideError } from '../../../../shared/reasons/outside.ts';
 import { type Families, IPV4, IPV6 } from '../../model/family.ts';
 import {
   GATEWAY_LINK,
@@ -221,7 +222,7 @@ export class LinuxKernel implements Kernel {
       if (errors.length === 0) return answer.trim() === '' ? undefined : answer.trim();
       const real = errors.filter(
         ({ index: at, message }) =>
-          !/File exists/.test(message) && !hasNoIpv6(lines[at] ?? '', message),
+          !isOutsideError('file-exists', message) && !hasNoIpv6(lines[at] ?? '', message),
       );
       return real.length === 0
         ? undefined
@@ -506,7 +507,7 @@ function dumpScript(table: string | undefined, ipv6: boolean): string {
  * 1280.
  */
 function hasNoIpv6(line: string, message: string): boolean {
-  return line.endsWith('addrgenmode none') && /Address family not supported/.test(message);
+  return line.endsWith('addrgenmode none') && isOutsideError('no-address-family', message);
 }
 
 /** Throws for the first failed `ip -batch` command whose error message does not match `tolerated`. */

@@ -5,6 +5,7 @@ import {
   type ProgramResult,
   startProcess,
 } from '../../../../shared/io/run-program.ts';
+import { isOutsideError } from '../../../../shared/reasons/outside.ts';
 import type { Namespace } from '../kernel.ts';
 import { run, TOOL_ENV } from './run.ts';
 
@@ -319,7 +320,7 @@ function inNamespace(namespace: Namespace, tool: readonly string[]): readonly st
 
 /** Reports whether nft lacks `-i`. Some distributions build it without a line editor, and it then exits immediately. */
 function isWithoutShell(error: unknown): boolean {
-  return /interactive CLI not supported/.test(messageOf(error));
+  return isOutsideError('nft-not-interactive', messageOf(error));
 }
 
 /** Returns the complete JSON lines. nft built with readline also echoes its prompt and each command. */

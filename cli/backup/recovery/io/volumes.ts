@@ -1,5 +1,6 @@
 import { BackupFileError } from '../../../../shared/backups/format.ts';
 import { changeLocation } from '../../../../shared/project/stack/volume-locations.ts';
+import { requestReason } from '../../../../shared/reasons/read.ts';
 import { printable } from '../../../../shared/text/text.ts';
 import { type Engine, EngineError } from '../../../engine/io/engine.ts';
 import { repeat } from '../../../follow/io/repeat.ts';
@@ -89,7 +90,8 @@ async function upload(
         result = await restoreVolumeBackup(engine, from, to, showBytes(`of ${volume} read`));
       } catch (error) {
         // A cluster volume was just created, so only the attempt without a response can have filled it.
-        const isFull = error instanceof EngineError && error.message.includes('is not empty');
+        const isFull =
+          error instanceof EngineError && requestReason(error)?.code === 'volume-not-empty';
         if (!(isRetry && isFull && node === undefined)) throw error;
       }
     };

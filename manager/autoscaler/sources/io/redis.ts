@@ -10,6 +10,7 @@ import {
   SENTINEL_PORT,
   type Server,
 } from '../../../../shared/net/address.ts';
+import { isOutsideError } from '../../../../shared/reasons/outside.ts';
 import type { Credentials } from '../../../integrations/outbound/credentials.ts';
 import type { Dialer } from '../../../integrations/outbound/io/dialer.ts';
 import {
@@ -123,7 +124,8 @@ async function querySentinel(
   try {
     return await query({ ...known, username: '', password: '' });
   } catch (error) {
-    if (known.password === '' || !messageOf(error).startsWith('NOAUTH')) throw error;
+    if (known.password === '' || !isOutsideError('redis-needs-password', messageOf(error)))
+      throw error;
     return await query(known);
   }
 }

@@ -1,6 +1,7 @@
 import { Socket } from 'node:net';
 import { hostname } from 'node:os';
 import type { Dial } from '../../../../shared/net/address.ts';
+import { isOutsideError } from '../../../../shared/reasons/outside.ts';
 import type { Credentials } from '../../outbound/credentials.ts';
 import { tlsOptions } from '../../outbound/io/tls.ts';
 import { clientName, type MailServer } from '../messages/mail.ts';
@@ -82,7 +83,7 @@ export async function sendMail(
     if (responseCode !== undefined)
       return { kind: smtpFailure(responseCode, command), error: message };
     // The library replaces the error's code, from which the caller recognizes an unknown certificate authority.
-    const isUntrusted = /self.signed certificate|unable to (get|verify) /.test(message);
+    const isUntrusted = isOutsideError('untrusted-certificate', message);
     throw isUntrusted ? Object.assign(error, { code: 'UNABLE_TO_GET_ISSUER_CERT' }) : error;
   } finally {
     signal.removeEventListener('abort', onAbort);

@@ -3,6 +3,7 @@ import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { SourceAuth } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { joinHostPort } from '../../../../shared/model/network/host-port.ts';
 import type { Address } from '../../../../shared/net/address.ts';
+import { isOutsideError } from '../../../../shared/reasons/outside.ts';
 import { redact } from '../../../../shared/text/redact.ts';
 import { secretData } from '../../../model/secret-data.ts';
 import { isDrill } from '../../../model/volumes/drill.ts';
@@ -113,7 +114,7 @@ const UNTRUSTED = new Set([
 function describeDialError(error: unknown, caAdvice: string): string {
   const message = messageOf(error);
   const code = error instanceof Error && 'code' in error ? String(error.code) : '';
-  if (message.includes('wrong version number')) return 'the server does not use TLS on this port';
+  if (isOutsideError('not-tls', message)) return 'the server does not use TLS on this port';
   // Node.js's own message would suggest a Node.js command-line flag.
   if (UNTRUSTED.has(code)) {
     return `the server's certificate is signed by an unknown authority: ${caAdvice}`;

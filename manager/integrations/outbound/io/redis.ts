@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import type { AbstractConnector, Redis, RedisOptions } from 'ioredis';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { isOutsideError } from '../../../../shared/reasons/outside.ts';
 import type { Credentials } from '../credentials.ts';
 import type { Destination } from './task-port.ts';
 import { tlsOptions, tlsOver } from './tls.ts';
@@ -11,12 +12,6 @@ const CONNECT_TIMEOUT_MS = 2_000;
 
 /** Runs a command and returns its RESP2 reply, which is a string, number, null or an array of those. */
 export type RedisCall = (command: string, ...args: (string | number)[]) => Promise<unknown>;
-
-/**
- * Matches the Redis client's error messages for a lost connection. Until the client emits `end`, these messages refer
- * to its internals.
- */
-const LOST = /^Connection is closed\.|^Stream isn't writeable/;
 
 /** A Redis connection that does not reconnect. If it is lost, the caller opens a new one. */
 export class RedisConnection {
@@ -47,7 +42,8 @@ export class RedisConnection {
     try {
       return await work((command, ...args) => this.#redis.call(command, ...args));
     } catch (error) {
-      if (!LOST.test(messageOf(error))) throw error;
+      // Until the client emits `end`, its errors for a lost connection refer to its internals.
+      if (!isOutsideError('redis-connection-lost', messageOf(error))) throw error;
       throw new ShoalError('unavailable', 'the connection was lost', { cause: error });
     } finally {
       signal.removeEventListener('abort', onAbort);

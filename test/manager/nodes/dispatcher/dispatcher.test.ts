@@ -19,6 +19,8 @@ import type {
 } from '../../../../shared/gen/shoal/v1/peer.ts';
 import type { TaskStatusChange } from '../../../../shared/gen/shoal/v1/store.ts';
 import { silentLog } from '../../../../shared/log.ts';
+import { taskReason } from '../../../../shared/reasons/read.ts';
+import { errorFields } from '../../../../shared/reasons/write.ts';
 import { settle } from '../../../support/manual-clock.ts';
 import {
   clusterFixture,
@@ -171,6 +173,7 @@ async function setUp(tasks: readonly Task[] = [], cluster = clusterFixture()) {
   return {
     ...fixture,
     dispatcher,
+    batches,
     digests,
     asked,
     takeBatches,
@@ -332,6 +335,19 @@ test('status reports are acknowledged only after they are committed', async (t) 
   await the.clock.advance(3_000);
   t.deepEqual(the.takeBatches(), [[`t1 ${TaskState.FAILED}`]], 'the last one counts');
   t.deepEqual(agent.take(), ['ack 2']);
+});
+
+test('a long error is truncated together with its reason, and keeps its code', async (t) => {
+  const the = await setUp([assigned('t1')]);
+  const agent = await the.connect();
+  const fields = errorFields({ code: 'exited', exitCode: 3, error: 'x'.repeat(100_000) });
+  agent.report(1, [
+    { taskId: 't1', status: TaskStatus.fromPartial({ state: TaskState.FAILED, ...fields }) },
+  ]);
+  await the.clock.advance(100);
+  const status = the.batches[0]?.[0]?.status;
+  t.is(status?.err.length, 2_048);
+  t.deepEqual(taskReason(status), { code: 'exited', exitCode: 3, error: 'x'.repeat(2_048) });
 });
 
 test('a node can report only its own tasks, and reports from several nodes are batched', async (t) => {

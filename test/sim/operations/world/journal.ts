@@ -29,6 +29,13 @@ export class Journal {
     this.counts[what] = (this.counts[what] ?? 0) + 1;
   }
 
+  /** Returns the changes of each commit, with its time. */
+  commits(): Readonly<{ atMs: number; changes: readonly Change[] }>[] {
+    return this.#entries.flatMap(({ atMs, what }) =>
+      typeof what === 'string' ? [] : { atMs, changes: what },
+    );
+  }
+
   lines(): string[] {
     return this.#entries.flatMap(({ atMs, who, what }) =>
       (typeof what === 'string' ? [what] : what.flatMap(describeChange)).map(

@@ -2,6 +2,7 @@ import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import { DispatcherService } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { ReplicationProposal } from '../../../../../shared/gen/shoal/v1/replication.ts';
 import type { IdentitySource } from '../../../../../shared/pki/identity.ts';
+import { withoutElapsedTime } from '../../../../../shared/reasons/outside.ts';
 import {
   clusterCredentials,
   localCredentials,
@@ -55,7 +56,7 @@ export function managerCalls(identity: IdentitySource, targets: () => readonly s
       } catch (error) {
         if (channels.get(target) === channel) channels.delete(target);
         // Remove gRPC's timings, so that repeated failures have the same message.
-        reasons.add(messageOf(error).replace(/ after [\d.]+s.*/, ''));
+        reasons.add(withoutElapsedTime(messageOf(error)));
       } finally {
         release(target, channel);
       }
