@@ -700,6 +700,9 @@ paths:
                 Atomic:
                   description: Rolls back all services if one fails.
                   type: boolean
+                AllowSharedVolumes:
+                  description: Lets a service start to write a volume that another stack writes, although it is not external.
+                  type: boolean
                 ExpiresInMs:
                   description: The time until the stack is removed. 0 makes it permanent.
                   type: integer
@@ -888,6 +891,9 @@ paths:
                 Atomic:
                   description: Rolls back all services if one fails.
                   type: boolean
+                AllowSharedVolumes:
+                  description: Lets a service start to write a volume that another stack writes, although it is not external.
+                  type: boolean
                 ExpiresInMs:
                   description: The time until the stack is removed. 0 makes it permanent.
                   type: integer
@@ -949,6 +955,9 @@ paths:
                   format: int64
                 AllowEmptyVolumes:
                   description: Starts services without their data if a volume or a bind source no longer exists.
+                  type: boolean
+                AllowSharedVolumes:
+                  description: Lets a service start to write a volume that another stack writes, although it is not external.
                   type: boolean
                 DryRun:
                   description: Returns the planned release with its specs. Requires only the viewer role.

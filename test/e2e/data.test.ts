@@ -1,5 +1,5 @@
-// Runs real PostgreSQL and Redis Sentinel from a Compose file while each node is drained and a host fails, and checks
-// that no acknowledged write is lost.
+// Runs real PostgreSQL and Redis Sentinel from a Compose file while PostgreSQL is updated, each node is drained and a
+// host fails, and checks that no acknowledged write is lost.
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -85,6 +85,24 @@ async function checkWrites(t: ExecutionContext): Promise<void> {
 const activate = ({ name }: Host) =>
   cluster.ok(cluster.host(1), 'node update --availability active', name);
 const otherThan = (host: Host) => cluster.hosts.find((each) => each !== host) as Host;
+
+test.serial('an update of PostgreSQL with start-first loses no acknowledged write', async (t) => {
+  const h1 = cluster.host(1);
+  await checkWrites(t);
+  const { task: old } = await taskOf('shop_db');
+  const files = ['compose', 'start-first'].flatMap((name) => ['-c', `${SUPPORT}shop/${name}.yaml`]);
+  await cluster.shoal(h1, 'stack', 'deploy', ...files, 'shop');
+  t.regex(
+    await cluster.shoal(h1, 'stack', 'history', '--format', 'json', 'shop'),
+    /shop_db: updates use stop-first instead of start-first/,
+  );
+  const { task, host } = await taskOf('shop_db');
+  t.not(task.ID, old.ID);
+  await checkWrites(t);
+  // A server that opens the directory of a running one logs that the database system was interrupted.
+  const { stderr } = await cluster.docker(host, `logs ${task.Status.ContainerStatus?.ContainerID}`);
+  t.regex(stderr, /database system was shut down at/);
+});
 
 test.serial('draining each node in turn loses no acknowledged write', async (t) => {
   await checkWrites(t);

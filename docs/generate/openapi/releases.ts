@@ -12,6 +12,9 @@ const COMMON = {
     'Updates services even if that leaves them with too few ready replicas.',
   ),
 };
+const ALLOW_SHARED_VOLUMES = boolean(
+  'Lets a service start to write a volume that another stack writes, although it is not external.',
+);
 const DEPLOYMENT = object({
   'Changes?': array(
     object({
@@ -36,6 +39,7 @@ const DEPLOYMENT = object({
   ),
   'Source?': ref('StackSource'),
   'Atomic?': boolean('Rolls back all services if one fails.'),
+  'AllowSharedVolumes?': ALLOW_SHARED_VOLUMES,
   'ExpiresInMs?': integer('The time until the stack is removed. 0 makes it permanent.'),
   ...COMMON,
 });
@@ -151,6 +155,7 @@ export const RELEASES: Section = {
           'AllowEmptyVolumes?': boolean(
             'Starts services without their data if a volume or a bind source no longer exists.',
           ),
+          'AllowSharedVolumes?': ALLOW_SHARED_VOLUMES,
           'DryRun?': boolean(
             'Returns the planned release with its specs. Requires only the viewer role.',
           ),

@@ -5,6 +5,7 @@ import test from 'ava';
 import { Engine } from '../../../../cli/engine/io/engine.ts';
 import { readProject } from '../../../../cli/stack/io/compose-files.ts';
 import { type StackChange, stackChange } from '../../../../cli/stack/stack-change.ts';
+import { refusalsOf } from '../../../../cli/stack/stack-deploy.ts';
 import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../../../shared/docker/api/swarm.ts';
 import { applyEdit } from '../../../../shared/project/edit/apply-edit.ts';
@@ -274,6 +275,63 @@ test.serial(
     const before = await specOf('stock_web');
     const edit: (source: Source) => Source = replacing('A: "1"', 'A: "2"');
     t.deepEqual(stepsOf(await editStack(engine, 'stock', edit)), ['update stock_web']);
-    t.deepEqual(await specOf('stock_web'), withEnv(before, ['A=2']));
+    const Labels = { ...before.Labels, 'stack.meaning': 'swarm' };
+    t.deepEqual(await specOf('stock_web'), { ...withEnv(before, ['A=2']), Labels });
+  },
+);
+
+const database = (volume: string) => `services:
+  db:
+    image: db:1
+    volumes: ["data:/data"]
+    deploy: {update_config: {order: start-first, monitor: 1ms}}
+volumes: {data: ${volume}}`;
+
+const warningsOf = async (stack: string) =>
+  (await readDeployed(engine, stack)).release?.Warnings.join() ?? '';
+
+test.serial(
+  'an edit that marks a volume as shared replaces no task, and ends the warning',
+  async (t) => {
+    await editStack(engine, 'marked', () => sourceWith(database('{}')));
+    t.regex(await warningsOf('marked'), /marked_db: updates use stop-first instead of start-first/);
+    const { steps } = await editStack(engine, 'marked', replacing('{}', '{x-shared: true}'));
+    t.like(steps, [{ kind: 'update', replaces: false }]);
+    t.is((await specOf('marked_db')).Labels?.['stack.shared-mounts'], '/data');
+    t.is(await warningsOf('marked'), '');
+  },
+);
+
+test.serial("an edit applies the gate for writing to a stack of Docker's client", async (t) => {
+  const { Warnings } = await engine.post<{ Warnings: string[] }>('/services/create', {
+    Name: 'plain_db',
+    Labels: { 'com.docker.stack.namespace': 'plain' },
+    TaskTemplate: {
+      ContainerSpec: {
+        Image: 'db:1',
+        Mounts: [{ Type: 'volume', Source: 'plain_data', Target: '/data' }],
+      },
+    },
+    UpdateConfig: { Parallelism: 1, Order: 'start-first', Monitor: 1e6 },
+  });
+  t.regex(Warnings.join(), /updates start first, so two tasks write to volume plain_data/);
+  await editStack(engine, 'plain', replacing('db:1', 'db:2'));
+  t.is((await specOf('plain_db')).Labels?.['stack.meaning'], 'swarm');
+  t.regex(await warningsOf('plain'), /plain_db: updates use stop-first instead of start-first/);
+});
+
+test.serial(
+  'the editor and the CLI refuse a second stack that names the same volume',
+  async (t) => {
+    const file = database('{name: live}');
+    const message = /another stack writes to volume live/;
+    await editStack(engine, 'first', () => sourceWith(file));
+    await t.throwsAsync(
+      editStack(engine, 'second', () => sourceWith(file)),
+      { message },
+    );
+    const change = await cliChange('second', { 'compose.yaml': file });
+    t.regex((await refusalsOf(engine, change)).join(), message);
+    t.deepEqual(await refusalsOf(engine, change, { allowSharedVolumes: true }), []);
   },
 );

@@ -132,7 +132,7 @@ export const HANDOVER_STORIES = {
     ];
     const preview = stackSpec('db', 'app:1', { task: { ...on('n0'), container: { mounts } } });
     await steps.refused(
-      steps.deploy([preview], { expiresInMs: 60_000 }),
+      steps.deploy([preview], { expiresInMs: 60_000, allowSharedVolumes: true }),
       /belongs to another stack/,
     );
   },
