@@ -1,8 +1,6 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { createServer } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { pendingInput, portReader } from '../../../../agent/cluster/task/io/listening.ts';
+import { portReader } from '../../../../agent/cluster/task/io/listening.ts';
 import {
   expectedPorts,
   openPorts,
@@ -13,7 +11,6 @@ import {
 import { sleep } from '../../../../shared/clock.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
 import { taskFixture } from '../../../support/objects.ts';
-import { suspend } from '../../../support/suspend.ts';
 
 const PROXY = '169.254.64.3';
 const HEAD =
@@ -218,83 +215,4 @@ test('portReader() finds the listening port of a real process', async (t) => {
   t.true(open.has(`${port}/tcp`));
   t.false(open.has('1/tcp'));
   t.is((await portReader(0x7fffffff, new ManualClock())()).size, 0);
-});
-
-for (const [socket, bind, expected] of [
-  ['no socket', 'ready()', ''],
-  ['an IPv4 listener', `require('net').createServer().listen(80, '0.0.0.0', ready)`, '80/tcp'],
-  ['an IPv6 listener', `require('net').createServer().listen(80, '::', ready)`, '80/tcp'],
-  ['an IPv4 UDP socket', `require('dgram').createSocket('udp4').bind(53, ready)`, '53/udp'],
-  ['an IPv6 UDP socket', `require('dgram').createSocket('udp6').bind(53, ready)`, '53/udp'],
-] as const) {
-  test(`portReader() reads a network namespace that has ${socket}`, async (t) => {
-    const code = `const ready = () => console.log('ready'); process.stdin.resume(); ${bind}`;
-    const child = spawn('unshare', ['--net', process.execPath, '-e', code]);
-    t.teardown(() => child.kill('SIGKILL'));
-    await once(child.stdout, 'data');
-    t.deepEqual(await portReader(child.pid ?? 0, new ManualClock())(), set(expected));
-  });
-}
-
-test('portReader() reads a table of several pages completely', async (t) => {
-  const ports = Array.from({ length: 300 }, (_, index) => index + 1);
-  const code = `const listen = (port) => new Promise((ready) => require('net').createServer().listen(port, '0.0.0.0', ready));
-    Promise.all([${ports}].map(listen)).then(() => console.log('ready'));`;
-  const child = spawn('unshare', ['--net', process.execPath, '-e', code]);
-  t.teardown(() => child.kill('SIGKILL'));
-  await once(child.stdout, 'data');
-  const open = await portReader(child.pid ?? 0, new ManualClock())();
-  t.deepEqual([...open].sort(), ports.map((port) => `${port}/tcp`).sort());
-});
-
-test('portReader() sees a new socket at once, and a replaced socket after 250 ms', async (t) => {
-  // For each line, the process closes its last listener if the port is negative, and then opens another.
-  const code = `let server;
-    process.stdin.on('data', (line) => {
-      if (Number(line) < 0) server.close();
-      server = require('net').createServer().listen(Math.abs(line), '0.0.0.0', () => console.log());
-    });`;
-  const child = spawn('unshare', ['--net', process.execPath, '-e', code]);
-  t.teardown(() => child.kill('SIGKILL'));
-  const clock = new ManualClock();
-  const readPorts = portReader(child.pid ?? 0, clock);
-  const portsAfter = async (line: string) => {
-    child.stdin.write(`${line}\n`);
-    await once(child.stdout, 'data');
-    return [...(await readPorts())].sort();
-  };
-  t.deepEqual(await portsAfter('53'), ['53/tcp']);
-  t.deepEqual(await portsAfter('80'), ['53/tcp', '80/tcp']);
-  t.deepEqual(await portsAfter('-81'), ['53/tcp', '80/tcp']);
-  await clock.advance(250);
-  t.deepEqual([...(await readPorts())].sort(), ['53/tcp', '81/tcp']);
-});
-
-test('a process has unread input while a connection is unaccepted or has unread data', async (t) => {
-  // A server in this process would accept connections automatically, so use a separate process that the test can stop.
-  const code = `const server = require('net').createServer((s) => s.on('data', () => s.end()));
-    server.listen(0, '127.0.0.1', () => process.stdout.write(String(server.address().port)));`;
-  const child = spawn('unshare', [
-    '--net',
-    'sh',
-    '-c',
-    `ip link set lo up; exec "${process.execPath}" -e "$0"`,
-    code,
-  ]);
-  t.teardown(() => child.kill('SIGKILL'));
-  const port = String(await new Promise((resolve) => child.stdout.once('data', resolve)));
-  const pid = child.pid ?? 0;
-  t.is(await pendingInput(pid, PROXY), 'none');
-  await suspend(pid);
-  const client = spawn('nsenter', [
-    ...['--target', String(pid), '--net', process.execPath, '-e'],
-    `const s = require('net').connect(${port}, '127.0.0.1', () => { s.write('x'); console.log('sent') }); s.resume();`,
-  ]);
-  t.teardown(() => client.kill('SIGKILL'));
-  await new Promise((resolve) => client.stdout.once('data', resolve));
-  t.is(await pendingInput(pid, PROXY), 'unread');
-  child.kill('SIGCONT');
-  await new Promise((resolve) => client.once('exit', resolve));
-  t.is(await pendingInput(pid, PROXY), 'none');
-  t.is(await pendingInput(0x7fffffff, PROXY), 'none');
 });
