@@ -79,7 +79,8 @@ join_cgroups() {
   done <<<"$(hierarchies)"
 }
 
-cp "$here"/{steps,try-it,no-mirror}.sh "$root/opt/first-run"
+# Replace the files instead of overwriting them, because another run in this root can still be reading them.
+cp --remove-destination "$here"/{steps,try-it,no-mirror}.sh "$root/opt/first-run"
 create_network
 mount_file_systems
 join_cgroups
