@@ -8,7 +8,7 @@ export type Certificate = Readonly<{ key: string; cert: string }>;
 export type Certificates = Readonly<{
   authority: Certificate;
   leaf: Certificate;
-  /** Like `leaf`, but it expired yesterday. */
+  /** Like `leaf`, but it has expired. */
   expired: Certificate;
 }>;
 
@@ -27,10 +27,18 @@ export function certificatesOf(host: string): Certificates {
     openssl('req', ...fresh, '-subj', '/CN=leaf', '-keyout', 'leaf.key', '-out', 'leaf.csr');
     writeFileSync(join(folder, 'names'), `subjectAltName=DNS:${host}\n`);
     const signing = '-CA ca.crt -CAkey ca.key -CAcreateserial -extfile names'.split(' ');
-    const sign = (name: string, days: number) =>
-      openssl(...['x509', '-req', '-in', 'leaf.csr'], '-out', name, '-days', `${days}`, ...signing);
-    sign('leaf.crt', 2);
-    sign('expired.crt', -1);
+    openssl('x509', '-req', '-in', 'leaf.csr', '-out', 'leaf.crt', '-days', '2', ...signing);
+    // Only `openssl ca` accepts dates in the past in both OpenSSL 3.0 and 3.5.
+    writeFileSync(join(folder, 'index'), '');
+    writeFileSync(
+      join(folder, 'ca.conf'),
+      '[expired]\ndatabase=index\nrand_serial=yes\npolicy=subject\n[subject]\ncommonName=supplied\n',
+    );
+    openssl(
+      ...'ca -batch -notext -config ca.conf -name expired -md sha256 -outdir .'.split(' '),
+      ...'-cert ca.crt -keyfile ca.key -extfile names -in leaf.csr -out expired.crt'.split(' '),
+      ...'-startdate 20200101000000Z -enddate 20200102000000Z'.split(' '),
+    );
     return { authority: read('ca'), leaf: read('leaf'), expired: read('expired', 'leaf') };
   } finally {
     rmSync(folder, { recursive: true, force: true });
