@@ -240,7 +240,7 @@ const update = command({
     const { ID, Spec } = await engine.get<ServiceJson>(path);
     const image =
       flags.image ?? (await build(imageRepository(Spec), buildOptions(flags.build ?? '', flags)));
-    const stopped = await incompleteDataWarnings(engine, { service: [ID] });
+    const stopped = await incompleteDataWarnings(engine, { service: [ID] }, 'update');
     const warnings = await updateService(engine, ID, {
       change: (current) => withImage(current.Spec, image),
       isApplied: (current) => hasImage(current.Spec, image),
@@ -314,7 +314,7 @@ const rm = command({
   examples: ['shoal service rm web'],
   async run({ engine, rest }) {
     for (const name of requireArguments(rest, 'a service')) {
-      const warnings = await incompleteDataWarnings(engine, { service: [name] });
+      const warnings = await incompleteDataWarnings(engine, { service: [name] }, 'removal');
       await engine.remove(`/services/${encodeURIComponent(name)}`);
       warnings.forEach(warn);
       printLine(name);

@@ -425,7 +425,11 @@ const rm = command({
   examples: ['shoal stack rm shop'],
   async run({ engine, rest }) {
     for (const stack of requireArguments(rest, 'a stack name')) {
-      const warnings = await incompleteDataWarnings(engine, { label: [`${STACK_LABEL}=${stack}`] });
+      const warnings = await incompleteDataWarnings(
+        engine,
+        { label: [`${STACK_LABEL}=${stack}`] },
+        'removal',
+      );
       announceRemoval(engine, `stack ${stack}`);
       const found = await removeStack(
         engine,

@@ -8773,6 +8773,9 @@ components:
                 - Ports
                 - ListensElsewhere
               additionalProperties: true
+            Importing:
+              description: True while the task has new data, and has not listened on a TCP port yet.
+              type: boolean
             ClosedTargets:
               description: The targets of the published TCP ports, if the task has no route and listens on none of them.
               type: object

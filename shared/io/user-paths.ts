@@ -1,7 +1,7 @@
 // File operations on paths that users choose, such as bind sources and paths in settings. Each one throws
 // `UnresponsivePathError` if the file system hangs. A path that cannot hang is accessed without a child process.
 import { createReadStream } from 'node:fs';
-import { mkdir, realpath, stat } from 'node:fs/promises';
+import { mkdir, opendir, realpath, stat } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import { readTextFile, TEXT_MAX_BYTES } from '../text/io/text-file.ts';
 import { errorCause } from './coreutils.ts';
@@ -30,6 +30,7 @@ const ERROR_CODES: Readonly<Record<string, string>> = {
   'Operation not supported': 'ENOTSUP',
 };
 const MISSING = ['ENOENT', 'ENOTDIR', 'ELOOP'];
+const LOST_FOUND = 'lost+found';
 const LOOK_UP = `stat -L --printf '%F\\n%i %s %y\\n' -- "$1" && exec realpath -z -- "$1"`;
 /** How long a list, such as `docker system df`, waits for one file system. */
 export const PROBE_TIMEOUT_MS = 5_000;
@@ -61,6 +62,18 @@ export async function lookUpPath(
 export async function createUserDirectory(path: string, options?: PathOptions): Promise<void> {
   if (canHang(path)) await outputOf(path, 'mkdir', ['-p', '--', path], options);
   else await mkdir(path, { recursive: true });
+}
+
+/** Reports whether a directory is missing, or has nothing but the `lost+found` of a new file system. A file is not empty. */
+export async function isEmptyUserDirectory(path: string): Promise<boolean> {
+  const found = await lookUpPath(path);
+  if (found === undefined || !found.isDirectory) return found === undefined;
+  if (canHang(path)) {
+    const first = ['-mindepth', '1', '-maxdepth', '1', '!', '-name', LOST_FOUND, '-print', '-quit'];
+    return (await outputOf(path, 'find', [found.real, ...first])) === '';
+  }
+  for await (const { name } of await opendir(path)) if (name !== LOST_FOUND) return false;
+  return true;
 }
 
 /** Reads a small file. Throws an error with a `code`, like `readFile`. */

@@ -40,9 +40,9 @@ printf '[mariadbd]\nskip-name-resolve\ninnodb-log-file-size=4M\ninnodb-buffer-po
 finish
 
 begin postgres postgres /var/lib/postgresql/data
-add_programs "$postgres_files/lib/postgresql/$postgres"/{bin/{postgres,initdb,pg_isready},lib/{plpgsql,dict_snowball}.so}
+add_programs "$postgres_files/lib/postgresql/$postgres"/{bin/{postgres,initdb,pg_isready,psql},lib/{plpgsql,dict_snowball}.so}
 add "$postgres_files/share/postgresql/$postgres"/{*.*,timezonesets,tsearch_data/*.stop,extension/plpgsql*} "$postgres_files/share/zoneinfo/UTC"
-for program in postgres initdb pg_isready; do ln -s "/usr/lib/postgresql/$postgres/bin/$program" "$root/bin/"; done
+for program in postgres initdb pg_isready psql; do ln -s "/usr/lib/postgresql/$postgres/bin/$program" "$root/bin/"; done
 install -d -o 999 -g 999 "$root/var/run/postgresql"
 finish
 

@@ -166,3 +166,53 @@ test.serial(
     t.deepEqual([await webTasks(), await page(), await migrations()], [before, '1', '1 2']);
   },
 );
+
+test.serial('an update waits for an import, during which the health check passes', async (t) => {
+  const settings = ['ENV PATH=/bin:/usr/bin', 'EXPOSE 5432'].flatMap((one) => ['-c', one]);
+  await cluster.ok(manager, 'import', ...settings, ROOTFS, 'shoal-exposed:1');
+  const file = join(directory, 'import.yaml');
+  const apply = async (version: number) => {
+    await writeFile(
+      file,
+      `services:
+  db:
+    image: shoal-exposed:1
+    command: [start-postgres]
+    user: postgres
+    environment: {VERSION: ${version}}
+    stop_grace_period: 0s
+    volumes: [pgdata:/pgdata]
+    configs: [{source: dump, target: /docker-entrypoint-initdb.d/dump.sql}]
+    healthcheck: {test: "psql -h /tmp -c 'select 1'", interval: 500ms, retries: 200}
+    deploy: {placement: {constraints: ["node.hostname==${manager.name}"]}}
+configs:
+  dump:
+    content: |
+      do 'begin while not exists (select from pg_class where relname = ''go'') loop perform pg_sleep(0.1); end loop; end';
+      create table imported as select 'complete';
+volumes:
+  pgdata:
+`,
+    );
+    await cluster.shoal(manager, 'stack', 'deploy', '--detach', '-c', file, 'import');
+  };
+  await apply(1);
+  const [first] = (await cluster.running(manager, 'import_db', 1)) as [TaskView];
+  await apply(2);
+  const isWaiting = ({ Status }: TaskView) =>
+    /^cannot stop yet: .* 5432\/tcp/.test(Status.Err ?? '');
+  await until(
+    'the stop to wait',
+    async () => (await cluster.tasks(manager, 'import_db', [])).some(isWaiting),
+    LIMIT_MS,
+  );
+  await cluster.execIn(first, 'psql -h /tmp -c', 'create table go ()');
+  const isReplacement = ({ ID, Status }: TaskView) => ID !== first.ID && Status.State === 'running';
+  const second = await until(
+    'the replacement',
+    async () => (await cluster.tasks(manager, 'import_db')).find(isReplacement),
+    LIMIT_MS,
+  );
+  const { stdout } = await cluster.execIn(second, 'psql -h 127.0.0.1 -At -c', 'table imported');
+  t.is(stdout.trim(), 'complete');
+});

@@ -73,8 +73,7 @@ export function expectedPorts(task: Task, exposed: readonly string[]): ExpectedP
   );
   if (published.length > 0) return { ports: new Set(published), arePublished: true };
   if (task.networks.length === 0) return undefined;
-  const ports = exposed.map((port) => (port.includes('/') ? port : `${port}/tcp`));
-  return { ports: new Set(ports), arePublished: false };
+  return { ports: new Set(exposed.map(withProtocol)), arePublished: false };
 }
 
 /**
@@ -113,7 +112,10 @@ function isListening(open: ReadonlySet<string>, { ports }: ExpectedPorts): boole
   return [...open].some((port) => isTcp(port) || ports.has(port));
 }
 
-const isTcp = (port: string) => port.endsWith('/tcp');
+export const isTcp = (port: string): boolean => port.endsWith('/tcp');
+
+/** Completes a port of an image, which is "80/tcp" or "80". */
+export const withProtocol = (port: string): string => (port.includes('/') ? port : `${port}/tcp`);
 
 /**
  * Returns the input that a stop would interrupt. `table` is the content of /proc/PID/net/tcp or tcp6. Outbound

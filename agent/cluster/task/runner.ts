@@ -1,5 +1,5 @@
 import { aborted } from '../../../shared/async/abort.ts';
-import { ShoalError } from '../../../shared/errors.ts';
+import { type ErrorCode, isShoalError, ShoalError } from '../../../shared/errors.ts';
 import { type Task, TaskState, type TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
@@ -39,6 +39,14 @@ const WITH_PROCESS: readonly RunnerState['phase'][] = [
   'draining',
   'stopping',
 ];
+/** The errors after which another attempt to create or start a container can succeed. */
+const TEMPORARY: readonly ErrorCode[] = [
+  'unavailable',
+  'resource-exhausted',
+  'deadline-exceeded',
+  'unknown-outcome',
+  'cancelled',
+];
 const AWAITS_PORT = 'waiting for an earlier task to release its port';
 
 /**
@@ -59,7 +67,9 @@ export class TaskRunner {
   #task: Task;
   #process: TaskProcess | undefined;
   #isRestart = false;
-  #lastReport: Readonly<{ report: Report; portProblem: string; atMs: number }> | undefined;
+  #lastReport:
+    | Readonly<{ report: Report; portProblem: string; importing: boolean; atMs: number }>
+    | undefined;
   #onUpdate: () => void = () => undefined;
   /** Resolves when the task has been removed and its resources have been released. */
   readonly done: Promise<void>;
@@ -263,6 +273,8 @@ export class TaskRunner {
       drain: this.#drain,
       onProgress: (event) => this.#dispatch(event),
       onPortsChanged: () => this.#reportPorts(),
+      onImportEnded: () => this.#reportImportEnd(),
+      removal: this.#removal.signal,
     });
     return this.#process.monitor(uptimeMs, this.#stop.signal);
   }
@@ -273,6 +285,12 @@ export class TaskRunner {
     if (this.#state.phase !== 'running' || last?.report.state !== TaskState.RUNNING) return;
     const problem = this.#process?.portFinding?.problem ?? '';
     if (last.report.healthy || problem !== last.portProblem) this.#report(last.report);
+  }
+
+  /** Repeats a status that has reported an import. A task that is being stopped soon reports its end instead. */
+  #reportImportEnd(): void {
+    const last = this.#lastReport;
+    if (last?.importing && this.isStarted && !this.#stop.signal.aborted) this.#report(last.report);
   }
 
   /**
@@ -296,7 +314,8 @@ export class TaskRunner {
     const error: Reason | undefined =
       report.error ?? (portProblem ? { code: 'port-closed', text: portProblem } : undefined);
     const atMs = this.#reportTime(state);
-    this.#lastReport = { report, portProblem, atMs };
+    const importing = !isTerminal(state) && this.#process?.isImporting === true;
+    this.#lastReport = { report, portProblem, importing, atMs };
     const { id, hostname, ports } = this.#container;
     this.#deps.report(this.#task.id, {
       atMs,
@@ -305,6 +324,7 @@ export class TaskRunner {
       container: id === undefined ? undefined : { containerId: id, pid, exitCode, hostname },
       ports: [...ports],
       healthy,
+      ...(importing && { importing }),
       ...(healthy && this.#process?.isSilent && { silent: true }),
       ...(finding?.kind === 'route' && { closedPorts: finding.closed }),
       ...(finding?.kind === 'published' &&
@@ -314,7 +334,10 @@ export class TaskRunner {
 }
 
 function failedResult(error: unknown): Result {
-  return { kind: 'failed', error: errorReason(error) };
+  const reason = errorReason(error);
+  const isTemporary =
+    reason.code === 'other' && TEMPORARY.some((code) => isShoalError(error, code));
+  return { kind: 'failed', error: isTemporary ? { ...reason, code: 'setup-delayed' } : reason };
 }
 
 /** Returns a task's container id or process. Throws if no earlier phase of the task's lifecycle has set the value. */

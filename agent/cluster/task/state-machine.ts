@@ -1,5 +1,6 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { MAX_IMPORT_MS } from '../../../shared/model/http/stop-time.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import { errorFields, messageFields } from '../../../shared/reasons/write.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
@@ -75,6 +76,8 @@ export type Progress = Readonly<
   /** The health check has failed, but the task keeps running because it has data and has not been healthy yet. */
   | { kind: 'initializing'; output: string }
   | { kind: 'healthy' }
+  /** The task has to stop, but keeps running until it listens on one of the ports. */
+  | { kind: 'awaits-import'; ports: readonly string[] }
   | { kind: 'drain-slow'; nodes: string }
 >;
 
@@ -171,6 +174,8 @@ export function step(state: RunnerState, event: RunnerEvent, isStopRequested: bo
         return transitionTo(reported, notListening(pid, event.ports));
       if (event.kind === 'initializing')
         return transitionTo(state, initializing(pid, event.output));
+      if (event.kind === 'awaits-import')
+        return transitionTo(state, awaitsImport(pid, state.isReported, event.ports));
       if (event.kind === 'stop-requested') {
         const { kind: _, ...cause } = event;
         return transitionTo({ phase: 'draining', pid, ...cause });
@@ -254,9 +259,14 @@ function stopUnhealthy(pid: number, unhealthyOutput: string, isStopRequested: bo
 }
 
 function isProgress({ kind }: RunnerEvent): boolean {
-  return ['preparation-slow', 'not-listening', 'initializing', 'healthy', 'drain-slow'].includes(
-    kind,
-  );
+  return [
+    'preparation-slow',
+    'not-listening',
+    'initializing',
+    'healthy',
+    'awaits-import',
+    'drain-slow',
+  ].includes(kind);
 }
 
 function notListening(pid: number, ports: readonly string[]): Report {
@@ -265,6 +275,15 @@ function notListening(pid: number, ports: readonly string[]): Report {
 
 function initializing(pid: number, output: string): Report {
   return { ...STARTING, pid, error: { code: 'initializing', output: summary(output) } };
+}
+
+function awaitsImport(pid: number, isReported: boolean, ports: readonly string[]): Report {
+  const error: Reason = {
+    code: 'awaits-import',
+    ports: ports.join(' or '),
+    minutes: MAX_IMPORT_MS / 60_000,
+  };
+  return { ...(isReported ? RUNNING : STARTING), message: 'stopping', error, pid };
 }
 
 function drainSlow(pid: number, nodes: string): Report {

@@ -47,6 +47,7 @@ import {
 } from './container-config.ts';
 import { withContainerOptions } from './container-options.ts';
 import type { DriverSecrets } from './driver-secrets.ts';
+import { type IsEmpty, importPorts, newDataPaths } from './import-watch.ts';
 import { type Note, Preparation } from './preparation.ts';
 import {
   findNetworkOwner,
@@ -85,6 +86,7 @@ export type TaskContainerDeps = Readonly<{
   }>;
   /** Unpacks the files that a stack ships in secrets. */
   shipped?: ShippedFiles;
+  isEmpty: IsEmpty;
   health: HealthStore;
   host: HostFacts;
   hostNames(): Promise<HostNameFiles>;
@@ -209,7 +211,10 @@ export class TaskContainer {
       });
       const own = await this.#joinNetwork(withContainerOptions(plain, task), steps);
       const packed = (await deps.driverTasks?.prepare(task, own)) ?? own;
-      const { config, contents } = await this.#unpack(packed, files, steps);
+      const { config: unpacked, contents } = await this.#unpack(packed, files, steps);
+      const canImport = importPorts(task, image.config.exposedPorts).length > 0;
+      const paths = canImport ? await newDataPaths(task, unpacked, deps.isEmpty) : [];
+      const config = paths.length > 0 ? { ...unpacked, newDataPaths: paths } : unpacked;
       signal.throwIfAborted();
       this.#id = id;
       this.#hostname = config.hostname;

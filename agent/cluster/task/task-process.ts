@@ -15,6 +15,7 @@ import type { Runtime } from '../../containers/runtime/types.ts';
 import type { Images } from '../../image/types.ts';
 import { containerSpec } from './container-config.ts';
 import type { Drain } from './drain.ts';
+import { type IsEmpty, importPorts, untilImported } from './import-watch.ts';
 import { expectedPorts, type ReadPendingInput, type ReadPorts, untilReady } from './listening.ts';
 import type { LoadBalancerSync } from './load-balancer-sync.ts';
 import { type PortFinding, PortWatch } from './port-watch.ts';
@@ -28,6 +29,7 @@ export type TaskProcessDeps = Readonly<{
   health: HealthStore;
   portReader: (pid: number) => ReadPorts;
   pendingInput: ReadPendingInput;
+  isEmpty: IsEmpty;
   /** Reports whether a service has a ready task. */
   hasBackend?: (serviceId: string) => boolean;
   /** Reports whether clients may be waiting for a service's first task. */
@@ -46,6 +48,10 @@ type TaskProcessOptions = Readonly<{
   onProgress: (event: Progress) => void;
   /** Called when `portFinding` has changed. */
   onPortsChanged: () => void;
+  /** Called when `isImporting` has become false. */
+  onImportEnded: () => void;
+  /** Aborts when the task is removed. A removal does not wait for an import. */
+  removal: AbortSignal;
 }>;
 
 const WAIT_RETRY_MS = 200;
@@ -66,6 +72,8 @@ export class TaskProcess {
   /** Called when the task has changed. */
   #onTaskChanged: () => void = () => undefined;
   #portWatch: PortWatch | undefined;
+  /** Set while the process may be importing its new data. `ended` resolves to whether it listens afterwards. */
+  #import: Readonly<{ ports: readonly string[]; ended: Promise<boolean> }> | undefined;
 
   constructor(deps: TaskProcessDeps, options: TaskProcessOptions) {
     this.#deps = deps;
@@ -81,6 +89,10 @@ export class TaskProcess {
   /** Whether the process was not listening on any port when the readiness check gave up. */
   get isSilent(): boolean {
     return this.#isSilent;
+  }
+
+  get isImporting(): boolean {
+    return this.#import !== undefined;
   }
 
   get portFinding(): PortFinding | undefined {
@@ -112,8 +124,11 @@ export class TaskProcess {
     const { runtime, clock, portReader } = this.#deps;
     const { containerId, pid, task, onProgress, onPortsChanged: onChange } = this.#options;
     const signal = AbortSignal.any([this.#exited.signal, stop]);
-    const image = await this.#imageConfig();
+    const config = (await runtime.get(containerId))?.config;
+    const image = config && (await this.#deps.images.get(config.imageId))?.config;
     const readPorts = portReader(pid);
+    const paths = config?.newDataPaths ?? [];
+    this.#watchImport(paths, image?.exposedPorts ?? [], readPorts, uptimeMs);
     const portWatch = new PortWatch({
       task,
       readPorts,
@@ -178,7 +193,7 @@ export class TaskProcess {
       follow().catch(reject);
     });
     // List the exit first in the race, so that a process that has already exited is not drained or signalled.
-    return Promise.race<Result>([
+    const result = await Promise.race<Result>([
       this.#exit.then((outcome) => ({ kind: 'exited', outcome })),
       aborted(stop).then(() => {
         const hasCheck = this.#deps.health.get(containerId) !== undefined;
@@ -188,6 +203,44 @@ export class TaskProcess {
       unhealthy,
       this.#untilNetworkOwnerStops(signal),
     ]);
+    const hasImported = result.kind === 'stop-requested' && (await this.#waitForImport());
+    return hasImported ? { kind: 'stop-requested' } : result;
+  }
+
+  #watchImport(
+    paths: readonly string[],
+    exposed: readonly string[],
+    readPorts: ReadPorts,
+    ranMs: number,
+  ): void {
+    const { isEmpty, clock } = this.#deps;
+    const task = this.#options.task();
+    const ports = paths.length > 0 ? importPorts(task, exposed) : [];
+    if (ports.length === 0) return;
+    const { signal } = this.#exited;
+    const ended = untilImported({
+      task,
+      ports,
+      paths,
+      readPorts,
+      isEmpty,
+      clock,
+      ranMs,
+      signal,
+    }).finally(() => {
+      this.#import = undefined;
+      if (!signal.aborted) this.#options.onImportEnded();
+    });
+    this.#import = { ports, ended };
+  }
+
+  /** Delays a requested stop while the process may be importing. Returns true if it has waited until the process listens. */
+  async #waitForImport(): Promise<boolean> {
+    const { removal, onProgress } = this.#options;
+    if (this.#import === undefined || removal.aborted) return false;
+    const { ports, ended } = this.#import;
+    onProgress({ kind: 'awaits-import', ports });
+    return Promise.race([ended, aborted(removal).then(() => false)]);
   }
 
   /** Resolves when the task whose network namespace this task has joined stops. Otherwise, it never settles. */
@@ -251,10 +304,5 @@ export class TaskProcess {
         await sleep(this.#deps.clock, WAIT_RETRY_MS, signal);
       }
     }
-  }
-
-  async #imageConfig() {
-    const imageId = (await this.#deps.runtime.get(this.#options.containerId))?.config.imageId;
-    return imageId === undefined ? undefined : (await this.#deps.images.get(imageId))?.config;
   }
 }

@@ -4,6 +4,7 @@ import type { Log } from '../../../shared/log.ts';
 import { destinationsOf, type HostRoutes } from '../../../shared/model/network/host-routes.ts';
 import { addressesOverlap, hostAddressesOf } from '../../../shared/model/network/port-address.ts';
 import { portKey } from '../../../shared/model/network/port-key.ts';
+import { ReasonError } from '../../../shared/reasons/error.ts';
 import type { PortReservation, PortReserver } from '../kernel/ports.ts';
 import type { NamespaceState } from '../kernel/state.ts';
 import type { AttachedTask, EgressLink, HostPort, LocalLink } from '../model/facts.ts';
@@ -261,7 +262,7 @@ export class TaskTable {
           wanted !== 0 &&
           this.#isPublished({ ...port, protocol, publishedPort: wanted }, entry, context.slices)
         ) {
-          throw new ShoalError('failed-precondition', taken);
+          throw portTaken(taken);
         }
         if (hostAddress !== undefined) {
           const request = {
@@ -279,7 +280,7 @@ export class TaskTable {
         }
         const hold = await ports.hold(protocol, wanted);
         if (hold !== undefined) entry.held.push(hold);
-        else if (entry.state === 'attaching') throw new ShoalError('failed-precondition', taken);
+        else if (entry.state === 'attaching') throw portTaken(taken);
         else
           log.warn('the published port of a running task is in use by another process', {
             port: wanted,
@@ -297,7 +298,7 @@ export class TaskTable {
   async #reserveAddressPort(entry: Entry, request: AddressPortRequest): Promise<AddressPort> {
     const bound = await reserveAddressPort(this.#deps.ports, request, entry.held);
     if (bound.problem === undefined) return bound;
-    if (entry.state === 'attaching') throw new ShoalError('failed-precondition', bound.problem);
+    if (entry.state === 'attaching') throw portTaken(bound.problem);
     this.#deps.log.warn('failed to reserve the published port of a running task', {
       error: bound.problem,
     });
@@ -347,4 +348,9 @@ function boundPort(
     if (!claimedPorts.has(port)) return port;
   }
   return undefined;
+}
+
+/** The process that holds a port can exit, and another node may have the port free. */
+function portTaken(text: string): ShoalError {
+  return new ReasonError('failed-precondition', { code: 'setup-delayed', text });
 }

@@ -35,7 +35,7 @@ export async function restartServices(
 
 async function restart(engine: Engine, service: ServiceJson, detach: boolean): Promise<void> {
   const { ID, Spec } = service;
-  const stopped = await incompleteDataWarnings(engine, { service: [ID] });
+  const stopped = await incompleteDataWarnings(engine, { service: [ID] }, 'update');
   const warnings = await updateService(engine, ID, {
     change: (current) => {
       checkRestart(current);

@@ -191,6 +191,9 @@ export const DOCKER_ADDITIONS: Section = {
           },
           'The ports of HTTP routes that the task does not listen on.',
         ),
+        'Importing?': boolean(
+          'True while the task has new data, and has not listened on a TCP port yet.',
+        ),
         'ClosedTargets?': openObject(
           { Ports: array(integer()), ListensElsewhere: boolean('As in ClosedPorts.') },
           'The targets of the published TCP ports, if the task has no route and listens on none of them.',

@@ -6,8 +6,8 @@ import { isUpToDate } from '../../model/services/spec-change.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /**
- * Returns a warning if a change stops a task with data that has not been healthy yet. `after` is the changed service,
- * or undefined for a removal.
+ * Returns a warning if a change stops a task with data that has not been healthy yet, or removes one that may be importing
+ * its data. Any other stop waits for that import. `after` is the changed service, or undefined for a removal.
  */
 export function incompleteDataWarnings(
   view: ReadView,
@@ -16,10 +16,12 @@ export function incompleteDataWarnings(
 ): string[] {
   const stopped = (before ? replicaTasks(view, before.id) : []).filter(
     (task) =>
-      task.status?.state === TaskState.STARTING &&
+      (task.status?.importing ? after === undefined : task.status?.state === TaskState.STARTING) &&
       isWanted(task.desiredState) &&
       !(after && isUpToDate(task, after)),
   );
-  const texts = stopped.flatMap(({ spec }) => incompleteDataText(spec?.container?.mounts) ?? []);
+  const texts = stopped.flatMap(
+    ({ spec, status }) => incompleteDataText(spec?.container?.mounts, status?.importing) ?? [],
+  );
   return [...new Set(texts)].map((text) => `${before?.spec?.name}: a task is ${text}`);
 }

@@ -97,6 +97,8 @@ export type TaskJson = Readonly<{
     /** The code of `Err`, or of `Message` if there is no error. */
     Reason?: ReasonJson;
     ContainerStatus?: Readonly<{ ContainerID?: string }>;
+    /** Whether the task has new data, and has not listened on a TCP port yet. */
+    Importing?: boolean;
   }> &
     ClosedPortFields;
 }>;

@@ -8,6 +8,9 @@ import { routesOfTask } from './service-routes.ts';
 /** Docker's default stop grace period. */
 const DEFAULT_GRACE_MS = 10_000;
 
+/** Maximum time from a task's start for which the import into its new data delays a stop. It is below the timeout of a reboot. */
+export const MAX_IMPORT_MS = 300_000;
+
 export function stopGraceMs(task: Task): number {
   const graceNs = task.spec?.container?.stopGracePeriodNs;
   return graceNs === undefined ? DEFAULT_GRACE_MS : nsToMs(graceNs);
@@ -25,5 +28,8 @@ export function remainingGraceMs(task: Task, waitedMs: number): number {
 /** Returns the maximum time from a task's removal from load balancing until it is killed. */
 export function maxStopMs(task: Task): number {
   const waitMs = routesOfTask(task).length > 0 ? stopGraceMs(task) : 0;
-  return waitMs + (drainDelayMs(task.serviceLabels) ?? 0) + remainingGraceMs(task, waitMs);
+  const importMs = task.status?.importing ? MAX_IMPORT_MS : 0;
+  return (
+    importMs + waitMs + (drainDelayMs(task.serviceLabels) ?? 0) + remainingGraceMs(task, waitMs)
+  );
 }

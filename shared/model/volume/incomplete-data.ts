@@ -10,10 +10,13 @@ export function writtenMounts<T extends Mount>(mounts: readonly T[] = []): T[] {
   );
 }
 
-/** Describes the effect of stopping a task before it has been healthy. Returns undefined if the task has no data. */
-export function incompleteDataText(mounts: readonly Mount[] | undefined): string | undefined {
+/** Describes the effect of stopping a task before it has been healthy, or during its import. Returns undefined if the task has no data. */
+export function incompleteDataText(
+  mounts: readonly Mount[] | undefined,
+  isImporting = false,
+): string | undefined {
   const targets = writtenMounts(mounts).map(({ target }) => target);
   if (targets.length === 0) return undefined;
   const volumes = `${targets.length === 1 ? 'volume' : 'volumes'} at ${targets.join(', ')}`;
-  return `stopped before it was healthy, so its ${volumes} may be incomplete`;
+  return `stopped before it ${isImporting ? 'listened on its port' : 'was healthy'}, so its ${volumes} may be incomplete`;
 }

@@ -16,7 +16,8 @@ services:
     shm_size: 128mb
     environment: {POSTGRES_PASSWORD: example}
     volumes: [./postgres:/var/lib/postgresql/data]
-    healthcheck: {test: [CMD-SHELL, pg_isready -U postgres], interval: 10s}
+    # Without -h, the check also passes during the import, and `schema` could not connect.
+    healthcheck: {test: [CMD-SHELL, pg_isready -h 127.0.0.1 -U postgres], interval: 10s}
   redis:
     image: shoal-redis:1
     restart: always

@@ -15,7 +15,7 @@ if [ ! -d /var/lib/mysql/mysql ]; then
   until mariadb -u root -e 'SELECT 1' >/dev/null 2>&1; do sleep 0.5; done
   mariadb -u root -e "CREATE DATABASE $MARIADB_DATABASE;
     GRANT ALL ON $MARIADB_DATABASE.* TO $MARIADB_USER IDENTIFIED BY '$MARIADB_PASSWORD'"
-  for dump in /docker-entrypoint-initdb.d/*.sql; do mariadb -u root "$MARIADB_DATABASE" <"$dump"; done
+  for dump in /docker-entrypoint-initdb.d/*.sql; do [ ! -e "$dump" ] || mariadb -u root "$MARIADB_DATABASE" <"$dump"; done
   kill $!
   wait $!
 fi

@@ -1,5 +1,6 @@
 #!/bin/sh -e
-# Initializes an empty data directory.
+# Initializes an empty data directory, and imports the dumps through a server that accepts no TCP connections. A later
+# start skips all of that, even if the import did not finish.
 if [ "$(id -u)" = 0 ]; then
   chown -R postgres:postgres "$PGDATA"
   chmod 700 "$PGDATA"
@@ -10,5 +11,10 @@ if [ ! -s "$PGDATA/PG_VERSION" ]; then
   TZ=UTC initdb --username=postgres --pwfile=/tmp/password --auth=trust --no-locale --wal-segsize=1
   echo 'host all all all password' >>"$PGDATA/pg_hba.conf"
   printf "listen_addresses = '*'\njit = off\n" >>"$PGDATA/postgresql.conf"
+  "$@" -c listen_addresses= &
+  until pg_isready -q; do kill -0 $!; sleep 0.2; done
+  for dump in /docker-entrypoint-initdb.d/*.sql; do [ ! -e "$dump" ] || psql -U postgres -v ON_ERROR_STOP=1 -f "$dump"; done
+  kill $!
+  wait $!
 fi
 exec "$@"

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # database-image.sh OUT.tar
 # Builds a root file system for `docker import` from Debian's PostgreSQL, Redis and busybox. Like the official
-# image, `start-postgres` initializes its data directory if that is empty.
+# image, `start-postgres` initializes its data directory if that is empty, and runs the files in /docker-entrypoint-initdb.d
+# through a server that accepts no TCP connections. A later start skips all of that, even if the import did not finish.
 set -euo pipefail
 . "$(dirname "$0")/../../support/cache.sh"
 out=$1
@@ -26,6 +27,11 @@ export PGDATA=/pgdata TZ=UTC
 if [ ! -s $PGDATA/PG_VERSION ]; then
   initdb --auth=trust --no-locale --wal-segsize=1
   echo 'host all all all trust' >>$PGDATA/pg_hba.conf
+  postgres -c listen_addresses= -c unix_socket_directories=/tmp -c jit=off &
+  until psql -h /tmp -c ';' 2>/dev/null; do kill -0 $!; sleep 0.1; done
+  for dump in /docker-entrypoint-initdb.d/*.sql; do [ ! -e "$dump" ] || psql -h /tmp -v ON_ERROR_STOP=1 -f "$dump"; done
+  kill $!
+  wait $!
 fi
 exec postgres -c 'listen_addresses=*' -c unix_socket_directories=/tmp -c jit=off
 TEXT

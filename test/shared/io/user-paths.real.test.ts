@@ -61,6 +61,7 @@ test('child processes give the same results as direct access', async (t) => {
   t.deepEqual(mounted, { ...direct, canHang: true });
   t.like(direct, {
     canHang: false,
+    empty: [true, true, false, false],
     results: [
       { real: "/-a 'b'\n$c", isDirectory: true, content: 'EISDIR', devices: [] },
       { isDirectory: false, content: '00ff0a' },

@@ -120,6 +120,7 @@ export class Agent {
       volumeClaims: new VolumeClaims(),
       portReader: () => async () => new Set(['80/tcp']),
       pendingInput: async () => 'none',
+      isEmpty: async () => false,
       health: new HealthStore(),
       hostNames: async () => ({ resolvConf: '', hosts: '' }),
       host: { nodeId: hostname, hostname, architecture: 'x86_64', os: 'linux', address },

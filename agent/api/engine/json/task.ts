@@ -89,6 +89,7 @@ function statusJson(task: Task) {
       },
     }),
     ...closedPortFields(status),
+    ...(status?.importing && { Importing: true }),
     PortStatus:
       status === undefined || status.ports.length === 0 || isTerminal(status.state)
         ? {}

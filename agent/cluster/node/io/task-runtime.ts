@@ -1,9 +1,10 @@
 import { join } from 'node:path';
-import { ShoalError } from '../../../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { TaskSamples } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { NodeDescription, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { newHexId } from '../../../../shared/ids.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
+import { isEmptyUserDirectory } from '../../../../shared/io/user-paths.ts';
 import type { Log } from '../../../../shared/log.ts';
 import {
   type AddressRanges,
@@ -176,6 +177,14 @@ export function createTaskRuntime(
     }),
     health: parts.health,
     portReader: (pid) => portReader(pid, systemClock),
+    isEmpty: (path) =>
+      isEmptyUserDirectory(path).catch((error: unknown) => {
+        log.warn('cannot check whether the data of a task is new', {
+          path,
+          error: messageOf(error),
+        });
+        return false;
+      }),
     pendingInput: (pid) => pendingInput(pid, proxyAddress),
     host: {
       nodeId: record.nodeId,

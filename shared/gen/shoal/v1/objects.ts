@@ -214,6 +214,10 @@ export interface TaskStatus {
   closedTargets?:
     | ClosedPorts
     | undefined;
+  /** True while a task with new data has not listened on a TCP port yet. Its agent delays a stop meanwhile. */
+  importing?:
+    | boolean
+    | undefined;
   /** The code of `err`, or of `message` if there is no error. */
   reason?: StoredReason | undefined;
 }
@@ -2187,6 +2191,7 @@ function createBaseTaskStatus(): TaskStatus {
     silent: undefined,
     closedPorts: undefined,
     closedTargets: undefined,
+    importing: undefined,
     reason: undefined,
   };
 }
@@ -2222,6 +2227,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     }
     if (message.closedTargets !== undefined) {
       ClosedPorts.encode(message.closedTargets, writer.uint32(82).fork()).join();
+    }
+    if (message.importing !== undefined) {
+      writer.uint32(88).bool(message.importing);
     }
     if (message.reason !== undefined) {
       StoredReason.encode(message.reason, writer.uint32(162).fork()).join();
@@ -2322,6 +2330,14 @@ export const TaskStatus: MessageFns<TaskStatus> = {
             message.closedTargets = ClosedPorts.decode(reader, reader.uint32());
             continue;
           }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.importing = reader.bool();
+            continue;
+          }
           case 20: {
             if (tag !== 162) {
               break;
@@ -2363,6 +2379,7 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     message.closedTargets = (object.closedTargets !== undefined && object.closedTargets !== null)
       ? ClosedPorts.fromPartial(object.closedTargets)
       : undefined;
+    message.importing = object.importing ?? undefined;
     message.reason = (object.reason !== undefined && object.reason !== null)
       ? StoredReason.fromPartial(object.reason)
       : undefined;

@@ -186,11 +186,12 @@ export class FakeDataPlane
 
 export class FakeImages implements Pick<Images, 'ensure' | 'get'> {
   failure: Error | undefined;
+  image = IMAGE;
   async ensure(): Promise<Image> {
     if (this.failure) throw this.failure;
-    return IMAGE;
+    return this.image;
   }
   async get(): Promise<Image> {
-    return IMAGE;
+    return this.image;
   }
 }

@@ -46,6 +46,7 @@ function manager(
     volumeClaims: new VolumeClaims(),
     portReader: () => async () => new Set<string>(),
     pendingInput: async () => 'none',
+    isEmpty: async () => false,
     health: new HealthStore(),
     hostNames: async () => ({ resolvConf: '', hosts: '' }),
     host: {

@@ -15,6 +15,7 @@ import {
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { isTerminal, taskStateName } from '../../../../shared/model/service/task-state.ts';
+import { taskReason } from '../../../../shared/reasons/read.ts';
 import { containerConfig } from '../../../support/container-config.ts';
 import { fakeHostNetworks } from '../../../support/fake-bridge-kernel.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
@@ -33,6 +34,7 @@ function setUp() {
   const reports: TaskStatus[] = [];
   let next = 0;
   const listening = new Set<string>();
+  const written = new Set<string>();
   const offered: string[] = [];
   const volumes = {
     ensure: async (name: string) => ({ name, mountpoint: `/volumes/${name}` }),
@@ -65,6 +67,7 @@ function setUp() {
     report: (_id, status) => reports.push(status),
     health,
     pendingInput: async () => 'none',
+    isEmpty: async (path) => !written.has(path),
     driverSecrets: { get: () => Promise.reject(new Error('no secret here has a driver')) },
     loadBalancerSync: { caughtUp: async () => false },
     portReader: (pid) => async (scope) =>
@@ -73,7 +76,7 @@ function setUp() {
     log: silentLog,
   };
   const states = () => reports.map(({ state }) => taskStateName(state));
-  const parts = { runtime, dataPlane, images, clock, health, changes, listening };
+  const parts = { runtime, dataPlane, images, clock, health, changes, listening, written };
   return { ...parts, reports, deps, states, offered };
 }
 
@@ -932,4 +935,111 @@ test('a pre_start step that may have run fails instead of getting a second conta
     { state: TaskState.FAILED, err: 'its container was lost, so its result is unknown' },
   ]);
   t.deepEqual(runtime.log, []);
+});
+
+const VOLUME = '/volumes/data';
+
+/** Starts a task whose image exposes a port, and whose health check passes at once. */
+async function importing(task = database(), { isNew = true, exposedPorts = ['5432/tcp'] } = {}) {
+  const parts = setUp();
+  const { images, written, clock, runtime } = parts;
+  images.image = { ...images.image, config: { ...images.image.config, exposedPorts } };
+  if (!isNew) written.add(VOLUME);
+  const runner = new TaskRunner(parts.deps, task, undefined);
+  await clock.advance(1_500);
+  written.add(VOLUME);
+  const stopAndWait = async (durationMs: number, desiredState?: TaskState) => {
+    runner.update(stopped(task, desiredState));
+    await clock.advance(durationMs);
+    return runtime.log.includes('kill 15');
+  };
+  return { ...parts, stopAndWait };
+}
+
+test('a planned stop waits until a healthy task with new data listens', async (t) => {
+  const { reports, listening, stopAndWait } = await importing();
+  t.like(reports.at(-1), { state: TaskState.RUNNING, healthy: true, importing: true });
+  t.false(await stopAndWait(120_000));
+  t.like(taskReason(reports.at(-1)), { code: 'awaits-import', ports: '5432/tcp' });
+  listening.add('5432/tcp');
+  t.true(await stopAndWait(1_100));
+  t.like(reports.at(-1), { state: TaskState.SHUTDOWN, err: '', importing: undefined });
+});
+
+test('the wait for an import ends five minutes after the start', async (t) => {
+  const { stopAndWait } = await importing();
+  t.false(await stopAndWait(295_000));
+  t.true(await stopAndWait(5_000));
+});
+
+test('the wait for an import ends if the task has written nothing after 30 s', async (t) => {
+  const { written, stopAndWait } = await importing();
+  written.clear();
+  t.false(await stopAndWait(25_000));
+  t.true(await stopAndWait(5_000));
+});
+
+test('a removal ends the wait for an import, and so does an exit', async (t) => {
+  const removed = await importing();
+  t.false(await removed.stopAndWait(1_000));
+  t.true(await removed.stopAndWait(0, TaskState.REMOVE));
+  const { runtime, reports, stopAndWait } = await importing();
+  await stopAndWait(1_000);
+  runtime.end(runtime.onlyId, 1);
+  await stopAndWait(0);
+  t.like(reports.at(-1), { state: TaskState.SHUTDOWN, container: { exitCode: 1 } });
+});
+
+test('a task reports the end of its import, and then stops at once', async (t) => {
+  const { reports, listening, clock, stopAndWait } = await importing();
+  listening.add('5433/tcp');
+  await clock.advance(1_100);
+  t.like(reports.at(-1), { state: TaskState.RUNNING, healthy: true, importing: undefined });
+  t.true(await stopAndWait(0));
+});
+
+for (const [subject, task, options] of [
+  ['a task with existing data', database(), { isNew: false }],
+  ['a task whose image exposes no TCP port', database(), { exposedPorts: ['53/udp'] }],
+  ['a task with a read-only volume', database(COMPOSE, { ...DATA, readOnly: true }), {}],
+  ['a Swarm task', database({}), {}],
+  [
+    'a task that a partition stops',
+    database({ ...COMPOSE, 'shoal.partition': 'stop-after 30s' }),
+    {},
+  ],
+] as [string, Task, Parameters<typeof importing>[1]][]) {
+  test(`the stop of ${subject} waits for no import`, async (t) => {
+    t.true(await (await importing(task, options)).stopAndWait(0));
+  });
+}
+
+test('a restarted agent still waits for an import', async (t) => {
+  const before = await importing();
+  const [container] = await before.runtime.list();
+  if (container === undefined) throw new Error('the container is missing');
+  const { deps, runtime, images, written, clock, listening } = setUp();
+  const adopted = { ...container, state: { ...container.state, startedAtMs: clock.now() } };
+  images.image = before.images.image;
+  written.add(VOLUME);
+  runtime.put(adopted);
+  new TaskRunner(deps, stopped(database()), adopted);
+  await clock.advance(60_000);
+  t.deepEqual(runtime.log, []);
+  listening.add('5432/tcp');
+  await clock.advance(1_100);
+  t.deepEqual(runtime.log, ['kill 15']);
+});
+
+test('a rejection has a code that marks a temporary error', async (t) => {
+  for (const [code, expected] of [
+    ['resource-exhausted', 'setup-delayed'],
+    ['invalid-argument', 'other'],
+  ] as const) {
+    const { deps, runtime, reports } = setUp();
+    runtime.failCreate = new ShoalError(code, 'some words');
+    new TaskRunner(deps, wanted(), undefined);
+    await settle();
+    t.deepEqual(taskReason(reports.at(-1)), { code: expected, text: 'some words' });
+  }
 });

@@ -29,3 +29,12 @@ for (const [change, state, after, expected] of [
     t.deepEqual(incompleteDataWarnings(store, db, after), [...expected]);
   });
 }
+
+test('only a removal interrupts an import, and warns about it', async (t) => {
+  const task = [taskOf(db, { status: { state: TaskState.RUNNING, importing: true } })];
+  const { store } = await storeFixture({ service: [db], task });
+  t.deepEqual(incompleteDataWarnings(store, db, changed('db:2')), []);
+  t.deepEqual(incompleteDataWarnings(store, db, undefined), [
+    WARNING.replace('was healthy', 'listened on its port'),
+  ]);
+});

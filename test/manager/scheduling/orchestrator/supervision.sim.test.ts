@@ -232,6 +232,23 @@ test('a task that does not stop delays its replacement by at most a minute', asy
   t.is(cluster.serving(id).length, 1);
 });
 
+test('a task that is importing its data delays its replacement until the limit of the import', async (t) => {
+  const { cluster, id } = await service(t, 1);
+  await cluster.until(() => cluster.serving(id).length === 1);
+  const old = cluster.serving(id)[0] as Task;
+  const status = old.status && { ...old.status, importing: true };
+  await cluster.fixture.writer.write([updateAction('task', { ...old, status })]);
+  cluster.behaviour = () => ({ stopMs: 1e9 });
+  await cluster.update(id, (spec) => ({
+    ...spec,
+    task: taskSpecFixture({ container: { image: 'web:2' } }),
+  }));
+  await cluster.run(310_000);
+  t.is(cluster.serving(id).length, 0);
+  await cluster.run(20_000);
+  t.is(cluster.serving(id).length, 1);
+});
+
 test('a leader with a slow clock does not wait for a timestamp set by another leader', async (t) => {
   const { cluster, id } = await service(t, 1, restarting({ delayNs: 5 * SECOND }));
   await cluster.until(() => cluster.serving(id).length === 1);
