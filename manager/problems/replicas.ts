@@ -3,7 +3,6 @@ import { MovePhase, type Service, type Task } from '../../shared/gen/shoal/v1/ob
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { isPresent, isUnhealthy } from '../../shared/model/replica/replica.ts';
 import { isFailure } from '../../shared/model/replica/task.ts';
-import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { displayName } from '../model/find.ts';
 import { isDrained, meets } from '../model/nodes/node-state.ts';
@@ -29,10 +28,8 @@ import { nameOfTask } from './task-text.ts';
 /** Time for a task to start if it replaces no lost task. It covers the pull of a large image. */
 const PLANNED_START_MS = 5 * 60_000;
 
-export function taskFindings(facts: Facts, service: Service, all: readonly Task[]): Findings {
+export function taskFindings(facts: Facts, service: Service, tasks: readonly Task[]): Findings {
   const { view } = facts;
-  // The client of a one-off task reports why it waits. A step that waits keeps the service from starting.
-  const tasks = all.filter((task) => !isOneOff(task));
   const slots = storedReplicas(view, service, tasks, facts.deletedFailures(service.id));
   const lost = dataUnavailable(view, service, tasks);
   const isPlanned = plannedAbsence(view, service);

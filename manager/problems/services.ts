@@ -11,6 +11,7 @@ import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { isMeasuredPerTask, metricName } from '../../shared/model/autoscale/autoscale.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
+import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { routeStatuses } from '../integrations/traffic/route-status.ts';
 import { portProblemOf } from '../model/routes/route-readiness.ts';
@@ -37,7 +38,8 @@ export function evaluateService(facts: Facts, id: string): Evaluation | undefine
   const { view } = facts;
   const service = view.get('service', id);
   if (service === undefined) return undefined;
-  const tasks = [...view.tasksOfService(id)];
+  // The client of a one-off task reports its errors. A step counts, because it can keep the service from starting.
+  const tasks = [...view.tasksOfService(id)].filter((task) => !isOneOff(task));
   const stack = service.spec?.labels[STACK_LABEL] ?? '';
   const findings = {
     ...taskFindings(facts, service, tasks),

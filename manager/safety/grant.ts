@@ -1,7 +1,6 @@
 // The permission to stop tasks of several services at once, as a reboot or the move of a volume set needs it.
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
-import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import type { Reason } from '../../shared/reasons/codes.ts';
 import type { Presence } from '../model/loop/presence.ts';
 import { budgetKeyOf } from '../model/services/availability-group.ts';
@@ -23,7 +22,7 @@ export function grantStop(
   tasks: readonly Task[],
   presence?: Presence,
 ): Grant {
-  const ready = tasks.filter((task) => !isPreStart(task) && isReady(view, task));
+  const ready = tasks.filter((task) => isReady(view, task));
   const steps = outstandingSteps(view);
   const running = steps.filter(({ isRunning }) => isRunning);
   const own = running.find((step) => tasks.some(({ id }) => id === step.task?.id));

@@ -1,7 +1,6 @@
 // When the tasks of a volume set can stop for the final pass of its move.
 import { TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { hasComposeLifecycle } from '../../shared/model/service/lifecycle.ts';
-import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import type { Presence } from '../model/loop/presence.ts';
 import { isUpdating } from '../model/services/service-policy.ts';
 import {
@@ -29,7 +28,6 @@ export function grantMove(view: ReadView, set: VolumeSet, presence?: Presence): 
       tasks.some(
         (task) =>
           isReady(view, task) &&
-          !isPreStart(task) &&
           task.spec?.container?.image !== service.spec?.task?.container?.image &&
           !CAUSES['volume-move'].isExempt(view, service, task),
       ),
@@ -54,6 +52,6 @@ export function servingImages(
   set: VolumeSet,
 ): Readonly<{ taskId: string; nodeId: string; image: string }>[] {
   return activeTasks(set)
-    .filter((task) => !isPreStart(task) && isReady(view, task))
+    .filter((task) => isReady(view, task))
     .map(({ id, nodeId, spec }) => ({ taskId: id, nodeId, image: spec?.container?.image ?? '' }));
 }

@@ -4,6 +4,7 @@
 import { type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 
 export function closedPortsOf({ status }: Task): readonly number[] {
@@ -49,8 +50,11 @@ export function portProblemOf(task: Task, port?: number): string | undefined {
   return (isClosed && isRunning(task) && task.status?.err) || undefined;
 }
 
-function isRunning({ status, desiredState }: Task): boolean {
-  return status?.state === TaskState.RUNNING && isWanted(desiredState);
+/** A step or a one-off task serves no route. */
+function isRunning(task: Task): boolean {
+  return (
+    task.status?.state === TaskState.RUNNING && isWanted(task.desiredState) && !isPreStart(task)
+  );
 }
 
 function isHealthy(task: Task): boolean {

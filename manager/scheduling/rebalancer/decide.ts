@@ -1,4 +1,5 @@
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { conditionOf } from '../../../shared/model/replica/task.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
@@ -6,6 +7,7 @@ import { isDown, takesNewTasks } from '../../model/nodes/node-state.ts';
 import { placementOf } from '../../model/services/placement-labels.ts';
 import type { RebalancePolicy } from '../../model/services/rebalance-labels.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
+import { StoredTask } from '../../model/services/replicas.ts';
 import { isSingleNode } from '../../model/volumes/claims.ts';
 import { hasLocalVolume } from '../../model/volumes/local-volume.ts';
 import { hasDataBind, hasWrittenData } from '../../model/volumes/task-data.ts';
@@ -176,9 +178,9 @@ function runningTasks(store: ReadView, { id }: Service): Task[] {
 function failingNodes({ store, nowMs }: RebalanceView, { id, specVersion }: Service): Set<string> {
   const failed = new Set<string>();
   const failing = new Set<string>();
-  for (const { nodeId, slot, status, meta, specVersion: version } of replicaTasks(store, id)) {
-    const hasFailed = status?.state === TaskState.FAILED || status?.state === TaskState.REJECTED;
-    if (!hasFailed || version !== specVersion) continue;
+  for (const task of replicaTasks(store, id)) {
+    const { nodeId, slot, meta, specVersion: version } = task;
+    if (conditionOf(new StoredTask(store, task)) !== 'failed' || version !== specVersion) continue;
     if (Math.abs(nowMs - (meta?.updatedAtMs ?? 0)) >= HOUR_MS) continue;
     const key = `${nodeId}/${slot}`;
     if (failed.has(key)) failing.add(nodeId);

@@ -1,5 +1,7 @@
 import { isFuture } from '../../../shared/clock-steps.ts';
 import { type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { conditionOf } from '../../../shared/model/replica/task.ts';
+import { taskStateName } from '../../../shared/model/service/task-state.ts';
 import type { Change } from '../../store/types.ts';
 import { groupKey } from './plan.ts';
 import { FAILURES_TO_AVOID } from './spread.ts';
@@ -59,6 +61,6 @@ export class FailureHistory {
 }
 
 function hasFailed(task: Task): boolean {
-  const state = task.status?.state;
-  return task.nodeId !== '' && (state === TaskState.FAILED || state === TaskState.REJECTED);
+  const state = taskStateName(task.status?.state ?? TaskState.NEW);
+  return task.nodeId !== '' && conditionOf({ state, isWanted: true }) === 'failed';
 }
