@@ -205,6 +205,7 @@ const ROWS: readonly Row[] = [
   ['a change of a node is not evaluated', `${PROBLEMS}/work-queue.ts`, "this.add('node', node.id);\n    this.#changedNodes", 'this.#changedNodes', /no problem .* the disk of n0/, story('a node with a full disk and a blocked port goes down')],
   ['a missing replica is no problem', `${PROBLEMS}/replicas.ts`, "'service-incomplete': incomplete()", "'service-incomplete': {}", /no problem .* once lacks/, story('a replica is not replaced, and another one fits nowhere')],
   ['the old status of a returning node ends a problem', 'shared/model/replica/replica.ts', ' && !isKept(task)', '', /has ended although db lacks/, story('a node returns during a drain, and reports the exit of its member late')],
+  ['a server that exits with 0 has finished', 'shared/model/replica/replica.ts', "isServer() ? 'exited' : 'finished'", "'finished'", /waiting for the problem/, story('a server exits with 0, and is not restarted')],
   ['a slow first start is a problem', `${PROBLEMS}/replicas.ts`, ' + PLANNED_START_MS', '', /a healthy cluster has service-incomplete/, story('a healthy cluster is updated, scaled, drained, rebooted, upgraded and backed up')],
   ['a planned reboot is a problem', `${PROBLEMS}/finding.ts`, "'stopping', 'rebooting', ", '', /a healthy cluster has/, story('a healthy cluster is updated, scaled, drained, rebooted, upgraded and backed up')],
   // The steps of a release

@@ -43,6 +43,22 @@ export const PROBLEM_STORIES = {
     await steps.update('web', () => serviceSpec('web', 'web:2'));
     await untilHealthy(steps, 40_000);
   },
+  async 'a server exits with 0, and is not restarted'(steps) {
+    steps.world.behaviorOf = () => ({
+      ...START,
+      end: { state: TaskState.COMPLETE, afterMs: 8_000 },
+    });
+    const task = {
+      restart: { condition: 'on-failure' },
+      container: { healthcheck: { test: ['CMD', 'true'] } },
+    };
+    await steps.create('service', stackSpec('db', 'db:1', { task }));
+    await untilListed(steps, /^service-incomplete of \w+_db: .* exited with code 0/, 60_000);
+    await outlast(steps, 80_000);
+    steps.world.behaviorOf = () => START;
+    await steps.update('shop_db', restarted);
+    await untilHealthy(steps, 40_000);
+  },
   async 'a service and a job give up'(steps) {
     const restart = { condition: 'on-failure', maxAttempts: 1 };
     await steps.create('service', serviceSpec('web', 'bad:1', { task: { restart } }));
