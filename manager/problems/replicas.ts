@@ -28,6 +28,9 @@ import { nameOfTask } from './task-text.ts';
 /** Time for a task to start if it replaces no lost task. It covers the pull of a large image. */
 const PLANNED_START_MS = 5 * 60_000;
 
+const EXITED_REMEDY =
+  'deploy with restart: always, or disable the health check if the service is meant to finish';
+
 export function taskFindings(facts: Facts, service: Service, tasks: readonly Task[]): Findings {
   const { view } = facts;
   const slots = storedReplicas(view, service, tasks, facts.deletedFailures(service.id));
@@ -176,6 +179,7 @@ function shortageOf(
   return {
     cause: `${present} of ${wanted} replicas are running${why && `: ${why}`}`,
     ...(present === 0 && { severity: 'critical' }),
+    ...(example?.state === 'exited' && { remedy: EXITED_REMEDY }),
   };
 }
 
