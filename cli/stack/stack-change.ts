@@ -9,6 +9,7 @@ import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { parseAutoscaleLabels } from '../../shared/model/autoscale/labels.ts';
 import { routeAddresses, routeErrors, routesOf } from '../../shared/model/http/routes.ts';
 import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
+import { availabilityGroupErrors } from '../../shared/model/service/availability-group.ts';
 import { rolloutErrors } from '../../shared/model/service/rollout-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
 import { noteText } from '../../shared/project/compose/check.ts';
@@ -33,6 +34,10 @@ import {
   planVolumes,
   withVolumes,
 } from '../../shared/project/plan/plan-volumes.ts';
+import {
+  checkGroupSupport,
+  groupSuggestions,
+} from '../../shared/project/stack/availability-groups.ts';
 import { defaultImageName, staleImageNotes } from '../../shared/project/stack/built-images.ts';
 import type { Project } from '../../shared/project/stack/client.ts';
 import { StackConverter } from '../../shared/project/stack/converter.ts';
@@ -150,6 +155,7 @@ export async function stackChange(
   const project = load(meaningOf);
   // Builds are slow, so validate the file first.
   let wanted = await convert(meaningOf);
+  checkGroupSupport(wanted.services, features);
   const builds = buildsOf(project, stack, source.name);
   const images = await build?.(builds);
   if (images !== undefined && images.size > 0) {
@@ -207,6 +213,9 @@ export async function stackChange(
       ...files.notes,
       ...storage.notes,
       ...socketNotes(wanted.services).map(printable),
+      ...groupSuggestions(stack, wanted.services, new Set(steps.map(({ name }) => name))).map(
+        printable,
+      ),
       ...volumes.notes,
       ...existingNetworkNotes(after.networks, networks),
       ...warnings,
@@ -254,17 +263,19 @@ async function clusterVolumes(engine: Engine): Promise<ClusterVolumeBody[]> {
 }
 
 /**
- * Validates `x-cron`, `x-autoscale`, `x-http` and `x-canary` up front. The managers would reject them only after part
+ * Validates `x-cron`, `x-autoscale`, `x-http`, `x-canary` and `x-availability-group` up front. The managers would reject them only after part
  * of the stack is deployed.
  */
 function withCheckedLabels(read: Stack, stack: string): Stack {
   const routed = new Map<string, string>();
-  for (const { Name, Labels } of read.services) {
+  for (const { Name, Labels, Mode } of read.services) {
     const errors = [parseCronLabels, parseAutoscaleLabels].flatMap((parse) => {
       const result = parse(Labels ?? {});
       return result?.ok === false ? result.errors : [];
     });
     errors.push(...routeErrors(Labels ?? {}), ...rolloutErrors(Labels ?? {}));
+    const isJob = Mode.ReplicatedJob !== undefined || Mode.GlobalJob !== undefined;
+    errors.push(...availabilityGroupErrors(Labels ?? {}, isJob));
     for (const address of routeAddresses(routesOf(Labels ?? {}))) {
       const other = routed.get(address);
       if (other !== undefined) errors.push(`the route ${address} is also declared by ${other}`);

@@ -116,10 +116,13 @@ test.serial('an invalid stack file is rejected before anything is built', async 
 });
 
 test.serial(
-  'an invalid x-cron or x-autoscale is rejected before anything is deployed',
+  'an invalid x-cron, x-autoscale or x-availability-group is rejected before anything is deployed',
   async (t) => {
     for (const [key, message] of [
       ['x-cron: "99 3 * * *"', /wrong.yaml:3: services.b: cron.schedule/],
+      ['x-availability-group: "a b"', /x-availability-group.*"a b" is not valid/],
+      ['x-availability-group: [a]', /x-availability-group.*is not valid/],
+      ['x-availability-group: a, x-cron: "0 3 * * *"', /services.b: .* does not apply to a job/],
       ['x-autoscale: {mux: 4}', /wrong.yaml:3: services.b: autoscale.mux is unknown/],
     ] as const) {
       await writeFile(

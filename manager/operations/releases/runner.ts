@@ -17,6 +17,7 @@ import {
   reportActions,
   stopEntry,
 } from './effects.ts';
+import { withRepairsFirst } from './group-repairs.ts';
 import { handoversIn } from './handovers.ts';
 import { historyOf } from './history.ts';
 import { observe } from './observe.ts';
@@ -146,7 +147,7 @@ class Runner {
     if (!isRunning(release)) return;
     const progress = this.#progressOf(release);
     const { memory, effect } = step(
-      release,
+      withRepairsFirst(store, release),
       (one) => observe(store, one),
       handoversIn(store, release, this.#deps.liveness),
       progress.memory,

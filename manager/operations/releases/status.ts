@@ -10,6 +10,7 @@ import { toStoreObject } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { subjectOfSpec } from './changes.ts';
 import { canReadSource, sourceOf } from './compose-files.ts';
+import { withRepairsFirst } from './group-repairs.ts';
 import { handoversIn } from './handovers.ts';
 import { modifiedServices, specOf } from './history.ts';
 import { observe } from './observe.ts';
@@ -36,7 +37,7 @@ export function statusOf(
   if (services.length === 0 && !can(caller, 'read', ofStack)) return undefined;
   const visible = new Set(services.map(({ name }) => name));
   const { awaited = [], blocked = [] } = isRunning(release)
-    ? waitOf(release, handoversIn(view, release))
+    ? waitOf(withRepairsFirst(view, release), handoversIn(view, release))
     : {};
   const states = [
     ...awaited.flatMap((entry) => observe(view, entry) ?? []),

@@ -1,0 +1,51 @@
+import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import { withoutDigest } from '../../docker/reference.ts';
+import { AVAILABILITY_GROUP_LABEL } from '../../labels/names.ts';
+import { isDataPath } from '../../model/volume/bind-paths.ts';
+import { mountsOf } from './bind-records.ts';
+
+/**
+ * Suggests an availability group for services with data whose names differ only in a number and that have one image.
+ * A set in which any service has a group gets no suggestion, and neither does one without a service in `changed`.
+ */
+export function groupSuggestions(
+  stack: string,
+  services: readonly ServiceSpecJson[],
+  changed: ReadonlySet<string>,
+): string[] {
+  const keyOf = ({ Name }: ServiceSpecJson) => Name.slice(stack.length + 1);
+  const sets = Map.groupBy(
+    services.filter((spec) => /\d/.test(keyOf(spec)) && isServerWithData(spec)),
+    (spec) =>
+      `${keyOf(spec).replace(/\d+/g, '0')} ${withoutDigest(spec.TaskTemplate.ContainerSpec?.Image ?? '')}`,
+  );
+  return [...sets.values()].flatMap((set) => {
+    const [first, second] = set;
+    if (first === undefined || second === undefined) return [];
+    if (set.some(({ Labels }) => Labels?.[AVAILABILITY_GROUP_LABEL] !== undefined)) return [];
+    const names = set.map(({ Name }) => Name).sort();
+    if (!names.some((name) => changed.has(name))) return [];
+    const group = keyOf(first).replace(/[-_.]?\d+/g, '') || 'members';
+    return `${names.slice(0, -1).join(', ')} and ${names.at(-1)} have one image and data, and a deployment stops them together: if they are members of one cluster, add "x-availability-group: ${group}" to each`;
+  });
+}
+
+function isServerWithData(spec: ServiceSpecJson): boolean {
+  if (spec.Mode.ReplicatedJob || spec.Mode.GlobalJob) return false;
+  return mountsOf(spec).some(
+    ({ Type = 'volume', Source, ReadOnly }) =>
+      Source && !ReadOnly && (Type === 'bind' ? isDataPath(Source) : Type !== 'tmpfs'),
+  );
+}
+
+/** Throws if a service is in an availability group, and a manager would ignore that. `features` are the open version gates. */
+export function checkGroupSupport(
+  services: readonly ServiceSpecJson[],
+  features: ReadonlySet<string>,
+): void {
+  const member = services.find(({ Labels }) => Labels?.[AVAILABILITY_GROUP_LABEL] !== undefined);
+  if (member === undefined || features.has('availability-groups')) return;
+  throw new Error(
+    `cannot use availability groups: ${member.Name} is in one, but not all managers run Shoal 0.5.0 or later; upgrade them first`,
+  );
+}
