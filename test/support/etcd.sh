@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Unpacks Debian's etcd for the chaos test into /var/cache/shoal/etcd/usr/bin. Prints nothing if the binary already exists.
+# Unpacks Debian's etcd for the tests into /var/cache/shoal/etcd/usr/bin. Prints nothing if the binary already exists.
 set -euo pipefail
 here=$(dirname "$0")
 . "$here/cache.sh"

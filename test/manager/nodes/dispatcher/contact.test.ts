@@ -1,4 +1,5 @@
 import test from 'ava';
+import { DEFAULT_HEARTBEAT_MS } from '../../../../manager/model/nodes/heartbeat.ts';
 import { Liveness } from '../../../../manager/nodes/dispatcher/liveness.ts';
 import { Store } from '../../../../manager/store/store.ts';
 import { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
@@ -8,7 +9,7 @@ import { LivenessDigest } from '../../../../shared/gen/shoal/v1/peer.ts';
  * Takes a character for each second of a leader's term. `+` is a heartbeat, `v` the manager's report for its own
  * restarting agent, `p` a successful TCP probe, `s` a summary of steady sessions, and `.` silence.
  */
-function confirms(seconds: string, version = 0) {
+function confirms(seconds: string, version = 0, afterMs = 100) {
   const [liveness, store] = [new Liveness(), new Store()];
   let sequence = 0;
   for (const [second, sign] of [...seconds].entries()) {
@@ -24,7 +25,7 @@ function confirms(seconds: string, version = 0) {
     liveness.digest(LivenessDigest.fromPartial(digest), store, second * 1_000);
   }
   const task = Task.fromPartial({ nodeId: 'n1', meta: { version } });
-  return liveness.confirms(task, (seconds.length - 1) * 1_000 + 100);
+  return liveness.confirms(task, (seconds.length - 1) * 1_000 + afterMs);
 }
 
 const SETTLED = '+'.repeat(11);
@@ -47,6 +48,13 @@ for (const [title, seconds, expected] of [
     t.is(confirms(seconds), expected);
   });
 }
+
+test('with the default heartbeat, a task is confirmed until its node has been silent for the period plus 1 s', (t) => {
+  for (const seconds of [SETTLED, 's'.repeat(30)]) {
+    t.true(confirms(seconds, 0, DEFAULT_HEARTBEAT_MS + 1_000));
+    t.false(confirms(seconds, 0, DEFAULT_HEARTBEAT_MS + 1_001));
+  }
+});
 
 test('a status from after the return of a node is confirmed until the node is silent again', (t) => {
   t.true(confirms(`${SETTLED}...+`, 1));
