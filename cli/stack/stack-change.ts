@@ -36,6 +36,7 @@ import {
 } from '../../shared/project/plan/plan-volumes.ts';
 import {
   checkGroupSupport,
+  groupDiscoveryNotes,
   groupSuggestions,
 } from '../../shared/project/stack/availability-groups.ts';
 import { defaultImageName, staleImageNotes } from '../../shared/project/stack/built-images.ts';
@@ -216,6 +217,7 @@ export async function stackChange(
       ...groupSuggestions(stack, wanted.services, new Set(steps.map(({ name }) => name))).map(
         printable,
       ),
+      ...groupDiscoveryNotes(wanted.services, specs).map(printable),
       ...volumes.notes,
       ...existingNetworkNotes(after.networks, networks),
       ...warnings,

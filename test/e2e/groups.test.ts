@@ -44,7 +44,7 @@ function deploy(version: number, group?: string): Promise<string> {
     healthcheck: { test: ['CMD', 'etcd-health'], start_period: '10m', start_interval: '1s' },
     ports: [{ target: 2379, published: portOf(member), mode: 'host' }],
     volumes: [`data-${member}:/data`],
-    deploy: { update_config: { monitor: '1s' } },
+    deploy: { endpoint_mode: 'dnsrr', update_config: { monitor: '1s' } },
     'x-availability-group': group,
   });
   const file = {

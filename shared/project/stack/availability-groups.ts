@@ -22,12 +22,37 @@ export function groupSuggestions(
   return [...sets.values()].flatMap((set) => {
     const [first, second] = set;
     if (first === undefined || second === undefined) return [];
-    if (set.some(({ Labels }) => Labels?.[AVAILABILITY_GROUP_LABEL] !== undefined)) return [];
+    if (set.some(isMember)) return [];
     const names = set.map(({ Name }) => Name).sort();
     if (!names.some((name) => changed.has(name))) return [];
     const group = keyOf(first).replace(/[-_.]?\d+/g, '') || 'members';
     return `${names.slice(0, -1).join(', ')} and ${names.at(-1)} have one image and data, and a deployment stops them together: if they are members of one cluster, add "x-availability-group: ${group}" to each`;
   });
+}
+
+/** Warns about the services that join a group and cannot be reached until they are healthy. `live` are the deployed specs. */
+export function groupDiscoveryNotes(
+  services: readonly ServiceSpecJson[],
+  live: readonly ServiceSpecJson[],
+): string[] {
+  const known = new Set(live.filter(isMember).map(({ Name }) => Name));
+  const names = services
+    .filter(
+      (spec) => isMember(spec) && !known.has(spec.Name) && spec.EndpointSpec?.Mode !== 'dnsrr',
+    )
+    .filter(
+      ({ TaskTemplate }) =>
+        (TaskTemplate.ContainerSpec?.Healthcheck?.Test?.[0] ?? 'NONE') !== 'NONE',
+    )
+    .map(({ Name }) => Name);
+  if (names.length === 0) return [];
+  return [
+    `the other members cannot reach ${names.join(', ')} before the health check passes: if that check needs a quorum, set "deploy.endpoint_mode: dnsrr"`,
+  ];
+}
+
+function isMember({ Labels }: ServiceSpecJson): boolean {
+  return Labels?.[AVAILABILITY_GROUP_LABEL] !== undefined;
 }
 
 function isServerWithData(spec: ServiceSpecJson): boolean {
@@ -43,7 +68,7 @@ export function checkGroupSupport(
   services: readonly ServiceSpecJson[],
   features: ReadonlySet<string>,
 ): void {
-  const member = services.find(({ Labels }) => Labels?.[AVAILABILITY_GROUP_LABEL] !== undefined);
+  const member = services.find(isMember);
   if (member === undefined || features.has('availability-groups')) return;
   throw new Error(
     `cannot use availability groups: ${member.Name} is in one, but not all managers run Shoal 0.5.0 or later; upgrade them first`,

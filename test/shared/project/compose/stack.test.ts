@@ -106,6 +106,21 @@ test('writeStack() writes a file that round-trips to the same specs', (t) => {
   t.false(written.includes('com.docker.stack'));
 });
 
+test('x-availability-group becomes a label of the service, and writeStack() restores the key', (t) => {
+  const { services } = stackOf(`services:
+  a: {image: a, x-availability-group: db}
+  b: {image: a, deploy: {x-availability-group: db}}
+  c: {image: a, deploy: {labels: [shoal.availability-group=db]}}`);
+  for (const { Labels, TaskTemplate } of services) {
+    t.like(Labels, { 'shoal.availability-group': 'db' });
+    t.notRegex(JSON.stringify(TaskTemplate), /availability/);
+  }
+  const written = yamlText(writeStack(services, 'shop', (id) => id));
+  t.is(written.match(/^ {4}x-availability-group: db$/gm)?.length, 3);
+  t.false(written.includes('shoal.availability-group'));
+  t.deepEqual(stackOf(written).services, services);
+});
+
 test('a service without a stack keeps its names', (t) => {
   const file = {
     services: { web: { image: 'web', volumes: ['data:/d'], networks: ['shop_default'] } },

@@ -3,6 +3,7 @@ import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec
 import { AVAILABILITY_GROUP_LABEL } from '../../../../shared/labels/names.ts';
 import {
   checkGroupSupport,
+  groupDiscoveryNotes,
   groupSuggestions,
 } from '../../../../shared/project/stack/availability-groups.ts';
 
@@ -44,6 +45,18 @@ for (const [name, other] of Object.entries({
 
 test('a deployment that changes none of the services does not repeat the suggestion', (t) => {
   t.deepEqual(groupSuggestions('app2', [service('etcd1'), service('etcd2')], new Set()), []);
+});
+
+test('a new member with a health check and a virtual IP gets a warning', (t) => {
+  const plain = { ...service('etcd1'), ...GROUPED };
+  const ContainerSpec = { Image: 'etcd:3', Healthcheck: { Test: ['CMD', 'check'] } };
+  const checked = { ...plain, TaskTemplate: { ContainerSpec } };
+  t.regex(groupDiscoveryNotes([checked], [service('etcd1')]).join(), /app2_etcd1 .* dnsrr/);
+  t.deepEqual(groupDiscoveryNotes([checked], [checked]), []);
+  t.deepEqual(
+    groupDiscoveryNotes([plain, { ...checked, EndpointSpec: { Mode: 'dnsrr' } }], []),
+    [],
+  );
 });
 
 test('a group is refused if a manager would ignore it', (t) => {

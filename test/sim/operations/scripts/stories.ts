@@ -1,4 +1,5 @@
 import { BLOCKER_STORIES } from './blockers.ts';
+import { GROUP_STORIES } from './groups.ts';
 import { HANDOVER_STORIES } from './handovers.ts';
 import { MEMBER_STORIES } from './members.ts';
 import { PROBLEM_STORIES } from './problems.ts';
@@ -7,6 +8,7 @@ import { WRITER_STORIES } from './writers.ts';
 
 export const STORIES = {
   ...MEMBER_STORIES,
+  ...GROUP_STORIES,
   ...STOP_STORIES,
   ...BLOCKER_STORIES,
   ...HANDOVER_STORIES,

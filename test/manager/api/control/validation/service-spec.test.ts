@@ -99,6 +99,14 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
     'labels: shoal.partition stop-after does not allow an old and a new task to overlap: use the update and rollback order stop-first',
   ],
   [
+    spec({ labels: { 'shoal.availability-group': '' } }),
+    'labels: shoal.availability-group "" is not valid: use a name of at most 128 letters, digits, dots, hyphens and underscores',
+  ],
+  [
+    spec({ labels: { 'shoal.availability-group': 'db' }, mode: { $case: 'globalJob', value: {} } }),
+    'labels: shoal.availability-group does not apply to a job, whose tasks are meant to exit: remove the job from the group',
+  ],
+  [
     spec({ labels: { 'shoal.place-order': 'best' } }),
     'labels: shoal.place-order "best" is not valid: use spread or pack',
   ],
