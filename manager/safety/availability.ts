@@ -51,8 +51,9 @@ export function isReady(view: Pick<ReadView, 'get'>, task: Task): boolean {
 }
 
 /**
- * Decides which tasks of a service or of its availability group can stop. Every permission is in the store, so the budget covers every cause and
- * survives an election. An instance is valid for one decision, whose transaction must include `record()`.
+ * Decides which tasks of a service or of its availability group can stop. Every permission is in the store, so the
+ * budget covers every cause and survives an election. An instance is valid for one decision, whose transaction must
+ * include `record()`.
  */
 export class StopBudget {
   readonly #view: ReadView;
