@@ -2568,6 +2568,14 @@ paths:
                           AwaitedNode:
                             description: The node whose reboot or upgrade delays the backup. Empty once it has started.
                             type: string
+                          PausedTaskIDs:
+                            description: The tasks that the backup can pause now. They do not count as ready.
+                            type: array
+                            items:
+                              type: string
+                          Obstacle:
+                            description: Why the availability rule delays the next pause.
+                            type: string
                       FailedAtMs:
                         description: Unix time of the last failure, in milliseconds.
                         type: integer

@@ -36,6 +36,8 @@ type Census = Readonly<{
   ready: Map<SlotId, Set<string>>;
   /** The tasks whose node is late or has just returned, and may not have reported their exit. They do not count as ready. */
   unconfirmed: ReadonlySet<string>;
+  /** The tasks that a backup can pause now. They do not count as ready either. */
+  paused: ReadonlySet<string>;
   /** The tasks that are meant to run. */
   wanted: readonly Task[];
   /** The nodes that count as the replicas of a global service. */
@@ -87,9 +89,14 @@ export class StopBudget {
     return this.#members[0].replicas;
   }
 
-  /** True if the budget can grow without a change of the store. */
+  /** Maximum number of replicas that can be unavailable. 0 means no limit. */
+  get parallelism(): number {
+    return this.#group === undefined ? currentPolicyOf(this.#service).parallelism : 1;
+  }
+
+  /** True if the budget can grow without a change of a task, a service or a node. */
   get hasUnconfirmed(): boolean {
-    return this.#members.some(({ unconfirmed }) => unconfirmed.size > 0);
+    return this.#members.some(({ unconfirmed, paused }) => unconfirmed.size + paused.size > 0);
   }
 
   /** Number of ready slots that can stop now. It is negative if the service already has too few. */
@@ -208,13 +215,14 @@ export class StopBudget {
 
   /** Names the first replica that is unavailable, if there is one. */
   #missing(): Reason | undefined {
-    for (const { ready, unconfirmed, wanted, nodeIds } of this.#members) {
+    for (const { ready, unconfirmed, paused, wanted, nodeIds } of this.#members) {
       const [first] = wanted
         .filter((task) => !ready.has(slotIdOf(task)))
         .sort((a, b) => a.slot - b.slot);
       const nodeId = first?.nodeId ?? nodeIds.find((id) => !ready.has(id));
       if (nodeId === undefined) continue;
       const name = first?.slot ? slotName(first) : `the task on ${hostnameOf(this.#view, nodeId)}`;
+      if (first && paused.has(first.id)) return { code: 'replica-paused', task: name };
       const isInDoubt = first !== undefined && unconfirmed.has(first.id);
       return { code: 'replica-unavailable', task: name, isInDoubt };
     }
@@ -231,7 +239,7 @@ export class StopBudget {
   }
 
   get #minimum(): number {
-    const parallelism = this.#group === undefined ? currentPolicyOf(this.#service).parallelism : 1;
+    const { parallelism } = this;
     return parallelism === 0 ? 0 : Math.max(0, this.#total - parallelism);
   }
 
@@ -290,16 +298,19 @@ function censusOf(
   const occupied = new Set(wanted.map(slotIdOf));
   const kept = new Set(wanted.flatMap(({ fallbackFor }) => fallbackFor ?? []));
   const unconfirmed = new Set<string>();
+  const paused = new Set<string>();
+  const pausedIds = view.cluster()?.backupStatus?.run?.pausedTaskIds ?? [];
   for (const task of wanted) {
     const slot = slotIdOf(task);
     // A reboot or a move records its permission before the orchestrator stops the tasks.
     const isGranted = moving.has(task.slot) || stopsAllTasks(view.get('node', task.nodeId));
     if (isGranted || !isReady(view, task)) continue;
-    if (kept.has(task.id) || presence?.isConfirmed(task) === false) unconfirmed.add(task.id);
+    if (pausedIds.includes(task.id)) paused.add(task.id);
+    else if (kept.has(task.id) || presence?.isConfirmed(task) === false) unconfirmed.add(task.id);
     else ready.set(slot, (ready.get(slot) ?? new Set<string>()).add(task.id));
   }
   const replicas = replicasOf(service.spec);
-  const counted = { service, ready, unconfirmed, wanted };
+  const counted = { service, ready, unconfirmed, paused, wanted };
   if (replicas !== undefined)
     return { ...counted, nodeIds: [], replicas, surplus: Math.max(0, occupied.size - replicas) };
   const nodeIds = globalNodes(view, service, tasks, occupied);

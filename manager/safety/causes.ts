@@ -29,7 +29,8 @@ export type StopCause =
   | 'unreachable'
   | 'volume-move'
   | 'reboot'
-  | 'preemption';
+  | 'preemption'
+  | 'backup';
 
 type OfTask<T> = (view: ReadView, service: Service, task: Task) => T;
 
@@ -69,6 +70,11 @@ export const CAUSES: Readonly<Record<StopCause, Cause>> = {
   rebalance: { needsData: false, ...BY_DRAIN },
   unreachable: { needsData: false, ...BY_DRAIN },
   preemption: { needsData: false, ...BY_DRAIN },
+  backup: {
+    needsData: false,
+    isExempt: () => false,
+    remedy: () => 'back up the volume in the mode "live", which is not safe for a database',
+  },
   'volume-move': {
     needsData: false,
     isExempt: (view, service, task) =>

@@ -14,7 +14,7 @@ export type TaskStop = Readonly<{ kind: 'stop' | 'delete'; taskId: string }>;
 const APPROVED = new WeakMap<StoreAction, readonly StoreAction[]>();
 
 /**
- * Lets an action pass `checkStops`, in a transaction that updates the same objects as `record`. The layer check allows
+ * Lets an action pass `checkStops`, in a transaction that checks the versions of the same objects as `record`. The layer check allows
  * only `safety/stop.ts` to call it.
  */
 export function approveStop(action: StoreAction, record: readonly StoreAction[]): StoreAction {
@@ -36,7 +36,7 @@ export function stopOf({ action }: StoreAction): TaskStop | undefined {
 
 /** Throws ShoalError `internal` if the transaction stops or deletes a task without the approval that this requires. */
 export function checkStops(view: Pick<ReadView, 'get'>, actions: readonly StoreAction[]): void {
-  let updated: ReadonlySet<string | undefined> | undefined;
+  let checked: ReadonlySet<string | undefined> | undefined;
   for (const action of actions) {
     const stop = stopOf(action);
     const task = stop && view.get('task', stop.taskId);
@@ -44,8 +44,8 @@ export function checkStops(view: Pick<ReadView, 'get'>, actions: readonly StoreA
     const record = APPROVED.get(action);
     if (record === undefined) throw rejection(stop, 'the write has no permit and no exemption');
     if (record.length === 0) continue;
-    updated ??= new Set(actions.map(updatedKey));
-    if (!record.every((one) => updated?.has(updatedKey(one))))
+    checked ??= new Set(actions.map(checkedKey));
+    if (!record.map(checkedKey).every((key) => key === undefined || checked?.has(key)))
       throw rejection(stop, 'the transaction does not record its permit');
   }
 }
@@ -59,7 +59,9 @@ function needsApproval({ action }: StoreAction, task: Task): boolean {
   return version === 0 || (version === task.meta?.version && isOnNode(task));
 }
 
-function updatedKey({ action }: StoreAction): string | undefined {
+/** Identifies the object whose version an action checks, if it checks one. */
+function checkedKey({ action }: StoreAction): string | undefined {
+  if (action?.$case === 'expect') return `${action.value.kind}/${action.value.id}`;
   const object = action?.$case === 'update' ? action.value.kind : undefined;
   return object && `${object.$case}/${object.value.id}`;
 }

@@ -55,8 +55,9 @@ export function backupLines(
   ];
 }
 
-/** Returns why a backup that is due has not started, or undefined if nothing delays it. */
+/** Returns why a backup has not started or cannot pause a task, or undefined if nothing delays it. */
 export function delayText({ Status: { Run } }: BackupJson): string | undefined {
+  if (Run?.Obstacle) return printable(Run.Obstacle);
   if (!Run?.AwaitedNode) return undefined;
   return `waiting for the reboot or upgrade of ${printable(Run.AwaitedNode)}: see "shoal cluster maintenance"`;
 }

@@ -147,6 +147,7 @@ export const FIELDS = {
   'member-updating': { service: 'string', group: 'string' },
   'member-failed': { service: 'string', group: 'string', override: 'string' },
   'replica-unavailable': { task: 'string', isInDoubt: 'boolean' },
+  'replica-paused': { task: 'string' },
   'node-in-doubt': { task: 'string', override: 'string' },
   /** A refusal of the availability rule, as an older manager has worded it. */
   'availability-rule': { text: 'string' },
@@ -167,6 +168,10 @@ export const FIELDS = {
   'volume-not-empty': { volume: 'string', isClusterVolume: 'boolean?' },
   /** `volumes` has the names of the cluster volumes that use the secret. Without it, the backup schedule uses the secret. */
   'secret-retained': { secret: 'string', volumes: 'string?', count: 'number?' },
+
+  // The pause of a volume's tasks for a backup.
+  'pause-waiting': { volume: 'string', cause: 'reason' },
+  'pause-refused': { seconds: 'number', cause: 'reason' },
 
   // The moves of local volumes.
   'move-running': { volume: 'string', to: 'string?' },

@@ -152,6 +152,7 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
     `the update of service ${service} in availability group ${group} has failed (to override, ${override})`,
   'replica-unavailable': ({ task, isInDoubt }) =>
     isInDoubt ? `the node of ${task} ${IN_DOUBT}` : `${task} is unavailable`,
+  'replica-paused': ({ task }) => `${task} is paused for a backup`,
   'node-in-doubt': ({ task, override }) =>
     `the node of task ${task} ${IN_DOUBT} (to override, ${override})`,
   'availability-rule': ({ text }) => text,
@@ -186,6 +187,10 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
       ? `secret '${secret}' is in use by the backup schedule: give the schedule another secret, or run "shoal backup off"`
       : `secret '${secret}' is in use by the following ${count === 1 ? 'volume' : 'volumes'}: ${volumes}`,
 
+  'pause-waiting': ({ volume, cause }) =>
+    `waiting to pause the tasks of volume ${volume}: ${reasonText(cause)}`,
+  'pause-refused': ({ seconds, cause }) =>
+    `not backed up, because its tasks could not be paused within ${seconds} s: ${reasonText(cause)}`,
   'move-running': ({ volume, to = 'another node' }) => `volume ${volume} is being moved to ${to}`,
   'move-blocked': ({ volume, cause }) => `volume ${volume} cannot move yet: ${reasonText(cause)}`,
 };

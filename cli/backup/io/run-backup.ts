@@ -36,7 +36,9 @@ export async function runBackup(
     if (wasDelayed && reason === undefined) endMs = performance.now() + TIMEOUT_MS;
     wasDelayed = reason !== undefined;
     if (reason !== undefined && performance.now() > endMs)
-      throw new Error(`the backup has not started, and is still ${reason}`);
+      throw new Error(
+        `the backup has not ${found.Status.Run?.AwaitedNode ? 'started' : 'finished'}, and is still ${reason}`,
+      );
     if (performance.now() > endMs)
       throw new Error(
         'timed out waiting for the backup: check its progress with "shoal backup status"',

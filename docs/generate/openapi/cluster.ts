@@ -82,6 +82,8 @@ const STATUS = fromCodec(statusJson, {
   Shrunk: 'Names of the first 100 suspiciously small backups of the last run.',
   Run: 'Present while a backup is due or running.',
   AwaitedNode: 'The node whose reboot or upgrade delays the backup. Empty once it has started.',
+  PausedTaskIDs: 'The tasks that the backup can pause now. They do not count as ready.',
+  Obstacle: 'Why the availability rule delays the next pause.',
   FailedAtMs: 'Unix time of the last failure, in milliseconds.',
   Error: 'The last failure. The next successful backup clears it.',
 });

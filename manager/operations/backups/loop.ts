@@ -13,9 +13,11 @@ import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import { secretData } from '../../model/secret-data.ts';
 import { updateAction } from '../../store/tables.ts';
+import type { ReadView } from '../../store/types.ts';
 import type { Due, NextBackup } from './due.ts';
 
 type Deps = Pick<LeaderDeps, 'store' | 'writer' | 'clock'>;
+type StatusDeps = Omit<Deps, 'store'> & Readonly<{ store: ReadView }>;
 
 /** Returns the new backup status. */
 export type Outcome = (before: BackupStatus) => BackupStatus;
@@ -81,7 +83,7 @@ export async function runWhenDue(
 }
 
 /** Reports whether all managers keep the status fields `attempt`, `shrunk`, `images` and `volumes.warnings`. */
-export function storesGuards({ store }: Deps): boolean {
+export function storesGuards({ store }: Pick<StatusDeps, 'store'>): boolean {
   return blockingNode(store.all('node'), 'backup-guards') === undefined;
 }
 
@@ -96,7 +98,7 @@ export function passphraseOf({ store }: Deps, name: string): string {
  * discard the result of a finished backup. `outcome` must be idempotent, because a failed write can still be applied.
  */
 export async function updateStatus(
-  deps: Deps,
+  deps: StatusDeps,
   outcome: Outcome,
   signal: AbortSignal,
 ): Promise<void> {

@@ -66,7 +66,12 @@ export function nodeArchives(
   };
 }
 
-function sourceNode(view: ReadView, { ID, Nodes }: VolumeRowJson, consistency: Consistency): Node {
+/** Returns the node that sends a volume. Throws if no node can. */
+export function sourceNode(
+  view: ReadView,
+  { ID, Nodes }: VolumeRowJson,
+  consistency: Consistency,
+): Node {
   if (view.get('volume', ID)?.spec?.access?.block)
     throw new Error('the volume is a block device: use the snapshots of its driver');
   const claims = ID === '' ? [] : view.byKey('claim', 'volume', ID);

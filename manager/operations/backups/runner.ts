@@ -65,7 +65,7 @@ async function beginRun(deps: BackupsDeps, signal: AbortSignal): Promise<boolean
   // A node starts in a transaction that also writes the cluster, so this write sees every node that has started.
   await updateStatus(
     deps,
-    (before) => ({ ...before, run: { awaitedNode: awaitedNode(store) } }),
+    (before) => ({ ...before, run: { awaitedNode: awaitedNode(store), pausedTaskIds: [] } }),
     signal,
   );
   if (!stored()) return true;

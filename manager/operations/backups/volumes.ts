@@ -9,6 +9,7 @@ import type {
 import { EmptyArchiveCheck } from './empty-archive.ts';
 import { type NodeArchivesDeps, nodeArchives } from './node-archives.ts';
 import type { SelectedVolume } from './pause-groups.ts';
+import { type PausePermitDeps, PausePermits } from './pause-permit.ts';
 import {
   type AddedBackup,
   addBackup,
@@ -20,6 +21,7 @@ import {
 import { subjectOf, surveyVolumes } from './volume-survey.ts';
 
 export type VolumeBackupDeps = NodeArchivesDeps &
+  PausePermitDeps &
   Readonly<{
     /** Encrypts a stream of backup messages into a backup file (see `shared/backups/io/sealed-backup.ts`). */
     seal(
@@ -55,6 +57,7 @@ export async function backUpVolumes(
   signal: AbortSignal,
 ): Promise<VolumeResults> {
   const { store, log } = deps;
+  const permits = new PausePermits(deps, signal);
   const survey = await surveyVolumes(deps, run.settings, signal);
   const [errors, warnings] = [[...survey.errors], [...survey.warnings]];
   const shrunk: string[] = [];
@@ -65,7 +68,7 @@ export async function backUpVolumes(
   for (const group of survey.groups) {
     // "shoal backup off" ends the run, so that no more containers are paused.
     if (store.cluster()?.spec?.backupSchedule?.volumes === undefined) break;
-    const added = await backUpGroup(deps, run, group, { errors, warnings }, signal);
+    const added = await backUpGroup(deps, { ...run, permits }, group, { errors, warnings }, signal);
     for (const { row, series, backup } of added) {
       if (backup.hasShrunk) shrunk.push(backup.name);
       last = last.filter((one) => !series.has(one)).concat(parseBackupName(backup.name) ?? []);
@@ -93,12 +96,12 @@ export async function backUpVolumes(
 /** Returns the volumes that were stored. After a failure, the remaining volumes of the group fail too. */
 async function backUpGroup(
   deps: VolumeBackupDeps,
-  run: VolumeRun,
+  run: VolumeRun & Readonly<{ permits: PausePermits }>,
   group: readonly SelectedVolume[],
   { errors, warnings }: Problems,
   signal: AbortSignal,
 ): Promise<Stored[]> {
-  const { clusterId, files, settings } = run;
+  const { clusterId, files, settings, permits } = run;
   const members: Member[] = [];
   for (const volume of group)
     members.push({
@@ -113,6 +116,8 @@ async function backUpGroup(
   const readArchive = nodeArchives(deps, group, settings.maxPauseMs, within);
   const stored: Stored[] = [];
   try {
+    // A group that an earlier attempt has stored is not read again.
+    if (!attempt.continues) await permits.acquire(group);
     for (const member of members) {
       const warn = (text: string) => warnings.push(`${subjectOf(member.row)}: ${text}`);
       const write = (name: string) =>
@@ -126,6 +131,7 @@ async function backUpGroup(
       errors.push(`${subjectOf(row)}: ${messageOf(error)}`);
   } finally {
     done.abort();
+    await permits.release();
   }
   return stored;
 }

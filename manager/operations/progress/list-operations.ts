@@ -173,7 +173,9 @@ function backupOperations(view: ReadView): Operation[] {
   const run = view.cluster()?.backupStatus?.run;
   if (run === undefined) return [];
   const progress =
-    run.awaitedNode === '' ? 'running' : `waiting for the reboot or upgrade of ${run.awaitedNode}`;
+    run.awaitedNode === ''
+      ? (run.obstacle ?? 'running')
+      : `waiting for the reboot or upgrade of ${run.awaitedNode}`;
   return [operation('backup', CLUSTER, progress)];
 }
 

@@ -28,7 +28,7 @@ export type BackupJson = Readonly<{
     FailedAtMs: number;
     Error: string;
     /** Present while a backup is due or running. */
-    Run?: Readonly<{ AwaitedNode: string }>;
+    Run?: Readonly<{ AwaitedNode: string; Obstacle?: string }>;
     Verification?: Readonly<{
       CheckedAtMs: number;
       Passed: number;

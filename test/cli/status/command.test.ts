@@ -149,7 +149,7 @@ test('backup status exits with 1 after a failed run, and while backups are overd
   await setStatus({ error: 'no such directory', failedAtMs: 1 });
   t.is((await run('backup', 'status')).code, 1);
 
-  await setStatus({ run: { awaitedNode: '' } });
+  await setStatus({ run: { awaitedNode: '', pausedTaskIds: [] } });
   const running = await run('backup', 'status');
   t.is(running.code, 0);
   t.regex(running.stdout, /^next backup +running$/m);

@@ -13,6 +13,7 @@ import {
 import { ChangeVolumeLocationRequest } from '../../../shared/gen/shoal/v1/locations.ts';
 import { ChangeMaintenanceRequest } from '../../../shared/gen/shoal/v1/maintenance.ts';
 import {
+  type BackupSchedule,
   ClusterSpec,
   NodeAvailability,
   NodeSpec,
@@ -175,20 +176,21 @@ export class Client {
   }
 
   /** Requests a backup of the state and of all local volumes. */
-  async backUp(): Promise<void> {
+  async backUp(more: Shape<typeof BackupSchedule> = {}): Promise<void> {
     const { store } = this.#world;
     if (store.byName('secret', 'passphrase') === undefined)
       await this.create('secret', {
         name: 'passphrase',
         data: Buffer.from('a long enough passphrase'),
       });
-    const requests = (store.cluster()?.spec?.backupSchedule?.requests ?? 0) + 1;
+    const { requests = 0, verifySchedule = '' } = store.cluster()?.spec?.backupSchedule ?? {};
     const settings = {
+      verifySchedule,
       target: '/backups',
       passphraseSecret: 'passphrase',
       volumes: { labeled: true },
     };
-    await this.updateCluster({ backupSchedule: { ...settings, requests } });
+    await this.updateCluster({ backupSchedule: { ...settings, ...more, requests: requests + 1 } });
   }
 
   /** Keeps `min` hosts in the pool, and removes the others once their tasks fit elsewhere. */

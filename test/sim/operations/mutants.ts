@@ -103,6 +103,8 @@ const ROWS: readonly Row[] = [
   ['an update applies a removed constraint', `${ORCHESTRATOR}/dirty.ts`, "compare(spec, previous) !== 'constraints'", 'true', /removed constraint evicts/, story('a service is updated after its former constraint has stopped matching')],
   ['a handover needs no permission', `${ORCHESTRATOR}/handover.ts`, 'const cause = context.leaving(', 'if (draft.budget) draft.budget.guards = () => false; const cause = context.leaving(', UNAVAILABLE, story('a replica crashes while the replacement of another is prepared')],
   ['a move needs no permission', MOVER, 'actions === undefined ||', '', UNAVAILABLE, story('a node is drained while another reboots')],
+  ['the pause of a backup needs no permission', 'manager/safety/backup-pause.ts', 'slots.size > budget.parallelism', 'true', /paused while another/, story('a backup is due during an update')],
+  ['a paused replica counts as ready', BUDGET, 'pausedIds.includes(task.id)', 'false', /paused while another/, story('an update begins during the pause of a backup')],
   ['a reboot needs no permission', `${PLAN}/node-step.ts`, 'checks.grant(node).refusal', 'undefined', UNAVAILABLE, story('a member is added while a node waits for load balancers')],
   ['a reboot does not record its permission', `${PLAN}/runner.ts`, '...permissions', '...[]', UNAVAILABLE, story('a move is decided while the permission of a reboot is in flight')],
   ['preemption needs no permission', 'manager/scheduling/scheduler/occupancy.ts', 'new StopBudget(', 'new (class extends StopBudget { get spare() { return 99; } })(', UNAVAILABLE, story('a service with a higher priority needs all nodes')],

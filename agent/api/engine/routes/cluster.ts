@@ -104,7 +104,16 @@ export const statusJson = struct<Omit<BackupStatus, 'attempt' | 'lastOfVolumes'>
       }),
     ),
   ],
-  run: ['Run', maybe(struct<BackupRun>({ awaitedNode: ['AwaitedNode', text] }))],
+  run: [
+    'Run',
+    maybe(
+      struct<BackupRun>({
+        awaitedNode: ['AwaitedNode', text],
+        pausedTaskIds: ['PausedTaskIDs', sparse(texts)],
+        obstacle: ['Obstacle', maybe(text)],
+      }),
+    ),
+  ],
   failedAtMs: ['FailedAtMs', int64],
   error: ['Error', text],
   volumes: [

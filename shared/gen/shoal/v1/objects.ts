@@ -1563,6 +1563,13 @@ export interface BackupStatus {
 export interface BackupRun {
   /** The name of the node whose reboot or upgrade delays the backup. Empty once the backup has started. */
   awaitedNode: string;
+  /**
+   * The tasks that the backup can pause now. They do not count as ready. An older manager can drop this field and the next
+   * one, because a backup does not outlast its leader.
+   */
+  pausedTaskIds: string[];
+  /** Why the availability rule delays the next pause. It is only displayed. */
+  obstacle?: string | undefined;
 }
 
 /** The last scheduled check of the stored backups. */
@@ -14593,13 +14600,19 @@ export const BackupStatus: MessageFns<BackupStatus> = {
 };
 
 function createBaseBackupRun(): BackupRun {
-  return { awaitedNode: "" };
+  return { awaitedNode: "", pausedTaskIds: [], obstacle: undefined };
 }
 
 export const BackupRun: MessageFns<BackupRun> = {
   encode(message: BackupRun, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.awaitedNode !== "") {
       writer.uint32(10).string(message.awaitedNode);
+    }
+    for (const v of message.pausedTaskIds) {
+      writer.uint32(18).string(v!);
+    }
+    if (message.obstacle !== undefined) {
+      writer.uint32(26).string(message.obstacle);
     }
     return writer;
   },
@@ -14625,6 +14638,22 @@ export const BackupRun: MessageFns<BackupRun> = {
             message.awaitedNode = reader.string();
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.pausedTaskIds.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.obstacle = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -14643,6 +14672,8 @@ export const BackupRun: MessageFns<BackupRun> = {
   fromPartial(object: DeepPartial<BackupRun>): BackupRun {
     const message = createBaseBackupRun();
     message.awaitedNode = object.awaitedNode ?? "";
+    message.pausedTaskIds = object.pausedTaskIds?.map((e) => e) || [];
+    message.obstacle = object.obstacle ?? undefined;
     return message;
   },
 };

@@ -63,7 +63,7 @@ function target(selection: Partial<VolumeBackupSettings> = { all: true }, keepCo
     continues = false,
   }: Day) => {
     day++;
-    const { store, clock } = await storeFixture({
+    const { store, writer, clock } = await storeFixture({
       cluster: [
         clusterFixture({ spec: { backupSchedule: schedule }, backupStatus: { lastOfVolumes } }),
       ],
@@ -117,7 +117,7 @@ function target(selection: Partial<VolumeBackupSettings> = { all: true }, keepCo
     }
     const attempt = { forMs: (day - Number(continues)) * DAY_MS, nameMs: day * DAY_MS, continues };
     const result = await backUpVolumes(
-      { store, clock, log: silentLog, seal, getFromNode },
+      { store, writer, clock, log: silentLog, seal, getFromNode },
       { clusterId: 'c', schedule, settings, passphrase: '', attempt, files },
       new AbortController().signal,
     );

@@ -4,6 +4,8 @@ import {
   backUpVolumes,
   type VolumeBackupDeps,
 } from '../../../../manager/operations/backups/volumes.ts';
+import { grantStop } from '../../../../manager/safety/grant.ts';
+import { updateAction } from '../../../../manager/store/tables.ts';
 import {
   BackupSchedule,
   NodeState,
@@ -11,6 +13,7 @@ import {
   VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
+import { reasonText } from '../../../../shared/reasons/text.ts';
 import {
   BACKUP_LEASE_MS,
   BACKUP_LEASE_PATH,
@@ -21,6 +24,7 @@ import type { NodeGet } from '../../../../shared/volumes/node-report.ts';
 import { clusterFixture, nodeFixture } from '../../../support/objects.ts';
 import { partialFake } from '../../../support/partial-fake.ts';
 import { storeFixture } from '../../../support/store.ts';
+import { database, mounting, type Objects, readyOn } from '../../safety/support.ts';
 
 const reportOf = (Outdated = false) => ({
   status: 200,
@@ -35,15 +39,24 @@ const seal: VolumeBackupDeps['seal'] = async function* (_passphrase, messages) {
 };
 
 /** Returns a cluster that backs up the volume `data`. `written` maps each file name to its messages. */
-async function clusterOf(nodeIds: readonly string[], location: VolumeLocation[] = []) {
+async function clusterOf(
+  nodeIds: readonly string[],
+  location: VolumeLocation[] = [],
+  objects: Objects = {},
+) {
   const settings = VolumeBackupSettings.fromPartial({ selected: ['data'] });
   const schedule = BackupSchedule.fromPartial({ volumes: settings });
-  const { store, clock } = await storeFixture({
+  const {
+    store,
+    checkedWriter: writer,
+    clock,
+  } = await storeFixture({
     cluster: [clusterFixture({ spec: { backupSchedule: schedule } })],
     node: nodeIds.map((id) =>
       nodeFixture({ id, description: { hostname: id }, status: { state: NodeState.READY } }),
     ),
     location,
+    ...objects,
   });
   const written = new Map<string, string[]>();
   const putStream = async (name: string, parts: AsyncIterable<Uint8Array>) =>
@@ -57,13 +70,13 @@ async function clusterOf(nodeIds: readonly string[], location: VolumeLocation[] 
   };
   const backUp = async (getFromNode: NodeGet) => {
     const { status } = await backUpVolumes(
-      { store, clock, log: silentLog, seal, getFromNode },
+      { store, writer, clock, log: silentLog, seal, getFromNode },
       { ...run, files: partialFake({ list: async () => [], putStream, encodeVolume: undefined }) },
       new AbortController().signal,
     );
     return status;
   };
-  return { clock, written, backUp };
+  return { store, writer, clock, written, backUp };
 }
 
 test('scheduled backups skip the outdated and left-behind copies of a volume', async (t) => {
@@ -104,4 +117,99 @@ test('the leader renews the lease during a backup, and records the warnings of t
   t.deepEqual([...written.values()], [['{}', 'rows']]);
   await clock.advance(BACKUP_LEASE_MS);
   t.deepEqual(leases, Array(4).fill([...written.keys()][0]));
+});
+
+/** Returns a cluster with three replicas that mount `data`. Only h1 reports the volume. */
+async function membersOn(
+  nodeIds: string[],
+  { isThirdReady = true, location = [] as VolumeLocation[] } = {},
+) {
+  const service = database(mounting('volume', 'data'));
+  const task = readyOn(service, nodeIds).map((one) =>
+    one.slot === 3 && one.status
+      ? { ...one, status: { ...one.status, healthy: isThirdReady } }
+      : one,
+  );
+  const the = await clusterOf(['h1', 'h2', 'h3'], location, { service: [service], task });
+  const { store } = the;
+  const drainRefusal = () => {
+    const { refusal } = grantStop(store, 'drain', [...store.tasksOfNode('h2')]);
+    return refusal && reasonText(refusal);
+  };
+  /** The refusal of a drain at the time of each pause. */
+  const pauses: (string | undefined)[] = [];
+  const done = the.backUp(async ({ nodeId }, path) => {
+    if (!path.startsWith(VOLUME_BACKUP_PATH))
+      return nodeId === 'h1' ? reportOf() : { status: 200, chunks: Readable.from(['{}']) };
+    pauses.push(drainRefusal());
+    return archiveOf(Readable.from([]));
+  });
+  const run = () => store.cluster()?.backupStatus?.run;
+  /** Lets the backup continue until it ends or `ms` have passed. */
+  const advance = async (ms: number) => {
+    for (let step = 0; step < 10; step++) await the.clock.advance(ms / 10);
+  };
+  return { ...the, done, pauses, drainRefusal, run, advance };
+}
+
+test('a paused replica counts as unavailable until its volume is stored', async (t) => {
+  const { done, pauses, drainRefusal } = await membersOn(['h1', 'h2', 'h3']);
+  t.like(await done, { stored: 1, failed: 0 });
+  t.regex(
+    pauses.join(),
+    /would have 1 of 3 replicas ready, but needs 2, and db.1 is paused for a backup/,
+  );
+  t.is(drainRefusal(), undefined);
+});
+
+test('a pause waits until the other replicas are ready', async (t) => {
+  const { store, writer, done, pauses, run, advance } = await membersOn(['h1', 'h2', 'h3'], {
+    isThirdReady: false,
+  });
+  await advance(60_000);
+  t.deepEqual(pauses, []);
+  t.regex(
+    run()?.obstacle ?? '',
+    /^waiting to pause the tasks of volume data: .* db.3 is unavailable/,
+  );
+  const third = store.get('task', 'db.3');
+  if (third?.status === undefined) return t.fail('the task is missing');
+  await writer.write([
+    updateAction('task', { ...third, status: { ...third.status, healthy: true } }),
+  ]);
+  await advance(1_000);
+  t.like(await done, { stored: 1, failed: 0 });
+  t.is(run()?.obstacle, undefined);
+});
+
+test('a pause that stays refused fails the backup of its volume after two minutes', async (t) => {
+  const { done, pauses, run, advance } = await membersOn(['h1', 'h2', 'h3'], {
+    isThirdReady: false,
+  });
+  await advance(150_000);
+  t.deepEqual((await done).errors, [
+    'volume data on h1: not backed up, because its tasks could not be paused within 120 s: service db would have 1 of 3 replicas ready, but needs 2, and db.3 is unavailable (to override, back up the volume in the mode "live", which is not safe for a database)',
+  ]);
+  t.deepEqual(pauses, []);
+  t.is(run()?.obstacle, undefined);
+});
+
+test('a volume that moves while its pause waits is not read from its old node', async (t) => {
+  const location = [VolumeLocation.fromPartial({ id: 'l', volume: 'data', nodeId: 'h1' })];
+  const { store, writer, done, pauses, advance } = await membersOn(['h1', 'h2', 'h3'], {
+    isThirdReady: false,
+    location,
+  });
+  await advance(10_000);
+  const moved = [...store.all('location')].map((one) => ({ ...one, nodeId: 'h2' }));
+  await writer.write(moved.map((one) => updateAction('location', one)));
+  await advance(1_000);
+  t.regex((await done).errors.join(), /has moved to another node/);
+  t.deepEqual(pauses, []);
+});
+
+test('replicas that share a volume are paused together, although that exceeds the parallelism', async (t) => {
+  const { done, pauses } = await membersOn(['h1', 'h1', 'h2']);
+  t.like(await done, { stored: 1, failed: 0 });
+  t.regex(pauses.join(), /is paused for a backup/);
 });

@@ -37,6 +37,24 @@ function withMembers(script: Script): Story {
   };
 }
 
+/** Runs a script that starts a backup with pauses. Checks that two members are ready and not paused until it has succeeded. */
+async function backUpDuring(
+  steps: Steps,
+  script: (start: () => Promise<void>) => Promise<void>,
+): Promise<void> {
+  const { world } = steps;
+  const selected = ['data-1:pause', 'data-2:pause', 'data-3:pause'];
+  await script(() => steps.backUp({ volumes: { selected } }));
+  const result = () => world.store.cluster()?.backupStatus?.volumes;
+  const isOver = () => {
+    if (steps.ready('db').filter(({ nodeId }) => !world.backups.paused.has(nodeId)).length < 2)
+      world.fail('availability', 'a member is paused while another one is unavailable');
+    return result() !== undefined;
+  };
+  await world.until('the backup', isOver, 120_000, 20);
+  steps.expect(result()?.stored === 3, `the backup has failed: ${result()?.errors}`);
+}
+
 export const MEMBER_STORIES = {
   'all three nodes reboot': withMembers((steps, members) =>
     steps.startPlan('reboot', { nodeIds: [...members] }),
@@ -46,6 +64,30 @@ export const MEMBER_STORIES = {
     await steps.drain(b);
   }),
   'the database is updated': withMembers(updateImage),
+  'a backup is due during an update': withMembers((steps) =>
+    backUpDuring(steps, async (start) => {
+      await updateImage(steps);
+      await steps.world.run(400);
+      await start();
+    }),
+  ),
+  'an update begins during the pause of a backup': withMembers((steps) =>
+    backUpDuring(steps, async (start) => {
+      const { world } = steps;
+      await start();
+      const last = steps.nodesOf('db').at(-1) ?? '';
+      await world.until('the last pause', () => world.backups.paused.has(last), 60_000, 20);
+      await updateImage(steps);
+    }),
+  ),
+  'a node is drained during the pause of a backup': withMembers((steps, [a, , c]) =>
+    backUpDuring(steps, async (start) => {
+      const { world } = steps;
+      await start();
+      await world.until('the last pause', () => world.backups.paused.has(c), 60_000, 20);
+      await steps.drain(a);
+    }),
+  ),
   'a node is drained while another reboots': withMembers(async (steps, [a, b]) => {
     await steps.reboot(a);
     await steps.untilPhase(a, 'rebooting');

@@ -24,6 +24,8 @@ export class Backups {
   writing = 0;
   /** The last write in the newest backup of each volume. */
   readonly volumes = new Map<string, number>();
+  /** The nodes whose containers are paused. */
+  readonly paused = new Set<string>();
   readonly #world: Environment;
   readonly #files = new Map<string, Uint8Array[]>();
   #newestState = '';
@@ -100,13 +102,20 @@ export class Backups {
     }
     if (path !== VOLUME_BACKUP_PATH) return { status: 200, chunks: streamOf([]) };
     const volume = new URLSearchParams(query).get('name') ?? '';
-    return { status: 200, chunks: framedArchive(this.#archive(host, volume, signal)) };
+    const pauses = new URLSearchParams(query).has('maxPauseMs');
+    return { status: 200, chunks: framedArchive(this.#archive(host, volume, pauses, signal)) };
   };
 
-  async *#archive(host: Machine, volume: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  async *#archive(
+    host: Machine,
+    volume: string,
+    pauses: boolean,
+    signal: AbortSignal,
+  ): AsyncGenerator<Uint8Array> {
     const { changedAtMs, disk } = host;
     const lastWrite = disk.volumes.get(volume)?.lastWrite ?? 0;
-    await sleep(this.#world.clock, VOLUME_MS, signal);
+    if (pauses) this.paused.add(host.id);
+    await sleep(this.#world.clock, VOLUME_MS, signal).finally(() => this.paused.delete(host.id));
     if (host.changedAtMs !== changedAtMs) throw new Error('the connection was reset');
     this.volumes.set(volume, lastWrite);
     yield ARCHIVE;
