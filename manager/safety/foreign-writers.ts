@@ -8,7 +8,7 @@ import { type Permission, permissionFor } from './write-gate.ts';
 import { dataOf, intersects, uncovered, type Write, writesOf } from './written-data.ts';
 
 /** A volume that `service` and a service outside of its stack would both write. Without `permission`, that is refused. */
-export type ForeignWrite = Readonly<{
+type ForeignWrite = Readonly<{
   service: string;
   volume: string;
   permission: Permission | undefined;

@@ -14,7 +14,7 @@ import { intersects, type Write, type Writer, writesOfTask } from './written-dat
 type View = Pick<ReadView, 'byName'>;
 
 /** Data that two tasks of a slot would write at once. `permission` is undefined if the old task has to exit first. */
-export type Overlap = Readonly<{
+type Overlap = Readonly<{
   write: Write;
   allowsTwoWriters: boolean;
   permission: Permission | undefined;
