@@ -102,7 +102,9 @@ test.serial('only a new stack can expire, and removing a stack removes its histo
 
 test.serial('a renaming needs --prune, and a release can be cancelled', async (t) => {
   const rename = async (key: string, ...args: string[]) => {
-    const file = `services: {${key}: {image: missing, volumes: ["data:/data"]}}\nvolumes: {data: {}}`;
+    // The long monitor period keeps the release in progress.
+    const service = '{image: db, volumes: ["data:/data"], deploy: {update_config: {monitor: 1h}}}';
+    const file = `services: {${key}: ${service}}\nvolumes: {data: {}}`;
     await writeFile(join(host.folder, 'compose.yaml'), file);
     return stack('deploy', '--resolve-image', 'never', '-d', ...args, 'renamed');
   };
