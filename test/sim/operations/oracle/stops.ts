@@ -74,11 +74,12 @@ function stoppedTasks(view: ReadView, write: Write): Task[] {
 
 export function hasData({ spec, serviceLabels }: Task): boolean {
   const mounts = spec?.container?.mounts ?? [];
+  const isCache = serviceLabels['shoal.place-volume'] === 'ignore';
   return (
     'shoal.place-group' in serviceLabels ||
     mounts.some(
       ({ type, readOnly }) =>
-        type === 'volume' || type === 'cluster' || (type === 'bind' && !readOnly),
+        (type === 'volume' && !isCache) || type === 'cluster' || (type === 'bind' && !readOnly),
     )
   );
 }
