@@ -175,6 +175,9 @@ function* unfinished(world: World, operator: Operator): Generator<string> {
   for (const task of world.members.flatMap(({ tasks }) => tasks.running))
     if (store.get('task', task.id)?.desiredState !== TaskState.RUNNING)
       yield `the container of ${taskName(task)} still runs`;
+  for (const { nodeId } of store.all('claim'))
+    if (![...store.tasksOfNode(nodeId)].some((task) => isLive(task) && task.volumes))
+      yield `${nodeId} keeps a claim`;
   const { backupStatus, spec, hostPool } = store.cluster() ?? {};
   if (isOpen(client.plan)) yield `the plan is ${client.plan?.state}: ${client.plan?.message}`;
   if (
@@ -239,9 +242,6 @@ function* leftovers({ store, members, ledger, provider }: World): Generator<stri
         yield `a copy of ${volume} on ${id} is not marked as outdated`;
     }
   }
-  for (const { nodeId } of store.all('claim'))
-    if (![...store.tasksOfNode(nodeId)].some((task) => isLive(task) && task.volumes))
-      yield `${nodeId} keeps a claim`;
   const pool = store.cluster()?.hostPool?.hosts ?? [];
   for (const name of provider.machines.keys())
     if (!pool.some((host) => host.name === name) && !provider.orphans.has(name))
