@@ -96,9 +96,11 @@ function neededReplicas(view: ReadView, { id, spec, updateStatus }: Service): nu
   if (parallelism === 0) return 0;
   if (spec?.mode?.$case !== 'global')
     return (spec?.mode?.$case === 'replicated' ? (spec.mode.value.replicas ?? 1) : 1) - parallelism;
+  const constraints = parseConstraints(spec.task?.placement?.constraints ?? []);
   const counted = [...view.tasksOfService(id)].filter((task) => {
     const node = view.get('node', task.nodeId);
-    return node !== undefined && !isDrained(node) && (isUp(node) ? isLive(task) : hasData(task));
+    if (node === undefined || isDrained(node) || !meetsConstraints(constraints, node)) return false;
+    return (isUp(node) ? isLive(task) : hasData(task));
   });
   return new Set(counted.map(slotOf)).size - parallelism;
 }
