@@ -77,7 +77,10 @@ export function checksOf(
       const earlier = (plan && recordIn(plan, node)?.pinnedServiceIds) ?? [];
       const pinnedServiceIds = [...new Set([...earlier, ...(fit.pinnedServiceIds ?? [])])];
       if (fit.obstacle !== undefined) return { obstacle: fit.obstacle };
-      const refusal = rebootRefusal(view, node, pinnedServiceIds);
+      // The phase `moving` ends when the permission is refused, so it must not begin without it.
+      const refusal =
+        rebootRefusal(view, node, pinnedServiceIds) ??
+        grantReboot(view, node, pinnedServiceIds, presence).refusal;
       return refusal === undefined ? { pinnedServiceIds } : { obstacle: reasonText(refusal) };
     },
     readyTasks(node) {

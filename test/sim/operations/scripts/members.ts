@@ -182,6 +182,14 @@ export const MEMBER_STORIES = {
     await world.run(20_000);
     steps.expect(idsOf(steps.tasks('db')) === before, 'a member that kept running was replaced');
   },
+  'a node is to reboot just after an election': withMembers(async (steps, [a]) => {
+    const { world } = steps;
+    world.changeLeader();
+    await steps.reboot(a);
+    await steps.untilPlanEnds();
+    const attempts = world.journal.counts['a node begins to reboot'];
+    steps.expect(attempts === 1, `the reboot has begun ${attempts} times`);
+  }),
   'the database is scaled down while a member is down': async (steps) => {
     const { world } = steps;
     const [a] = await steps.startMembers();
