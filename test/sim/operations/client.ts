@@ -232,7 +232,7 @@ export class Client {
 
   /** Submits the changes that turn the stack into `specs`, as `stack deploy --prune` does. */
   deploy(specs: readonly ServiceSpec[], options: DeployOptions = {}) {
-    const live = servicesOf(this.#world.store, STACK);
+    const live = servicesOf(this.#world.store, options.stack ?? STACK);
     const surplus = options.keeps
       ? []
       : [...live.keys()].filter((name) => !specs.some((one) => one.name === name));

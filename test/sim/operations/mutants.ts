@@ -2,6 +2,7 @@
 import type { Edit } from '../mutant-list.ts';
 import { loadCode } from './load-code.ts';
 import type { Outcome, Trials } from './outcome.ts';
+import { CI_SEEDS, profileOf, runSeed } from './run.ts';
 import { killAt, runMoveHistory, VICTIMS } from './scripts/moves.ts';
 import { type PlanScenario, runPlan } from './scripts/plans.ts';
 import { faultAt, runReleaseHistory, VERSIONS } from './scripts/releases.ts';
@@ -55,6 +56,7 @@ const RELEASE_FAULTS: Trials = {
 const RELEASES: Trials = { count: 30, run: runReleaseHistory };
 
 const BUDGET = 'manager/safety/availability.ts';
+const CAUSES = 'manager/safety/causes.ts';
 const BLOCKERS = 'manager/safety/blockers.ts';
 const ORCHESTRATOR = 'manager/scheduling/orchestrator';
 const PLAN = 'manager/operations/maintenance';
@@ -84,13 +86,13 @@ function ignored(blocker: string, violation: RegExp, trials: Trials, trial?: num
   ];
 }
 
+/** The random operator must find these bugs too. */
 // biome-ignore format: one bug per line
-const ROWS: readonly Row[] = [
-  // Availability
+const AVAILABILITY: readonly Row[] = [
   ['any number of replicas can stop', BUDGET, 'lost <= this.spare', 'true', UNAVAILABLE, story('two nodes are drained')],
   ['the stop that a move was granted is not counted', BUDGET, 'moving.has(task.slot)', 'false', UNAVAILABLE, story('a move is decided while the permission of another is in flight')],
   ['the stop that a reboot was granted is not counted', BUDGET, "stopsAllTasks(view.get('node', task.nodeId))", 'false', UNAVAILABLE, story('a move is decided while the permission of a reboot is in flight')],
-  ['a task on a down node is stopped although nothing can replace it', `${ORCHESTRATOR}/restart.ts`, 'isKept(service, slot, entry, context)', 'false', /kept running was replaced/, story('two members are marked as down although they keep running')],
+  ['a task on a down node is stopped although nothing can replace it', `${ORCHESTRATOR}/restart.ts`, 'isKept(service, slot, entry, context)', 'false', /kept running was replaced|nothing can replace/, story('two members are marked as down although they keep running')],
   ['a task counts as ready as soon as its node returns', BUDGET, 'kept.has(task.id) || presence?.isConfirmed(task) === false', 'false', UNAVAILABLE, story('a node returns during a drain, and reports the exit of its member late')],
   ['a task whose node has just returned counts as broken', BUDGET, 'one.unconfirmed.has(id)', 'false', UNAVAILABLE, story('two members return to drained nodes')],
   ['a replica on a silent node counts as ready', BUDGET, 'presence?.isConfirmed(task) === false', 'false', UNAVAILABLE, story('an election delays marking a member as down')],
@@ -98,9 +100,7 @@ const ROWS: readonly Row[] = [
   ['a replica on a node that is down counts as ready', 'shared/model/replica/task.ts', "if (task.isNodeDown) return 'node-down';", '', UNAVAILABLE, story('a move is decided before the task of a lost node is replaced')],
   ['a permission is not recorded', BUDGET, 'this.#users.size === 0', 'true', UNAVAILABLE, story('a move is decided while the permission of another is in flight')],
   ['an update needs no permission', BUDGET, IS_GUARDED, `${IS_GUARDED} && cause !== 'update'`, UNAVAILABLE, story('an update continues after its first task has failed')],
-  ['a replica on a lost node delays an update that allows downtime', `${ORCHESTRATOR}/update.ts`, 'lost.has(current.task)', 'false', /surviving members are updated/, story('an update allows downtime while the node of a volume is lost')],
   ['an eviction needs no permission', BUDGET, IS_GUARDED, `${IS_GUARDED} && cause !== 'drain'`, UNAVAILABLE, story('both nodes of a service with a bind are drained at once')],
-  ['an update applies a removed constraint', `${ORCHESTRATOR}/dirty.ts`, "compare(spec, previous) !== 'constraints'", 'true', /removed constraint evicts/, story('a service is updated after its former constraint has stopped matching')],
   ['a handover needs no permission', `${ORCHESTRATOR}/handover.ts`, 'const cause = context.leaving(', 'if (draft.budget) draft.budget.guards = () => false; const cause = context.leaving(', UNAVAILABLE, story('a replica crashes while the replacement of another is prepared')],
   ['a move needs no permission', MOVER, 'actions === undefined ||', '', UNAVAILABLE, story('a node is drained while another reboots')],
   ['the pause of a backup needs no permission', 'manager/safety/backup-pause.ts', 'slots.size > budget.parallelism', 'true', /paused while another/, story('a backup is due during an update')],
@@ -108,6 +108,18 @@ const ROWS: readonly Row[] = [
   ['a reboot needs no permission', `${PLAN}/node-step.ts`, 'checks.grant(node).refusal', 'undefined', UNAVAILABLE, story('a member is added while a node waits for load balancers')],
   ['a reboot does not record its permission', `${PLAN}/runner.ts`, '...permissions', '...[]', UNAVAILABLE, story('a move is decided while the permission of a reboot is in flight')],
   ['preemption needs no permission', 'manager/scheduling/scheduler/occupancy.ts', 'new StopBudget(', 'new (class extends StopBudget { get spare() { return 99; } })(', UNAVAILABLE, story('a service with a higher priority needs all nodes')],
+];
+
+// biome-ignore format: one bug per line
+const ROWS: readonly Row[] = [
+  ...AVAILABILITY,
+  // The limits of the availability rule
+  ['the override of one stack exempts every stack', CAUSES, ' && stack === service.spec?.labels[STACK_LABEL]', '', UNAVAILABLE, story('another stack is deployed with downtime while an update waits')],
+  ['one override exempts all later updates', CAUSES, '=== service.specVersion', '!== undefined', UNAVAILABLE, story('an update follows one for which downtime was allowed')],
+  ['a changed node label evicts tasks with data without a permission', BUDGET, IS_GUARDED, `${IS_GUARDED} && cause !== 'constraint'`, UNAVAILABLE, story('both nodes of a service with a bind stop meeting its constraint')],
+  ['a cluster volume does not count as data', 'manager/model/volumes/task-data.ts', ' || clusterMounts(spec).length > 0', '', UNAVAILABLE, story('a service with a cluster volume is updated after an election')],
+  ['a replica on a lost node delays an update that allows downtime', `${ORCHESTRATOR}/update.ts`, 'lost.has(current.task)', 'false', /surviving members are updated/, story('an update allows downtime while the node of a volume is lost')],
+  ['an update applies a removed constraint', `${ORCHESTRATOR}/dirty.ts`, "compare(spec, previous) !== 'constraints'", 'true', /removed constraint evicts/, story('a service is updated after its former constraint has stopped matching')],
   ['the members of a group have separate budgets', 'manager/model/services/availability-group.ts', 'if (availabilityGroupOf(service) === undefined) return [];', 'if (true) return [];', UNAVAILABLE, story('all members of a group are updated at once')],
   ['the reboot of a pinned member is exempt', 'manager/safety/causes.ts', 'members.every(', 'members.some(', UNAVAILABLE, story('a pinned member of a group is to reboot while another is down')],
   ['a drained node is no replica of a global service', BUDGET, 'return countsDrainedNodes(service)', 'return false', UNAVAILABLE, story('two nodes of a global service with data are drained')],
@@ -126,6 +138,7 @@ const ROWS: readonly Row[] = [
   ignored('Maintenance', /during its reboot/, story('a host of the pool becomes idle by its reboot')),
   ignored('Quorum', /breaks the quorum/, plan('upgrade', 'downloading', 'another manager dies')),
   ignored('Replicated volume', /only current copy/, plan('reboot')),
+  ['a reboot begins without its permission', `${PLAN}/checks.ts`, 'grantReboot(view, node, pinnedServiceIds, presence).refusal', 'undefined', /reboot has begun/, story('a node is to reboot just after an election')],
   ['a node that is emptied does not yield to a blocker', `${PLAN}/node-step.ts`, 'block?.isTemporary ?', 'false ?', /despite its label|stops the plan/, story('a node gets the label while its tasks move')],
   ['a removal ignores the blockers', 'manager/api/control/nodes/nodes.ts', 'const isGivenUp =', 'const isGivenUp = true ||', /is removed despite/, story('a node with the label is to be removed')],
   ['the forced removal of a lost node is blocked', 'manager/api/control/nodes/nodes.ts', 'const isGivenUp =', 'const isGivenUp = false &&', /forced removal/, story('a node with the label is to be removed')],
@@ -203,6 +216,7 @@ const ROWS: readonly Row[] = [
   // The list of problems
   ['a crash loop ends between two crashes', `${PROBLEMS}/failures.ts`, 'endedMs(last)) + proofMs', 'endedMs(last)) + 3_000', /has ended although .* crashes/, story('a service crashes 8 s after each start')],
   ['the first crash is no problem', `${PROBLEMS}/failures.ts`, '(isRepeated || last.lifetimeMs < EARLY_EXIT_MS)', 'isRepeated', /no problem within 5 s although .* crashes|waiting for the problem/, story('a service crashes 8 s after each start')],
+  ['a task that has died with its host counts as a crash', `${PROBLEMS}/failures.ts`, ' && !wasReplacedFirst(task, tasks)', '', /a power loss has caused/, story('a young task dies with its host, which reports the exit after its return')],
   ['a service that has given up loses its problem', `${PROBLEMS}/replicas.ts`, "'crash-loop': crashes,", "'crash-loop': facts.nowMs - (facts.active('crash-loop', service.id)?.sinceMs ?? Infinity) > 60_000 ? {} : crashes,", /has ended although .*web/, story('a service and a job give up')],
   ['a failed job is no problem', `${PROBLEMS}/replicas.ts`, "'job-failed': failed, ", '', /no problem .* of dump has failed/, story('a service and a job give up')],
   ['an unobserved problem ends', `${PROBLEMS}/record.ts`, 'finding.keeps === undefined', "finding.keeps !== 'unchanged'", /has ended although the disk/, story('a node with a full disk and a blocked port goes down')],
@@ -236,6 +250,19 @@ export const MUTANTS: readonly Mutant[] = ROWS.map(
     trial,
   }),
 );
+
+export const SEARCHED_MUTANTS = MUTANTS.slice(0, AVAILABILITY.length);
+
+/** Returns the first of the tests' seeds with which the random operator finds a bug. To save time, it only tries the races. */
+export async function searchMutant(mutant: Mutant): Promise<number | undefined> {
+  const code = await loadCode(mutant.name, mutant);
+  for (let seed = 1; seed <= CI_SEEDS; seed++) {
+    if (profileOf(seed) !== 'races') continue;
+    const { world } = await runSeed(seed, code, { settles: false });
+    if (world.violations.some((one) => mutant.violation.test(one))) return seed;
+  }
+  return undefined;
+}
 
 /** Returns the first trial in which a bug causes its violation. Throws if the bug no longer matches the source. */
 export async function findMutant(

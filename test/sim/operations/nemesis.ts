@@ -1,10 +1,10 @@
 // The faults of hosts, links, disks and leaders. Each ends after a random time, except the loss of a host.
-import { OverlayReach } from '../../../shared/gen/shoal/v1/objects.ts';
+import { OverlayReach, type Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Host } from './world/host.ts';
 import type { World } from './world/world.ts';
 
-/** Starts a fault on a host. `endsBy` registers what ends it. */
-type Fault = (world: World, host: Host, endsBy: (end: () => void) => void) => void;
+/** Starts a fault on a host. `endsBy` registers what ends it. `aim` is a task that it must affect. */
+type Fault = (world: World, host: Host, endsBy: (end: () => void) => void, aim?: Task) => void;
 
 const FAULTS = {
   election: (world) => world.changeLeader(),
@@ -20,7 +20,12 @@ const FAULTS = {
     host.hasFailed = true;
     host.restartDaemon(200, 5_000);
   },
-  'container crash': (world, host) => host.tasks.kill(() => world.random.chance(0.5)),
+  goodbye: (world, host) => {
+    world.depart(host);
+    host.restartDaemon(2_500, 5_000);
+  },
+  'container crash': (world, host, _, aim) =>
+    host.tasks.kill(({ id }) => (aim ? id === aim.id : world.random.chance(0.5))),
   'broken installer': (_, host, endsBy) => {
     host.isBroken = true;
     endsBy(() => host.repair());
@@ -60,21 +65,27 @@ export class Nemesis {
     this.#world = world;
   }
 
-  inject(name: FaultName): void {
+  inject(name: FaultName, aim?: Task): void {
     const world = this.#world;
     const { random, journal, clock } = world;
-    const host = random.pick(world.members);
+    const host = aim ? world.host(aim.nodeId) : random.pick(world.members);
+    if (host.hasAbandonedJoin) return;
     journal.note('fault', `${name} on ${host.id}`);
     journal.count(name);
-    FAULTS[name](world, host, (repair) => {
-      const end = () => {
-        if (!this.#ends.delete(end)) return;
-        journal.note('fault', `end of ${name} on ${host.id}`);
-        repair();
-      };
-      this.#ends.add(end);
-      clock.after(random.pick([2_000, 8_000, 30_000]), end);
-    });
+    FAULTS[name](
+      world,
+      host,
+      (repair) => {
+        const end = () => {
+          if (!this.#ends.delete(end)) return;
+          journal.note('fault', `end of ${name} on ${host.id}`);
+          repair();
+        };
+        this.#ends.add(end);
+        clock.after(random.pick([2_000, 8_000, 30_000]), end);
+      },
+      aim,
+    );
   }
 
   heal(): void {

@@ -1,15 +1,17 @@
 // An operator who starts operations at random, without waiting for the earlier ones.
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';
-import { NodeAvailability } from '../../../shared/gen/shoal/v1/objects.ts';
+import { NodeAvailability, type Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { isOpen } from '../../../shared/maintenance/plan.ts';
-import { withReplicas } from '../../../shared/model/service/replicas.ts';
+import { replicasOf, withReplicas } from '../../../shared/model/service/replicas.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
+import { CHORES, type ChoreName } from './chores.ts';
 import { Client, STACK } from './client.ts';
 import { BLOCK_LABEL } from './oracle/blockers.ts';
-import { isDrained, isUp } from './oracle/facts.ts';
-import { restarted, withContainer } from './specs.ts';
-import { type StackFile, TEAM } from './stack-file.ts';
+import { isDrained, isRebooting, isUp } from './oracle/facts.ts';
+import { restarted, serviceSpec, withContainer } from './specs.ts';
+import { RETIRED_LABEL, type StackFile, TEAM } from './stack-file.ts';
 import type { World } from './world/world.ts';
 
 /** A user who can change only the services of one team, and cannot give them privileges. */
@@ -23,6 +25,8 @@ export const TEAM_USER: Caller = {
 
 const RELEASE_TIMEOUT_MS = 40_000;
 const MAX_DRAINED = 2;
+/** The service that needs whole nodes, and preempts the tasks of the stack. */
+export const URGENT = 'urgent';
 const EVERY_DAY = 'Mon,Tue,Wed,Thu,Fri,Sat,Sun 00:00-23:59';
 
 /** The description of an operation, and its request. */
@@ -33,9 +37,14 @@ export class Operator {
   readonly client: Client;
   readonly file: StackFile;
   readonly #world: World;
+  readonly #chores: readonly ChoreName[];
   #upgrades = 0;
+  #otherVersion = 0;
+  /** The task that the present operation has to affect. */
+  #aim: Task | undefined;
 
-  constructor(world: World, file: StackFile) {
+  constructor(world: World, file: StackFile, chores: readonly ChoreName[]) {
+    this.#chores = chores;
     this.#world = world;
     this.client = new Client(world, 'concurrent');
     this.file = file;
@@ -46,15 +55,59 @@ export class Operator {
     deploy: () => {
       const { random } = this.#world;
       const { versions } = this.file;
-      const keys = random
-        .shuffled(['db', 'sql', 'web', 'files'] as const)
-        .slice(0, random.between(1, 2));
+      const keys = random.shuffled(this.file.keys).slice(0, random.between(1, 2));
       const broken = random.chance(0.35) ? keys[0] : undefined;
       // Leaving a broken version is a change of that service too.
       this.file.broken = broken === 'web' && random.chance(0.5) ? 'step' : broken;
       for (const key of keys) versions[key] += 1;
       if (random.chance(0.2)) this.file.webReplicas = random.between(2, 4);
       return this.#deploy(`deploy ${keys} broken=${this.file.broken}`);
+    },
+    'deploy another stack': () => {
+      const labels = { [STACK_LABEL]: 'blog' };
+      const spec = serviceSpec('blog_db', `db:${++this.#otherVersion}`, { labels });
+      return [
+        'deploy another stack with downtime',
+        this.client.deploy([spec], { stack: 'blog', allowDowntime: true }),
+      ];
+    },
+    'allow downtime': () => {
+      const { spec } =
+        [...this.#world.store.sorted('service')].find(
+          ({ updateStatus }) => updateStatus?.state === 'updating',
+        ) ?? {};
+      return (
+        spec && [
+          `allow downtime for ${spec.name}`,
+          this.client.update(spec.name, (live) => live, { serviceAction: 'allow-downtime' }),
+        ]
+      );
+    },
+    preempt: () => {
+      const present = this.client.service(URGENT);
+      if (present) return [`remove ${URGENT}`, this.client.remove('service', present.id)];
+      const spec = serviceSpec(URGENT, 'urgent:1', {
+        replicas: 4,
+        labels: { 'shoal.place-priority': '10', 'shoal.place-displaces': '10' },
+        task: { resources: { reservations: { memoryBytes: 8 * 2 ** 30 } } },
+      });
+      return [`create ${URGENT}`, this.client.create('service', spec)];
+    },
+    'change load': () => {
+      const { outside, random } = this.#world;
+      outside.queueLength = random.between(1, 3);
+      return undefined;
+    },
+    'retire node': () => {
+      const id = this.#nodeId();
+      const { [RETIRED_LABEL]: present, ...labels } =
+        this.#world.store.get('node', id)?.spec?.labels ?? {};
+      return [
+        `toggle the label ${RETIRED_LABEL} of ${id}`,
+        this.client.updateNode(id, {
+          labels: present ? labels : { ...labels, [RETIRED_LABEL]: 'true' },
+        }),
+      ];
     },
     rename: () => {
       const key = this.#world.random.pick(['sql', 'sql', 'files'] as const);
@@ -96,6 +149,7 @@ export class Operator {
         `${STACK}_${random.pick(['web', 'web', 'db'])}`,
         random.between(2, 4),
       ];
+      if (replicasOf(this.client.service(name)?.spec) === undefined) return undefined;
       return [
         `scale ${name} to ${replicas}`,
         this.client.update(name, (spec) => withReplicas(spec, replicas)),
@@ -130,14 +184,14 @@ export class Operator {
         this.client.update(name, (spec) => spec, { serviceAction: 'rebalance', budget: 2 }),
       ];
     },
-    drain: () => {
+    drain: (): Started | undefined => {
       const { random, store } = this.#world;
       const drained = [...store.all('node')].filter(isDrained);
       if (drained.length >= MAX_DRAINED) return this.#activate();
       const id = this.#nodeId();
       const [withinMs, more] = [
         random.pick([0, 10_000, 600_000]),
-        { keepVolumes: random.chance(0.15), allowDowntime: random.chance(0.1) },
+        { keepVolumes: this.#overrides(), allowDowntime: this.#overrides() },
       ];
       return [
         `drain ${id} within ${withinMs} ms ${JSON.stringify(more)}`,
@@ -145,23 +199,30 @@ export class Operator {
       ];
     },
     activate: () => this.#activate(),
-    move: () => {
+    move: (): Started | undefined => {
       const { random, store } = this.#world;
-      const volume = random.pick([
-        'db-1',
-        ...[...store.sorted('location')].map((one) => one.volume),
-      ]);
-      const [action, to] = [random.chance(0.85) ? 'move' : 'cancel', this.#nodeId()];
+      const volumes = this.#aim
+        ? (this.#aim.localVolumes?.uses ?? []).map(({ name }) => name)
+        : [...store.sorted('location')].map((one) => one.volume);
+      if (volumes.length === 0) return this.#aim && this.operations.drain();
+      const volume = random.pick(volumes);
+      // An aimed move avoids the nodes at which it would only wait.
+      const free = this.#world.members.filter(({ id, isConnected }) => {
+        const node = store.get('node', id);
+        return id !== this.#aim?.nodeId && isConnected && !isRebooting(node) && !isDrained(node);
+      });
+      const others = this.#aim && free.length > 0 ? free : this.#world.members;
+      const action = this.#aim || random.chance(0.85) ? 'move' : 'cancel';
+      const to = random.pick(others).id;
       return [
         `${action} ${volume} to ${to}`,
-        this.client.changeLocation(action, volume, to, random.chance(0.1)),
+        this.client.changeLocation(action, volume, to, this.#overrides()),
       ];
     },
     reboot: () => {
-      const { random } = this.#world;
-      if (isOpen(this.client.plan)) return this.#steerPlan();
+      if (isOpen(this.client.plan)) return this.#aim ? undefined : this.#steerPlan();
       const nodeIds = [...new Set([this.#nodeId(), this.#nodeId()])];
-      const allowDowntime = random.chance(0.1);
+      const allowDowntime = this.#overrides();
       return [
         `reboot ${nodeIds} allowDowntime=${allowDowntime}`,
         this.client.startPlan('reboot', { nodeIds, force: true, allowDowntime }),
@@ -219,9 +280,21 @@ export class Operator {
     },
   } satisfies Record<string, () => Started | undefined>;
 
-  start(operation: Operation): void {
+  /** With `aim`, the operation affects that task's node, volume or service. */
+  start(operation: Operation, aim?: Task): void {
+    this.#aim = aim;
     const started: Started | undefined = this.operations[operation]();
+    this.#aim = undefined;
     if (started !== undefined) this.follow(operation, started);
+  }
+
+  /** Sends the next request of each chore. Returns the chores that are not done. */
+  continueChores(): ChoreName[] {
+    return this.#chores.filter((name) => {
+      const next = CHORES[name](this.#world, this.client);
+      if (typeof next === 'function') this.follow('chore', [`give work to ${name}`, next()]);
+      return next !== 'done';
+    });
   }
 
   /** Records a request and its result. The API can refuse any request, but an invalid one is a bug of the operator. */
@@ -271,6 +344,11 @@ export class Operator {
     return [`${text} as ${caller.name} ${JSON.stringify(options)}`, request];
   }
 
+  /** Draws whether a request has a flag that lifts a rule. An aimed request has none. */
+  #overrides(): boolean {
+    return this.#aim === undefined && this.#world.random.chance(0.12);
+  }
+
   #activate(): Started | undefined {
     const nodes = [...this.#world.store.sorted('node')].filter(
       ({ spec }) => spec?.availability !== NodeAvailability.ACTIVE,
@@ -291,11 +369,13 @@ export class Operator {
   /** Prefers nodes with tasks, because operations on empty nodes meet no other operation. */
   #nodeId(): string {
     const { random, members } = this.#world;
+    if (this.#aim) return this.#aim.nodeId;
     return random.pick(members.flatMap(({ id, tasks }) => [id, ...tasks.running.map(() => id)]));
   }
 
   #serviceName(): string {
+    if (this.#aim) return this.#aim.serviceName;
     const names = [...this.#world.store.sorted('service')].map(({ spec }) => spec?.name ?? '');
-    return this.#world.random.pick(names);
+    return this.#world.random.pick(names.filter((name) => /^(shop_|logs|media)/.test(name)));
   }
 }

@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { PLAN_KINDS } from '../../../shared/maintenance/plan.ts';
 import { failureReport, type Outcome } from './outcome.ts';
-import { runSeed } from './run.ts';
+import { CI_SEEDS, runSeed } from './run.ts';
 import { killAt, runMoveHistory, VICTIMS } from './scripts/moves.ts';
 import { PHASES, PLAN_FAULTS, runPlan } from './scripts/plans.ts';
 import { faultAt, runReleaseHistory, VERSIONS } from './scripts/releases.ts';
@@ -20,7 +20,21 @@ function passes(t: ExecutionContext, outcome: Outcome, title = ''): void {
 }
 
 test.serial('random operations and faults break no rule, and everything finishes', async (t) => {
-  for (const seed of seeds(24)) passes(t, await runSeed(seed), `seed ${seed}`);
+  const [loops, writers] = [new Set<string>(), new Set<string>()];
+  for (const seed of seeds(CI_SEEDS)) {
+    const outcome = await runSeed(seed);
+    passes(t, outcome, `seed ${seed}`);
+    const { leader, journal } = outcome.world;
+    for (const loop of leader?.loops ?? []) {
+      loops.add(loop);
+      // The loop for releases writes through the control API, and is the only one to finish a release.
+      const sign = loop === 'releases' ? 'deploy deployed' : `writes of ${loop}`;
+      if (sign in journal.counts) writers.add(loop);
+    }
+  }
+  // The traffic monitor only keeps samples in memory, for the canary analysis.
+  const idle = [...loops].filter((loop) => !writers.has(loop));
+  t.deepEqual(idle, ['traffic'], 'every other loop has written');
 });
 
 test.serial('a seed repeats its run exactly', async (t) => {

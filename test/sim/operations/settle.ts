@@ -5,11 +5,13 @@ import { type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts
 import { isInProgress, isOpen } from '../../../shared/maintenance/plan.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { STACK } from './client.ts';
-import type { Operator, Started } from './operator.ts';
+import { type Operator, type Started, URGENT } from './operator.ts';
 import { BLOCK_LABEL } from './oracle/blockers.ts';
 import { isDrained, isLive, isUp } from './oracle/facts.ts';
 import { listedProblems } from './oracle/problems.ts';
 import { restoreVolume } from './recovery.ts';
+import { RETIRED_LABEL } from './stack-file.ts';
+import type { Host } from './world/host.ts';
 import { taskName } from './world/journal.ts';
 import type { World } from './world/world.ts';
 
@@ -34,7 +36,11 @@ export async function settle(
   for (let quietRounds = 0; quietRounds < 2; ) {
     await world.run(ROUND_MS);
     const isRepairing = isRecovering() || world.leader === undefined || repairs.next();
-    const [problem] = unfinished(world, operator);
+    const [chore] = isRecovering() ? [] : operator.continueChores();
+    const [problem = chore && `the loop ${chore} does not finish its work`] = unfinished(
+      world,
+      operator,
+    );
     quietRounds = isRepairing || problem !== undefined ? 0 : quietRounds + 1;
     if (world.nowMs > endMs) world.fail('progress', problem ?? 'the repairs do not end');
   }
@@ -68,23 +74,27 @@ class Repairs {
 
   *#ofNodes(): Generator<Started> {
     const world = this.#world;
-    const { client } = this.#operator;
+    const { client, file } = this.#operator;
     const nodes = [...world.store.sorted('node')];
-    const active = nodes.filter((node) => !isDrained(node) && !world.host(node.id).isDestroyed);
+    const active = nodes.filter((node) => !isDrained(node) && isUsable(world.host(node.id)));
+    const pool = world.store.cluster()?.hostPool?.hosts ?? [];
+    const isPooled = (id: string) => pool.some(({ nodeId }) => nodeId === id);
     for (const node of nodes) {
       const { id, spec } = node;
-      const { [BLOCK_LABEL]: block, ...labels } = spec?.labels ?? {};
+      const { [BLOCK_LABEL]: block, [RETIRED_LABEL]: retired, ...labels } = spec?.labels ?? {};
       if (world.host(id).isDestroyed) {
         yield [
           `remove the lost ${id}`,
           isUp(node) ? Promise.resolve() : this.#operator.removeNode(id, true),
         ];
-      } else if (block !== undefined) yield [`unblock ${id}`, client.updateNode(id, { labels })];
-      else if (spec?.keepVolumes) yield [`activate ${id}`, client.activate(id)];
+      } else if (block ?? retired) yield [`unlabel ${id}`, client.updateNode(id, { labels })];
+      else if (spec?.keepVolumes || (file.hasFixedData && isDrained(node) && !isPooled(id)))
+        yield [`activate ${id}`, client.activate(id)];
     }
-    const pool = world.store.cluster()?.hostPool?.hosts.length ?? 0;
-    if (active.length - pool < MIN_ACTIVE_NODES)
+    if (active.length - pool.length < MIN_ACTIVE_NODES)
       yield [`add ${world.addHost().id}`, Promise.resolve()];
+    const urgent = client.service(URGENT);
+    if (urgent) yield [`remove ${URGENT}`, client.remove('service', urgent.id)];
     for (const { spec } of world.store.sorted('service')) {
       const { [BLOCK_LABEL]: block, ...labels } = spec?.labels ?? {};
       if (spec && block !== undefined)
@@ -136,7 +146,7 @@ class Repairs {
       if (++this.#deployments > MAX_DEPLOYMENTS)
         world.fail('progress', 'a deployment of working images does not repair the stack');
       file.broken = undefined;
-      for (const key of ['db', 'sql', 'web', 'files'] as const)
+      for (const key of file.keys)
         if (services.some((one) => isHalted(one) && one.spec?.name.includes(key)))
           file.versions[key] += 1;
       yield ['deploy working images', client.deploy(file.specs(), { timeoutMs: 300_000 })];
@@ -161,6 +171,10 @@ class Repairs {
     const allowDowntime = this.#resumes > 1 && message?.includes('--allow-downtime') === true;
     yield ['resume the plan', client.changePlan({ action: 'resume', allowDowntime })];
   }
+}
+
+function isUsable({ isDestroyed, hasAbandonedJoin }: Host): boolean {
+  return !isDestroyed && !hasAbandonedJoin;
 }
 
 function isHalted({ updateStatus }: Service): boolean {
@@ -192,7 +206,8 @@ function* unfinished(world: World, operator: Operator): Generator<string> {
     yield 'the pool has too few hosts';
   for (const { id, spec: service } of store.sorted('service')) {
     const name = service?.name ?? '';
-    const nodes = [...store.all('node')].filter((node) => !isDrained(node));
+    if (service?.mode?.$case === 'replicatedJob') continue;
+    const nodes = [...store.all('node')].filter((node) => !isDrained(node) && node.description);
     const [ready, wanted] = [
       client.ready(name),
       service?.mode?.$case === 'global' ? nodes.length : (replicasOf(service) ?? 1),

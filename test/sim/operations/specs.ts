@@ -15,6 +15,14 @@ export type SpecOptions = SpecShape &
 
 const SHORT_NS = 500e6;
 
+export const HEALTH_CHECK = { test: ['CMD', 'probe'] };
+/** The labels of a route whose updates are promoted after a short canary analysis. */
+export const CANARY = {
+  'shoal.http.host': 'shop.example.com',
+  'shoal.update-canary-analysis': '5s',
+  'shoal.update-canary-inconclusive': 'promote',
+};
+
 /** Returns the spec of a service with a short monitor period and restart delay. An image with `job` makes it a job. */
 export function serviceSpec(name: string, image: string, options: SpecOptions = {}): ServiceSpec {
   const { replicas = 1, data = [], order = 'stop-first', task, ...rest } = options;

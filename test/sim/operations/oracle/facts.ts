@@ -5,11 +5,14 @@ import {
   type Node,
   NodeAvailability,
   NodeState,
+  type Service,
   type Task,
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_GROUP_LABEL, STACK_LABEL } from '../../../../shared/labels/names.ts';
 import type { Write } from '../world/environment.ts';
+
+export const GROUP_LABEL = 'shoal.availability-group';
 
 export function isUp(node: Node | undefined): boolean {
   return node !== undefined && node.status?.state !== NodeState.DOWN;
@@ -63,6 +66,18 @@ export function locationsOf(
         (localVolumes?.uses.some(({ name }) => name === one.volume) ||
           one.services.some(isInGroup)),
     );
+}
+
+/** Returns the services that share a budget with a service, including the service itself. */
+export function membersOf(view: ReadView, serviceId: string): Service[] {
+  const service = view.get('service', serviceId);
+  const keyOf = (one: Service | undefined) => {
+    const { [GROUP_LABEL]: group, [STACK_LABEL]: stack } = one?.spec?.labels ?? {};
+    return group && `${stack}/${group}`;
+  };
+  const key = keyOf(service);
+  if (key === undefined) return service ? [service] : [];
+  return [...view.sorted('service')].filter((one) => keyOf(one) === key);
 }
 
 export function stackOf({ serviceLabels }: Task): string | undefined {

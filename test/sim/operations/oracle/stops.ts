@@ -58,7 +58,7 @@ export function stopsOf(view: ReadView, write: Write): Stop[] {
   return stops;
 }
 
-function stoppedTasks(view: ReadView, write: Write): Task[] {
+export function stoppedTasks(view: ReadView, write: Write): Task[] {
   const updated = updatesOf(view, write, 'task').map(([{ id, desiredState }]) => ({
     taskId: id,
     desiredState,

@@ -14,7 +14,7 @@ import {
   movesEntering,
   updatesOf,
 } from './facts.ts';
-import { hasData, type Stop, stopsOf } from './stops.ts';
+import { hasData, type Stop, stoppedTasks, stopsOf } from './stops.ts';
 
 /**
  * Checks that no automatic action stops a serving task in order to place it elsewhere, before its replacement has a
@@ -28,6 +28,9 @@ export function workingCopyRule(world: World): Observer {
     for (const [{ id, spec }, stored] of updatesOf(store, write, 'node'))
       if (spec?.drainUntilMs !== stored.spec?.drainUntilMs)
         deadlinesMs.set(id, nowMs + (spec?.drainUntilMs ?? Infinity) - clock.now());
+    for (const task of write.author === 'orchestrator' ? stoppedTasks(store, write) : [])
+      if (isIrreplaceable(store, task))
+        yield `${taskName(task)} is stopped on a down node, although nothing can replace it`;
     const moves = movesEntering(store, write, MovePhase.STOPPING);
     for (const stop of stopsOf(store, write)) {
       const { task, cause } = stop;
@@ -52,6 +55,26 @@ export function workingCopyRule(world: World): Observer {
       }
     }
   });
+}
+
+/** Reports whether a task may still serve on a down node, and its replacement would have to wait for that node. */
+function isIrreplaceable(view: ReadView, task: Task): boolean {
+  const [node, service] = [view.get('node', task.nodeId), view.get('service', task.serviceId)];
+  if (node === undefined || isUp(node) || isDrained(node) || node.maintenance) return false;
+  const locations = locationsOf(view, task);
+  const others = [...view.tasksOfService(task.serviceId)].filter(
+    (other) => other.id !== task.id && other.slot === task.slot && isLive(other),
+  );
+  return (
+    isLive(task) &&
+    task.status?.state === TaskState.RUNNING &&
+    task.specVersion === service?.specVersion &&
+    service.spec?.labels['shoal.place-volume'] === 'follow' &&
+    meetsConstraints(parseConstraints(task.spec?.placement?.constraints ?? []), node) &&
+    others.length === 0 &&
+    locations.length > 0 &&
+    locations.every(({ move }) => move === undefined)
+  );
 }
 
 function needsReplacement(

@@ -203,6 +203,24 @@ export const BLOCKER_STORIES = {
     await untilFinished();
     steps.expect(world.provider.machines.size === 0, 'the pool adds a host for a held service');
   },
+  'the cluster is lost while its pool adds a host that the backup lacks': async (steps) => {
+    const { world } = steps;
+    const hosts = () => world.store.cluster()?.hostPool?.hosts ?? [];
+    await steps.backUp();
+    await untilBackedUp(steps);
+    await steps.setPool(1);
+    await world.until('the request for a host', () => hosts().length > 0);
+    const name = hosts()[0]?.name ?? '';
+    await world.finish(loseAndRecover(world, new Client(world, 'concurrent')) ?? Promise.resolve());
+    await addPoolHost(steps);
+    // The recovered cluster has no record of the machine, so only the operator can delete it.
+    const { machines } = world.provider;
+    steps.expect(
+      machines.has(name) && !machines.get(name),
+      'the unknown machine has joined or is gone',
+    );
+    steps.expect(machines.size === 2, 'the pool has not added exactly one other machine');
+  },
   'a host of the pool becomes idle by its reboot': async (steps) => {
     const { world } = steps;
     const id = await addPoolHost(steps);

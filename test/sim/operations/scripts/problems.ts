@@ -59,6 +59,22 @@ export const PROBLEM_STORIES = {
     await steps.update('shop_db', restarted);
     await untilHealthy(steps, 40_000);
   },
+  async 'a young task dies with its host, which reports the exit after its return'(steps) {
+    const { world } = steps;
+    world.observers.push({
+      committed: () => {
+        const text = listedProblems(world).find((one) => one.startsWith('crash-loop'));
+        steps.expect(text === undefined, `a power loss has caused a ${text}`);
+      },
+    });
+    const spec = serviceSpec('db', 'db:1', { data: ['/srv/db'], task: on('n0') });
+    await steps.start(spec);
+    world.host('n0').die();
+    await world.run(10_000);
+    world.host('n0').repair();
+    await outlast(steps, 10_000);
+    await untilHealthy(steps, 20_000);
+  },
   async 'a service and a job give up'(steps) {
     const restart = { condition: 'on-failure', maxAttempts: 1 };
     await steps.create('service', serviceSpec('web', 'bad:1', { task: { restart } }));

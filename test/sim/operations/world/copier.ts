@@ -54,9 +54,9 @@ export function modelCopier(world: Environment): VolumeCopier {
         staged.lastWrite = from.disk.volumes.get(volume)?.lastWrite ?? 0;
         staged.isFinished = true;
       };
-      return isFinal
-        ? call('final pass', signal, pass)
-        : call('first pass', signal, pass, world.firstPassMs);
+      if (isFinal) return call('final pass', signal, pass);
+      const start = () => call('first pass', signal, pass, world.firstPassMs);
+      return world.holdFirstPass()?.then(start) ?? start();
     },
     fetchImage: (nodeId, taskId, signal) =>
       call('fetch', signal, () => {

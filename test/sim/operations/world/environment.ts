@@ -1,6 +1,9 @@
 // The interfaces through which the models reach each other. `world.ts` connects them.
 import type { AuditTrail } from '../../../../manager/api/audit/audit-log.ts';
 import type { Control } from '../../../../manager/api/control/control.ts';
+import type { ExternalReader } from '../../../../manager/autoscaler/sources.ts';
+import type { OpenSink } from '../../../../manager/integrations/events/sink.ts';
+import type { TrafficMonitor } from '../../../../manager/integrations/traffic/monitor.ts';
 import type { LeaderLiveness } from '../../../../manager/nodes/dispatcher/leader-liveness.ts';
 import type { HostProgram } from '../../../../manager/operations/host-pool/program.ts';
 import type { Consensus } from '../../../../manager/raft/client/consensus.ts';
@@ -40,6 +43,9 @@ export type Leader = Readonly<{
   control: Control;
   audit: AuditTrail;
   liveness: LeaderLiveness;
+  traffic: TrafficMonitor;
+  /** The names of the leader's loops. */
+  loops: readonly string[];
   /** Writes the reports of agents. */
   writer: Writer;
 }>;
@@ -53,6 +59,7 @@ export type BackupPorts = Pick<
 export interface Machine {
   readonly id: string;
   readonly raftId: string;
+  readonly address: string;
   readonly disk: Disk;
   readonly tasks: {
     readonly running: Task[];
@@ -72,6 +79,8 @@ export interface Machine {
 export interface Observer {
   proposed?(write: Write): void;
   committed?(batch: ChangeBatch, write: Write): void;
+  /** Called when the leader receives a heartbeat. */
+  heard?(host: Machine): void;
   /** Called before a container starts. */
   starting?(host: Machine, task: Task): void;
   /** Called before a plan restarts a host or its daemon. */
@@ -106,6 +115,7 @@ export interface Environment {
   readonly ledger: { write(host: Machine, task: Task): void };
   readonly backups: { readonly ports: BackupPorts };
   readonly provider: HostProgram;
+  readonly outside: Readonly<{ metrics: ExternalReader; openSink: OpenSink }>;
   readonly storage: {
     readonly controller: CsiController;
     isPublished(task: Task): boolean;
@@ -123,6 +133,7 @@ export interface Environment {
   faultOf(write: Write): WriteFault | undefined;
   latencyOf(write: Write): number | undefined;
   reached(point: string): void;
+  holdFirstPass(): Promise<void> | undefined;
   fail(rule: string, detail: string): void;
   watch(work: Promise<unknown>): void;
 }

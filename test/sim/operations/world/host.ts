@@ -6,11 +6,12 @@ import type {
 import { agentClusterInfo, updateFor } from '../../../../manager/model/nodes/agent-cluster-info.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import type { NodeMaintenance } from '../../../../shared/gen/shoal/v1/maintenance.ts';
-import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { MeshReport, type Node, NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { Disk } from './disk.ts';
 import type { Environment } from './environment.ts';
+import { rootDigest } from './outside.ts';
 import { storageOf } from './storage.ts';
 import { Tasks } from './tasks.ts';
 
@@ -24,6 +25,8 @@ export class Host implements MaintainedHost {
   readonly id: string;
   /** Empty for a worker. */
   readonly raftId: string;
+  /** The address of a manager in the Raft configuration. */
+  address = '';
   readonly disk = new Disk();
   readonly tasks: Tasks;
   /** Changes with each `describe`, and with each report of the follower. */
@@ -46,6 +49,8 @@ export class Host implements MaintainedHost {
   hasFailed = false;
   /** True if the host and its disk are gone for good. */
   isDestroyed = false;
+  /** True if the host has disappeared before its first session. */
+  hasAbandonedJoin = false;
   /** While set, downloads, installations and reboots fail. */
   isBroken = false;
   canPull = true;
@@ -70,10 +75,11 @@ export class Host implements MaintainedHost {
       platform: { architecture: 'x86_64', os: 'linux' },
       resources: { nanoCpus: 4e9, memoryBytes: 8 * 2 ** 30 },
       plugins: ['Network/overlay', 'Volume/local', 'Log/json-file'],
-      dataPathAddress: '192.0.2.1',
+      dataPathAddress: `192.0.2.${Number(id.slice(1)) + 1}`,
       imagePort: 2378,
       shoalVersion: FIRST_VERSION,
       features: [...FEATURES],
+      networkFeatures: ['encrypted'],
       storage: storageOf(id),
     });
   }
@@ -169,6 +175,7 @@ export class Host implements MaintainedHost {
       log: silentLog,
     });
     await follower.refresh();
+    if (!this.isOn) return follower.close();
     this.follower = follower;
     this.#followed = undefined;
     this.describe();
@@ -205,6 +212,11 @@ export class Host implements MaintainedHost {
     this.die();
   }
 
+  abandonJoin(): void {
+    this.hasAbandonedJoin = true;
+    this.#powerOff();
+  }
+
   /** Ends the faults of the power supply, the link and the installer. */
   repair(): void {
     if (this.isDestroyed) return;
@@ -227,6 +239,7 @@ export class Host implements MaintainedHost {
     const order = `${node.maintenance?.attempt} ${node.maintenance?.phase} ${plan?.id} ${plan?.state}`;
     if (order !== this.#followed) this.follower?.update(updateFor(node, agentClusterInfo(store)));
     this.#followed = order;
+    this.#applySettings(node);
     const reports = this.tasks.sync();
     const releases = world.storage.releasesOf(this);
     if (this.#isReporting || reports.length + releases.length === 0) return;
@@ -245,6 +258,17 @@ export class Host implements MaintainedHost {
         },
       ),
     );
+  }
+
+  /** Reports that the agent has applied the phase of the mesh, and has a certificate of the next root. */
+  #applySettings({ mesh }: Node): void {
+    const { description } = this;
+    if (mesh?.phase !== description.mesh?.phase)
+      this.describe({ mesh: mesh && MeshReport.fromPartial({ key: this.id, phase: mesh.phase }) });
+    const next = this.#world.store.cluster()?.rootCa?.rotation?.certificatePem;
+    const issuerDigest = next && rootDigest(next);
+    if (issuerDigest && issuerDigest !== description.tls?.issuerDigest)
+      this.describe({ tls: { issuerDigest, rootDigests: [issuerDigest], keyDigest: '' } });
   }
 
   #connectionChanged(): void {

@@ -2,26 +2,12 @@
 import type { AuditTrail } from '../../../../manager/api/audit/audit-log.ts';
 import type { Control } from '../../../../manager/api/control/control.ts';
 import { decide } from '../../../../manager/autoscaler/decide.ts';
-import type { ExternalReader } from '../../../../manager/autoscaler/sources.ts';
-import { certificateTools } from '../../../../manager/integrations/certificates/io/tools.ts';
-import { localRoots } from '../../../../manager/nodes/ca/io/roots.ts';
 import { superviseLeadership } from '../../../../manager/server/leader/leadership.ts';
 import type { LeaderPorts } from '../../../../manager/server/leader/loops.ts';
 import { modelCopier } from './copier.ts';
 import type { Environment, Leader } from './environment.ts';
+import { certificateTools, rootDigest, roots, unmodelled } from './outside.ts';
 import type { Term } from './raft.ts';
-
-const NO_METRICS: ExternalReader = {
-  follow: () => undefined,
-  latest: () => undefined,
-  close: async () => undefined,
-};
-
-const rootDigest = () => 'a'.repeat(50);
-
-function noExternalSystem(): never {
-  throw new Error('the simulation has no event sinks and no certificate authority');
-}
 
 /** Starts the loops of a new leader, which has no memory of earlier terms. */
 export function startLeader(world: Environment, consensus: Term): Leader {
@@ -48,25 +34,25 @@ export function startLeader(world: Environment, consensus: Term): Leader {
     ...backups.ports,
     audit,
     traffic,
-    control: new code.Control({ ...depsOf('control'), roots: localRoots }),
+    control: new code.Control({ ...depsOf('control'), roots }),
     liveness: new code.LeaderLiveness(depsOf('liveness')),
     members: new code.Members(depsOf('members')),
-    alertSinks: new code.AlertSinks({ ...depsOf('alerts'), sendMessage: noExternalSystem }),
+    alertSinks: new code.AlertSinks({ ...depsOf('alerts'), sendMessage: unmodelled }),
     autoscaler: new code.Autoscaler({
       ...depsOf('autoscaler'),
       decide,
       traffic,
-      openOutside: () => NO_METRICS,
+      openOutside: () => world.outside.metrics,
     }),
     copier: modelCopier(world),
     controller: world.storage.controller,
     program: world.provider,
-    openSink: noExternalSystem,
+    openSink: world.outside.openSink,
     certificates: {
       tools: certificateTools,
       dnsProgram: undefined,
-      openAcme: noExternalSystem,
-      awaitProxies: noExternalSystem,
+      openAcme: unmodelled,
+      awaitProxies: unmodelled,
     },
   };
   // Each loop has its own writer, so that the oracle and the journal can name the author of a commit.
@@ -79,6 +65,8 @@ export function startLeader(world: Environment, consensus: Term): Leader {
     control: ports.control as Control,
     audit,
     liveness,
+    traffic,
+    loops: loops.map(({ name }) => name),
     writer: consensus.writerOf('agent'),
   };
 }

@@ -87,7 +87,11 @@ export class Term implements Consensus {
     const { store, managers, nowMs } = this.#world;
     const { raftId } = this.leader;
     const members = managers.map((host) => ({
-      member: RaftMember.fromPartial({ raftId: host.raftId, nodeId: host.id }),
+      member: RaftMember.fromPartial({
+        raftId: host.raftId,
+        nodeId: host.id,
+        address: host.address,
+      }),
       learner: false,
       active: host.isConnected,
       matchIndex: nowMs - host.changedAtMs >= CATCH_UP_MS ? store.index : 0,

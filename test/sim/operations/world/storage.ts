@@ -25,7 +25,7 @@ export function storageOf(nodeId: string) {
 
 export class Storage {
   readonly #world: Environment;
-  /** The node of each attached volume. */
+  /** The node of each attached volume that only one node can use. */
   readonly #attached = new Map<string, string>();
 
   constructor(world: Environment) {
@@ -38,6 +38,7 @@ export class Storage {
     deleteVolume: () => this.#call(() => undefined),
     publish: ({ volume }, { nodeId }) =>
       this.#call(() => {
+        if (volume.spec?.access?.scope === 'multi') return {};
         const other = this.#attached.get(volume.id) ?? nodeId;
         if (other !== nodeId && !this.#world.host(other).isDestroyed)
           this.#world.fail('one writer', `a CSI volume is attached to ${other} and ${nodeId}`);
@@ -77,11 +78,18 @@ export class Storage {
     });
   }
 
-  /** Creates a replicated volume. The second copy is outdated until its host has been up for `CATCH_UP_MS`. */
-  addReplicated(first: Machine, second: Machine): void {
+  /**
+   * Creates a replicated volume. The second copy is outdated until its host has been up for `CATCH_UP_MS`. The leader's
+   * loop manages the volume only if it has the driver's name.
+   */
+  addReplicated(first: Machine, second: Machine, driver = ''): void {
     second.changedAtMs = this.#world.nowMs;
     const replication = { copies: [first.id, second.id], current: [first.id], formatted: true };
-    const volume = Volume.fromPartial({ id: REPLICATED_ID, spec: { name: 'shared' }, replication });
+    const volume = Volume.fromPartial({
+      id: REPLICATED_ID,
+      spec: { name: 'shared', driver },
+      replication,
+    });
     this.#world.commit('drbd', [createAction('volume', volume)]);
   }
 

@@ -29,8 +29,7 @@ export class Tasks {
   /** The tasks whose container is running. */
   get running(): Task[] {
     const running: Task[] = [];
-    for (const { task, state } of this.#runners.values())
-      if (state === TaskState.RUNNING) running.push(task);
+    for (const { task, state } of this.#runners.values()) if (hasProcess(state)) running.push(task);
     return running;
   }
 
@@ -41,7 +40,7 @@ export class Tasks {
   /** Kills the containers that `selects` accepts, as a crash of their programs or a power loss does. */
   kill(selects: (task: Task) => boolean = () => true): void {
     for (const runner of this.#runners.values())
-      if (runner.state === TaskState.RUNNING && selects(runner.task))
+      if (hasProcess(runner.state) && selects(runner.task))
         this.#exit(runner, TaskState.FAILED, 'the container was killed');
   }
 
@@ -127,11 +126,13 @@ export class Tasks {
       if (!host.disk.volumes.has(name)) host.disk.put(name, 0);
     for (const observer of world.observers) observer.starting?.(host, task);
     const { readyMs, end } = world.behaviorOf(task);
-    runner.state = TaskState.RUNNING;
+    // A task with a health check is starting until the check passes.
+    runner.state = task.spec?.container?.healthcheck ? TaskState.STARTING : TaskState.RUNNING;
     world.ledger.write(host, task);
     if (end !== undefined) this.#after(runner, end.afterMs, () => this.#exit(runner, end.state));
     if (end?.state === TaskState.FAILED) return;
     this.#after(runner, readyMs, () => {
+      runner.state = TaskState.RUNNING;
       runner.healthy = true;
     });
   }
@@ -139,7 +140,7 @@ export class Tasks {
   /** Unlike the agent, the model never waits for the task of another service, so the managers alone must order those. */
   #awaitsWriter(task: Task): boolean {
     const stopping = [...this.#runners.values()]
-      .filter(({ isStopping, state }) => isStopping && state === TaskState.RUNNING)
+      .filter(({ isStopping, state }) => isStopping && hasProcess(state))
       .filter((other) => other.task.serviceId === task.serviceId)
       .map((other) => ({ task: other.task, isRemoved: false, released: Promise.resolve() }));
     return this.#world.code.formerWriters(task, stopping).length > 0;
@@ -149,12 +150,12 @@ export class Tasks {
     if (isTerminal(runner.state) || runner.isStopping) return;
     runner.isStopping = true;
     const exit = () => this.#exit(runner, TaskState.SHUTDOWN);
-    if (runner.state !== TaskState.RUNNING) exit();
+    if (!hasProcess(runner.state)) exit();
     else this.#after(runner, this.#world.behaviorOf(runner.task).stopMs, exit);
   }
 
   #exit(runner: Runner, state: TaskState, err = state === TaskState.FAILED ? 'exit 1' : ''): void {
-    if (runner.state === TaskState.RUNNING) this.#world.ledger.write(this.#host, runner.task);
+    if (hasProcess(runner.state)) this.#world.ledger.write(this.#host, runner.task);
     for (const timer of runner.timers) timer.cancel();
     Object.assign(runner, { state, err, healthy: false, timers: [] });
     this.#host.wake();
@@ -167,6 +168,10 @@ export class Tasks {
     });
     runner.timers.push(timer);
   }
+}
+
+function hasProcess(state: TaskState): boolean {
+  return state === TaskState.STARTING || state === TaskState.RUNNING;
 }
 
 /** Returns the sources of a task's writable mounts of one type. */

@@ -34,6 +34,7 @@ import { Host } from './host.ts';
 import { Journal } from './journal.ts';
 import { startLeader } from './leader.ts';
 import { Ledger } from './ledger.ts';
+import { Outside } from './outside.ts';
 import { Provider } from './provider.ts';
 import { Term } from './raft.ts';
 import { Storage } from './storage.ts';
@@ -67,6 +68,8 @@ export class World implements Environment {
   readonly storage: Storage = new Storage(this);
   readonly backups: Backups = new Backups(this);
   readonly provider: Provider = new Provider(this);
+  readonly outside: Outside = new Outside(this);
+  readonly heartbeatMs: number;
   /** All hosts that have ever existed. Their names are `n0`, `n1` and so on. */
   readonly hosts: Host[] = [];
   readonly observers: Observer[] = [];
@@ -95,6 +98,8 @@ export class World implements Environment {
   latencyOf: (write: Write) => number | undefined = () => undefined;
   /** Called before and after each call of the copier. */
   reached: (point: string) => void = () => undefined;
+  /** Lets a run choose when the first pass of a move begins. */
+  holdFirstPass: () => Promise<void> | undefined = () => undefined;
   readonly #latencyMs: number;
   /** The descriptions that the present leader has received. */
   readonly #described = new Map<Host, unknown>();
@@ -102,7 +107,13 @@ export class World implements Environment {
   #terms = 0;
   #isElecting = false;
 
-  private constructor({ seed = 1, code = production, latencyMs = 10 }: WorldOptions) {
+  private constructor({
+    seed = 1,
+    code = production,
+    latencyMs = 10,
+    heartbeatMs = 1_000,
+  }: WorldOptions) {
+    this.heartbeatMs = heartbeatMs;
     this.code = code;
     this.random = new SeededRandom(seed);
     this.#latencyMs = latencyMs;
@@ -111,7 +122,8 @@ export class World implements Environment {
   /** Returns a cluster that has a leader, and whose nodes are ready.  */
   static async start(options: WorldOptions): Promise<World> {
     const world = new World(options);
-    const { managers, workers, heartbeatMs = 1_000, taskHistoryLimit = 5 } = options;
+    const { managers, workers, taskHistoryLimit = 5 } = options;
+    const { heartbeatMs } = world;
     const spec = {
       name: 'default',
       taskHistoryLimit,
@@ -223,6 +235,15 @@ export class World implements Environment {
     );
   }
 
+  /** Stops a host's daemon in good order. Its node is then down although its last heartbeat is recent. */
+  depart(host: Host): void {
+    host.hasFailed = true;
+    host.stopDaemon();
+    const managerId = this.term?.leader.id ?? '';
+    this.leader?.liveness.report(LivenessDigest.fromPartial({ managerId, departed: [host.id] }));
+    this.sendDigest();
+  }
+
   /** Deletes a volume or the source of a bind on all hosts. */
   removeSource(source: string): void {
     for (const { disk } of this.hosts) {
@@ -301,6 +322,7 @@ export class World implements Environment {
     const sessions: NodeSession[] = [];
     for (const host of this.hosts) {
       if (!host.isConnected || store.get('node', host.id) === undefined) continue;
+      for (const observer of this.observers) observer.heard?.(host);
       const description =
         this.#described.get(host) === host.description ? undefined : host.description;
       this.#described.set(host, host.description);
@@ -365,6 +387,7 @@ export class World implements Environment {
       this.#beat(periodMs);
       this.sendDigest();
       if (this.leader !== undefined) this.storage.replicate();
+      this.outside.reportTraffic(this.hosts, periodMs);
       for (const host of this.hosts)
         for (const task of host.tasks.running) this.ledger.write(host, task);
     });
@@ -374,7 +397,7 @@ export class World implements Environment {
     this.store.onCommit((batch) => {
       const write = this.#applying as Write;
       this.journal.note(write.author, batch.changes);
-      this.journal.count('commits');
+      this.journal.count(`writes of ${write.author}`);
       for (const observer of this.observers) observer.committed?.(batch, write);
       for (const { table, object, previous } of batch.changes) {
         if (table === 'node') this.host(object.id).wake();
@@ -385,7 +408,8 @@ export class World implements Environment {
           this.host(object.nodeId).wake();
         else if (
           table === 'cluster' &&
-          object.maintenance?.plan?.state !== previous?.maintenance?.plan?.state
+          (object.maintenance?.plan?.state !== previous?.maintenance?.plan?.state ||
+            object.rootCa?.rotation?.certificatePem !== previous?.rootCa?.rotation?.certificatePem)
         )
           for (const host of this.hosts) host.wake();
       }
