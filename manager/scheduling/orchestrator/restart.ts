@@ -1,6 +1,7 @@
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { stopFields } from '../../../shared/reasons/write.ts';
+import { isDrained } from '../../model/nodes/node-state.ts';
 import { isUnderAnalysis } from '../../model/services/canary.ts';
 import { type RestartPolicy, restartPolicyOf } from '../../model/services/service-policy.ts';
 import { rebootEffect } from '../../model/volumes/reboot.ts';
@@ -168,7 +169,10 @@ function replace(
 ): void {
   const { cluster } = context;
   const node = nodeOf(context, entry.task);
-  const staysOnNode = rebootEffect(node, service, entry.task) === 'restart';
+  // A drained node accepts no replacement, unless the task's volumes still have to move.
+  const isEvicted =
+    node !== undefined && isDrained(node) && !localTie(cluster, service, entry.task);
+  const staysOnNode = rebootEffect(node, service, entry.task) === 'restart' && !isEvicted;
   const isLater =
     startNotBeforeMs > 0 ||
     staysOnNode ||

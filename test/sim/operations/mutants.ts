@@ -102,6 +102,7 @@ const AVAILABILITY: readonly Row[] = [
   ['an update needs no permission', BUDGET, IS_GUARDED, `${IS_GUARDED} && cause !== 'update'`, UNAVAILABLE, story('an update continues after its first task has failed')],
   ['an eviction needs no permission', BUDGET, IS_GUARDED, `${IS_GUARDED} && cause !== 'drain'`, UNAVAILABLE, story('both nodes of a service with a bind are drained at once')],
   ['a handover needs no permission', `${ORCHESTRATOR}/handover.ts`, 'const cause = context.leaving(', 'if (draft.budget) draft.budget.guards = () => false; const cause = context.leaving(', UNAVAILABLE, story('a replica crashes while the replacement of another is prepared')],
+  ['a task that restarts in place is drained without a permission', `${ORCHESTRATOR}/permit.ts`, "const cause = reason === 'drained'", "budgetOf(draft, draft.service, context).guards = () => false; const cause = reason === 'drained'", UNAVAILABLE, story('a node that waits for its reboot is drained while another replica restarts')],
   ['a move needs no permission', MOVER, 'actions === undefined ||', '', UNAVAILABLE, story('a node is drained while another reboots')],
   ['the pause of a backup needs no permission', 'manager/safety/backup-pause.ts', 'slots.size > budget.parallelism', 'true', /paused while another/, story('a backup is due during an update')],
   ['a paused replica counts as ready', BUDGET, 'pausedIds.includes(task.id)', 'false', /paused while another/, story('an update begins during the pause of a backup')],

@@ -37,6 +37,17 @@ export const STOP_STORIES = {
     for (const id of nodeIds) await steps.drain(id, 0);
     await untilGone(steps, 'files', 2, ...nodeIds);
   },
+  'a node that waits for its reboot is drained while another replica restarts': async (steps) => {
+    const { world } = steps;
+    const [a = '', b = ''] = await steps.start(files());
+    await steps.reboot(a, 5_000);
+    await steps.untilPhase(a, 'moving');
+    world.host(b).tasks.kill();
+    await world.run(200);
+    await steps.drain(a, 0);
+    await steps.untilPlanEnds();
+    await untilGone(steps, 'files', 2, a);
+  },
   'a replica crashes while the replacement of another is prepared': async (steps) => {
     const [a = '', b = ''] = await steps.start(files());
     await steps.drain(a);
