@@ -124,8 +124,10 @@ function* blockersOf({ store, backups }: World, nodeId: string, action: Action):
         .some(({ state }) => state === 'deploying')
     )
       yield 'a release';
-    if (isReboot && ['updating', 'rollback_started'].includes(updateStatus?.state ?? ''))
-      yield `an update of ${task.serviceName}`;
+    const isReplacing =
+      ['updating', 'rollback_started'].includes(updateStatus?.state ?? '') &&
+      updateStatus?.heldBy !== 'canary';
+    if (isReboot && isReplacing) yield `an update of ${task.serviceName}`;
   }
   for (const step of runningSteps(store))
     if (step.nodeId === nodeId || ready.some((task) => mayUse(step, task)))
