@@ -33,8 +33,11 @@ export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceCont
   // During a paused update, the replacement of a task that moves to another node also has the old spec.
   const clean = upToDate.length > 0 || staying.length === wanted.length ? upToDate : staying;
   // Two new or two old tasks can result from a write with an unknown outcome. Keep the most advanced of each.
-  const best = furthest(clean);
-  const bestDirty = furthest(wanted.filter((entry) => !clean.includes(entry)));
+  const best = furthest(clean, context);
+  const bestDirty = furthest(
+    wanted.filter((entry) => !clean.includes(entry)),
+    context,
+  );
   draft.stop(
     wanted.filter((entry) => entry !== best && entry !== bestDirty),
     'duplicate',
@@ -109,16 +112,21 @@ function hasClients(draft: ServiceDraft, context: ServiceContext): boolean {
   return !running.some((entry) => isSilent(entry) && !isDirty(context, entry.task));
 }
 
-/** Returns the task that has advanced furthest. A running task can still be unready, or lack the ports of its routes. */
-function furthest(entries: readonly Entry[]): Entry | undefined {
+/**
+ * Returns the task that has advanced furthest. A running task can still be unready or lack the ports of its routes, and
+ * one on a node that has missed heartbeats can have exited.
+ */
+function furthest(entries: readonly Entry[], { cluster }: ServiceContext): Entry | undefined {
   const rank = (entry: Entry) => (isTerminal(observed(entry)) ? -1 : observed(entry));
   const readiness = ({ task }: Entry) =>
     Number(task.status?.healthy === true) + Number(servesRoutes(task));
+  const doubt = ({ task }: Entry) => Number(cluster.presence?.isConfirmed(task) === false);
   const closed = ({ task }: Entry) => closedPortsOf(task).length;
   return [...entries].sort(
     (a, b) =>
       rank(b) - rank(a) ||
       readiness(b) - readiness(a) ||
+      doubt(a) - doubt(b) ||
       closed(a) - closed(b) ||
       (a.task.id < b.task.id ? -1 : 1),
   )[0];

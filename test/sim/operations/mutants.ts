@@ -124,6 +124,7 @@ const ROWS: readonly Row[] = [
   ['the members of a group have separate budgets', 'manager/model/services/availability-group.ts', 'if (availabilityGroupOf(service) === undefined) return [];', 'if (true) return [];', UNAVAILABLE, story('all members of a group are updated at once')],
   ['the reboot of a pinned member is exempt', 'manager/safety/causes.ts', 'members.every(', 'members.some(', UNAVAILABLE, story('a pinned member of a group is to reboot while another is down')],
   ['a drained node is no replica of a global service', BUDGET, 'return countsDrainedNodes(service)', 'return false', UNAVAILABLE, story('two nodes of a global service with data are drained')],
+  ['a slot keeps the task on a silent node', `${ORCHESTRATOR}/handover.ts`, 'doubt(a) - doubt(b) ||', '', /working task of the two|^availability/, story('a drain ends while the old task of a handover is on a silent node')],
   // The last working copy
   ['a task does not wait for its replacement', 'manager/safety/working-copy.ts', "if (cause === 'constraint' ||", 'if (true ||', /before its replacement/, story('a node becomes unreachable while the other nodes lack the image')],
   ['any replacement counts as prepared', 'manager/safety/working-copy.ts', 'task.status?.state !== TaskState.READY || node === undefined || isDown(node)) return false;', 'true) return true;', /before its replacement/, story('a node becomes unreachable while the other nodes lack the image')],

@@ -55,6 +55,23 @@ export const STOP_STORIES = {
     steps.world.host(b).tasks.kill();
     await untilGone(steps, 'files', 2, a);
   },
+  'a drain ends while the old task of a handover is on a silent node': async (steps) => {
+    const { world } = steps;
+    const spec = serviceSpec('files', 'files:1', {
+      replicas: 2,
+      data: ['/srv/files'],
+      order: 'start-first',
+    });
+    const [id = ''] = await steps.start(spec);
+    await steps.drain(id);
+    // The node is not marked as down, because an election restarts its timeout.
+    world.host(id).die();
+    world.changeLeader();
+    await world.until('the replacement', () => steps.ready('files').length === 2);
+    await steps.activate(id);
+    await world.run(1_000);
+    steps.expect(steps.ready('files').length === 2, 'the working task of the two was stopped');
+  },
   'a service with a higher priority needs all nodes': async (steps) => {
     const task = { resources: { reservations: { memoryBytes: 6 * 2 ** 30 } } };
     await steps.start(serviceSpec('low', 'low:1', { replicas: 5, task }));
