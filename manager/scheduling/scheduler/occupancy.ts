@@ -1,10 +1,12 @@
-import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import type { Unit } from '../../model/loop/loop.ts';
 import type { Presence } from '../../model/loop/presence.ts';
 import { budgetKeyOf } from '../../model/services/availability-group.ts';
 import { updatePolicyOf } from '../../model/services/service-policy.ts';
+import { hasData } from '../../model/volumes/task-data.ts';
 import { StopBudget } from '../../safety/availability.ts';
+import { mayUse, outstandingSteps, type Step } from '../../safety/steps.ts';
 import { requestPermit, type StopApproval } from '../../safety/stop.ts';
 import { taskStopAction } from '../../store/desired-state.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -23,6 +25,8 @@ export class StoreOccupancy implements Occupancy {
   readonly #isFixed = new Map<string, boolean>();
   /** The tasks that were chosen to stop, by id. The value is undefined if the budget has refused the stop. */
   readonly #stopped = new Map<string, StopApproval | undefined>();
+  #runningSteps: readonly Step[] | undefined;
+  #awaitsStep = false;
 
   constructor(
     store: ReadView,
@@ -42,9 +46,9 @@ export class StoreOccupancy implements Occupancy {
     return this.#priorities.leastPriority;
   }
 
-  /** True if more tasks may be able to stop later, without a change of the store. */
-  get hasUnconfirmed(): boolean {
-    return this.#budgets.values().some((budget) => budget.hasUnconfirmed);
+  /** True if more tasks may be able to stop later, without a change that starts a round. */
+  get needsRecheck(): boolean {
+    return this.#awaitsStep || this.#budgets.values().some((budget) => budget.hasUnconfirmed);
   }
 
   *on(nodeId: string): Iterable<Task> {
@@ -71,7 +75,7 @@ export class StoreOccupancy implements Occupancy {
     if (!this.#isFixed.has(serviceId)) {
       const isFixed =
         !isJob(service.spec) && updatePolicyOf(service, false).order === 'start-first';
-      this.#isFixed.set(serviceId, isFixed);
+      this.#isFixed.set(serviceId, isFixed || this.#isUsedByStep(service));
     }
     return this.#isFixed.get(serviceId) ? 0 : (this.#spare.get(key) ?? 0);
   }
@@ -81,6 +85,15 @@ export class StoreOccupancy implements Occupancy {
     this.#spare.set(key, this.spareOf(task.serviceId) - 1);
     const budget = this.#budgets.get(key);
     this.#stopped.set(task.id, budget && requestPermit(budget, 'preemption', [task]).approval);
+  }
+
+  /** Reports whether a running `pre_start` step, which is never repeated, may need the service's data. */
+  #isUsedByStep(service: Service): boolean {
+    if (!hasData(service, service.spec?.task)) return false;
+    this.#runningSteps ??= outstandingSteps(this.#store).filter(({ isRunning }) => isRunning);
+    const isUsed = this.#runningSteps.some((step) => mayUse(step.service, service));
+    this.#awaitsStep ||= isUsed;
+    return isUsed;
   }
 
   /** Returns the writes that stop the victims with a permit. Those of one budget are atomic with its use. */

@@ -170,7 +170,7 @@ class Scheduler implements LoopBody {
     const { store, liveness, clock } = this.#deps;
     const occupancy = new StoreOccupancy(store, this.#mirror, liveness);
     const victims = this.#victims(waiting, occupancy);
-    if (occupancy.hasUnconfirmed) this.#refreshAtMs ??= clock.monotonicMs() + RECHECK_PRESENCE_MS;
+    if (occupancy.needsRecheck) this.#refreshAtMs ??= clock.monotonicMs() + RECHECK_PRESENCE_MS;
     return occupancy.stopUnits(victims);
   }
 

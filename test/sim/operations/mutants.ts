@@ -150,6 +150,7 @@ const ROWS: readonly Row[] = [
   ['the pool adds hosts for held tasks', POOL, "?.hold !== undefined) continue;", '?.hold === null) continue;', /for a held service/, story('held tasks wait beside a host pool')],
   ['a move stops a database under a step', 'manager/safety/grant.ts', 'if (user !== undefined) return', 'if (false) return', /under the running step/, story('a volume is to move during a migration')],
   ['a drain stops a database under a step', `${ORCHESTRATOR}/permit.ts`, 'holdsData ?', 'false ?', /under the running step/, story('a task with a bind is drained during a migration')],
+  ['preemption stops a database under a step', 'manager/scheduling/scheduler/occupancy.ts', ' || this.#isUsedByStep(service)', '', /under the running step/, story('a service with a higher priority needs the node of a database during a migration')],
   ['a step does not wait for a reboot', `${ORCHESTRATOR}/pre-start.ts`, 'isDue ? stepObstacle(', 'false ? stepObstacle(', /reboot interrupts|is being stopped/, story('a migration is due while the tasks of a rebooting node stop')],
   ['a backup does not wait for a reboot', 'manager/operations/backups/runner.ts', 'if (!stored()) return true;', 'return true;', /interrupts a backup|lacks the volume/, story('a backup is due during a reboot')],
   ['a move does not wait for a reboot', 'manager/operations/local-volumes/step.ts', '(isStopping ? undefined :', '(true ? undefined :', /during the maintenance/, story('a volume is to leave a node that is being rebooted')],

@@ -103,6 +103,21 @@ export const BLOCKER_STORIES = {
       steps.ready('shop_db').some(({ nodeId }) => nodeId !== id),
     );
   },
+  'a service with a higher priority needs the node of a database during a migration': async (
+    steps,
+  ) => {
+    const reserving = (gib: number) => ({
+      ...on('n0'),
+      resources: { reservations: { memoryBytes: gib * 2 ** 30 } },
+    });
+    await steps.start(stackSpec('db', 'db:1', { data: ['data'], task: reserving(4) }));
+    await steps.start(
+      stackSpec('web', 'web:1', { task: on('n4'), preStart: { steps: [{ image: 'migrate:1' }] } }),
+    );
+    await migrate(steps);
+    const labels = { 'shoal.place-priority': '10' };
+    await steps.start(serviceSpec('high', 'high:1', { task: reserving(6), labels }));
+  },
   'a migration is due while the tasks of a rebooting node stop': async (steps) => {
     const { world } = steps;
     const id = await startStack(steps);
