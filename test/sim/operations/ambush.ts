@@ -47,8 +47,8 @@ export class Ambush implements Observer {
 
   /** Delays a move, so that it asks for its permission while another one is in flight or a node has just left. */
   holdFirstPass(): Promise<void> | undefined {
-    const { clock, random } = this.#world;
-    if (this.#armed === undefined) return undefined;
+    const { clock, random, nowMs } = this.#world;
+    if (this.#armed === undefined || nowMs < this.#stalledUntilMs) return undefined;
     return new Promise((resolve) => {
       const release = () => {
         this.#held.delete(release);

@@ -38,6 +38,8 @@ export class Operator {
   readonly file: StackFile;
   readonly #world: World;
   readonly #chores: readonly ChoreName[];
+  /** The chores whose request has not ended. */
+  readonly #requesting = new Set<ChoreName>();
   #upgrades = 0;
   #otherVersion = 0;
   /** The task that the present operation has to affect. */
@@ -291,9 +293,13 @@ export class Operator {
   /** Sends the next request of each chore. Returns the chores that are not done. */
   continueChores(): ChoreName[] {
     return this.#chores.filter((name) => {
+      if (this.#requesting.has(name)) return true;
       const next = CHORES[name](this.#world, this.client);
-      if (typeof next === 'function') this.follow('chore', [`give work to ${name}`, next()]);
-      return next !== 'done';
+      if (typeof next !== 'function') return next === 'waiting';
+      this.#requesting.add(name);
+      const request = next().finally(() => this.#requesting.delete(name));
+      this.follow('chore', [`give work to ${name}`, request]);
+      return true;
     });
   }
 

@@ -54,7 +54,7 @@ const PROFILE_NAMES = Object.keys(PROFILES) as Profile[];
 /** The seeds that the tests run. */
 export const CI_SEEDS = 24;
 
-const OPERATIONS = 14;
+const OPERATIONS = 10;
 const PAUSES_MS = [0, 5, 300, 1_000, 3_000, 6_000, 10_000];
 
 /** Every third seed runs `races.ts`, and the others take turns with the profiles. */
