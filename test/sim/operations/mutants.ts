@@ -86,7 +86,7 @@ function ignored(blocker: string, violation: RegExp, trials: Trials, trial?: num
   ];
 }
 
-/** The random operator must find these bugs too. */
+/** The random operator must find these bugs too. A bug that only a script can find belongs in `ROWS`. */
 // biome-ignore format: one bug per line
 const AVAILABILITY: readonly Row[] = [
   ['any number of replicas can stop', BUDGET, 'lost <= this.spare', 'true', UNAVAILABLE, story('two nodes are drained')],
@@ -104,8 +104,6 @@ const AVAILABILITY: readonly Row[] = [
   ['a handover needs no permission', `${ORCHESTRATOR}/handover.ts`, 'const cause = context.leaving(', 'if (draft.budget) draft.budget.guards = () => false; const cause = context.leaving(', UNAVAILABLE, story('a replica crashes while the replacement of another is prepared')],
   ['a task that restarts in place is drained without a permission', `${ORCHESTRATOR}/permit.ts`, "const cause = reason === 'drained'", "budgetOf(draft, draft.service, context).guards = () => false; const cause = reason === 'drained'", UNAVAILABLE, story('a node that waits for its reboot is drained while another replica restarts')],
   ['a move needs no permission', MOVER, 'actions === undefined ||', '', UNAVAILABLE, story('a node is drained while another reboots')],
-  ['the pause of a backup needs no permission', 'manager/safety/backup-pause.ts', 'slots.size > budget.parallelism', 'true', /paused while another/, story('a backup is due during an update')],
-  ['a paused replica counts as ready', BUDGET, 'pausedIds.includes(task.id)', 'false', /paused while another/, story('an update begins during the pause of a backup')],
   ['a reboot needs no permission', `${PLAN}/node-step.ts`, 'checks.grant(node).refusal', 'undefined', UNAVAILABLE, story('a member is added while a node waits for load balancers')],
   ['a reboot does not record its permission', `${PLAN}/runner.ts`, '...permissions', '...[]', UNAVAILABLE, story('a move is decided while the permission of a reboot is in flight')],
   ['preemption needs no permission', 'manager/scheduling/scheduler/occupancy.ts', 'new StopBudget(', 'new (class extends StopBudget { get spare() { return 99; } })(', UNAVAILABLE, story('a service with a higher priority needs all nodes')],
@@ -124,7 +122,9 @@ const ROWS: readonly Row[] = [
   ['the members of a group have separate budgets', 'manager/model/services/availability-group.ts', 'if (availabilityGroupOf(service) === undefined) return [];', 'if (true) return [];', UNAVAILABLE, story('all members of a group are updated at once')],
   ['the reboot of a pinned member is exempt', 'manager/safety/causes.ts', 'members.every(', 'members.some(', UNAVAILABLE, story('a pinned member of a group is to reboot while another is down')],
   ['a drained node is no replica of a global service', BUDGET, 'return countsDrainedNodes(service)', 'return false', UNAVAILABLE, story('two nodes of a global service with data are drained')],
-  ['a slot keeps the task on a silent node', `${ORCHESTRATOR}/handover.ts`, 'doubt(a) - doubt(b) ||', '', /working task of the two|^availability/, story('a drain ends while the old task of a handover is on a silent node')],
+  ['a slot keeps the task on a silent node', `${ORCHESTRATOR}/handover.ts`, 'doubt(a) - doubt(b) ||', '', /working task of the two|^availability/, story('a drain ends while the old task of a handover is on a silent node'), 4],
+  ['the pause of a backup needs no permission', 'manager/safety/backup-pause.ts', 'slots.size > budget.parallelism', 'true', /paused while another/, story('a backup is due during an update')],
+  ['a paused replica counts as ready', BUDGET, 'pausedIds.includes(task.id)', 'false', /paused while another/, story('an update begins during the pause of a backup')],
   // The last working copy
   ['a task does not wait for its replacement', 'manager/safety/working-copy.ts', "if (cause === 'constraint' ||", 'if (true ||', /before its replacement/, story('a node becomes unreachable while the other nodes lack the image')],
   ['any replacement counts as prepared', 'manager/safety/working-copy.ts', 'task.status?.state !== TaskState.READY || node === undefined || isDown(node)) return false;', 'true) return true;', /before its replacement/, story('a node becomes unreachable while the other nodes lack the image')],
