@@ -29,9 +29,9 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
 };
 
 /** A variable or field that holds a message. */
-const MESSAGE = String.raw`(?:(?:[mM]essage|\b[eE]rr|\b[eE]rror|[rR]eason|[pP]roblem|[rR]efusal|\b[cC]ause|[oO]bstacle|\bwhy)\b|messageOf\([^()]*\))`;
+const MESSAGE = String.raw`(?:(?:[mM]essage|\b[eE]rr|\b[eE]rror|[rR]eason|[pP]roblem|[rR]efusal|\b[cC]ause|[oO]bstacle|\bwhy|\bText)\b|messageOf\([^()]*\))`;
 /** Splitting a message into lines and replacing its white space or control characters do not depend on its words. */
-const LAYOUT = String.raw`'\\n'|/\[?\\[sp]`;
+const LAYOUT = String.raw`'\\n'|/\[?\\[spr]`;
 const MATCH = new RegExp(
   [
     String.raw`${MESSAGE}(?: \?\? ''\))?\s*\??\.(?:includes|startsWith|endsWith|match|matchAll|search|indexOf|replace|replaceAll|split)\((?!${LAYOUT})`,

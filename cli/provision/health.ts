@@ -1,4 +1,5 @@
 import type { FindingJson } from '../../shared/docker/api/extensions.ts';
+import { legacyManagerAddress } from '../../shared/reasons/legacy.ts';
 
 /** The checks of the whole cluster. Their problems can be the reason for adding a node, such as a lost volume or manager. */
 const CLUSTER_CHECKS = ['data', 'volumes', 'https', 'quorum'];
@@ -20,8 +21,8 @@ export function healthProblem(
   findings: readonly FindingJson[],
   { hasMesh, downManagers }: Peers,
 ): string | undefined {
-  const isOfDownManager = ({ Check, Text }: FindingJson) =>
-    Check === 'managers' && downManagers.some((address) => Text.startsWith(`${address} `));
+  const isOfDownManager = ({ Check, Text, Address }: FindingJson) =>
+    Check === 'managers' && downManagers.includes(Address ?? legacyManagerAddress(Text));
   const ofNode = findings.filter(
     (one) => !CLUSTER_CHECKS.includes(one.Check) && !isOfDownManager(one),
   );

@@ -5574,6 +5574,9 @@ paths:
                         Remedy:
                           description: Empty if the level is `ok`.
                           type: string
+                        Address:
+                          description: The address of the manager that the node cannot reach.
+                          type: string
                       required:
                         - Check
                         - Level

@@ -230,3 +230,8 @@ export function legacyNodeWarnings(
 ): string[] {
   return warnings.filter((text) => names.some((name) => text.startsWith(`node ${name}: `)));
 }
+
+/** Returns the address with which the doctor's finding about a manager begins. */
+export function legacyManagerAddress(text: string): string {
+  return text.split(' ', 1)[0] ?? '';
+}

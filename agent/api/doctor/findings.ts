@@ -129,11 +129,14 @@ function clusterFindings(
     ...cluster.managers.map(({ address, error }) =>
       error === undefined
         ? ok('managers', `${address} is reachable`)
-        : problem(
-            'managers',
-            `${address} is unreachable: ${error}`,
-            "open the manager's TCP port between all hosts, and check that shoald is running on the manager",
-          ),
+        : {
+            ...problem(
+              'managers',
+              `${address} is unreachable: ${error}`,
+              "open the manager's TCP port between all hosts, and check that shoald is running on the manager",
+            ),
+            address,
+          },
     ),
     ...paths.map((path) => overlay(path, mesh !== undefined)),
     ...(cluster.nodes === undefined ? [] : nodeFindings(cluster.nodes)),

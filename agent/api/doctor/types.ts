@@ -115,4 +115,6 @@ export type Finding = Readonly<{
   text: string;
   /** Suggested fix. Empty if the level is `ok`. */
   remedy: string;
+  /** The address of the manager that this node cannot reach. */
+  address?: string;
 }>;

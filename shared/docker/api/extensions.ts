@@ -49,7 +49,14 @@ export type ReadingJson = Readonly<{
 }>;
 
 /** One finding in the response of `GET /doctor`. */
-export type FindingJson = Readonly<{ Check: string; Level: string; Text: string; Remedy: string }>;
+export type FindingJson = Readonly<{
+  Check: string;
+  Level: string;
+  Text: string;
+  Remedy: string;
+  /** The address of the manager that the node cannot reach. */
+  Address?: string;
+}>;
 
 export type TaskSummaryJson = Readonly<{
   /** The number of tasks that have not terminated, and their reservations. Nodes without such tasks are omitted. */

@@ -61,4 +61,6 @@ test('healthProblem() accepts an unreachable manager only if the leader cannot r
   }));
   t.is(healthProblem(found, { ...NO_PEERS, downManagers: ['10.0.0.2:2377'] }), undefined);
   t.truthy(healthProblem(found, { ...NO_PEERS, downManagers: ['10.0.0.3:2377'] }));
+  const reworded = found.map((one) => ({ ...one, Text: 'no answer', Address: '10.0.0.2:2377' }));
+  t.is(healthProblem(reworded, { ...NO_PEERS, downManagers: ['10.0.0.2:2377'] }), undefined);
 });

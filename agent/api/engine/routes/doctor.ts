@@ -66,6 +66,12 @@ async function readAdvice(control: ControlClient, signal: AbortSignal): Promise<
   return [...certificateAdvice(certificates), ...placementAdvice(locations)];
 }
 
-function findingJson({ check, level, text, remedy }: Finding): FindingJson {
-  return { Check: check, Level: level, Text: text, Remedy: remedy };
+function findingJson({ check, level, text, remedy, address }: Finding): FindingJson {
+  return {
+    Check: check,
+    Level: level,
+    Text: text,
+    Remedy: remedy,
+    ...(address && { Address: address }),
+  };
 }
