@@ -41,7 +41,12 @@ function deploy(version: number, group?: string): Promise<string> {
     command: ['start-etcd'],
     hostname: `etcd-${member}`,
     environment: { VERSION: String(version) },
-    healthcheck: { test: ['CMD', 'etcd-health'], start_period: '10m', start_interval: '1s' },
+    healthcheck: {
+      test: ['CMD', 'etcd-health'],
+      timeout: '3s',
+      start_period: '10m',
+      start_interval: '1s',
+    },
     ports: [{ target: 2379, published: portOf(member), mode: 'host' }],
     volumes: [`data-${member}:/data`],
     deploy: { endpoint_mode: 'dnsrr', update_config: { monitor: '1s' } },
@@ -146,16 +151,20 @@ test.before(async () => {
 });
 test.after.always(() => hosts.down());
 
-test.serial('a deployment suggests the key, and adding it replaces no task', async (t) => {
-  t.regex(await deploy(1), /kv_etcd-1, kv_etcd-2 and kv_etcd-3 .*x-availability-group: etcd/);
-  const before = await tasks();
-  t.is(new Set(before.map(({ NodeID }) => NodeID)).size, 3);
-  t.notRegex(await deploy(1, 'etcd'), /x-availability-group:/);
-  t.deepEqual(
-    await taskIds(),
-    before.map(({ ID }) => ID),
-  );
-});
+test.serial(
+  'the members find each other on three nodes, and the key replaces no task',
+  async (t) => {
+    await deploy(1, 'etcd');
+    const before = await tasks();
+    t.is(new Set(before.map(({ NodeID }) => NodeID)).size, 3);
+    t.regex(await deploy(1), /kv_etcd-1, kv_etcd-2 and kv_etcd-3 .*x-availability-group: etcd/);
+    t.notRegex(await deploy(1, 'etcd'), /x-availability-group:/);
+    t.deepEqual(
+      await taskIds(),
+      before.map(({ ID }) => ID),
+    );
+  },
+);
 
 test.serial('etcd keeps its quorum through a deployment', async (t) => {
   const before = await taskIds();

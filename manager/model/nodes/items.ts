@@ -12,7 +12,11 @@ import {
   type Task,
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { PRIVATE_ADDRESS_LABEL, PRIVATE_NETWORK_LABEL } from '../../../shared/labels/names.ts';
+import {
+  AVAILABILITY_GROUP_LABEL,
+  PRIVATE_ADDRESS_LABEL,
+  PRIVATE_NETWORK_LABEL,
+} from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
@@ -102,7 +106,13 @@ export function endpointOf(task: Task, networkId: string, onlineNode: boolean) {
   const { address, address6 } = byFamily(attachment?.addresses ?? []);
   if (address === '') return undefined;
   const isRunning = stateOf(task) === TaskState.RUNNING;
-  const canServe = isRunning && isWanted(task.desiredState) && onlineNode && !isPreStart(task);
+  const isReplica = isWanted(task.desiredState) && onlineNode && !isPreStart(task);
+  const canServe = isRunning && isReplica;
+  // The health check of a group's member can need a quorum, so the other members must find it before the check passes.
+  const isSeekingPeers =
+    isReplica &&
+    stateOf(task) === TaskState.STARTING &&
+    AVAILABILITY_GROUP_LABEL in task.serviceLabels;
   const isHealthy = task.status?.healthy === true;
   const endpoint: Endpoint = {
     networkId,
@@ -113,7 +123,7 @@ export function endpointOf(task: Task, networkId: string, onlineNode: boolean) {
     name: isAttachment(task) ? (attachment?.aliases[0] ?? task.id) : taskName(task),
     ready: canServe && isHealthy,
     hostNames: hostNamesOf(task, isAttachment(task) ? (attachment?.aliases ?? []) : [], onlineNode),
-    ...(canServe && !isHealthy && { starting: true }),
+    ...(((canServe && !isHealthy) || isSeekingPeers) && { starting: true }),
     ...(address6 && { address6 }),
   };
   return endpoint;

@@ -83,3 +83,11 @@ test('the hostname that the tasks of a Compose slot share leads only to the curr
   t.deepEqual(namesOf(TaskState.RUNNING, false), []);
   t.deepEqual(namesOf(TaskState.SHUTDOWN, true), []);
 });
+
+test('only a member of an availability group is announced before its health check passes', (t) => {
+  const status = task.status && { ...task.status, state: TaskState.STARTING, healthy: false };
+  const endpointWith = (serviceLabels: Record<string, string>) =>
+    endpointOf({ ...task, status, serviceLabels }, network.id, true);
+  t.like(endpointWith({ 'shoal.availability-group': 'db' }), { ready: false, starting: true });
+  t.like(endpointWith({}), { ready: false, starting: undefined });
+});
