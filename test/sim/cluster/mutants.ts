@@ -57,15 +57,15 @@ export const CLUSTER_MUTANTS: readonly ClusterMutant[] = [
     name: 'start-first stops the old task at once',
     room: 'orchestrator',
     file: 'update.ts',
-    find: 'startsFirst(policy.order, task, context) &&',
+    find: 'startsFirst(service, policy.order, task, context) &&',
     replace: 'false &&',
   },
   {
     name: 'a task is not told why it waits',
     room: 'scheduler',
     file: 'runner.ts',
-    find: '{ ...status, atMs, err, message }',
-    replace: '{ ...status, atMs, message }',
+    find: '{ ...status, atMs, ...fields }',
+    replace: "{ ...status, atMs, ...fields, err: '' }",
   },
   {
     name: 'refused tasks are not tried again',
