@@ -20,6 +20,8 @@ export class Contacts {
 
   constructor(world: World) {
     this.#world = world;
+    // The leader has received the first heartbeats before the oracle is attached.
+    for (const { id, isConnected } of world.hosts) if (isConnected) this.heard(id);
   }
 
   heard(nodeId: string): void {
