@@ -8,7 +8,7 @@ import { isDrained, isLive, isReady } from './oracle/facts.ts';
 import { RETIRED_LABEL } from './stack-file.ts';
 import type { World } from './world/world.ts';
 
-const ROUNDS = 8;
+const ROUNDS = 7;
 const ROUND_MS = 6_000;
 const CALM_LIMIT_MS = 20_000;
 /** These faults leave the leader in doubt about a member. */

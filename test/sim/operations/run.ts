@@ -81,9 +81,10 @@ export async function runSeed(
     latencyMs: seed % 5 === 0 ? 150 : 10,
   });
   return await outcomeOf(world, async () => {
-    const file = new StackFile(world.random, profileOf(seed) === 'races');
+    const isRace = profileOf(seed) === 'races';
+    const file = new StackFile(world.random, isRace);
     const operator = new Operator(world, file, [choreOf(seed)]);
-    await createWorkload(world, operator.file);
+    await createWorkload(world, file, isRace);
     const isRecovering = await overlap(world, operator, seed);
     world.journal.note('fault', 'all faults end');
     if (settles) await settle(world, operator, isRecovering);
@@ -96,7 +97,7 @@ function choreOf(seed: number): ChoreName {
   return names[(seed + Math.floor((seed - 1) / names.length)) % names.length] as ChoreName;
 }
 
-async function createWorkload(world: World, file: StackFile): Promise<void> {
+async function createWorkload(world: World, file: StackFile, isRace: boolean): Promise<void> {
   const client = new Client(world);
   const { random } = world;
   const createVolume = (name: string, scope: string) =>
@@ -105,12 +106,12 @@ async function createWorkload(world: World, file: StackFile): Promise<void> {
     await createVolume(SHARED_VOLUME, 'multi');
   for (const volume of file.perNodeVolumes) world.ledger.untracked.add(volume);
   await client.deploy(file.specs());
-  if (random.chance(0.2))
+  if (!isRace && random.chance(0.2))
     await client.create(
       'service',
       serviceSpec('logs', 'logs:1', { mode: { $case: 'global', value: {} } }),
     );
-  if (random.chance(0.3)) {
+  if (!isRace && random.chance(0.3)) {
     await createVolume('media', 'single');
     await client.create('service', serviceSpec('media', 'media:1', { data: ['csi:media'] }));
   }

@@ -10,7 +10,7 @@ import { BLOCK_LABEL } from './oracle/blockers.ts';
 import { isDrained, isLive, isUp } from './oracle/facts.ts';
 import { listedProblems } from './oracle/problems.ts';
 import { restoreVolume } from './recovery.ts';
-import { RETIRED_LABEL } from './stack-file.ts';
+import { POLICY_LABEL, RETIRED_LABEL } from './stack-file.ts';
 import type { Host } from './world/host.ts';
 import { taskName } from './world/journal.ts';
 import type { World } from './world/world.ts';
@@ -119,6 +119,20 @@ class Repairs {
         )
           disk.volumes.delete(volume);
       }
+    }
+    // With the policy `require`, a slot waits for its last node even if that was removed, or its volume has a new name.
+    for (const task of store.sorted('task')) {
+      const { nodeId, volumeNodeId, serviceId, serviceName } = task;
+      const isStuck = nodeId === '' && volumeNodeId && !store.get('node', volumeNodeId);
+      const { labels } = store.get('service', serviceId)?.spec ?? {};
+      if (isStuck && isLive(task) && labels?.[POLICY_LABEL] === 'require')
+        yield [
+          `let ${serviceName} leave its removed node`,
+          client.update(serviceName, (spec) => ({
+            ...spec,
+            labels: { ...spec.labels, [POLICY_LABEL]: 'follow' },
+          })),
+        ];
     }
     for (const { volume, nodeId } of store.sorted('location')) {
       if (nodeId === '' || store.get('node', nodeId) !== undefined) continue;

@@ -18,7 +18,7 @@ type Store = Readonly<{ layout: Layout; storage: Storage }>;
 type Labels = Record<string, string>;
 
 const GROUP_SIZE = 3;
-const POLICY_LABEL = 'shoal.place-volume';
+export const POLICY_LABEL = 'shoal.place-volume';
 const CACHE = 'db-cache';
 
 /**
