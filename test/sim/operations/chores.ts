@@ -68,7 +68,9 @@ export const CHORES = {
     if (!stored) return () => client.create('service', spec([`node.id==${node?.id}`]));
     if (stored.task?.placement?.constraints.length)
       return () => client.update('cache', () => spec([]));
-    return until(new Set(client.nodesOf('cache')).size === 2);
+    // Nothing is rebalanced while the host pool packs the tasks.
+    const isPacked = world.store.cluster()?.spec?.hostPool?.pack === true;
+    return until(isPacked || new Set(client.nodesOf('cache')).size === 2);
   },
   mesh: ({ store }, client) =>
     store.cluster()?.spec?.mesh
