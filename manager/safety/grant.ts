@@ -27,13 +27,11 @@ export function grantStop(
   const running = steps.filter(({ isRunning }) => isRunning);
   const own = running.find((step) => tasks.some(({ id }) => id === step.task?.id));
   if (own !== undefined) return { refusal: stepReason(own) };
-  const related = new Set<(typeof steps)[number]>();
   for (const id of new Set(ready.map(({ serviceId }) => serviceId))) {
     const service = view.get('service', id);
     if (service === undefined) continue;
     const user = running.find((step) => mayUse(step.service, service));
     if (user !== undefined) return { refusal: stepReason(user) };
-    for (const step of steps) if (mayUse(step.service, service)) related.add(step);
   }
   const records: StoreAction[] = [];
   for (const { budget, tasks: own } of byBudget(view, ready, presence)) {
@@ -43,7 +41,9 @@ export function grantStop(
     records.push(...budget.record());
   }
   // A step starts in a transaction that writes its service, so it cannot start concurrently with this permission.
-  const waiting = [...new Set([...related].map(({ service }) => service))];
+  // That covers every waiting step, because a task that needs no permission now can be ready before the commit.
+  const due = steps.filter(({ isRunning }) => !isRunning);
+  const waiting = [...new Set(due.map(({ service }) => service))];
   return { actions: [...records, ...waiting.map((service) => updateAction('service', service))] };
 }
 

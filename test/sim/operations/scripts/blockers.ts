@@ -3,6 +3,7 @@ import { MovePhase, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts
 import { withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { Client } from '../client.ts';
 import { BLOCK_LABEL } from '../oracle/blockers.ts';
+import { movesEntering } from '../oracle/facts.ts';
 import { loseAndRecover } from '../recovery.ts';
 import { serviceSpec, stackSpec, withContainer } from '../specs.ts';
 import { FOLLOW, on, type Steps, type Story } from './story.ts';
@@ -95,6 +96,32 @@ export const BLOCKER_STORIES = {
       steps.ready('shop_db').some(({ nodeId }) => nodeId !== id),
     );
   },
+  'a database becomes ready, and a migration due, while the permission of its move is in flight':
+    async (steps) => {
+      const { world } = steps;
+      const id = await startStack(steps);
+      const firstPass = Promise.withResolvers<void>();
+      world.holdFirstPass = () => firstPass.promise;
+      await steps.drain(id);
+      await steps.untilMove(MovePhase.COPYING);
+      world.host(id).tasks.kill();
+      await world.until('the restart', () => world.host(id).tasks.running.length > 0);
+      world.faultOf = ({ author }) => (author === 'agent' ? 'reject' : undefined);
+      await steps.update('shop_web', withContainer({ image: 'web:2' }));
+      await world.run(4_000);
+      world.faultOf = () => undefined;
+      world.latencyOf = (write) => {
+        if (movesEntering(world.store, write, MovePhase.STOPPING).length > 0) return 2_500;
+        return write.author === 'agent' ? 1_500 : undefined;
+      };
+      await world.run(300);
+      firstPass.resolve();
+      await world.run(5_000);
+      world.latencyOf = () => undefined;
+      await world.until('the move', () =>
+        steps.ready('shop_db').some(({ nodeId }) => nodeId !== id),
+      );
+    },
   'a task with a bind is drained during a migration': async (steps) => {
     const id = await startStack(steps, '/srv/db');
     await migrate(steps);
