@@ -18,7 +18,7 @@ test.after.always('nothing is left', async (t) => {
 async function image(): Promise<{ imageId: string; chainId: string }> {
   const folder = join(api.folder, 'image');
   mkdirSync(folder);
-  const script = `cp /bin/busybox .; mkdir -p bin data/old/deep gone same etc
+  const script = `cp "$(command -v busybox)" .; mkdir -p bin data/old/deep gone same etc
     ln busybox bin/sh; mv busybox bin/busybox
     for name in sleep rm mkdir touch chmod mv cat; do ln -s busybox bin/$name; done
     echo a > data/old/a; echo b > data/old/deep/b; echo c > gone/c; echo d > same/d; echo e > etc/e
