@@ -46,8 +46,12 @@ export class DirtyCheck {
  * Returns the spec that applies to a task which an update has yet to replace. A change of only the constraints replaces no
  * task, so the task's own constraints can be older than those of the service's previous spec.
  */
-export function outdatedSpecOf({ previousSpec }: Service, { spec }: Task): TaskSpec | undefined {
-  const previous = previousSpec?.task;
+export function outdatedSpecOf(
+  service: Service,
+  { spec, specVersion }: Task,
+): TaskSpec | undefined {
+  if (specVersion === service.specVersion) return spec;
+  const previous = service.previousSpec?.task;
   if (spec === undefined || previous === undefined || compare(spec, previous) !== 'constraints')
     return spec;
   return { ...spec, placement: previous.placement };

@@ -125,6 +125,7 @@ const ROWS: readonly Row[] = [
   ['a slot keeps the task on a silent node', `${ORCHESTRATOR}/handover.ts`, 'doubt(a) - doubt(b) ||', '', /working task of the two|^availability/, story('a drain ends while the old task of a handover is on a silent node'), 4],
   ['the pause of a backup needs no permission', 'manager/safety/backup-pause.ts', 'slots.size > budget.parallelism', 'true', /paused while another/, story('a backup is due during an update')],
   ['a paused replica counts as ready', BUDGET, 'pausedIds.includes(task.id)', 'false', /paused while another/, story('an update begins during the pause of a backup')],
+  ['a task of the new version gets the former constraints', `${ORCHESTRATOR}/dirty.ts`, 'if (specVersion === service.specVersion) return spec;', '', /former constraint/, story('a new task is drained while the update of a constraint is paused')],
   // The last working copy
   ['a task does not wait for its replacement', 'manager/safety/working-copy.ts', "if (cause === 'constraint' ||", 'if (true ||', /before its replacement/, story('a node becomes unreachable while the other nodes lack the image')],
   ['any replacement counts as prepared', 'manager/safety/working-copy.ts', 'task.status?.state !== TaskState.READY || node === undefined || isDown(node)) return false;', 'true) return true;', /before its replacement/, story('a node becomes unreachable while the other nodes lack the image')],

@@ -72,6 +72,25 @@ export const STOP_STORIES = {
     await world.run(1_000);
     steps.expect(steps.ready('files').length === 2, 'the working task of the two was stopped');
   },
+  'a new task is drained while the update of a constraint is paused': async (steps) => {
+    const spec = (operator: string) =>
+      serviceSpec('web', 'web:1', {
+        replicas: 2,
+        task: { placement: { constraints: [`node.id${operator}n0`] } },
+      });
+    await steps.start(spec('=='));
+    await steps.update('web', () => spec('!='));
+    await steps.update('web', (live) => live, { serviceAction: 'pause' });
+    const moved = () => steps.ready('web').find(({ nodeId }) => nodeId !== 'n0')?.nodeId;
+    await steps.world.until('the first new task', () => moved() !== undefined);
+    const id = moved() ?? '';
+    await steps.drain(id);
+    await steps.world.run(5_000);
+    steps.expect(
+      ![undefined, id].includes(moved()),
+      'a new task has returned to the former constraint',
+    );
+  },
   'a service with a higher priority needs all nodes': async (steps) => {
     const task = { resources: { reservations: { memoryBytes: 6 * 2 ** 30 } } };
     await steps.start(serviceSpec('low', 'low:1', { replicas: 5, task }));
