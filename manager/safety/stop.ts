@@ -47,8 +47,7 @@ type Terms = Readonly<{ record?: readonly StoreAction[]; allowsDeletion?: boolea
 export type { StopApproval };
 
 export type Permit = Readonly<
-  | { approval: StopApproval; refusal?: never }
-  | { approval?: never; refusal: Reason }
+  { approval: StopApproval; refusal?: never } | { approval?: never; refusal: Reason }
 >;
 
 /** Asks the budget of a service for the permit to stop some of its tasks, and deducts them if it is granted. */

@@ -158,7 +158,10 @@ export class TestContainerd {
       'run/runc',
       'run/state/io.containerd.runtime.v2.task',
     ]) {
-      leftovers.push(...leaves(join(this.folder, folder)));
+      // Newer versions of crun cache their seccomp filters there.
+      leftovers.push(
+        ...leaves(join(this.folder, folder)).filter((path) => !path.endsWith('/.cache')),
+      );
     }
     leftovers.push(...this.#cgroups());
     rmSync(join('/dev/shm', `shoal-test-${this.name}`), { recursive: true, force: true });

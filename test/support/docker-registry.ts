@@ -5,13 +5,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { freePort } from './ports.ts';
+import { testProgram } from './programs.ts';
 
 export async function startDockerRegistry(): Promise<{ host: string; stop: () => void }> {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-reg-'));
   const host = `127.0.0.1:${await freePort()}`;
   const config = `version: 0.1\nlog: {level: error, accesslog: {disabled: true}}\nstorage: {filesystem: {rootdirectory: ${folder}/data}}\nhttp: {addr: "${host}"}\n`;
   writeFileSync(join(folder, 'config.yml'), config);
-  const child = spawn('/usr/bin/docker-registry', ['serve', join(folder, 'config.yml')], {
+  const child = spawn(testProgram('docker-registry'), ['serve', join(folder, 'config.yml')], {
     stdio: 'ignore',
   });
   const stop = () => {

@@ -70,7 +70,11 @@ test('a TLS registry is reached through a proxy that requires a password', async
   );
   t.false(refused.includes('wrong'));
   proxy.log.length = 0;
-  t.regex(await messageFrom(t, ask(`${HOST}/web:1`, through('joe:p%40ss@', HOST))), /ENOTFOUND/);
+  // The error's code depends on whether the machine's DNS server responds.
+  t.regex(
+    await messageFrom(t, ask(`${HOST}/web:1`, through('joe:p%40ss@', HOST))),
+    /getaddrinfo (ENOTFOUND|EAI_AGAIN) registry\.test/,
+  );
   t.deepEqual(proxy.log, []);
 });
 

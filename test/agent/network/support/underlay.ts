@@ -8,11 +8,17 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { HostAttachment, HostNetworkStatus } from '../../../../agent/network/bridge/types.ts';
 import type { LocalTask, TaskNetworking } from '../../../../agent/network/model/types.ts';
+import { TEST_CACHE, TEST_PROGRAMS } from '../../../support/programs.ts';
 import type { PlainView } from './views.ts';
 
 const exec = promisify(execFile);
-const PATH = `/usr/sbin:/usr/bin:/sbin:/bin`;
-const env = { PATH, LC_ALL: 'C', NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE };
+const PATH = `${TEST_PROGRAMS}:/usr/sbin:/usr/bin:/sbin:/bin`;
+const env = {
+  PATH,
+  LC_ALL: 'C',
+  SHOAL_TEST_CACHE: TEST_CACHE,
+  NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
+};
 const HOST_PROCESS = fileURLToPath(new URL('./host-process.ts', import.meta.url));
 export const UNDERLAY = '172.29.77';
 /** IPv6 prefix of the hosts and the client. Each address ends in the same digits as its IPv4 counterpart. */
