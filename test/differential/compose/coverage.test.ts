@@ -15,7 +15,7 @@ const NOT_COMPARED = {
     'services.*.x-*',
     'services.*.deploy.x-*',
     'services.*.deploy.resources.reservations.generic_resources',
-    'volumes.*.x-cluster-spec',
+    'volumes.*.x-*',
     '*.template_driver',
     'secrets.*.driver*',
     'secrets.*.external',

@@ -64,6 +64,7 @@ services:
     image: example.test/app:1
     deploy:
       x-autoscale: {max: 3, cpu: 60%}
+      x-availability-group: db
       x-canary: {replicas: 1}
       x-cron: "0 3 * * *"
       x-http: {host: shop.example.test, port: 80}
@@ -71,6 +72,8 @@ services:
   extensions-of-service:
     image: example.test/app:1
     x-autoscale: {max: 3, cpu: 60%}
+    volumes: [{type: bind, source: /srv/uploads, target: /uploads, x-shared: true}]
+    x-availability-group: db
     x-canary: {replicas: 1}
     x-cron: "0 3 * * *"
     x-http: {host: shop.example.test, port: 80}
@@ -112,6 +115,7 @@ networks:
 
 volumes:
   legacy: {external: {name: old-volume}}
+  uploads: {x-shared: true}
   cluster:
     driver: csi.example.test
     x-cluster-spec:
