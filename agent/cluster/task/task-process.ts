@@ -73,7 +73,7 @@ export class TaskProcess {
   #onTaskChanged: () => void = () => undefined;
   #portWatch: PortWatch | undefined;
   /** Set while the process may be importing its new data. `ended` resolves to whether it listens afterwards. */
-  #import: Readonly<{ ports: readonly string[]; ended: Promise<boolean> }> | undefined;
+  #dataImport: Readonly<{ ports: readonly string[]; ended: Promise<boolean> }> | undefined;
 
   constructor(deps: TaskProcessDeps, options: TaskProcessOptions) {
     this.#deps = deps;
@@ -92,7 +92,7 @@ export class TaskProcess {
   }
 
   get isImporting(): boolean {
-    return this.#import !== undefined;
+    return this.#dataImport !== undefined;
   }
 
   get portFinding(): PortFinding | undefined {
@@ -228,17 +228,17 @@ export class TaskProcess {
       ranMs,
       signal,
     }).finally(() => {
-      this.#import = undefined;
+      this.#dataImport = undefined;
       if (!signal.aborted) this.#options.onImportEnded();
     });
-    this.#import = { ports, ended };
+    this.#dataImport = { ports, ended };
   }
 
   /** Delays a requested stop while the process may be importing. Returns true if it has waited until the process listens. */
   async #waitForImport(): Promise<boolean> {
     const { removal, onProgress } = this.#options;
-    if (this.#import === undefined || removal.aborted) return false;
-    const { ports, ended } = this.#import;
+    if (this.#dataImport === undefined || removal.aborted) return false;
+    const { ports, ended } = this.#dataImport;
     onProgress({ kind: 'awaits-import', ports });
     return Promise.race([ended, aborted(removal).then(() => false)]);
   }
