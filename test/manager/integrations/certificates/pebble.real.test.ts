@@ -304,12 +304,20 @@ test('failures keep the old certificate, explain themselves and do not delay oth
 
   await the.pebble.resolve('shop.example.com', '127.0.0.2');
   await the.requestRenewal('shop.example.com');
-  await the.failed('shop.example.com');
-  t.like(the.record('shop.example.com'), { acme: { keyPem: first.keyPem }, local: undefined });
+  let { keyPem } = first;
+  await until('the failure of a renewal', async () => {
+    const { acme, failure } = the.record('shop.example.com') ?? {};
+    if (failure !== undefined || acme === undefined || acme.keyPem === keyPem) return failure;
+    // Pebble reuses an authorization for 1 order in 100 even with PEBBLE_AUTHZREUSE=0, and then validates nothing.
+    keyPem = acme.keyPem;
+    await the.requestRenewal('shop.example.com');
+    return undefined;
+  });
+  t.like(the.record('shop.example.com'), { acme: { keyPem }, local: undefined });
   await the.pebble.resolve('shop.example.com', '127.0.0.1');
   await the.requestRenewal('shop.example.com');
   await until('the recovery', async () => the.status('shop.example.com').error === '');
-  t.not(the.record('shop.example.com')?.acme?.keyPem, first.keyPem);
+  t.not(the.record('shop.example.com')?.acme?.keyPem, keyPem);
 });
 
 test("a wildcard is validated through the operator's program, which also removes the record", async (t) => {
