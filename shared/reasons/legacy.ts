@@ -159,6 +159,7 @@ const UPDATE_MESSAGES: readonly Pattern[] = [
       obstacle: convert(UPDATE_CAUSES, obstacle),
     }),
   ],
+  [/^(.*)/s, legacyRefusal],
 ];
 
 const UPDATE_CAUSES: readonly Pattern[] = [

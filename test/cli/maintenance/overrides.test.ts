@@ -156,7 +156,7 @@ test('service update does not succeed while the update waits for replicas', asyn
   const { isSuccess, output } = await shoal(t, 'service update db --image postgres:17', {
     'GET /services/db': service(''),
     'GET /services': { inTurn },
-    'GET /tasks': ['a', 'b', 'c'].map((ID) => ({ ...TASK, ID, ServiceID: 'db' })),
+    'GET /tasks': [1, 2, 3].map((Slot) => ({ ...TASK, ID: `t${Slot}`, Slot, ServiceID: 'db' })),
   });
   t.deepEqual([isSuccess, inTurn.length], [true, 1]);
   t.is(output, `db: ${REASON}\ndb updated to postgres:17\n`);
