@@ -28,7 +28,7 @@ import { awaitingLostNodes } from './fallback.ts';
 import { finishSlot, hasRoutes, READY_TIMEOUT_MS, unreadyUntilMs } from './handover.ts';
 import { awaitsListener, isNeededForRoutes, startsFirst, stopBlockingTasks } from './order.ts';
 import { mayStillRun } from './partition.ts';
-import { budgetOf, permitStop, type SlotPermit } from './permit.ts';
+import { budgetOf, permitStop, RECHECK_RULES_MS, type SlotPermit } from './permit.ts';
 import { exitedOnItsOwn, isPaused } from './restart.ts';
 import { isOccupied } from './scale.ts';
 import { createdAtMs, newTask, startDueMs } from './tasks.ts';
@@ -226,6 +226,9 @@ function measure(
       progress.skipped.push(current.task);
       continue;
     }
+    // A release can allow downtime without changing the service, which starts no reconciliation.
+    if (lost.has(current.task) && slots.some((other) => isDirtySlot(other, context)))
+      draft.wakeAt(nowMs + RECHECK_RULES_MS);
     const runningSinceMs = cluster.lifetime(current.task.id)?.runningSinceMs;
     // A task that cannot serve the routes of the old tasks yet counts as starting, however long that takes.
     if (

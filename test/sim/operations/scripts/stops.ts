@@ -170,6 +170,8 @@ export const STOP_STORIES = {
     updateSurvivors(steps, 'data-{{.Task.Slot}}'),
   'an update allows downtime while the node of a bind is lost': (steps) =>
     updateSurvivors(steps, '/srv/data'),
+  'a second deployment allows downtime for an update that waits for a lost node': (steps) =>
+    updateSurvivors(steps, 'data-{{.Task.Slot}}', { isRepeated: true }),
   'a node with a volume of the policy prefer does not return from its reboot': async (steps) => {
     const id = await steps.startOne(serviceSpec('db', 'db:1', { data: ['data'] }));
     await loseInReboot(steps, id);
@@ -216,7 +218,11 @@ export const STOP_STORIES = {
 } satisfies Record<string, Story>;
 
 /** Deploys a new image to three members, one of which has lost its node and can run on no other. */
-async function updateSurvivors(steps: Steps, source: string): Promise<void> {
+async function updateSurvivors(
+  steps: Steps,
+  source: string,
+  { isRepeated = false } = {},
+): Promise<void> {
   const { world } = steps;
   const placement = { constraints: ['node.id!=n3', 'node.id!=n4'], maxReplicasPerNode: 1 };
   const db = (image: string) =>
@@ -227,7 +233,15 @@ async function updateSurvivors(steps: Steps, source: string): Promise<void> {
   const lost = world.host(steps.nodesOf('shop_db')[0] ?? '');
   lost.die();
   await world.run(10_000);
-  await steps.deploy([db('db:2')], { allowDowntime: true, timeoutMs: 120_000 });
+  if (isRepeated) {
+    await steps.deploy([db('db:2')], { timeoutMs: 120_000 });
+    await world.run(30_000);
+    steps.expect(updated() === 0, 'a member was updated without the override');
+  }
+  // A client sends no change for a service that already has the spec of its file.
+  const specs = isRepeated ? [] : [db('db:2')];
+  const unchanged = { keeps: true, watched: ['shop_db'] };
+  await steps.deploy(specs, { ...unchanged, allowDowntime: true, timeoutMs: 120_000 });
   await world.run(20_000);
   steps.expect(updated() === 2, `${updated()} of 2 surviving members are updated`);
   steps.expect(steps.isReleasing, 'the release has ended although a member is missing');
