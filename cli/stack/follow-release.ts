@@ -112,7 +112,8 @@ async function problemOf(engine: Engine, release: ReleaseJson): Promise<string> 
   const { State, Message, Number: number, FailedTaskID } = release;
   if (State === 'superseded') return `release ${number} was superseded by a newer one`;
   if (State === 'cancelled') return `release ${number} was ${Message}`;
-  if (State === 'paused') return `${Message}\nRelease ${number} continues when the update does.`;
+  if (State === 'paused')
+    return `${Message}\nRelease ${number} is paused. It continues automatically once the cause is resolved. To check it, run "shoal stack history ${release.Stack}".`;
   if (FailedTaskID === undefined) return Message;
   const output = await engine.get<TaskJson>(`/tasks/${FailedTaskID}`).then(
     ({ ID, Spec }) => lastOutput(engine, { id: ID, hasTty: Spec.ContainerSpec?.TTY === true }),
