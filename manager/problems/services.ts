@@ -27,6 +27,7 @@ import {
   UNCHANGED,
   UNOBSERVED,
 } from './finding.ts';
+import { groupNotSpread } from './groups.ts';
 import { portConflict } from './host-ports.ts';
 import { taskFindings } from './replicas.ts';
 import { nameOfTask } from './task-text.ts';
@@ -48,6 +49,7 @@ export function evaluateService(facts: Facts, id: string): Evaluation | undefine
     'port-conflict': portConflict(view, service),
     'metric-unreadable': unreadableMetric(view.get('autoscaling', id), service),
     'data-left-behind': dataLeftBehind(view, service),
+    'group-not-spread': groupNotSpread(facts, service),
     'backup-missing': isPreview(view, stack) ? {} : backupMissing(facts, service),
   };
   return { name: service.spec?.name ?? '', stack, findings };

@@ -134,6 +134,14 @@ const TABLE = {
     remedy:
       'run "shoal backup schedule" with --all-volumes, or with --exclude for data that you can lose',
   },
+  'group-not-spread': {
+    subject: 'service',
+    severity: 'info',
+    condition:
+      'A member of an [availability group](safety.md#availability-groups) shares its node with another one, as after a drain, although it could run on a node without a member.',
+    delayMs: MINUTE,
+    remedy: 'run "shoal service update --force NAME" to schedule the service again',
+  },
   'release-failed': {
     subject: 'stack',
     severity: 'warning',

@@ -17,6 +17,7 @@ import {
   VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
+  AVAILABILITY_GROUP_LABEL,
   CRON_SCHEDULE_LABEL,
   HTTP_HOST_LABEL,
   MAY_FINISH_LABEL,
@@ -215,6 +216,41 @@ for (const [title, objects, afterMs, expected] of ROWS) {
     await end();
   });
 }
+
+test('members on one node are a problem while another node could run one of them', async (t) => {
+  const member = (name: string, constraints: string[]) =>
+    serviceFixture({
+      id: name,
+      spec: {
+        name,
+        labels: { [AVAILABILITY_GROUP_LABEL]: 'kv' },
+        task: { placement: { constraints } },
+      },
+    });
+  const [pinned, movable] = [member('a', ['node.hostname==h1']), member('b', [])];
+  const spare = (availability: NodeAvailability) =>
+    host({ hostname: 'h2' }, { id: 'h2', spec: { availability } });
+  const { store, writer, after, end } = await watch({
+    node: [host(), spare(NodeAvailability.DRAIN)],
+    service: [pinned, movable],
+    task: [pinned, movable].map((one) => taskOf(one, { id: one.id, nodeId: 'h1', ...RUNNING })),
+    location: [
+      VolumeLocation.fromPartial({ id: 'data', volume: 'data', nodeId: 'h1', services: ['b'] }),
+    ],
+  });
+  t.is(await after(HOUR), '');
+  const { meta } = store.get('node', 'h2') ?? {};
+  await writer.write([updateAction('node', { ...spare(NodeAvailability.ACTIVE), meta })]);
+  t.regex(await after(2 * MINUTE), /^group-not-spread info: it shares h1 with a, .* group kv$/);
+  const remedies = [...store.all('alert')].map((alert) => problemOf(alert).remedy);
+  t.deepEqual(remedies, ['run "shoal volume move data --to h2"']);
+  await writer.write([
+    removeAction('task', 'b'),
+    createAction('task', taskOf(movable, { nodeId: 'h2', ...RUNNING })),
+  ]);
+  t.is(await after(MINUTE), '');
+  await end();
+});
 
 test('a reboot becomes overdue after two weeks, and stays so while the node is down', async (t) => {
   const { store, writer, clock, after, end } = await watch({});
