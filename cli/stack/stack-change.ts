@@ -37,7 +37,9 @@ import {
 import {
   checkGroupSupport,
   groupDiscoveryNotes,
+  groupRenameRefusals,
   groupSuggestions,
+  misspelledGroupNotes,
 } from '../../shared/project/stack/availability-groups.ts';
 import { defaultImageName, staleImageNotes } from '../../shared/project/stack/built-images.ts';
 import type { Project } from '../../shared/project/stack/client.ts';
@@ -86,6 +88,8 @@ export type StackChange = Readonly<{
   foreignVolumes: readonly string[];
   /** The refusals of those volumes that `--allow-shared-volumes` overrides. */
   sharingRefusals: readonly string[];
+  /** The refusals that `--allow-downtime` overrides. */
+  downtimeRefusals: readonly string[];
   builds: readonly ComposeBuild[];
   held: readonly HeldChange[];
   storage: StorageChange;
@@ -218,6 +222,7 @@ export async function stackChange(
         printable,
       ),
       ...groupDiscoveryNotes(wanted.services, specs).map(printable),
+      ...misspelledGroupNotes(wanted.services, specs).map(printable),
       ...volumes.notes,
       ...existingNetworkNotes(after.networks, networks),
       ...warnings,
@@ -240,6 +245,9 @@ export async function stackChange(
       .filter(({ Labels }) => (Labels[STACK_LABEL] ?? stack) !== stack)
       .map(({ Name }) => Name),
     sharingRefusals: foreignVolumeRefusals(after, liveVolumes, specs),
+    downtimeRefusals: groupRenameRefusals(after.services, specs, new Set(prune ? others : [])).map(
+      printable,
+    ),
     builds,
     held,
     storage,

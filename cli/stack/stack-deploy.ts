@@ -53,8 +53,9 @@ export async function refusalsOf(
   change: StackChange,
   {
     expiresInMs,
+    allowDowntime,
     allowSharedVolumes,
-  }: Pick<DeployOptions, 'expiresInMs' | 'allowSharedVolumes'> = {},
+  }: Pick<DeployOptions, 'expiresInMs' | 'allowDowntime' | 'allowSharedVolumes'> = {},
 ): Promise<readonly string[]> {
   const { stack, steps, needs, services, hasReleases, foreignVolumes } = change;
   const ordered = [
@@ -69,6 +70,7 @@ export async function refusalsOf(
   if (foreignVolumes.length > 0 && (expiresInMs ?? (await releasesOf(engine, stack))[0]?.ExpiresAt))
     return foreignVolumes.map((volume) => foreignVolumeText(stack, volume));
   if (!allowSharedVolumes && change.sharingRefusals.length > 0) return change.sharingRefusals;
+  if (!allowDowntime && change.downtimeRefusals.length > 0) return change.downtimeRefusals;
   const check = checkRelease(engine, stack, { steps, services, expiresInMs, allowSharedVolumes });
   return requiringSupport({ 'allow-shared-volumes': allowSharedVolumes }, check);
 }

@@ -1,5 +1,6 @@
 import {
   ALLOW_FROM_LABEL,
+  AVAILABILITY_GROUP_LABEL,
   DRAIN_DELAY_LABEL,
   HTTP_PREFIX,
   PARTITION_LABEL,
@@ -14,7 +15,13 @@ import { nearest } from '../../text/nearest.ts';
  * Shoal's service labels that do not belong to a group with a common prefix, such as `shoal.place-*`. Unknown labels
  * with such a prefix are already rejected.
  */
-const SINGLE_LABELS = [ALLOW_FROM_LABEL, PRE_STOP_LABEL, PARTITION_LABEL, DRAIN_DELAY_LABEL];
+const SINGLE_LABELS = [
+  ALLOW_FROM_LABEL,
+  PRE_STOP_LABEL,
+  PARTITION_LABEL,
+  DRAIN_DELAY_LABEL,
+  AVAILABILITY_GROUP_LABEL,
+];
 const FAMILIES = [PLACE_PREFIX, UPDATE_PREFIX, REBALANCE_PREFIX, HTTP_PREFIX];
 
 type Labels = Readonly<Record<string, string>>;

@@ -2,6 +2,7 @@ import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { withoutDigest } from '../../docker/reference.ts';
 import { AVAILABILITY_GROUP_LABEL } from '../../labels/names.ts';
 import { isDataPath } from '../../model/volume/bind-paths.ts';
+import { nearest } from '../../text/nearest.ts';
 import { mountsOf } from './bind-records.ts';
 
 /**
@@ -49,6 +50,49 @@ export function groupDiscoveryNotes(
   return [
     `the other members cannot reach ${names.join(', ')} before the health check passes: if that check needs a quorum, set "deploy.endpoint_mode: dnsrr"`,
   ];
+}
+
+/** Warns about a service that starts a group of its own, whose name resembles that of a group with several members. */
+export function misspelledGroupNotes(
+  services: readonly ServiceSpecJson[],
+  live: readonly ServiceSpecJson[],
+): string[] {
+  const [groups, known] = [[...membersByGroup(services)], membersByGroup(live)];
+  const larger = groups.filter(([, names]) => names.length > 1).map(([group]) => group);
+  return groups.flatMap(([group, names]) => {
+    const meant = names.length === 1 && !known.has(group) ? nearest(group, larger) : undefined;
+    return meant === undefined
+      ? []
+      : `${names[0]} is the only member of availability group ${group}: did you mean ${meant}?`;
+  });
+}
+
+/**
+ * Refuses to replace several members of a group with new services, as a rename does. A removal does not wait for the
+ * availability rule, so those members would stop together. `removed` are the names of the services that are pruned.
+ */
+export function groupRenameRefusals(
+  services: readonly ServiceSpecJson[],
+  live: readonly ServiceSpecJson[],
+  removed: ReadonlySet<string>,
+): string[] {
+  const existing = new Set(live.map(({ Name }) => Name));
+  const created = membersByGroup(services.filter(({ Name }) => !existing.has(Name)));
+  return [...membersByGroup(live.filter(({ Name }) => removed.has(Name)))]
+    .filter(([group, names]) => names.length > 1 && created.has(group))
+    .map(
+      ([group, names]) =>
+        `cannot replace ${names.sort().join(', ')} in one deployment: these members of availability group ${group} would stop together. Replace one member in each deployment, or pass --allow-downtime`,
+    );
+}
+
+function membersByGroup(services: readonly ServiceSpecJson[]): Map<string, string[]> {
+  const groups = new Map<string, string[]>();
+  for (const { Name, Labels } of services) {
+    const group = Labels?.[AVAILABILITY_GROUP_LABEL];
+    if (group !== undefined) groups.set(group, [...(groups.get(group) ?? []), Name]);
+  }
+  return groups;
 }
 
 function isMember({ Labels }: ServiceSpecJson): boolean {

@@ -7,6 +7,8 @@ for (const [ofService, ofContainer, says] of [
   ['shoal.alow-from', 'other', /did you mean shoal.allow-from\?$/],
   ['shoal.pre_stop', 'other', /did you mean shoal.pre-stop\?$/],
   ['other', 'shoal.allow-from', /deploy.labels/],
+  ['shoal.availabilty-group', 'other', /did you mean shoal.availability-group\?$/],
+  ['other', 'shoal.availability-group', /deploy.labels/],
   ['other', 'shoal.place-near', /deploy.labels/],
 ] as const) {
   test(`labelWarnings(): ${ofService} on the service, ${ofContainer} on its containers`, (t) => {

@@ -33,14 +33,19 @@ test.after.always(() => host?.close());
 const BUILT = `app:0123456789ab@sha256:${'1'.repeat(64)}`;
 
 /** Returns what the CLI would deploy from a directory with these files. */
-async function cliChange(stack: string, files: Record<string, string>, roots = ['compose.yaml']) {
+async function cliChange(
+  stack: string,
+  files: Record<string, string>,
+  roots = ['compose.yaml'],
+  prune = false,
+) {
   const pathOf = (name: string) => join(host.folder, stack, name);
   for (const [name, text] of Object.entries(files)) {
     mkdirSync(dirname(pathOf(name)), { recursive: true });
     writeFileSync(pathOf(name), text);
   }
   return stackChange(engine, await readProject(roots.map(pathOf), []), {
-    ...{ stack, resolveImage: 'changed', prune: false, acceptChanges: false },
+    ...{ stack, resolveImage: 'changed', prune, acceptChanges: false },
     build: async (builds) => new Map(builds.map(({ service }) => [service, BUILT])),
   });
 }
@@ -335,3 +340,17 @@ test.serial(
     t.deepEqual(await refusalsOf(engine, change, { allowSharedVolumes: true }), []);
   },
 );
+
+test.serial('the CLI renames several members of a group only with --allow-downtime', async (t) => {
+  const member =
+    '{image: "db:1", x-availability-group: kv, deploy: {update_config: {monitor: 1ms}}}';
+  const change = (first: string, second: string) => {
+    const file = `services: {${first}: ${member}, ${second}: ${member}}`;
+    return cliChange('members', { 'compose.yaml': file }, undefined, true);
+  };
+  await deploy(await change('a', 'b'));
+  t.deepEqual(await refusalsOf(engine, await change('a', 'y')), []);
+  const both = await change('x', 'y');
+  t.regex((await refusalsOf(engine, both)).join(), /members_a, members_b .* would stop together/);
+  t.deepEqual(await refusalsOf(engine, both, { allowDowntime: true }), []);
+});

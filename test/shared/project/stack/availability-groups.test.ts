@@ -4,7 +4,9 @@ import { AVAILABILITY_GROUP_LABEL } from '../../../../shared/labels/names.ts';
 import {
   checkGroupSupport,
   groupDiscoveryNotes,
+  groupRenameRefusals,
   groupSuggestions,
+  misspelledGroupNotes,
 } from '../../../../shared/project/stack/availability-groups.ts';
 
 const VOLUME = { Type: 'volume', Source: 'data', Target: '/data' };
@@ -64,4 +66,33 @@ test('a group is refused if a manager would ignore it', (t) => {
   t.throws(() => checkGroupSupport([member], new Set()), { message: /app2_etcd1 .* upgrade/ });
   t.notThrows(() => checkGroupSupport([member], new Set(['availability-groups'])));
   t.notThrows(() => checkGroupSupport([service('etcd1')], new Set()));
+});
+
+const member = (key: string, group = 'etcd') => ({
+  ...service(key),
+  Labels: { [AVAILABILITY_GROUP_LABEL]: group },
+});
+
+test('a new group of one gets a warning if its name resembles that of a larger group', (t) => {
+  const misspelled = [member('a'), member('b'), member('c', 'etdc')];
+  t.deepEqual(misspelledGroupNotes(misspelled, []), [
+    'app2_c is the only member of availability group etdc: did you mean etcd?',
+  ]);
+  t.deepEqual(misspelledGroupNotes(misspelled, misspelled), []);
+  t.deepEqual(misspelledGroupNotes([member('a'), member('b'), member('c', 'redis')], []), []);
+  t.deepEqual(misspelledGroupNotes([member('a', 'shard1'), member('b', 'shard2')], []), []);
+});
+
+test('a deployment can rename one member of a group, but not several', (t) => {
+  const live = [member('a'), member('b'), member('c')];
+  const refusals = (keys: string[], removed: string[]) =>
+    groupRenameRefusals(
+      keys.map((key) => member(key)),
+      live,
+      new Set(removed.map((key) => `app2_${key}`)),
+    );
+  t.regex(refusals(['x', 'y', 'c'], ['a', 'b']).join(), /app2_a, app2_b .* --allow-downtime/);
+  t.deepEqual(refusals(['x', 'b', 'c'], ['a']), []);
+  t.deepEqual(refusals(['x', 'y', 'c'], []), [], 'nothing is pruned');
+  t.deepEqual(refusals(['c'], ['a', 'b']), [], 'the group only becomes smaller');
 });
