@@ -3,6 +3,7 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { IMAGE, until } from '../e2e/support/cluster.ts';
 import { buildPlugin, pluginConfig } from '../support/managed-plugin.ts';
+import { TEST_CACHE, testProgram } from '../support/programs.ts';
 import type { Engine } from './support/engine.ts';
 import { differentialSuite } from './support/suite.ts';
 
@@ -21,10 +22,12 @@ const compare = differentialSuite({
   settings: { 'live-restore': true },
   async prepare(engine) {
     const { directory } = engine.running;
-    for (const name of ['store', 'remote', 'cache', 'rclone/rootfs']) {
+    for (const name of ['store', 'remote', 'cache', 'rclone/rootfs/sbin']) {
       mkdirSync(`${directory}/${name}`, { recursive: true });
     }
-    // The plugin runs this machine's rclone, and has no network.
+    // The plugin runs the rclone of the cache, and has no network.
+    for (const name of ['rclone', 'fusermount', 'fusermount3'])
+      symlinkSync(testProgram(name), `${directory}/rclone/rootfs/sbin/${name}`);
     symlinkSync('usr/bin', `${directory}/rclone/rootfs/bin`);
     const config = {
       entrypoint: [
@@ -39,7 +42,9 @@ const compare = differentialSuite({
       linux: FUSE,
       propagatedMount: '/mnt',
       mounts: [
-        ...['/usr', '/lib', '/lib64'].filter(existsSync).map((path) => bind(path, path, 'ro')),
+        ...['/usr', '/lib', '/lib64', TEST_CACHE]
+          .filter(existsSync)
+          .map((path) => bind(path, path, 'ro')),
         bind(`${directory}/cache`, '/cache'),
         bind(`${directory}/remote`, '/remote', 'noatime'),
       ],
