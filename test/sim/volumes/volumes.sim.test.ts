@@ -46,7 +46,7 @@ const MUTANTS = [
   ],
   [
     'a stopping task is no user',
-    'model/claims.ts',
+    'model/volumes/claims.ts',
     '&& isHeld(task)',
     `&& isHeld(task) && task.desiredState <= ${TaskState.RUNNING}`,
   ],
