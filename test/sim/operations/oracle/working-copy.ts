@@ -1,5 +1,6 @@
 import type { ReadView } from '../../../../manager/store/types.ts';
 import { MovePhase, type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { IMAGE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { meetsConstraints, parseConstraints } from '../../../../shared/model/service/constraint.ts';
 import type { Observer } from '../world/environment.ts';
 import { taskName } from '../world/journal.ts';
@@ -65,7 +66,13 @@ function isIrreplaceable(view: ReadView, task: Task): boolean {
   const others = [...view.tasksOfService(task.serviceId)].filter(
     (other) => other.id !== task.id && other.slot === task.slot && isLive(other),
   );
+  // The policy `follow` covers neither an unwritten volume nor the volume of an image.
+  const unwritten = (node.description?.unwritten?.volumes ?? []).map(({ name }) => name);
+  const isCovered = (task.spec?.container?.mounts ?? []).some(
+    ({ source, volume }) => !unwritten.includes(source) && !volume?.labels[IMAGE_VOLUME_LABEL],
+  );
   return (
+    isCovered &&
     isLive(task) &&
     task.status?.state === TaskState.RUNNING &&
     task.specVersion === service?.specVersion &&
