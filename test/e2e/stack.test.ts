@@ -276,7 +276,8 @@ const importing = (version: number) => `
 services:
   db:
     image: ${IMAGE}
-    command: [sleep, "100${version}"]
+    command: [httpd, -f, -p, "80"]
+    environment: {VERSION: "${version}"}
     stop_grace_period: 0s
     volumes: ["data:/data"]
     healthcheck: {test: "echo importing; false", interval: 200ms, retries: 1}
@@ -298,8 +299,9 @@ test.serial(
       const warnings = await stack('deploy', '--detach', '--resolve-image', 'never', '-c', file);
       await until(`the failing health check of version ${version}`, async () => {
         const tasks = await cluster.tasks(host, 'slow_db', []);
+        // An update would wait for a task that does not listen yet.
         const isReported = ({ Status }: TaskView) =>
-          /initializing.*: importing$/.test(Status.Err ?? '');
+          !Status.Importing && /initializing.*: importing$/.test(Status.Err ?? '');
         return (
           tasks.length === version &&
           tasks.some((task) => task.DesiredState === 'running' && isReported(task))

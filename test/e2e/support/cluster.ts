@@ -41,6 +41,7 @@ export type TaskView = Readonly<{
   Status: Readonly<{
     State: string;
     Err?: string;
+    Importing?: boolean;
     ContainerStatus?: Readonly<{ ContainerID: string; PID: number }>;
   }>;
   Spec: Readonly<{ ContainerSpec: Readonly<{ Env?: readonly string[] | null; Image: string }> }>;
