@@ -43,5 +43,7 @@ supply busybox-static has_static_busybox 'busybox true' busybox
 supply containerd has_all_of_containerd 'containerd --version' containerd containerd-shim-runc-v2 ctr
 supply haproxy has_haproxy 'haproxy -v' haproxy
 supply apparmor has_apparmor_parser 'apparmor_parser --version' apparmor_parser
+# An ordinary user cannot install it, and a standard installation lacks it.
+supply curl 'runs curl --version' 'curl --version' curl
 # wrk exits with 1 after it has printed its version.
 [ "${1:-}" != wrk ] || supply wrk has_wrk 'command -v wrk' wrk
