@@ -3,8 +3,6 @@ import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts'
 import type { StackSourceJson } from '../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
-import { isSameImageName, withoutDigest } from '../../shared/docker/reference.ts';
-import { messageOf } from '../../shared/errors.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { parseAutoscaleLabels } from '../../shared/model/autoscale/labels.ts';
 import { routeAddresses, routeErrors, routesOf } from '../../shared/model/http/routes.ts';
@@ -24,7 +22,6 @@ import { PlaceError } from '../../shared/project/compose/reader.ts';
 import { type Need, readStack, type Stack } from '../../shared/project/compose/stack.ts';
 import { writeStack } from '../../shared/project/compose/write-stack.ts';
 import { captureSource } from '../../shared/project/edit/capture.ts';
-import { type FoundImage, findImage, withFoundImage } from '../../shared/project/plan/apply.ts';
 import { clusterFeatures } from '../../shared/project/plan/check-steps.ts';
 import { type DifferenceLine, differenceOf } from '../../shared/project/plan/io/difference.ts';
 import { planOf, recordingMeaning, type Step } from '../../shared/project/plan/plan.ts';
@@ -56,7 +53,7 @@ import { publishedServices, withoutBuilds } from '../../shared/project/stack/pub
 import { socketNotes } from '../../shared/project/stack/socket-notes.ts';
 import type { StorageChange } from '../../shared/project/stack/stack-binds.ts';
 import { printable } from '../../shared/text/text.ts';
-import { type Engine, EngineError } from '../engine/io/engine.ts';
+import type { Engine } from '../engine/io/engine.ts';
 import { buildsOfCompose, type ComposeBuild } from './compose-file.ts';
 import { matchingVersion, obsoleteVersions } from './file-versions.ts';
 import { bytesIn, type ProjectFiles } from './io/compose-files.ts';
@@ -64,6 +61,12 @@ import { contentVersion } from './io/content-version.ts';
 import { localBindFiles } from './io/project-files.ts';
 import { rerunSteps } from './rerun-steps.ts';
 import { shipmentSteps } from './shipments.ts';
+import {
+  imageExists,
+  type ResolveImage,
+  withLiveImages,
+  withWantedImages,
+} from './stack-images.ts';
 import { chooseMeanings, type HeldChange } from './stack-meanings.ts';
 
 export type StackChange = Readonly<{
@@ -101,8 +104,6 @@ export type StackChange = Readonly<{
     current?: string;
   }>[];
 }>;
-
-export type ResolveImage = 'always' | 'changed' | 'never';
 
 export type ChangeOptions = Readonly<{
   stack: string;
@@ -255,19 +256,6 @@ export async function stackChange(
   };
 }
 
-/** Reports whether the daemon or a registry has an image. */
-async function imageExists(engine: Engine, image: string): Promise<boolean> {
-  // A build cannot produce a given digest.
-  if (image.includes('@')) return true;
-  try {
-    await engine.get(`/images/${image}/json`);
-    return true;
-  } catch (error) {
-    if (!(error instanceof EngineError)) throw error;
-    return (await findImage(engine, image)) !== undefined;
-  }
-}
-
 async function clusterVolumes(engine: Engine): Promise<ClusterVolumeBody[]> {
   return clusterVolumesIn((await engine.get<{ Volumes: VolumeJson[] }>('/volumes')).Volumes);
 }
@@ -350,70 +338,6 @@ function stackOf(
     unset: () => '',
   });
   return reading(() => readStack(tree, stack, meaningOf));
-}
-
-const imageOf = (spec: ServiceSpecJson) => spec.TaskTemplate.ContainerSpec?.Image ?? '';
-
-function withImage(spec: ServiceSpecJson, image: string): ServiceSpecJson {
-  const { TaskTemplate } = spec;
-  const ContainerSpec = { ...TaskTemplate.ContainerSpec, Image: image };
-  return { ...spec, TaskTemplate: { ...TaskTemplate, ContainerSpec } };
-}
-
-/** Replaces each image with the digest-pinned reference that the running service uses. */
-function withLiveImages(
-  before: Stack | undefined,
-  specs: readonly ServiceSpecJson[],
-): Stack | undefined {
-  const images = new Map(specs.map((spec) => [spec.Name, imageOf(spec)]));
-  return (
-    before && {
-      ...before,
-      services: before.services.map((spec) =>
-        withImage(spec, images.get(spec.Name) ?? imageOf(spec)),
-      ),
-    }
-  );
-}
-
-/** Resolves images to digests according to `resolve`. A tag that moved in the registry counts as a changed image. */
-async function withWantedImages(
-  engine: Engine,
-  after: Stack,
-  specs: readonly ServiceSpecJson[],
-  resolve: ResolveImage,
-): Promise<Readonly<{ stack: Stack; warnings: readonly string[] }>> {
-  const warnings: string[] = [];
-  const live = new Map(specs.map((spec) => [spec.Name, spec]));
-  const images = new Map<string, Promise<FoundImage | undefined>>();
-  const services = await Promise.all(
-    after.services.map(async (spec) => {
-      const image = imageOf(spec);
-      const now = live.get(spec.Name);
-      const hasSameImage =
-        now !== undefined &&
-        [imageOf(now), withoutDigest(imageOf(now))].some((name) => isSameImageName(name, image));
-      if (resolve === 'never' || (resolve === 'changed' && hasSameImage)) {
-        return hasSameImage ? withImage(spec, imageOf(now)) : spec;
-      }
-      const warn = (error: unknown) => {
-        // For an image name that is new to the service, the daemon returns its own warning about the failed registry
-        // lookup.
-        if (!hasSameImage) return;
-        warnings.push(
-          `image ${image} could not be accessed on its registry: ${messageOf(error)}. The service keeps its current image, which may be outdated.`,
-        );
-      };
-      const lookup = images.get(image) ?? findImage(engine, image, warn);
-      images.set(image, lookup);
-      const found = await lookup;
-      if (hasSameImage && (found === undefined || isSameImageName(found.name, imageOf(now)))) {
-        return withImage(spec, imageOf(now));
-      }
-      return found === undefined ? spec : withFoundImage(spec, found);
-    }),
-  );
-  return { stack: { ...after, services }, warnings };
 }
 
 type FileChange = Readonly<{
