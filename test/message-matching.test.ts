@@ -7,13 +7,8 @@ const CONVERTERS = ['shared/reasons/legacy.ts', 'shared/reasons/outside.ts'];
 
 /** The files that take apart a message to rewrite or to locate it, with the number of places. */
 const EXCEPTIONS: Readonly<Record<string, number>> = {
-  // These translate the error format of one runtime or parser as a whole.
+  // This translates crun's errors into those of runc.
   'agent/containers/runtime/start-errors.ts': 5,
-  'agent/network/kernel/io/linux-kernel.ts': 1,
-  'agent/settings/flag-error.ts': 3,
-  'agent/settings/host-config.ts': 4,
-  'shared/text/pattern.ts': 1,
-  'shared/yaml/io/yaml-events.ts': 4,
   // These read the file, line or key with which an error of a user's input begins.
   'agent/api/engine/json/cron.ts': 1,
   'agent/settings/flags.ts': 1,
@@ -24,7 +19,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'web/views/new-service.ts': 1,
   // These only choose the advice or the prefix that is displayed with a message.
   'agent/containers/disk/monitor.ts': 2,
-  'manager/problems/certificates.ts': 1,
+  'shared/text/pattern.ts': 1,
   'shared/volumes/health.ts': 1,
 };
 

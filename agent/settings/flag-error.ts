@@ -1,3 +1,4 @@
+import { isOutsideError, rejectedArgument, rejectedFlag } from '../../shared/reasons/outside.ts';
 import { nearest } from '../../shared/text/nearest.ts';
 
 /**
@@ -6,19 +7,18 @@ import { nearest } from '../../shared/text/nearest.ts';
  */
 export function flagErrorText(error: unknown, known: readonly string[]): string | undefined {
   if (!(error instanceof Error) || !('code' in error)) return undefined;
-  const [, given = '', name = given] =
-    /'((?:-\w, )?-{1,2}([^' ]*)[^']*)'/.exec(error.message) ?? [];
+  const { given, name } = rejectedFlag(error.message);
   switch (error.code) {
     case 'ERR_PARSE_ARGS_UNKNOWN_OPTION': {
       const suggestion = nearest(name, known);
       return `unknown flag ${given}${suggestion === undefined ? '' : `: did you mean --${suggestion}?`}`;
     }
     case 'ERR_PARSE_ARGS_INVALID_OPTION_VALUE':
-      return error.message.includes('does not take')
+      return isOutsideError('flag-takes-no-value', error.message)
         ? `--${name} takes no value`
         : `--${name} needs a value: --${name}=VALUE`;
     case 'ERR_PARSE_ARGS_UNEXPECTED_POSITIONAL':
-      return `unexpected argument ${/'(.*?)'/.exec(error.message)?.[0] ?? ''}: shoald accepts only flags`;
+      return `unexpected argument ${rejectedArgument(error.message)}: shoald accepts only flags`;
     default:
       return undefined;
   }

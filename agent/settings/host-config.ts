@@ -9,6 +9,7 @@ import { isForwardingOption } from '../../shared/model/logging/log-options.ts';
 import { parseRangeSettings } from '../../shared/model/network/address-ranges.ts';
 import { cidrsOverlap, parseCidr, parseIp } from '../../shared/model/network/cidr.ts';
 import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
+import { isOutsideError, jsonFault } from '../../shared/reasons/outside.ts';
 import { severityNamed } from '../../shared/scan/scan.ts';
 import { quoteRegExp } from '../../shared/text/io/linear-regexp.ts';
 import type { TaskDefaults } from '../containers/common/task-defaults.ts';
@@ -282,9 +283,9 @@ export function hostConfig(
  * search.
  */
 function errorPosition(json: string, message: string): number {
-  const [, position] = /at position (\d+)/.exec(message) ?? [];
-  if (position !== undefined) return Number(position);
-  if (!message.startsWith('Unexpected token')) return json.trimEnd().length;
+  const { position } = jsonFault(message);
+  if (position !== undefined) return position;
+  if (!isOutsideError('json-unexpected-token', message)) return json.trimEnd().length;
   // Binary search for the shortest prefix that fails with "Unexpected token". Shorter prefixes fail with other errors.
   let [good, bad] = [0, json.length];
   while (bad - good > 1) {
@@ -300,13 +301,13 @@ function hasWrongToken(json: string): boolean {
     JSON.parse(json);
     return false;
   } catch (error) {
-    return messageOf(error).startsWith('Unexpected token');
+    return isOutsideError('json-unexpected-token', messageOf(error));
   }
 }
 
 /** Returns a JSON.parse message without the position and the quoted excerpt. The caller adds a line number instead. */
 function reasonOf(message: string): string {
-  const reason = message.replace(/ in JSON at position.*| at position.*|, (\.\.\.)?".*/s, '');
+  const reason = jsonFault(message).text;
   return `not valid JSON: ${reason.charAt(0).toLowerCase()}${reason.slice(1)}`;
 }
 

@@ -1,7 +1,7 @@
 // The rules about the certificates of HTTP routes.
 import type { RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
-import { isOutsideError } from '../../shared/reasons/outside.ts';
+import { isOutsideError, type OutsideError } from '../../shared/reasons/outside.ts';
 import { expiryAlertAtMs, servedCertificate } from '../model/routes/certificates.ts';
 import { type Evaluation, type Facts, type Finding, UNCHANGED } from './finding.ts';
 
@@ -10,26 +10,29 @@ const ORDER_RETRIES = 3;
 /** The expiry of a certificate becomes critical this long before it. */
 const LAST_DAY_MS = 86_400_000;
 
-/** Remedies for the errors of an order. The first pattern that matches applies. */
-const REMEDIES: readonly (readonly [RegExp, string])[] = [
+/** Remedies for the errors of an order. The first error that matches applies. */
+const REMEDIES: readonly (readonly [OutsideError, string])[] = [
   [
-    /cannot reach the ACME server/,
+    'acme-unreachable',
     'check that the managers can connect to the ACME directory, directly or through HTTPS_PROXY',
   ],
   [
-    /invalidProfile/,
+    'acme-profile',
     'run "shoal cert acme enable" with a profile that the certificate authority offers',
   ],
-  [/CAA/, "allow the certificate authority in the domain's CAA record"],
+  ['acme-caa', "allow the certificate authority in the domain's CAA record"],
   [
-    /dns-01|acme-dns-program/,
+    'acme-dns-challenge',
     'check that acme-dns-program returns only after all DNS servers of the domain serve the TXT record',
   ],
   [
-    /http-01/,
+    'acme-http-challenge',
     "check that the name's A and AAAA records point to the proxy nodes, and that their port 80 is reachable from the internet",
   ],
-  [/Identifier/, 'use a name that the certificate authority issues for, or a certificate secret'],
+  [
+    'acme-identifier',
+    'use a name that the certificate authority issues for, or a certificate secret',
+  ],
 ];
 
 export function evaluateCertificate({ view, nowMs }: Facts, host: string): Evaluation | undefined {
@@ -55,7 +58,7 @@ function certificateFailed(record: RouteCertificate, nowMs: number): Finding {
       return { cause: localError, remedy: "correct the secret, or change the service's route" };
     return order === undefined ? {} : UNCHANGED;
   }
-  const fix = REMEDIES.find(([pattern]) => pattern.test(cause))?.[1] ?? 'fix the cause';
+  const fix = REMEDIES.find(([error]) => isOutsideError(error, cause))?.[1] ?? 'fix the cause';
   const remedy =
     isOutsideError('acme-rate-limit', cause) || (!hasFailed && blockedUntilMs > 0)
       ? 'wait for the next attempt, which "shoal cert ls" shows'

@@ -26,10 +26,21 @@ const ERRORS = {
   'disk-unwritable': /\b(EROFS|EIO)\b|read-only file system|input\/output error/i,
   'write-without-path': /, (write|fsync|fdatasync|close)$/,
   'file-exists': /File exists/,
+  'no-such-file': /No such file/,
+  'network-object-missing':
+    /No such|Cannot find device|does not exist|Cannot assign requested address|[Aa]ddress not found/,
+  'port-in-use': /already in use/,
   'no-address-family': /Address family not supported/,
   'nft-not-interactive': /interactive CLI not supported/,
   'ssh-host-key': /Host key verification failed/,
+
+  // Parsers.
   'text-after-json': /after JSON/,
+  'json-unexpected-token': /^Unexpected token/,
+  'flag-takes-no-value': /does not take/,
+  'yaml-indentation': /^deficient indentation$/,
+  'yaml-escape': /^unknown escape sequence$/,
+  'yaml-comma': /^missed comma/,
 
   // Servers, and the libraries that connect to them.
   'not-tls': /wrong version number|packet length/,
@@ -38,11 +49,19 @@ const ERRORS = {
   'redis-needs-password': /^NOAUTH/,
   'redis-connection-lost': /^Connection is closed\.|^Stream isn't writeable/,
   'acme-account-limit': /too many new (orders|registrations)/i,
+  'acme-unreachable': /cannot reach the ACME server/,
+  'acme-profile': /invalidProfile/,
+  'acme-caa': /CAA/,
+  'acme-dns-challenge': /dns-01|acme-dns-program/,
+  'acme-http-challenge': /http-01/,
+  'acme-identifier': /Identifier/,
   'acme-rate-limit': /rate ?limit/i,
 };
 
+export type OutsideError = keyof typeof ERRORS;
+
 /** Reports whether the message of an outside program describes the given error. */
-export function isOutsideError(error: keyof typeof ERRORS, message: string): boolean {
+export function isOutsideError(error: OutsideError, message: string): boolean {
   return ERRORS[error].test(message);
 }
 
@@ -69,6 +88,22 @@ export const withoutUnknownCode = (error: string): string => error.replace(/: un
 
 /** Removes the details from the error of a gRPC call that has timed out, because they differ for each call. */
 export const withoutElapsedTime = (error: string): string => error.replace(/ after [\d.]+s.*/, '');
+
+/** Returns the position in an error of `JSON.parse`, if it has one, and the error without its position and excerpt. */
+export function jsonFault(error: string): Readonly<{ position?: number; text: string }> {
+  const [, position] = /at position (\d+)/.exec(error) ?? [];
+  const text = error.replace(/ in JSON at position.*| at position.*|, (\.\.\.)?".*/s, '');
+  return position === undefined ? { text } : { position: Number(position), text };
+}
+
+/** Returns the flag that an error of Node's `parseArgs` quotes, both as it was given and as a bare name. */
+export function rejectedFlag(error: string): Readonly<{ given: string; name: string }> {
+  const [, given = '', name = given] = /'((?:-\w, )?-{1,2}([^' ]*)[^']*)'/.exec(error) ?? [];
+  return { given, name };
+}
+
+/** Returns the argument, in quotes, that Node's `parseArgs` has rejected. */
+export const rejectedArgument = (error: string): string => /'.*?'/.exec(error)?.[0] ?? '';
 
 /** Returns the address to which a node of a Redis cluster redirects. */
 export function redisRedirect(error: string): Readonly<{ host: string; port: number }> | undefined {

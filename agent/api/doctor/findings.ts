@@ -1,3 +1,4 @@
+import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { PROXY_CHANGES_PREFIX, PROXY_PROBLEM_PREFIX } from '../../network/proxy/attachment.ts';
 import { ok, problem, warning } from './finding.ts';
 import { withFirewallFindings } from './firewall-findings.ts';
@@ -48,7 +49,7 @@ function hostWarning(text: string): Finding {
 }
 
 function proxyProblem(text: string): Finding {
-  const remedy = text.includes('already in use')
+  const remedy = isOutsideError('port-in-use', text)
     ? 'stop the process or container that uses the port, or choose other ports or nodes with "shoal route proxy update"'
     : 'fix the cause; Shoal retries automatically';
   return problem('proxy', `this host ${text}`, remedy);

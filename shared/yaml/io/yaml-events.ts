@@ -1,4 +1,5 @@
 import type * as JsYaml from 'js-yaml';
+import { isOutsideError } from '../../reasons/outside.ts';
 
 /** The events of a YAML text. Their offsets refer to `text`, which has the same lines as the input. */
 export type YamlEvents = Readonly<{ text: string; events: JsYaml.Event[] }>;
@@ -28,7 +29,8 @@ export function yamlEvents(
       if (!(error instanceof YAMLException)) throw error;
       const { line: index = 0, column = 0 } = error.mark ?? {};
       const line = lines[index] ?? '';
-      if (error.reason === 'deficient indentation' && !/^\s*[\]}]/.test(line)) firstError ??= error;
+      if (isOutsideError('yaml-indentation', error.reason) && !/^\s*[\]}]/.test(line))
+        firstError ??= error;
       const better = repaired(line, column, error.reason);
       if (better === line || repairs === MAX_REPAIRS) throw firstError ?? error;
       lines[index] = better;
@@ -39,11 +41,11 @@ export function yamlEvents(
 /** Returns the line in a form that the specification allows, or unchanged if the error is not one of the known kinds. */
 function repaired(line: string, column: number, reason: string): string {
   const [before, after] = [line.slice(0, column), line.slice(column)];
-  if (reason === 'deficient indentation')
+  if (isOutsideError('yaml-indentation', reason))
     return /^\s{0,99}\S/.test(line) ? ' '.repeat(100) + line : line;
-  if (reason === 'unknown escape sequence' && before.endsWith('\\') && after.startsWith("'"))
+  if (isOutsideError('yaml-escape', reason) && before.endsWith('\\') && after.startsWith("'"))
     return before.slice(0, -1) + after;
-  if (reason.startsWith('missed comma') && /^-[,\]]/.test(after))
+  if (isOutsideError('yaml-comma', reason) && /^-[,\]]/.test(after))
     return `${before}"-"${after.slice(1)}`;
   return /["'\]}]$/.test(before) && after.startsWith('#') ? `${before} ${after}` : line;
 }

@@ -2,7 +2,7 @@ import { readdir, readFile, statfs, unlink, writeFile } from 'node:fs/promises';
 import type { Clock } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
-import { isOutsideError } from '../../../../shared/reasons/outside.ts';
+import { isOutsideError, type OutsideError } from '../../../../shared/reasons/outside.ts';
 import { type Families, IPV4, IPV6 } from '../../model/family.ts';
 import {
   GATEWAY_LINK,
@@ -108,7 +108,7 @@ export class LinuxKernel implements Kernel {
     await Promise.all(names.map((name) => this.#closeShells(name)));
     for (const name of names) this.#baselines.delete(name);
     const lines = names.map((name) => `netns add ${name}`);
-    check(lines, await this.#shellsOf(undefined).ip.run(lines), /File exists/);
+    check(lines, await this.#shellsOf(undefined).ip.run(lines), 'file-exists');
   }
 
   async removeNamespaces(names: readonly string[]): Promise<void> {
@@ -193,14 +193,14 @@ export class LinuxKernel implements Kernel {
   async createLinks(lines: readonly string[], namespace?: Namespace): Promise<void> {
     // Do not tolerate "File exists". An existing link of the same name belongs to a namespace that is being destroyed,
     // so a retry will succeed.
-    check(lines, await this.#shellsOf(namespace).ip.run(lines), /^$/);
+    check(lines, await this.#shellsOf(namespace).ip.run(lines));
     // The namespace may be recreated under the same name, and a running tool would keep operating on the old one.
     if (namespace !== undefined) await this.#closeShells(namespace);
   }
 
   async removeLinks(namespace: Namespace, names: readonly string[]): Promise<void> {
     const lines = names.map((name) => `link del ${name}`);
-    check(lines, await this.#shellsOf(namespace).ip.run(lines), NOT_FOUND_PATTERN);
+    check(lines, await this.#shellsOf(namespace).ip.run(lines), 'network-object-missing');
   }
 
   async configureContainers(
@@ -237,8 +237,8 @@ export class LinuxKernel implements Kernel {
   ): Promise<void> {
     const { bridge, nft } = this.#shellsOf(namespace);
     if (namespace !== undefined) this.#expect(namespace, changes, transactions.length);
-    await this.#runIp(namespace, changes.before, /File exists/);
-    check(changes.forwarding, await bridge.run(changes.forwarding), /No such file/);
+    await this.#runIp(namespace, changes.before, 'file-exists');
+    check(changes.forwarding, await bridge.run(changes.forwarding), 'no-such-file');
     const { pinned = [] } = changes;
     // The new nftables table starts to mark connections immediately, so add all routes for marked packets before
     // applying it.
@@ -254,7 +254,7 @@ export class LinuxKernel implements Kernel {
     for (const transaction of transactions) await nft.apply(transaction);
     await this.#deleteFlows(namespace, changes.cut);
     await this.#pin(pinned);
-    await this.#runIp(namespace, changes.after, NOT_FOUND_PATTERN);
+    await this.#runIp(namespace, changes.after, 'network-object-missing');
   }
 
   /** Records Shoal's own changes, so that `matches` can distinguish them from those of other programs. */
@@ -295,7 +295,11 @@ export class LinuxKernel implements Kernel {
   }
 
   /** Runs `ip -batch` commands. Commands with the `-6` prefix go to a separate `ip -6` process. */
-  async #runIp(namespace: Namespace, lines: readonly string[], tolerated: RegExp): Promise<void> {
+  async #runIp(
+    namespace: Namespace,
+    lines: readonly string[],
+    tolerated: OutsideError,
+  ): Promise<void> {
     const { ip, ip6 } = this.#shellsOf(namespace);
     const { rulePrefix } = IPV6;
     const isIpv6 = (line: string) => line.startsWith(rulePrefix);
@@ -323,7 +327,7 @@ export class LinuxKernel implements Kernel {
       ...links.map((name) => `link del ${name}`),
       ...this.#families.map(({ hostInner, bits }) => `addr del ${hostInner}/${bits} dev lo`),
     ];
-    check(lines, await ip.run(lines), NOT_FOUND_PATTERN);
+    check(lines, await ip.run(lines), 'network-object-missing');
     // Remove the routing rule and table that an upgrade may have added (see ../legacy-flows.ts). Most hosts have
     // neither, so ignore the exit status.
     const legacy = `rule del ${LEGACY_RULE}\nroute flush table ${LEGACY_TABLE}\n`;
@@ -417,10 +421,6 @@ export async function isNamespace(name: string): Promise<boolean> {
   return (await statfs(`${NETNS_DIR}/${name}`)).type === NSFS_MAGIC;
 }
 
-/** Matches the errors for removing something that no longer exists. */
-const NOT_FOUND_PATTERN =
-  /No such|Cannot find device|does not exist|Cannot assign requested address|[Aa]ddress not found/;
-
 /**
  * Script that configures a network's namespace. Container links are created later and inherit strict reverse path
  * filtering, which prevents address spoofing. The other links must not have it, because traffic on the ingress network
@@ -510,9 +510,13 @@ function hasNoIpv6(line: string, message: string): boolean {
   return line.endsWith('addrgenmode none') && isOutsideError('no-address-family', message);
 }
 
-/** Throws for the first failed `ip -batch` command whose error message does not match `tolerated`. */
-function check(lines: readonly string[], errors: readonly LineError[], tolerated: RegExp): void {
-  const real = errors.filter(({ message }) => !tolerated.test(message));
+/** Throws for the first failed `ip -batch` command whose error is not the `tolerated` one. */
+function check(
+  lines: readonly string[],
+  errors: readonly LineError[],
+  tolerated?: OutsideError,
+): void {
+  const real = errors.filter(({ message }) => !(tolerated && isOutsideError(tolerated, message)));
   const [first] = real;
   if (first === undefined) return;
   throw new ShoalError(
