@@ -23,16 +23,47 @@ type Release = Readonly<{
   hasSchedules: boolean;
   hasDatabase: boolean;
   hasDowngrade: boolean;
-  hasStack?: true;
+  /** Whether the release's client deploys stacks. Otherwise Docker's client does. */
+  hasStacks: boolean;
 }>;
 
 const RELEASES: readonly Release[] = [
-  { commit: 'faa161a', hasSchedules: false, hasDatabase: false, hasDowngrade: true },
-  { commit: 'b03e9246', hasSchedules: true, hasDatabase: false, hasDowngrade: true },
+  {
+    commit: 'faa161a',
+    hasSchedules: false,
+    hasDatabase: false,
+    hasDowngrade: true,
+    hasStacks: false,
+  },
+  {
+    commit: 'b03e9246',
+    hasSchedules: true,
+    hasDatabase: false,
+    hasDowngrade: true,
+    hasStacks: true,
+  },
   // The upgraded managers record the database's volume, and this release cannot read that record.
-  { commit: '2ad154a9', hasSchedules: true, hasDatabase: true, hasDowngrade: false },
-  { commit: '16ae15a1', hasSchedules: true, hasDatabase: true, hasDowngrade: true, hasStack: true },
-  { commit: '7149fa48', hasSchedules: true, hasDatabase: true, hasDowngrade: true, hasStack: true },
+  {
+    commit: '2ad154a9',
+    hasSchedules: true,
+    hasDatabase: true,
+    hasDowngrade: false,
+    hasStacks: true,
+  },
+  {
+    commit: '16ae15a1',
+    hasSchedules: true,
+    hasDatabase: true,
+    hasDowngrade: true,
+    hasStacks: true,
+  },
+  {
+    commit: '7149fa48',
+    hasSchedules: true,
+    hasDatabase: true,
+    hasDowngrade: true,
+    hasStacks: true,
+  },
 ];
 
 /** Writes a random value to an empty volume, so that a task that starts without its data has another value. */
@@ -52,7 +83,7 @@ async function upgrade(
   t: ExecutionContext,
   cluster: TestCluster,
   released: string,
-  { hasSchedules, hasDatabase, hasDowngrade, hasStack }: Release,
+  { hasSchedules, hasDatabase, hasDowngrade, hasStacks }: Release,
 ) {
   await cluster.up(3, 3, '--root', released);
   const [h1, h2, h3] = [cluster.host(1), cluster.host(2), cluster.host(3)];
@@ -80,7 +111,7 @@ async function upgrade(
   const overlayResults = async () => (await cluster.ok(h2, `logs ${client}`)).split('\n');
   await until('a request over the overlay', async () => (await overlayResults()).includes('ok'));
   const database = hasDatabase ? await createDatabase(cluster) : undefined;
-  const redeployStack = hasStack && (await deployStack(t, cluster, released));
+  const redeployStack = await deployStack(t, cluster, released, hasStacks);
 
   const restart = async (host: Host, root: string) => {
     const startedMs = Date.now();
@@ -158,7 +189,7 @@ async function upgrade(
     t.regex(await cluster.shoal(h1, 'volume', 'move', 'db', '--to', 'h3'), /resumes on h3/);
     await until('db to resume', async () => (await readDatabase(cluster)).data === database.data);
   }
-  await redeployStack?.();
+  await redeployStack();
   if (!hasDowngrade) return;
 
   // The earlier version can read this version's state as long as no new feature is in use.
@@ -170,20 +201,29 @@ async function upgrade(
 }
 
 /** Deploys a stack with the release's client. Returns a function that checks that the current client replaces no task. */
-async function deployStack(t: ExecutionContext, cluster: TestCluster, released: string) {
+async function deployStack(
+  t: ExecutionContext,
+  cluster: TestCluster,
+  released: string,
+  hasStacks: boolean,
+) {
   const h1 = cluster.host(1);
   const directory = mkdtempSync(`${tmpdir()}/shoal-upgrade-`);
   t.teardown(() => rmSync(directory, { recursive: true }));
   const deploy = { placement: { constraints: ['node.hostname==h1'] } };
+  const source = hasStacks ? { build: '.', image: 'shop-app' } : { image: IMAGE };
   const services = {
-    app: { build: '.', image: 'shop-app', volumes: ['./app.conf:/etc/app.conf'], deploy },
+    app: { ...source, volumes: ['./app.conf:/etc/app.conf', 'files:/files'], deploy },
     worker: { image: IMAGE, command: 'sh -c "exec sleep 900"', restart: 'always', deploy },
   };
-  writeFileSync(`${directory}/compose.yaml`, JSON.stringify({ services }));
+  writeFileSync(`${directory}/compose.yaml`, JSON.stringify({ services, volumes: { files: {} } }));
   writeFileSync(`${directory}/Dockerfile`, `FROM ${IMAGE}\nVOLUME /data`);
   writeFileSync(`${directory}/app.conf`, 'debug = no');
   const args = ['stack', 'deploy', '-c', `${directory}/compose.yaml`, 'shop'];
-  await promisify(execFile)(`${released}/deploy/shoal`, ['-H', `unix://${h1.socket}`, ...args]);
+  if (!hasStacks) await cluster.ok(h1, args.join(' '));
+  else
+    await promisify(execFile)(`${released}/deploy/shoal`, ['-H', `unix://${h1.socket}`, ...args]);
+  for (const name of Object.keys(services)) await cluster.running(h1, `shop_${name}`, 1);
   const taskIds = async () => (await cluster.ok(h1, 'stack ps -q shop')).split('\n').sort();
   const before = await taskIds();
   return async () => {
