@@ -1,5 +1,5 @@
 import { h } from 'preact';
-import { useRef } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { type Source, textOf } from '../../shared/project/edit/source.ts';
 import { withoutOverrides } from '../../shared/project/edit/variables.ts';
 import { decodeText } from '../../shared/text/text.ts';
@@ -74,18 +74,49 @@ export function EditorFiles({ draft, shown, offered, isReadOnly, show, change, g
             'Remove file',
           ),
       ),
-    h('textarea', {
+    h(NumberedText, {
       // Each file has its own undo history.
       key: shown,
+      label: shown === Roots[0] ? 'Compose file' : shown,
+      placeholder: `Paste the content of ${shown}`,
+      text: text ?? '',
+      isReadOnly,
+      change: (edited) => change(withText(draft, shown, edited)),
+    }),
+  );
+}
+
+type TextProps = Readonly<{
+  label: string;
+  placeholder: string;
+  text: string;
+  isReadOnly: boolean;
+  change: (text: string) => void;
+}>;
+
+/** A text area with line numbers. Its lines do not wrap, so each number stays beside its line. */
+function NumberedText({ label, placeholder, text, isReadOnly, change }: TextProps) {
+  const [scrollTop, setScrollTop] = useState(0);
+  const numbers = text.split(/\r\n?|\n/).map((_, index) => index + 1);
+  const width = `${String(numbers.length).length + 2}ch`;
+  return h(
+    'div',
+    { class: 'numbered' },
+    h(
+      'div',
+      { class: 'line-numbers', 'aria-hidden': 'true', style: { width } },
+      h('div', { class: 'numbers', style: { translate: `0 ${-scrollTop}px` } }, numbers.join('\n')),
+    ),
+    h('textarea', {
       class: 'source',
-      'aria-label': shown === Roots[0] ? 'Compose file' : shown,
+      'aria-label': label,
       spellcheck: false,
       autocomplete: 'off',
       readOnly: isReadOnly,
-      placeholder: `Paste the content of ${shown}`,
-      value: text ?? '',
-      onInput: (event: Event) =>
-        change(withText(draft, shown, (event.currentTarget as HTMLTextAreaElement).value)),
+      placeholder,
+      value: text,
+      onInput: (event: Event) => change((event.currentTarget as HTMLTextAreaElement).value),
+      onScroll: (event: Event) => setScrollTop((event.currentTarget as HTMLElement).scrollTop),
     }),
   );
 }

@@ -22,7 +22,7 @@ export type ViewContext = Readonly<{
 }>;
 
 /** A coloured status marker. For accessibility, always show the status as text next to it. */
-export function StatusDot({ level }: Readonly<{ level: Level }>) {
+export function StatusDot({ level }: Readonly<{ level: Level | 'warning' }>) {
   return h('span', { class: `mark ${level}`, 'aria-hidden': 'true' });
 }
 

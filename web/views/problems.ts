@@ -67,6 +67,8 @@ function noteOf(problems: Props['problems'], isOutdated: boolean): string {
   return problems.length === 0 ? 'None' : '';
 }
 
+const MARKS = { critical: 'bad', warning: 'warning', info: 'off' } as const;
+
 function drawProblem(problem: ProblemJson) {
   const { ID, Kind, Severity, Since, Remedy } = problem;
   const route = routeOf(problem);
@@ -74,7 +76,7 @@ function drawProblem(problem: ProblemJson) {
   return h(
     'li',
     { key: ID },
-    h(StatusDot, { level: Severity === 'info' ? 'off' : 'bad' }),
+    h(StatusDot, { level: MARKS[Severity] }),
     h(
       'div',
       null,
