@@ -27,14 +27,12 @@ import { type DifferenceLine, differenceOf } from '../../shared/project/plan/io/
 import { planOf, recordingMeaning, type Step } from '../../shared/project/plan/plan.ts';
 import {
   clusterVolumesIn,
-  foreignVolumeRefusals,
   planVolumes,
   withVolumes,
 } from '../../shared/project/plan/plan-volumes.ts';
 import {
   checkGroupSupport,
   groupDiscoveryNotes,
-  groupRenameRefusals,
   groupSuggestions,
   misspelledGroupNotes,
 } from '../../shared/project/stack/availability-groups.ts';
@@ -89,10 +87,8 @@ export type StackChange = Readonly<{
   others: readonly string[];
   /** Names of the cluster volumes that the file declares as its own, although another stack has created them. */
   foreignVolumes: readonly string[];
-  /** The refusals of those volumes that `--allow-shared-volumes` overrides. */
-  sharingRefusals: readonly string[];
-  /** The refusals that `--allow-downtime` overrides. */
-  downtimeRefusals: readonly string[];
+  /** Names of the cluster volumes that the file declares as its own. Undefined unless the managers check plans. */
+  ownVolumes: readonly string[] | undefined;
   builds: readonly ComposeBuild[];
   held: readonly HeldChange[];
   storage: StorageChange;
@@ -245,10 +241,7 @@ export async function stackChange(
       .filter(({ Name }) => after.volumes.some((volume) => volume.Name === Name))
       .filter(({ Labels }) => (Labels[STACK_LABEL] ?? stack) !== stack)
       .map(({ Name }) => Name),
-    sharingRefusals: foreignVolumeRefusals(after, liveVolumes, specs),
-    downtimeRefusals: groupRenameRefusals(after.services, specs, new Set(prune ? others : [])).map(
-      printable,
-    ),
+    ownVolumes: features.has('release-plans') ? after.volumes.map(({ Name }) => Name) : undefined,
     builds,
     held,
     storage,

@@ -57,7 +57,7 @@ export async function refusalsOf(
     allowSharedVolumes,
   }: Pick<DeployOptions, 'expiresInMs' | 'allowDowntime' | 'allowSharedVolumes'> = {},
 ): Promise<readonly string[]> {
-  const { stack, steps, needs, services, hasReleases, foreignVolumes } = change;
+  const { stack, steps, needs, services, hasReleases, foreignVolumes, ownVolumes } = change;
   const ordered = [
     ...steps.filter((step) => !isService(step)),
     ...inDependencyOrder(steps.filter(isService), needs),
@@ -69,10 +69,10 @@ export async function refusalsOf(
     );
   if (foreignVolumes.length > 0 && (expiresInMs ?? (await releasesOf(engine, stack))[0]?.ExpiresAt))
     return foreignVolumes.map((volume) => foreignVolumeText(stack, volume));
-  if (!allowSharedVolumes && change.sharingRefusals.length > 0) return change.sharingRefusals;
-  if (!allowDowntime && change.downtimeRefusals.length > 0) return change.downtimeRefusals;
-  const check = checkRelease(engine, stack, { steps, services, expiresInMs, allowSharedVolumes });
-  return requiringSupport({ 'allow-shared-volumes': allowSharedVolumes }, check);
+  const plan = ownVolumes && { ownVolumes, allowDestructive: false };
+  const request = { steps, services, expiresInMs, allowSharedVolumes, allowDowntime, plan };
+  const check = checkRelease(engine, stack, request);
+  return (await requiringSupport({ 'allow-shared-volumes': allowSharedVolumes }, check)).refusals;
 }
 
 /** Adds the remedy to the managers' error for a missing external object, whose wording is Docker's. */
@@ -134,7 +134,7 @@ async function checkReleaseOptions(
 /** Returns undefined if the cluster has no releases, or if the stack already matches its newest release. */
 async function recordRelease(
   engine: Engine,
-  { stack, hasReleases, steps, services, needs, source }: StackChange,
+  { stack, hasReleases, steps, services, needs, source, ownVolumes }: StackChange,
   {
     signal,
     timeoutMs,
@@ -150,6 +150,7 @@ async function recordRelease(
   const { Release, Warnings } = await startDeployment(engine, stack, {
     ...{ steps, services, needs, source, note, atomic, expiresInMs, allowDowntime, timeoutMs },
     allowSharedVolumes,
+    plan: ownVolumes && { ownVolumes, allowDestructive: false },
     loginFor: (image) => engine.loginFor(image),
   });
   for (const warning of Warnings) warn(warning);

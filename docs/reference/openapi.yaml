@@ -703,6 +703,11 @@ paths:
                 AllowSharedVolumes:
                   description: Lets a service start to write a volume that another stack writes, although it is not external.
                   type: boolean
+                OwnVolumes:
+                  description: The cluster volumes that the files declare without `external`.
+                  type: array
+                  items:
+                    type: string
                 ExpiresInMs:
                   description: The time until the stack is removed. 0 makes it permanent.
                   type: integer
@@ -716,6 +721,9 @@ paths:
                   format: int64
                 AllowDowntime:
                   description: Updates services even if that leaves them with too few ready replicas.
+                  type: boolean
+                AllowDestructive:
+                  description: If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused. Older daemons reject the field, so send it only if the cluster has the feature `release-plans`.
                   type: boolean
       responses:
         '200':
@@ -894,6 +902,11 @@ paths:
                 AllowSharedVolumes:
                   description: Lets a service start to write a volume that another stack writes, although it is not external.
                   type: boolean
+                OwnVolumes:
+                  description: The cluster volumes that the files declare without `external`.
+                  type: array
+                  items:
+                    type: string
                 ExpiresInMs:
                   description: The time until the stack is removed. 0 makes it permanent.
                   type: integer
@@ -908,6 +921,9 @@ paths:
                 AllowDowntime:
                   description: Updates services even if that leaves them with too few ready replicas.
                   type: boolean
+                AllowDestructive:
+                  description: If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused. Older daemons reject the field, so send it only if the cluster has the feature `release-plans`.
+                  type: boolean
       responses:
         '200':
           description: The result.
@@ -920,8 +936,13 @@ paths:
                     type: array
                     items:
                       type: string
+                  Warnings:
+                    type: array
+                    items:
+                      type: string
                 required:
                   - Refusals
+                  - Warnings
         default:
           $ref: '#/components/responses/Error'
   /stacks/{name}/rollback:
@@ -971,6 +992,9 @@ paths:
                   format: int64
                 AllowDowntime:
                   description: Updates services even if that leaves them with too few ready replicas.
+                  type: boolean
+                AllowDestructive:
+                  description: If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused. Older daemons reject the field, so send it only if the cluster has the feature `release-plans`.
                   type: boolean
       responses:
         '200':

@@ -54,7 +54,7 @@ export function foreignWrites(view: ReadView, change: StackChange): ForeignWrite
 
 /**
  * Reports whether a file declares a volume without `external`. A client then sends the stack's label or the replicated
- * driver with the mount. The mount of a CSI volume is the same in both cases, so the clients check those volumes.
+ * driver with the mount. The mount of a CSI volume is the same in both cases, so a release lists those volumes.
  */
 function isDeclaredAsOwn({ mount: { volume } }: Write): boolean {
   return volume?.labels[STACK_LABEL] !== undefined || volume?.driver === REPLICATED_DRIVER;

@@ -625,6 +625,15 @@ const TABLE = {
     detect: { service: ({ labels }) => AVAILABILITY_GROUP_LABEL in labels },
     requiredInLog: true,
   },
+  'release-plans': {
+    title: "the managers' check of a release's plan",
+    usage:
+      '`shoal deploy`, `shoal rollback` and the dashboard. Until all managers support it, only the client refuses a destructive change, and a rollback cannot create a removed network again.',
+    since: '0.5.0',
+    detect: {},
+    // Without its copy of a network, a release behaves like one that an older version has recorded.
+    requiredInLog: false,
+  },
 } satisfies Record<string, VersionGate>;
 
 export type Feature = keyof typeof TABLE;

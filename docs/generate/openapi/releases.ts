@@ -11,6 +11,9 @@ const COMMON = {
   'AllowDowntime?': boolean(
     'Updates services even if that leaves them with too few ready replicas.',
   ),
+  'AllowDestructive?': boolean(
+    'If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused. Older daemons reject the field, so send it only if the cluster has the feature `release-plans`.',
+  ),
 };
 const ALLOW_SHARED_VOLUMES = boolean(
   'Lets a service start to write a volume that another stack writes, although it is not external.',
@@ -40,6 +43,7 @@ const DEPLOYMENT = object({
   'Source?': ref('StackSource'),
   'Atomic?': boolean('Rolls back all services if one fails.'),
   'AllowSharedVolumes?': ALLOW_SHARED_VOLUMES,
+  'OwnVolumes?': array(string(), 'The cluster volumes that the files declare without `external`.'),
   'ExpiresInMs?': integer('The time until the stack is removed. 0 makes it permanent.'),
   ...COMMON,
 });
@@ -142,7 +146,10 @@ export const RELEASES: Section = {
         "Reports the changes that would give a service the data of another one. The deployment's networks, secrets and configs need not exist. Nothing is stored.",
       ...READS,
       body: { schema: DEPLOYMENT },
-      responses: returns('The result.', object({ Refusals: array(string()) })),
+      responses: returns(
+        'The result.',
+        object({ Refusals: array(string()), Warnings: array(string()) }),
+      ),
     },
     'POST /stacks/{name}/rollback': {
       id: 'ReleaseRollback',

@@ -1,6 +1,7 @@
 // Checks that a deployment gives no service data that belongs to another one, and takes no data away by accident.
 
 import type { Mount, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Deployment } from '../../../shared/gen/shoal/v1/releases.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
@@ -9,7 +10,7 @@ import { reasonText } from '../../../shared/reasons/text.ts';
 import { foreignWrites } from '../../safety/foreign-writers.ts';
 import { orderWarnings } from '../../safety/write-warnings.ts';
 import { undeclaredSharing, unreachableWriter } from '../../safety/writers.ts';
-import { sourcesOf } from '../../safety/written-data.ts';
+import { sourcesOf, writesOf } from '../../safety/written-data.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Entry, type Refusal, refusalOf, transitionsOf } from './plan.ts';
 
@@ -68,26 +69,41 @@ export function previewRefusals(
   );
 }
 
-/** Refuses the changes that would write a volume of another stack only because both files give it the same name. */
+/**
+ * Refuses the changes that would write a volume of another stack only because both files give it the same name. The mount
+ * of a CSI volume does not show whether the volume is external, so `ownVolumes` lists those that are not.
+ */
 export function secondStackRefusals(
   view: ReadView,
   stack: string,
   entries: readonly Entry[],
-  isAllowed: boolean,
+  {
+    allowSharedVolumes: isAllowed,
+    ownVolumes,
+  }: Pick<Deployment, 'allowSharedVolumes' | 'ownVolumes'>,
 ): Refusal[] {
   const changed = entries.filter(({ action }) => action !== 'keep');
+  const before = entries.flatMap(({ live }) => live?.spec ?? []);
   const refused = foreignWrites(view, {
     stack,
-    before: entries.flatMap(({ live }) => live?.spec ?? []),
+    before,
     after: changed.flatMap(({ spec }) => spec ?? []),
     isAllowed,
     isOfDockerClient: false,
   }).filter(({ permission }) => permission === undefined);
+  const writes = (spec: ServiceSpec | undefined, volume: string) =>
+    writesOf(spec).some(({ source }) => source === volume);
+  const taken = (isAllowed ? [] : ownVolumes).filter((volume) => {
+    const owner = view.byName('volume', volume)?.spec?.labels[STACK_LABEL] ?? stack;
+    return owner !== stack && !before.some((spec) => writes(spec, volume));
+  });
   return changed.flatMap((entry) => {
-    const found = refused.find(({ service }) => service === entry.name);
-    return found
-      ? [refusalOf(entry, reasonText({ code: 'second-stack', volume: found.volume }))]
-      : [];
+    const volume =
+      refused.find(({ service }) => service === entry.name)?.volume ??
+      taken.find((one) => writes(entry.spec, one));
+    return volume === undefined
+      ? []
+      : [refusalOf(entry, reasonText({ code: 'second-stack', volume }))];
   });
 }
 

@@ -17,6 +17,7 @@ import {
   startFirstWarnings,
   writerRefusals,
 } from './data-checks.ts';
+import { groupRenameRefusals } from './group-renames.ts';
 import { declaredSpec, isEquivalent, isUpdating, servicesOf, specOf } from './history.ts';
 import { withRunnableUndo } from './pending-steps.ts';
 import {
@@ -40,6 +41,8 @@ export type StackFacts = Readonly<{
   stack: string;
   newest: Release | undefined;
   isTemporary: boolean;
+  /** Whether the release is refused if it stops several members of an availability group together. */
+  protectsGroups: boolean;
 }>;
 
 /** Validates and authorizes all changes on the draft. */
@@ -49,7 +52,7 @@ export async function planDeployment(
   deployment: Deployment,
   facts: StackFacts,
 ): Promise<Plan> {
-  const { needs, atomic } = deployment;
+  const { needs, atomic, ownVolumes } = deployment;
   const wanted = entriesOf(draft.store, deployment, facts);
   const dataErrors = dataRefusals(draft.store, wanted, deployment, facts);
   const foreign = foreignVolumeWarnings(draft.store, facts.stack, wanted);
@@ -59,23 +62,22 @@ export async function planDeployment(
   checkRefusals(dataErrors);
   const undoable = entries.map((entry) => withRunnableUndo(draft.store, actor, entry));
   const warnings = [...foreign, ...startFirstWarnings(draft.store, entries)];
-  return { kind: 'deploy', entries: undoable, needs, atomic, warnings };
+  return { kind: 'deploy', entries: undoable, needs, atomic, ownVolumes, warnings };
 }
 
-/** Returns the changes that would give a service the data of another one, or take its own data away. */
+/** Returns the changes that would give a service the data of another one, take its own data away, or stop its group. */
 export function dataRefusals(
   view: ReadView,
   entries: readonly Entry[],
-  { watched, allowSharedVolumes }: Deployment,
-  { stack, isTemporary }: StackFacts,
+  deployment: Deployment,
+  { stack, isTemporary, protectsGroups }: StackFacts,
 ): Refusal[] {
   const ofPreview = isTemporary ? previewRefusals(view, stack, entries) : [];
   return [
-    ...writerRefusals(view, entries, watched),
+    ...writerRefusals(view, entries, deployment.watched),
     ...oldClientRefusals(entries),
-    ...(ofPreview.length > 0
-      ? ofPreview
-      : secondStackRefusals(view, stack, entries, allowSharedVolumes)),
+    ...(ofPreview.length > 0 ? ofPreview : secondStackRefusals(view, stack, entries, deployment)),
+    ...(protectsGroups ? groupRenameRefusals(entries) : []),
   ];
 }
 

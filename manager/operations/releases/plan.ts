@@ -45,7 +45,10 @@ export type Plan = Readonly<{
   state?: ReleaseState;
 }> &
   Partial<
-    Pick<Release, 'needs' | 'atomic' | 'rollbackTo' | 'warnings' | 'failedService' | 'sourceId'>
+    Pick<
+      Release,
+      'needs' | 'atomic' | 'rollbackTo' | 'warnings' | 'failedService' | 'sourceId' | 'ownVolumes'
+    >
   >;
 
 /** Returns the entry of a service that a release does not change. */

@@ -10,6 +10,7 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../shared/ids.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import type { Random } from '../../../shared/random.ts';
+import { blockingNode } from '../../../shared/version-gates/support.ts';
 import { REQUIRE_RELEASES } from '../../model/services/releases.ts';
 import { createAction } from '../../store/tables.ts';
 import type { ReadView, Writer } from '../../store/types.ts';
@@ -24,7 +25,8 @@ export type ReleaseFields = Pick<
   Partial<Pick<Release, 'allowDowntime'>>;
 
 export const releaseId = (stack: string, number: number): string => `${stack}/${number}`;
-export const configRecordId = (stack: string, configId: string): string => `${stack}/${configId}`;
+/** Returns the id of the record with the copy of a config or a network. */
+export const copyRecordId = (stack: string, objectId: string): string => `${stack}/${objectId}`;
 
 /** Builds the releases of one stack, and collects the shared records that the store does not have yet. */
 export class Recorder {
@@ -89,6 +91,8 @@ export class Recorder {
   idOf(service: ServiceSpec | undefined): string {
     if (service === undefined) return '';
     const stack = this.#stack;
+    // A spec that an older version has recorded gets its copies too.
+    this.#copyNetworks(service);
     const known = this.#byName.get(service.name) ?? [];
     const found = known.find((record) => sameValue(record.service, service));
     if (found !== undefined) return found.id;
@@ -96,12 +100,23 @@ export class Recorder {
     this.#byName.set(service.name, [...known, record]);
     // A config's copy precedes the spec, so that a stored spec always has its copies.
     for (const { configId } of service.task?.container?.configs ?? []) {
-      const id = configRecordId(stack, configId);
+      const id = copyRecordId(stack, configId);
       const config = this.#view.get('config', configId)?.spec;
       if (config !== undefined && this.#view.get('releaseSpec', id) === undefined)
         this.#added.set(id, { ...ReleaseSpec.create(), id, stack, config });
     }
     this.#added.set(record.id, record);
     return record.id;
+  }
+
+  #copyNetworks({ task }: ServiceSpec): void {
+    const [view, stack] = [this.#view, this.#stack];
+    for (const { target } of task?.networks ?? []) {
+      const id = copyRecordId(stack, target);
+      const network = view.get('network', target)?.spec;
+      if (network === undefined || this.#added.has(id) || view.get('releaseSpec', id)) continue;
+      if (blockingNode(view.all('node'), 'release-plans') !== undefined) return;
+      this.#added.set(id, { ...ReleaseSpec.create(), id, stack, network });
+    }
   }
 }

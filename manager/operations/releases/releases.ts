@@ -17,6 +17,7 @@ import {
   type RemoveReleasesResponse,
   Rollback,
 } from '../../../shared/gen/shoal/v1/releases.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
 import { preStartSteps, stepTimeoutMs } from '../../../shared/model/service/pre-start.ts';
 import { MAX_EXPIRY_MS, noteProblem } from '../../../shared/project/deploy/limits.ts';
 import { blockingNode, unsupportedMessage } from '../../../shared/version-gates/support.ts';
@@ -40,6 +41,7 @@ import {
   subjectOfSpec,
 } from './changes.ts';
 import { checkSource, storeSource } from './compose-files.ts';
+import { foreignVolumeWarnings, startFirstWarnings } from './data-checks.ts';
 import { dataRefusals, entriesOf, planDeployment } from './deployment.ts';
 import { reportActions } from './effects.ts';
 import {
@@ -105,7 +107,12 @@ export class Releases {
     const found = rollback ? await lookUpSources(this.#deps, stack, signal) : new Map();
     if (rollback?.dryRun)
       return control.exclusively(
-        (deps) => this.#preview(deps, request, { ...rollback, found }),
+        (deps) =>
+          this.#preview(deps, request, {
+            ...rollback,
+            found,
+            protectsGroups: protectsGroups(request),
+          }),
         signal,
       );
     const listeners = caller.role === 'operator' ? await readListeners?.() : undefined;
@@ -119,13 +126,14 @@ export class Releases {
   }
 
   /**
-   * Returns the refusals that concern the data of a deployment, before the client has created anything for it. Changes
+   * Returns the refusals and warnings that concern the data of a deployment, before the client has created anything for it. Changes
    * that the caller is not allowed to make are omitted, so that the result reveals nothing about other teams' volumes.
    */
   async check(
-    { stack, deployment = Deployment.create() }: CheckDeploymentRequest,
+    request: CheckDeploymentRequest,
     signal?: AbortSignal,
   ): Promise<CheckDeploymentResponse> {
+    const { stack, deployment = Deployment.create() } = request;
     const { store, consensus } = this.#deps;
     const actor = { caller: this.#caller };
     await consensus.readBarrier(signal);
@@ -135,15 +143,21 @@ export class Releases {
     }
     const [newest] = historyOf(store, stack);
     const isTemporary = (deployment.expiresInMs ?? newest?.expiresAtMs ?? 0) > 0;
-    const facts = { stack, newest, isTemporary };
+    const facts = { stack, newest, isTemporary, protectsGroups: protectsGroups(request) };
     const entries = entriesOf(store, deployment, facts);
+    const isAllowed = ({ live, spec }: Entry) => {
+      const after = spec && toStoreObject('service', { ...(live ?? Service.create()), spec });
+      return isAuthorized({ store }, actor, live && toStoreObject('service', live), after);
+    };
     const refusals = dataRefusals(store, entries, deployment, facts)
-      .filter(({ entry: { live, spec } }) => {
-        const after = toStoreObject('service', { ...(live ?? Service.create()), spec });
-        return isAuthorized({ store }, actor, live && toStoreObject('service', live), after);
-      })
+      .filter(({ entry }) => isAllowed(entry))
       .map(({ entry, error }) => refusalText(entry, error.message));
-    return { refusals };
+    const allowed = entries.filter((entry) => entry.action === 'keep' || isAllowed(entry));
+    const warnings = [
+      ...foreignVolumeWarnings(store, stack, allowed),
+      ...startFirstWarnings(store, allowed),
+    ];
+    return { refusals, warnings };
   }
 
   /** Ends the release in progress where it is. This requires the permission to change all of its services. */
@@ -233,11 +247,24 @@ export class Releases {
     const plan = await planRollback(files, undefined, { caller }, history, rollback);
     const recorder = new Recorder(files.store, deps.random, stack);
     const number = (history[0]?.number ?? 0) + 1;
-    const release = recorder.release(plan, { number, author, note, timeoutMs, expiresAtMs: 0 });
+    const entries = plan.entries.map((one) => withNewNetworksNamed(one, deps.store, files.store));
+    const fields = { number, author, note, timeoutMs, expiresAtMs: 0 };
+    const release = recorder.release({ ...plan, entries }, fields);
     await recorder.write(files.writer, [], []);
     const options = { isNewest: false, withSpecs: true };
     return { release: statusOf(files.store, this.#caller, release, options) };
   }
+}
+
+/** Refers to the networks that exist only in a draft by their names, because a client cannot look up their ids. */
+function withNewNetworksNamed(entry: Entry, view: ReadView, draft: ReadView): Entry {
+  const { spec } = entry;
+  if (spec?.task === undefined) return entry;
+  const networks = spec.task.networks.map((one) => {
+    const name = draft.get('network', one.target)?.spec?.name;
+    return name === undefined || view.get('network', one.target) ? one : { ...one, target: name };
+  });
+  return { ...entry, spec: { ...spec, task: { ...spec.task, networks } } };
 }
 
 async function create(
@@ -260,10 +287,15 @@ async function create(
   const deployment = wanted?.$case === 'deployment' ? wanted.value : undefined;
   const expiresAtMs = expiryOf(deps, stack, newest, deployment);
   const rollback = wanted?.$case === 'rollback' ? wanted.value : Rollback.create();
-  const facts = { stack, newest, isTemporary: expiresAtMs > 0 };
+  const facts = {
+    stack,
+    newest,
+    isTemporary: expiresAtMs > 0,
+    protectsGroups: protectsGroups(request),
+  };
   const planned = deployment
     ? await planDeployment(draftOf(files), actor, deployment, facts)
-    : await planRollback(files, draftOf(files), actor, history, { ...rollback, found });
+    : await planRollback(files, draftOf(files), actor, history, { ...rollback, ...facts, found });
   const recorder = new Recorder(files.store, random, stack);
   const plan = {
     ...(allowDowntime ? watchingUpdates(planned) : planned),
@@ -282,9 +314,10 @@ async function create(
   if (newest !== undefined && isRedundant(store, plan, newest, { timeoutMs, allowDowntime })) {
     // The files can change without an effect on the services, as with a new comment.
     const sourceId = (ownsAll(caller, plan) && plan.sourceId) || newest.sourceId;
-    const update = updateAction('release', { ...newest, expiresAtMs, sourceId });
-    if (expiresAtMs !== newest.expiresAtMs || sourceId !== newest.sourceId)
-      await recorder.write(writer, files.actions, [update]);
+    const ownVolumes = (sourceId === plan.sourceId && plan.ownVolumes) || newest.ownVolumes;
+    const updated = { ...newest, expiresAtMs, sourceId, ownVolumes };
+    if (!sameValue(updated, newest))
+      await recorder.write(writer, files.actions, [updateAction('release', updated)]);
     return { release: isRunning(newest) ? statusFor(newest.id) : undefined };
   }
   const baseline = newest === undefined ? baselineOf(plan) : undefined;
@@ -306,6 +339,14 @@ async function create(
   }
   await recorder.write(writer, files.actions, actions);
   return { release: statusFor(release.id) };
+}
+
+/** Older clients do not send `allowDestructive`, and their requests are accepted as before. */
+function protectsGroups({
+  allowDestructive,
+  allowDowntime,
+}: Pick<CreateReleaseRequest, 'allowDestructive' | 'allowDowntime'>): boolean {
+  return allowDestructive !== undefined && !allowDowntime;
 }
 
 /** Stores the source of a deployment. If that is refused, the deployment continues with a warning. */

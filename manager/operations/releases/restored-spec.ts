@@ -3,6 +3,8 @@
 import {
   Config,
   type ConfigReference,
+  Network,
+  type NetworkAttachmentConfig,
   type Secret,
   type Service,
   type ServiceSpec,
@@ -12,6 +14,7 @@ import {
   EVENT_SINK_LABEL,
   SHIPPED_LABEL,
   SIGN_IN_LABEL,
+  STACK_LABEL,
   SUPERSEDED_LABEL,
   VERSION_OF_LABEL,
 } from '../../../shared/labels/names.ts';
@@ -19,6 +22,7 @@ import { sameValue } from '../../../shared/model/equal.ts';
 import { withRouteSecrets } from '../../../shared/model/http/routes.ts';
 import { secretNamesOf, withoutVersion } from '../../../shared/model/secret/versions.ts';
 import { createFile } from '../../api/control/files.ts';
+import { createNetwork } from '../../api/control/networks/networks.ts';
 import { inheritedLogin } from '../../api/control/services/registry-login.ts';
 import { sameTaskSpec } from '../../model/services/spec-change.ts';
 import { labelFilterKey } from '../../store/indexes.ts';
@@ -26,7 +30,7 @@ import { toStoreObject } from '../../store/tables.ts';
 import type { ReadView, Tables } from '../../store/types.ts';
 import { type Actor, authorize, type Draft } from './changes.ts';
 import { objectsOf } from './history.ts';
-import { configRecordId } from './record.ts';
+import { copyRecordId } from './record.ts';
 import { usableNodes } from './rollback-checks.ts';
 import { regainedSources } from './sources.ts';
 
@@ -79,6 +83,9 @@ export async function restoredSpec(
   const configs: ConfigReference[] = [];
   for (const reference of task.container.configs)
     configs.push(await restoredConfig(reference, context));
+  const networks: NetworkAttachmentConfig[] = [];
+  for (const attachment of task.networks)
+    networks.push({ ...attachment, target: await restoredNetwork(attachment.target, context) });
 
   const present = live?.spec?.task;
   let { placement } = task;
@@ -101,7 +108,7 @@ export async function restoredSpec(
   const registryAuth =
     inheritedLogin(present?.container, task.container.image, true) || task.container.registryAuth;
   const container = { ...task.container, secrets, configs, registryAuth };
-  const restored = { ...task, container, placement };
+  const restored = { ...task, container, networks, placement };
   // Tasks that differ only by a forced restart keep running.
   const restarted = { ...restored, forceUpdate: present?.forceUpdate ?? 0 };
   const spec = {
@@ -149,7 +156,7 @@ async function restoredConfig(
   { files, actor, stack }: RestoreContext,
 ): Promise<ConfigReference> {
   const { store } = files;
-  const recorded = store.get('releaseSpec', configRecordId(stack, reference.configId))?.config;
+  const recorded = store.get('releaseSpec', copyRecordId(stack, reference.configId))?.config;
   if (store.get('config', reference.configId) || recorded === undefined) return reference;
   const original = recorded.labels[VERSION_OF_LABEL] ?? recorded.name;
   const same = versionsOf(store, 'config', original).find(
@@ -167,4 +174,22 @@ async function restoredConfig(
   const spec = { ...recorded, name, labels };
   authorize(files, actor, undefined, toStoreObject('config', { ...Config.create(), spec }));
   return { ...reference, configId: await createFile(files, 'config', spec), configName: name };
+}
+
+/**
+ * Returns the id of the network that takes the place of a recorded one. That is the network with the same name, which is
+ * created again if it belonged to the stack. Returns the name if there is none, so that the refusal includes it.
+ */
+async function restoredNetwork(
+  id: string,
+  { files, actor, stack }: RestoreContext,
+): Promise<string> {
+  const { store } = files;
+  const spec = store.get('releaseSpec', copyRecordId(stack, id))?.network;
+  if (store.get('network', id) || spec === undefined) return id;
+  const namesake = store.byName('network', spec.name);
+  if (namesake !== undefined) return namesake.id;
+  if (spec.labels[STACK_LABEL] !== stack) return spec.name;
+  authorize(files, actor, undefined, toStoreObject('network', { ...Network.create(), spec }));
+  return createNetwork(files, spec);
 }

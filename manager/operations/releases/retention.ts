@@ -18,7 +18,7 @@ import { removeAction, toStoreObject, updateAction } from '../../store/tables.ts
 import type { ReadView } from '../../store/types.ts';
 import { authorize, callerOfAuthor, type Draft } from './changes.ts';
 import { historyOf, objectsOf, storedReleases } from './history.ts';
-import { configRecordId } from './record.ts';
+import { copyRecordId } from './record.ts';
 
 const RETAINED_RELEASES = 10;
 
@@ -72,7 +72,7 @@ export async function collect(
     const labels = store.get('config', id)?.spec?.labels ?? {};
     const isSetting = EVENT_SINK_LABEL in labels || SIGN_IN_LABEL in labels;
     const isOwn = labels[STACK_LABEL] === stack && VERSION_LABEL in labels && !isSetting;
-    const isUsed = used.has(configRecordId(stack, id)) || store.countByKey('service', 'config', id);
+    const isUsed = used.has(copyRecordId(stack, id)) || store.countByKey('service', 'config', id);
     if (isOwn && !isUsed) await unlessRefused(() => removeFile(draft, 'config', id));
   }
   const previous = objectsOf(store, 'service', stack).flatMap((one) => secretIds(one.previousSpec));
@@ -103,8 +103,9 @@ function recordsOf(view: ReadView, releases: readonly Release[]): Set<string> {
     used.add(sourceId);
     for (const id of services.flatMap((one) => [one.specId, one.baseSpecId, one.undoSpecId])) {
       used.add(id);
-      for (const configId of configIds(view.get('releaseSpec', id)?.service))
-        used.add(configRecordId(stack, configId));
+      const spec = view.get('releaseSpec', id)?.service;
+      for (const objectId of [...configIds(spec), ...networkIds(spec)])
+        used.add(copyRecordId(stack, objectId));
     }
   }
   return used;
@@ -112,6 +113,8 @@ function recordsOf(view: ReadView, releases: readonly Release[]): Set<string> {
 
 const configIds = (spec: ServiceSpec | undefined) =>
   spec?.task?.container?.configs.map(({ configId }) => configId) ?? [];
+const networkIds = (spec: ServiceSpec | undefined) =>
+  spec?.task?.networks.map(({ target }) => target) ?? [];
 const secretIds = (spec: ServiceSpec | undefined) =>
   spec?.task?.container?.secrets.map(({ secretId }) => secretId) ?? [];
 

@@ -8,6 +8,8 @@ import { isRecreation, isRunning, kindOf, stateOf } from '../../model/services/r
 import type { ReadView } from '../../store/types.ts';
 import { type Actor, callerOfAuthor, type Draft, draftOf } from './changes.ts';
 import { secondStackRefusals, startFirstWarnings } from './data-checks.ts';
+import type { StackFacts } from './deployment.ts';
+import { groupRenameRefusals } from './group-renames.ts';
 import { declaredSpec, isEquivalent, servicesOf, specOf, specsOf } from './history.ts';
 import { mergedSpec } from './merge.ts';
 import { observe } from './observe.ts';
@@ -38,6 +40,7 @@ type Return = Readonly<{
 }>;
 
 export type RollbackRequest = Pick<Rollback, 'to' | 'allowEmptyVolumes' | 'allowSharedVolumes'> &
+  Pick<StackFacts, 'protectsGroups'> &
   Readonly<{ found: FoundSources }>;
 
 /**
@@ -50,7 +53,7 @@ export async function planRollback(
   rehearsal: Draft | undefined,
   actor: Actor,
   history: readonly Release[],
-  { to, allowEmptyVolumes, allowSharedVolumes, found }: RollbackRequest,
+  { to, allowEmptyVolumes, allowSharedVolumes, protectsGroups, found }: RollbackRequest,
 ): Promise<Plan> {
   const { store } = files;
   const target = to === 0 ? await defaultTarget(files, actor, history) : numbered(history, to);
@@ -71,10 +74,20 @@ export async function planRollback(
     allowsEmpty: allowEmptyVolumes,
     isUndo: false,
   });
-  obstacles.push(...secondStackRefusals(store, target.stack, planned.entries, allowSharedVolumes));
+  const { stack, number: rollbackTo, sourceId, ownVolumes } = target;
+  obstacles.push(
+    ...secondStackRefusals(store, stack, planned.entries, { allowSharedVolumes, ownVolumes }),
+    ...(protectsGroups ? groupRenameRefusals(planned.entries) : []),
+  );
   const warnings = [...planned.warnings, ...startFirstWarnings(store, planned.entries)];
-  const { number: rollbackTo, sourceId } = target;
-  const plan = { ...planned, warnings, kind: 'rollback', rollbackTo, sourceId } as const;
+  const plan = {
+    ...planned,
+    warnings,
+    kind: 'rollback',
+    rollbackTo,
+    sourceId,
+    ownVolumes,
+  } as const;
   if (rehearsal === undefined) {
     const failures = obstacles.map(
       ({ entry, error }) => `${entry.name}: the rollback would be refused: ${error.message}`,
@@ -135,6 +148,7 @@ export async function planUndo(
     entries,
     rollbackTo: restored?.number ?? 0,
     sourceId: restored?.sourceId ?? '',
+    ownVolumes: restored?.ownVolumes ?? [],
     failedService: omitted[0]?.entry.name ?? '',
     warnings: [
       ...planned.warnings,

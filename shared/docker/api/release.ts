@@ -80,3 +80,9 @@ export type CreatedReleaseJson = Readonly<{
   Release?: ReleaseJson;
   Warnings: readonly string[];
 }>;
+
+/** The response of `POST /stacks/{name}/check`. Versions before 0.5.0 return only `Refusals`. */
+export type ReleaseCheckJson = Readonly<{
+  Refusals: readonly string[];
+  Warnings?: readonly string[];
+}>;

@@ -19,11 +19,12 @@ function orderedSteps({ steps, needs }: EditPlan): Step[] {
 
 /** Returns a message for each step that the managers would reject. */
 export async function editRefusals(api: ClusterApi, plan: EditPlan): Promise<readonly string[]> {
-  const { stack, steps, services, hasReleases } = plan;
+  const { stack, steps, services, hasReleases, ownVolumes } = plan;
   const refusals = await checkSteps(api, orderedSteps(plan));
   if (refusals.length > 0 || !hasReleases)
     return refusals.map(({ step, message }) => `${step.name}: ${message}`);
-  return checkRelease(api, stack, { steps, services });
+  const fields = ownVolumes && { ownVolumes, allowDestructive: false };
+  return (await checkRelease(api, stack, { steps, services, plan: fields })).refusals;
 }
 
 /**
@@ -35,7 +36,7 @@ export async function applyEdit(
   plan: EditPlan,
   onStep: (step: Step) => void = () => undefined,
 ): Promise<ReleaseJson | undefined> {
-  const { stack, steps, services, needs, source, adoptions, hasReleases } = plan;
+  const { stack, steps, services, needs, source, adoptions, hasReleases, ownVolumes } = plan;
   const refusals = await editRefusals(api, plan);
   if (refusals.length > 0) throw new ShoalError('failed-precondition', refusals.join('\n'));
   const run = async (some: readonly Step[]) => {
@@ -53,5 +54,7 @@ export async function applyEdit(
     return undefined;
   }
   if (changes[0] !== undefined) onStep(changes[0]);
-  return (await submitRelease(api, stack, { steps, services, needs, source })).Release;
+  const fields = ownVolumes && { ownVolumes, allowDestructive: false };
+  return (await submitRelease(api, stack, { steps, services, needs, source, plan: fields }))
+    .Release;
 }

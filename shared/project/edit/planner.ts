@@ -15,7 +15,7 @@ import { MAX_SOURCE_BYTES, sourceBytes } from '../deploy/limits.ts';
 import { type ClusterApi, type FoundImage, findImage, withFoundImage } from '../plan/apply.ts';
 import { type DifferenceLine, specDifference } from '../plan/io/difference.ts';
 import type { Step } from '../plan/plan.ts';
-import { foreignVolumeRefusals, planVolumes } from '../plan/plan-volumes.ts';
+import { planVolumes } from '../plan/plan-volumes.ts';
 import { recordsOf } from '../stack/bind-records.ts';
 import type { BindFiles, Project } from '../stack/client.ts';
 import { type ConvertedStack, StackConverter } from '../stack/converter.ts';
@@ -46,6 +46,8 @@ export type EditPlan = Readonly<{
   /** The source to store. Absent if the cluster cannot store it. */
   source: Source | undefined;
   hasReleases: boolean;
+  /** The cluster volumes that the files declare as their own. Undefined unless the managers check plans. */
+  ownVolumes: readonly string[] | undefined;
   difference: readonly DifferenceLine[];
   /** What happens to binds and volumes. */
   summary: readonly string[];
@@ -140,11 +142,7 @@ export class EditPlanner {
       [before, pinned],
       this.#meaningOf(source),
     );
-    const refusals = [
-      ...services.errors,
-      ...foreignVolumeRefusals(after, this.#deployed.volumes, this.#specs),
-    ];
-    if (refusals.length > 0) return { errors: refusals, missingFiles: [] };
+    if (services.errors.length > 0) return { errors: services.errors, missingFiles: [] };
     const volumes = planVolumes(after.volumes, this.#deployed.volumes);
     const names = after.services
       .map(({ Name }) => Name)
@@ -169,6 +167,7 @@ export class EditPlanner {
       adoptions: after.storage.adoptions,
       source: features.has('stack-sources') ? withFileKinds(source, read.composeFiles) : undefined,
       hasReleases: features.has('stack-releases'),
+      ownVolumes: features.has('release-plans') ? after.volumes.map(({ Name }) => Name) : undefined,
       difference: specDifference(
         this.#deployed.live,
         services.specs,

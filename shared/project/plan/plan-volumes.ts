@@ -1,13 +1,11 @@
 import { EXISTING_LABELS } from '../../csi/existing-volume.ts';
 import type { ClusterVolumeBody } from '../../docker/api/cluster-volume.ts';
 import type { VolumeJson } from '../../docker/api/engine.ts';
-import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { formatExactSize } from '../../docker/size.ts';
 import { ShoalError } from '../../errors.ts';
 import { STACK_LABEL } from '../../labels/names.ts';
 import { sameValue } from '../../model/equal.ts';
 import { REPLICATED_DRIVER } from '../../model/volume/cluster-mounts.ts';
-import { reasonText } from '../../reasons/text.ts';
 import type { Stack } from '../compose/stack.ts';
 import type { Step } from './plan.ts';
 
@@ -63,28 +61,6 @@ export function planVolumes(
     }
   }
   return { steps, notes };
-}
-
-/**
- * Returns a refusal for each cluster volume of another stack that a file declares as its own and starts to write. The
- * managers cannot check a CSI volume, because its mount does not show whether the volume is external.
- */
-export function foreignVolumeRefusals(
-  { volumes, services }: Pick<Stack, 'volumes' | 'services'>,
-  existing: readonly ClusterVolumeBody[],
-  live: readonly ServiceSpecJson[],
-): string[] {
-  const writes = (specs: readonly ServiceSpecJson[], name: string) =>
-    specs
-      .flatMap(({ TaskTemplate }) => TaskTemplate.ContainerSpec?.Mounts ?? [])
-      .some(({ Source, ReadOnly }) => Source === name && !ReadOnly);
-  return volumes
-    .filter(({ Name, Labels }) => {
-      const owner = existing.find((one) => one.Name === Name)?.Labels[STACK_LABEL];
-      return owner !== undefined && owner !== Labels[STACK_LABEL];
-    })
-    .filter(({ Name }) => writes(services, Name) && !writes(live, Name))
-    .map(({ Name }) => reasonText({ code: 'second-stack', volume: Name }));
 }
 
 /** Returns both versions of a stack for `differenceOf`, such that existing volumes differ only by an expansion. */

@@ -1,5 +1,10 @@
 // Submits the steps of a deployment as a release, and compares releases.
-import type { CreatedReleaseJson, ReleaseJson, StackSourceJson } from '../../docker/api/release.ts';
+import type {
+  CreatedReleaseJson,
+  ReleaseCheckJson,
+  ReleaseJson,
+  StackSourceJson,
+} from '../../docker/api/release.ts';
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import type { ServiceJson } from '../../docker/api/swarm.ts';
 import type { Need } from '../compose/stack.ts';
@@ -18,6 +23,8 @@ export type ReleaseRequest = Readonly<{
   atomic?: boolean | undefined;
   allowDowntime?: boolean | undefined;
   allowSharedVolumes?: boolean | undefined;
+  /** Set only if the cluster has the feature `release-plans`, because older daemons reject these fields. */
+  plan?: PlanFields | undefined;
   /** If undefined, the managers use a default that leaves time for the `pre_start` steps. */
   timeoutMs?: number | undefined;
   /** 0 makes the stack permanent. If undefined, the stack keeps its expiry. */
@@ -26,6 +33,17 @@ export type ReleaseRequest = Readonly<{
   loginFor?: (image: string) => Promise<string | undefined>;
 }>;
 
+/** The fields with which the managers check a release as the client has. */
+export type PlanFields = Readonly<{
+  allowDestructive: boolean;
+  /** The cluster volumes that the files declare without `external`. */
+  ownVolumes: readonly string[];
+}>;
+
+/** What the managers report about a release that is not recorded yet. */
+export type ReleaseCheck = Readonly<{ refusals: readonly string[]; warnings: readonly string[] }>;
+
+const NOTHING_FOUND: ReleaseCheck = { refusals: [], warnings: [] };
 const MAX_LISTED_SERVICES = 3;
 
 export const stackPath = (stack: string): string => `/stacks/${encodeURIComponent(stack)}`;
@@ -44,21 +62,30 @@ export async function submitRelease(
 }
 
 /**
- * Returns the reasons why a release would be refused because of its volumes and binds. Its other objects need not exist
- * yet. Returns no reasons if a manager predates this check.
+ * Returns the reasons why a release would be refused because of its data or its availability groups, and its warnings.
+ * Its other objects need not exist yet. Finds nothing if a manager predates this check.
  */
 export async function checkRelease(
   api: ClusterApi,
   stack: string,
-  request: Pick<ReleaseRequest, 'steps' | 'services' | 'expiresInMs' | 'allowSharedVolumes'>,
-): Promise<readonly string[]> {
+  request: Pick<
+    ReleaseRequest,
+    'steps' | 'services' | 'expiresInMs' | 'allowSharedVolumes' | 'allowDowntime' | 'plan'
+  >,
+): Promise<ReleaseCheck> {
   const body = await bodyOf(api, { ...request, needs: [] });
-  if (!body.Changes.some(({ Spec }) => Spec?.TaskTemplate.ContainerSpec?.Mounts?.length)) return [];
+  const isRelevant = ({ Action, Spec }: (typeof body.Changes)[number]) =>
+    Spec?.TaskTemplate.ContainerSpec?.Mounts?.length || (request.plan && Action !== 'create');
+  if (!body.Changes.some(isRelevant)) return NOTHING_FOUND;
   try {
-    return (await api.post<{ Refusals: string[] }>(`${stackPath(stack)}/check`, body)).Refusals;
+    const { Refusals, Warnings = [] } = await api.post<ReleaseCheckJson>(
+      `${stackPath(stack)}/check`,
+      body,
+    );
+    return { refusals: Refusals, warnings: Warnings };
   } catch (error) {
     const status = error instanceof Error && 'status' in error ? error.status : undefined;
-    if (status === 404 || status === 501) return [];
+    if (status === 404 || status === 501) return NOTHING_FOUND;
     throw error;
   }
 }
@@ -89,6 +116,10 @@ async function bodyOf(
     ExpiresInMs: options.expiresInMs,
     ...(options.allowDowntime && { AllowDowntime: true }),
     ...(options.allowSharedVolumes && { AllowSharedVolumes: true }),
+    ...(options.plan && {
+      AllowDestructive: options.plan.allowDestructive,
+      OwnVolumes: options.plan.ownVolumes,
+    }),
   };
 }
 

@@ -67,25 +67,6 @@ export function misspelledGroupNotes(
   });
 }
 
-/**
- * Refuses to replace several members of a group with new services, as a rename does. A removal does not wait for the
- * availability rule, so those members would stop together. `removed` are the names of the services that are pruned.
- */
-export function groupRenameRefusals(
-  services: readonly ServiceSpecJson[],
-  live: readonly ServiceSpecJson[],
-  removed: ReadonlySet<string>,
-): string[] {
-  const existing = new Set(live.map(({ Name }) => Name));
-  const created = membersByGroup(services.filter(({ Name }) => !existing.has(Name)));
-  return [...membersByGroup(live.filter(({ Name }) => removed.has(Name)))]
-    .filter(([group, names]) => names.length > 1 && created.has(group))
-    .map(
-      ([group, names]) =>
-        `cannot replace ${names.sort().join(', ')} in one deployment: these members of availability group ${group} would stop together. Replace one member in each deployment, or pass --allow-downtime`,
-    );
-}
-
 function membersByGroup(services: readonly ServiceSpecJson[]): Map<string, string[]> {
   const groups = new Map<string, string[]>();
   for (const { Name, Labels } of services) {

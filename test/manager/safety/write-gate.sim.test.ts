@@ -1,11 +1,12 @@
 // Tests the gate for writing through the API, with the leader's loops running.
 import test from 'ava';
 import { type ServiceSpec, StoreObject, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { Deployment } from '../../../shared/gen/shoal/v1/releases.ts';
+import { CheckDeploymentRequest } from '../../../shared/gen/shoal/v1/releases.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { STACK } from '../../sim/operations/client.ts';
 import { StackFixture, spec } from '../../sim/operations/scripts/stack.ts';
 import { type SpecOptions, serviceSpec } from '../../sim/operations/specs.ts';
+import { CSI_DRIVER } from '../../sim/operations/world/storage.ts';
 
 const COMPOSE = { 'stack.meaning': 'compose' };
 const MARKED = { ...COMPOSE, 'stack.shared-mounts': '/data' };
@@ -130,8 +131,10 @@ test('a second stack writes a volume with the same name only with the flag, and 
   const own = (image: string) => spec('db', image, mounting(ofStack(STACK)));
   await t.throwsAsync(world.submit([own('db:1')]), SECOND_STACK);
   const changes = [{ action: 'create', name: 'shop_db', spec: own('db:1') }];
-  const check = { stack: STACK, deployment: Deployment.fromPartial({ changes }) };
-  t.regex((await world.api().check(check)).refusals.join(), SECOND_STACK.message);
+  const check = CheckDeploymentRequest.fromPartial({ stack: STACK, deployment: { changes } });
+  const { refusals, warnings } = await world.api().check(check);
+  t.regex(refusals.join(), SECOND_STACK.message);
+  t.regex(warnings.join(), /shop_db: volume data belongs to another stack/);
   const allowed = await world.deploy([own('db:1')], { allowSharedVolumes: true });
   t.regex(allowed.warnings.join(), /shop_db: volume data belongs to another stack/);
   t.like(await world.deploy([own('db:2')]), { state: 'deployed' });
@@ -139,6 +142,25 @@ test('a second stack writes a volume with the same name only with the flag, and 
   await world.deploy([spec('db', 'db:3')]);
   await t.throwsAsync(world.submitRollback(), SECOND_STACK);
   t.truthy(await world.client.rollBack({ allowSharedVolumes: true }));
+});
+
+test("a deployment or a rollback writes another stack's CSI volume as its own only with the flag", async (t) => {
+  const { world } = await start();
+  const labels = { [STACK_LABEL]: 'prod' };
+  const access = { scope: 'multi', sharing: 'all' };
+  await world.client.create('volume', { name: 'data', driver: CSI_DRIVER, labels, access });
+  const db = (image: string, readOnly = false) => [
+    spec('db', image, mounting({ type: 'cluster', source: 'data', target: '/data', readOnly })),
+  ];
+  const own = { ownVolumes: ['data'], timeoutMs: 2000 };
+  await t.throwsAsync(world.submit(db('db:1'), own), SECOND_STACK);
+  await world.deploy(db('db:1'), { ...own, allowSharedVolumes: true });
+  t.like(await world.deploy(db('db:2'), own), { number: 2 }, 'it writes the volume already');
+  t.like(await world.deploy(db('db:3', true), own), { number: 3 }, 'it only reads the volume');
+  await t.throwsAsync(world.submitRollback(1), SECOND_STACK);
+  t.like(await world.deploy(db('db:4'), { timeoutMs: 2000 }), { number: 4 }, 'it is external');
+  await world.deploy([spec('db', 'db:5')]);
+  t.truthy(await world.submitRollback(4));
 });
 
 test('a second stack can read a volume, but needs the flag to start writing it', async (t) => {

@@ -74,7 +74,12 @@ function sourceJson({
   };
 }
 
-export type CommonBody = { note: string; timeoutMs: number | undefined; allowDowntime: boolean };
+export type CommonBody = {
+  note: string;
+  timeoutMs: number | undefined;
+  allowDowntime: boolean;
+  allowDestructive: boolean | undefined;
+};
 
 /** The body of `POST /stacks/{name}/releases` and of `POST /stacks/{name}/check`. */
 export const deploymentBody = exact<
@@ -84,6 +89,7 @@ export const deploymentBody = exact<
     needs: ReleaseNeed[];
     atomic: boolean;
     allowSharedVolumes: boolean;
+    ownVolumes: string[];
     expiresInMs: number | undefined;
     source: SourceBody | undefined;
   }
@@ -93,6 +99,8 @@ export const deploymentBody = exact<
   needs: ['Needs', list(need)],
   atomic: ['Atomic', flag],
   allowSharedVolumes: ['AllowSharedVolumes', flag],
+  ownVolumes: ['OwnVolumes', texts],
+  allowDestructive: ['AllowDestructive', maybe(flag)],
   source: ['Source', maybe(sourceBody)],
   expiresInMs: ['ExpiresInMs', maybe(uint64)],
   allowDowntime: ['AllowDowntime', flag],
@@ -111,6 +119,7 @@ export const rollbackBody = exact<
 >({
   to: ['To', uint64],
   dryRun: ['DryRun', flag],
+  allowDestructive: ['AllowDestructive', maybe(flag)],
   allowEmptyVolumes: ['AllowEmptyVolumes', flag],
   allowSharedVolumes: ['AllowSharedVolumes', flag],
   allowDowntime: ['AllowDowntime', flag],

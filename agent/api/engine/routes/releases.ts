@@ -126,11 +126,15 @@ async function rollBack({ access }: Deps, call: Call): Promise<Reply> {
   return created({ ...(release && { Release: releaseJson(release) }), Warnings: [] });
 }
 
-function commonOf({ params }: Call, { note, timeoutMs, allowDowntime }: CommonBody) {
+function commonOf(
+  { params }: Call,
+  { note, timeoutMs, allowDowntime, allowDestructive }: CommonBody,
+) {
   return {
     stack: params.name ?? '',
     note,
     allowDowntime,
+    allowDestructive,
     timeoutMs: timeoutMs ?? DEFAULT_RELEASE_TIMEOUT_MS,
     addsStepTimeouts: timeoutMs === undefined,
   };
@@ -138,9 +142,11 @@ function commonOf({ params }: Call, { note, timeoutMs, allowDowntime }: CommonBo
 
 async function check({ access }: Deps, call: Call): Promise<Reply> {
   const deployment = deploymentBody.decode(await call.json(), '');
-  const request = { stack: call.params.name ?? '', deployment };
-  const { refusals } = await access.control(call.caller).checkDeployment(request, call.signal);
-  return json({ Refusals: refusals });
+  const request = { ...commonOf(call, deployment), deployment };
+  const { refusals, warnings } = await access
+    .control(call.caller)
+    .checkDeployment(request, call.signal);
+  return json({ Refusals: refusals, Warnings: warnings });
 }
 
 async function cancel({ access }: Deps, { caller, params, signal }: Call): Promise<Reply> {

@@ -1799,6 +1799,8 @@ export interface Release {
   allowDowntime: boolean;
   /** The ReleaseSpec record with the release's Compose files. A rollback has those of its target. Empty if there are none. */
   sourceId: string;
+  /** The cluster volumes that the Compose files declare without `external`. A rollback has those of its target. */
+  ownVolumes: string[];
 }
 
 /** The caller that created a release, with the permissions at that time. The leader authorizes each change for it. */
@@ -1852,17 +1854,18 @@ export interface ReleaseNeed {
 }
 
 /**
- * A service's spec, a copy of a config that such a spec uses, or a release's Compose files. The releases of a stack share
- * these records, which never change. Exactly one of `service`, `config` and `source` is set.
+ * A service's spec, a copy of a config or a network that such a spec uses, or a release's Compose files. The releases of a
+ * stack share these records, which never change. Exactly one of `service`, `config`, `source` and `network` is set.
  */
 export interface ReleaseSpec {
-  /** STACK/CONFIG_ID for a config, and otherwise a random id. */
+  /** STACK/OBJECT_ID for a copy, and otherwise a random id. */
   id: string;
   meta: Meta | undefined;
   stack: string;
   service: ServiceSpec | undefined;
   config: ConfigSpec | undefined;
   source: ReleaseSource | undefined;
+  network: NetworkSpec | undefined;
 }
 
 /** The Compose files of a release, before interpolation. Only clients interpret them. */
@@ -16250,6 +16253,7 @@ function createBaseRelease(): Release {
     warnings: [],
     allowDowntime: false,
     sourceId: "",
+    ownVolumes: [],
   };
 }
 
@@ -16317,6 +16321,9 @@ export const Release: MessageFns<Release> = {
     }
     if (message.sourceId !== "") {
       writer.uint32(170).string(message.sourceId);
+    }
+    for (const v of message.ownVolumes) {
+      writer.uint32(178).string(v!);
     }
     return writer;
   },
@@ -16502,6 +16509,14 @@ export const Release: MessageFns<Release> = {
             message.sourceId = reader.string();
             continue;
           }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.ownVolumes.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -16542,6 +16557,7 @@ export const Release: MessageFns<Release> = {
     message.warnings = object.warnings?.map((e) => e) || [];
     message.allowDowntime = object.allowDowntime ?? false;
     message.sourceId = object.sourceId ?? "";
+    message.ownVolumes = object.ownVolumes?.map((e) => e) || [];
     return message;
   },
 };
@@ -16927,7 +16943,15 @@ export const ReleaseNeed: MessageFns<ReleaseNeed> = {
 };
 
 function createBaseReleaseSpec(): ReleaseSpec {
-  return { id: "", meta: undefined, stack: "", service: undefined, config: undefined, source: undefined };
+  return {
+    id: "",
+    meta: undefined,
+    stack: "",
+    service: undefined,
+    config: undefined,
+    source: undefined,
+    network: undefined,
+  };
 }
 
 export const ReleaseSpec: MessageFns<ReleaseSpec> = {
@@ -16949,6 +16973,9 @@ export const ReleaseSpec: MessageFns<ReleaseSpec> = {
     }
     if (message.source !== undefined) {
       ReleaseSource.encode(message.source, writer.uint32(50).fork()).join();
+    }
+    if (message.network !== undefined) {
+      NetworkSpec.encode(message.network, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -17014,6 +17041,14 @@ export const ReleaseSpec: MessageFns<ReleaseSpec> = {
             message.source = ReleaseSource.decode(reader, reader.uint32());
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.network = NetworkSpec.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -17042,6 +17077,9 @@ export const ReleaseSpec: MessageFns<ReleaseSpec> = {
       : undefined;
     message.source = (object.source !== undefined && object.source !== null)
       ? ReleaseSource.fromPartial(object.source)
+      : undefined;
+    message.network = (object.network !== undefined && object.network !== null)
+      ? NetworkSpec.fromPartial(object.network)
       : undefined;
     return message;
   },

@@ -19,7 +19,14 @@ export interface CreateReleaseRequest {
   /** If true, the timeouts of the `pre_start` steps are added to `timeout_ms`. */
   addsStepTimeouts: boolean;
   /** The files from which a deployment was computed. */
-  source: StackSource | undefined;
+  source:
+    | StackSource
+    | undefined;
+  /**
+   * If false, a destructive change is refused. It is absent in the requests of clients that show no plan, which are
+   * refused neither for such a change nor for replacing several members of an availability group.
+   */
+  allowDestructive?: boolean | undefined;
 }
 
 /** A release's Compose files, with the content of its secret. */
@@ -56,6 +63,8 @@ export interface Deployment {
     | undefined;
   /** If true, a service can start to write a volume that another stack writes, although the volume is not external. */
   allowSharedVolumes: boolean;
+  /** As in `Release`. */
+  ownVolumes: string[];
 }
 
 export interface ServiceChange {
@@ -125,12 +134,19 @@ export interface ServiceProgress {
 
 export interface CheckDeploymentRequest {
   stack: string;
-  deployment: Deployment | undefined;
+  deployment:
+    | Deployment
+    | undefined;
+  /** As in `CreateReleaseRequest`. */
+  allowDowntime: boolean;
+  allowDestructive?: boolean | undefined;
 }
 
 export interface CheckDeploymentResponse {
   /** One message for each service that the deployment would be refused for. */
   refusals: string[];
+  /** The warnings that the release would have. */
+  warnings: string[];
 }
 
 export interface CancelReleaseRequest {
@@ -164,6 +180,7 @@ function createBaseCreateReleaseRequest(): CreateReleaseRequest {
     allowDowntime: false,
     addsStepTimeouts: false,
     source: undefined,
+    allowDestructive: undefined,
   };
 }
 
@@ -194,6 +211,9 @@ export const CreateReleaseRequest: MessageFns<CreateReleaseRequest> = {
     }
     if (message.source !== undefined) {
       StackSource.encode(message.source, writer.uint32(66).fork()).join();
+    }
+    if (message.allowDestructive !== undefined) {
+      writer.uint32(72).bool(message.allowDestructive);
     }
     return writer;
   },
@@ -275,6 +295,14 @@ export const CreateReleaseRequest: MessageFns<CreateReleaseRequest> = {
             message.source = StackSource.decode(reader, reader.uint32());
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.allowDestructive = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -314,6 +342,7 @@ export const CreateReleaseRequest: MessageFns<CreateReleaseRequest> = {
     message.source = (object.source !== undefined && object.source !== null)
       ? StackSource.fromPartial(object.source)
       : undefined;
+    message.allowDestructive = object.allowDestructive ?? undefined;
     return message;
   },
 };
@@ -556,7 +585,15 @@ export const StackSource_EnvFilesEntry: MessageFns<StackSource_EnvFilesEntry> = 
 };
 
 function createBaseDeployment(): Deployment {
-  return { changes: [], watched: [], needs: [], atomic: false, expiresInMs: undefined, allowSharedVolumes: false };
+  return {
+    changes: [],
+    watched: [],
+    needs: [],
+    atomic: false,
+    expiresInMs: undefined,
+    allowSharedVolumes: false,
+    ownVolumes: [],
+  };
 }
 
 export const Deployment: MessageFns<Deployment> = {
@@ -578,6 +615,9 @@ export const Deployment: MessageFns<Deployment> = {
     }
     if (message.allowSharedVolumes !== false) {
       writer.uint32(48).bool(message.allowSharedVolumes);
+    }
+    for (const v of message.ownVolumes) {
+      writer.uint32(58).string(v!);
     }
     return writer;
   },
@@ -643,6 +683,14 @@ export const Deployment: MessageFns<Deployment> = {
             message.allowSharedVolumes = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.ownVolumes.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -666,6 +714,7 @@ export const Deployment: MessageFns<Deployment> = {
     message.atomic = object.atomic ?? false;
     message.expiresInMs = object.expiresInMs ?? undefined;
     message.allowSharedVolumes = object.allowSharedVolumes ?? false;
+    message.ownVolumes = object.ownVolumes?.map((e) => e) || [];
     return message;
   },
 };
@@ -1312,7 +1361,7 @@ export const ServiceProgress: MessageFns<ServiceProgress> = {
 };
 
 function createBaseCheckDeploymentRequest(): CheckDeploymentRequest {
-  return { stack: "", deployment: undefined };
+  return { stack: "", deployment: undefined, allowDowntime: false, allowDestructive: undefined };
 }
 
 export const CheckDeploymentRequest: MessageFns<CheckDeploymentRequest> = {
@@ -1322,6 +1371,12 @@ export const CheckDeploymentRequest: MessageFns<CheckDeploymentRequest> = {
     }
     if (message.deployment !== undefined) {
       Deployment.encode(message.deployment, writer.uint32(18).fork()).join();
+    }
+    if (message.allowDowntime !== false) {
+      writer.uint32(24).bool(message.allowDowntime);
+    }
+    if (message.allowDestructive !== undefined) {
+      writer.uint32(32).bool(message.allowDestructive);
     }
     return writer;
   },
@@ -1355,6 +1410,22 @@ export const CheckDeploymentRequest: MessageFns<CheckDeploymentRequest> = {
             message.deployment = Deployment.decode(reader, reader.uint32());
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.allowDowntime = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.allowDestructive = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1376,18 +1447,23 @@ export const CheckDeploymentRequest: MessageFns<CheckDeploymentRequest> = {
     message.deployment = (object.deployment !== undefined && object.deployment !== null)
       ? Deployment.fromPartial(object.deployment)
       : undefined;
+    message.allowDowntime = object.allowDowntime ?? false;
+    message.allowDestructive = object.allowDestructive ?? undefined;
     return message;
   },
 };
 
 function createBaseCheckDeploymentResponse(): CheckDeploymentResponse {
-  return { refusals: [] };
+  return { refusals: [], warnings: [] };
 }
 
 export const CheckDeploymentResponse: MessageFns<CheckDeploymentResponse> = {
   encode(message: CheckDeploymentResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.refusals) {
       writer.uint32(10).string(v!);
+    }
+    for (const v of message.warnings) {
+      writer.uint32(18).string(v!);
     }
     return writer;
   },
@@ -1413,6 +1489,14 @@ export const CheckDeploymentResponse: MessageFns<CheckDeploymentResponse> = {
             message.refusals.push(reader.string());
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.warnings.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1431,6 +1515,7 @@ export const CheckDeploymentResponse: MessageFns<CheckDeploymentResponse> = {
   fromPartial(object: DeepPartial<CheckDeploymentResponse>): CheckDeploymentResponse {
     const message = createBaseCheckDeploymentResponse();
     message.refusals = object.refusals?.map((e) => e) || [];
+    message.warnings = object.warnings?.map((e) => e) || [];
     return message;
   },
 };

@@ -3,7 +3,10 @@
 import anyTest, { type TestFn } from 'ava';
 import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { CreateReleaseRequest, Deployment } from '../../../../shared/gen/shoal/v1/releases.ts';
+import {
+  CheckDeploymentRequest,
+  CreateReleaseRequest,
+} from '../../../../shared/gen/shoal/v1/releases.ts';
 import { PLACE_VOLUME_LABEL, STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { LIFECYCLE_LABELS } from '../../../../shared/model/service/lifecycle.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
@@ -196,11 +199,14 @@ test("a temporary stack mounts another stack's volume only if it is external", a
   const message = /volume live belongs to another stack/;
   await t.throwsAsync(world.submit([own], { expiresInMs }), { message });
   const changes = [{ action: 'create', name: own.name, spec: own }];
-  const request = { stack: STACK, deployment: Deployment.fromPartial({ changes, expiresInMs }) };
+  const request = CheckDeploymentRequest.fromPartial({
+    stack: STACK,
+    deployment: { changes, expiresInMs },
+  });
   t.regex((await world.api().check(request)).refusals.join(), message);
   const scope = [{ prefixes: ['shop_'], labels: [] }];
   const stranger = world.api({ ...SOCKET_CALLER, role: 'operator', scope, mayUseHosts: false });
-  t.deepEqual(await stranger.check(request), { refusals: [] });
+  t.deepEqual(await stranger.check(request), { refusals: [], warnings: [] });
   const mounts = [{ type: 'volume', source: 'live', target: '/data' }];
   t.truthy(
     await world.submit([spec('db', 'slow', { task: { container: { mounts } } })], { expiresInMs }),

@@ -66,3 +66,24 @@ test('an atomic release with a broken image stops only the first member', async 
   t.like(await world.untilEnded(60_000), { kind: 'undo', state: 'deployed' });
   t.deepEqual([fewest(), world.cluster.violations], [2, []]);
 });
+
+test('a release or its rollback replaces several members only with allowDowntime', async (t) => {
+  const world = await StackFixture.start();
+  const labels = { [AVAILABILITY_GROUP_LABEL]: 'db' };
+  const group = (keys: string) => [...keys].map((key) => spec(key, 'v1', { labels }));
+  const checked = { allowDestructive: false };
+  const together = (names: string) => ({ message: new RegExp(`${names} .* would stop together`) });
+  await world.deploy(group('abc'), checked);
+  await t.throwsAsync(world.submit(group('xyc'), checked), together('shop_a, shop_b'));
+  await world.deploy(group('xbc'), checked);
+  await world.deploy(group('xyc'), checked);
+
+  await t.throwsAsync(world.client.rollBack({ to: 1, ...checked }), together('shop_x, shop_y'));
+  const preview = await world.client.rollBack({ to: 1, dryRun: true, ...checked });
+  t.regex(preview.release?.release?.warnings.join() ?? '', /would be refused: .* stop together/);
+  await world.client.rollBack({ to: 1, allowDowntime: true, ...checked });
+  t.like(await world.untilEnded(), { state: 'deployed', rollbackTo: 1 });
+
+  t.like(await world.deploy(group('xyc')), { state: 'deployed' }, 'an older client');
+  t.like(await world.deploy(group('c'), checked), { state: 'deployed' }, 'the group only shrinks');
+});

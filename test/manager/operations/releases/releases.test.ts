@@ -305,6 +305,30 @@ test('the history outlives the services, until the network of the stack is remov
   t.deepEqual([world.summary(), world.store.count('releaseSpec')], [[], 0]);
 });
 
+test('a rollback creates a removed network again, or uses one with the same name', async (t) => {
+  const world = t.context;
+  const on = (target: string) => [web(1, { task: { networks: [{ target }] } })];
+  const networkOf = () =>
+    world.store.get('network', world.service('web')?.spec?.task?.networks[0]?.target ?? '')?.spec;
+  const external = () => world.client.create('network', { name: 'outside' });
+  await create(world, 'network', 'shop_old', { tier: 'back' });
+  await create(world, 'network', 'shop_new');
+  await external();
+  for (const name of ['shop_old', 'outside', 'shop_new']) await world.deploy(on(name));
+  for (const name of ['shop_old', 'outside']) await remove(world, 'network', name);
+
+  const { release } = await world.submitRollback(1, undefined, true);
+  t.is(release?.specs.shop_web?.task?.networks[0]?.target, 'shop_old');
+  t.is(world.store.byName('network', 'shop_old'), undefined);
+  t.like(await world.rollBack(1), { state: 'deployed' });
+  t.like(networkOf(), { name: 'shop_old', labels: { tier: 'back' } });
+
+  await t.throwsAsync(world.submitRollback(2), { message: /network outside not found/ });
+  await external();
+  t.like(await world.rollBack(2), { state: 'deployed' });
+  t.is(networkOf()?.name, 'outside');
+});
+
 test('configs and shipped files stay with their release, and are collected after it', async (t) => {
   const world = t.context;
   for (let version = 1; version <= 12; version++) {

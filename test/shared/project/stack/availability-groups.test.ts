@@ -4,7 +4,6 @@ import { AVAILABILITY_GROUP_LABEL } from '../../../../shared/labels/names.ts';
 import {
   checkGroupSupport,
   groupDiscoveryNotes,
-  groupRenameRefusals,
   groupSuggestions,
   misspelledGroupNotes,
 } from '../../../../shared/project/stack/availability-groups.ts';
@@ -81,18 +80,4 @@ test('a new group of one gets a warning if its name resembles that of a larger g
   t.deepEqual(misspelledGroupNotes(misspelled, misspelled), []);
   t.deepEqual(misspelledGroupNotes([member('a'), member('b'), member('c', 'redis')], []), []);
   t.deepEqual(misspelledGroupNotes([member('a', 'shard1'), member('b', 'shard2')], []), []);
-});
-
-test('a deployment can rename one member of a group, but not several', (t) => {
-  const live = [member('a'), member('b'), member('c')];
-  const refusals = (keys: string[], removed: string[]) =>
-    groupRenameRefusals(
-      keys.map((key) => member(key)),
-      live,
-      new Set(removed.map((key) => `app2_${key}`)),
-    );
-  t.regex(refusals(['x', 'y', 'c'], ['a', 'b']).join(), /app2_a, app2_b .* --allow-downtime/);
-  t.deepEqual(refusals(['x', 'b', 'c'], ['a']), []);
-  t.deepEqual(refusals(['x', 'y', 'c'], []), [], 'nothing is pruned');
-  t.deepEqual(refusals(['c'], ['a', 'b']), [], 'the group only becomes smaller');
 });
