@@ -124,6 +124,7 @@ export const MIGRATE_HELPER_LABEL = 'shoal.migrate.helper';
 
 /** The name is outside `shoal.`, because older managers allow only administrators to set unknown labels there. */
 export const STACK_MEANING_LABEL = 'stack.meaning';
+export const ROTATED_LABEL = 'stack.rotated-versions';
 export const SHARED_MOUNTS_LABEL = 'stack.shared-mounts';
 export const SINGLE_NODE_LABEL = 'stack.single-node';
 export const IMAGE_VOLUME_LABEL = 'stack.image-volume';

@@ -702,6 +702,14 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: 'A name',
     description: 'Holds the original name of a rotated secret or config.',
   },
+  [names.ROTATED_LABEL]: {
+    topic: 'internal',
+    objects: ['secret'],
+    setBy: 'Shoal',
+    format: 'Hashes, separated by commas',
+    description:
+      'Lists the versions that `secret rotate` has replaced, so that a deployment does not restore one by accident.',
+  },
   [names.SUPERSEDED_LABEL]: {
     topic: 'internal',
     objects: ['config'],

@@ -1,4 +1,6 @@
+import { openSync } from 'node:fs';
 import { createInterface } from 'node:readline';
+import { ReadStream } from 'node:tty';
 import { InterruptedError } from '../interrupted-error.ts';
 
 /**
@@ -8,7 +10,39 @@ import { InterruptedError } from '../interrupted-error.ts';
 export async function confirm(question: string, flag: string): Promise<boolean> {
   if (!process.stdin.isTTY)
     throw new Error(`cannot prompt for confirmation without a terminal: use ${flag}`);
-  const lines = createInterface({ input: process.stdin, output: process.stderr });
+  return ask(process.stdin, question);
+}
+
+/**
+ * Like `confirm`, but returns undefined without a prompt if no user is watching. That is the case in CI, and if stderr or
+ * stdin is redirected. If the command has read a file from stdin, the answer comes from the controlling terminal.
+ */
+export async function confirmOnTerminal(question: string): Promise<boolean | undefined> {
+  const { stdin, stderr, env } = process;
+  if (!stderr.isTTY || !/^(|0|false)$/i.test(env.CI ?? '')) return undefined;
+  if (!stdin.readableEnded) return stdin.isTTY ? ask(stdin, question) : undefined;
+  const terminal = openTerminal();
+  try {
+    return terminal && (await ask(terminal, question));
+  } finally {
+    terminal?.destroy();
+  }
+}
+
+/** Returns undefined if the process has no controlling terminal. */
+function openTerminal(): ReadStream | undefined {
+  try {
+    return new ReadStream(
+      openSync(process.platform === 'win32' ? '\\\\.\\CONIN$' : '/dev/tty', 'r+'),
+    );
+  } catch (error) {
+    if (error instanceof Error && 'syscall' in error) return undefined;
+    throw error;
+  }
+}
+
+async function ask(input: NodeJS.ReadableStream, question: string): Promise<boolean> {
+  const lines = createInterface({ input, output: process.stderr });
   try {
     const answer = await new Promise<string>((resolve, reject) => {
       lines.question(`${question} [y/N] `, resolve);

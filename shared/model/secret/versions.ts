@@ -1,5 +1,14 @@
-import type { ServiceSpec } from '../../gen/shoal/v1/objects.ts';
 import { routeSecrets, routesOf } from '../http/routes.ts';
+
+/** The fields of a stored spec that are read here. The dashboard imports this file, and cannot import generated code. */
+type ServiceSpec = Readonly<{
+  labels: Readonly<Record<string, string>>;
+  task:
+    | Readonly<{
+        container: Readonly<{ secrets: readonly Readonly<{ secretName: string }>[] }> | undefined;
+      }>
+    | undefined;
+}>;
 
 /** Returns the name of a secret without the version suffix that a rotation adds. */
 export function withoutVersion(name: string): string {

@@ -1,7 +1,18 @@
 import { isShoalError } from '../../errors.ts';
-import type { Service } from '../../gen/shoal/v1/objects.ts';
 import { expand } from '../../template/expand.ts';
 import { Fields } from '../../template/values.ts';
+
+/** The fields of a stored service that are read here. The dashboard imports this file, and cannot import generated code. */
+type Service = Readonly<{
+  id: string;
+  spec:
+    | Readonly<{
+        name: string;
+        labels: Readonly<Record<string, string>>;
+        mode: Readonly<{ $case: string }> | undefined;
+      }>
+    | undefined;
+}>;
 
 /**
  * Returns the name of the volume that a slot mounts. Returns undefined if the name depends on the node or on the task's id,

@@ -1,0 +1,67 @@
+import { dataFindings, newVolumesOf } from './data.ts';
+import { differencesOf, summaryOf } from './differences.ts';
+import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
+import { byClass, type Finding, type Storage } from './findings.ts';
+import { otherEnvFiles, overwrittenChanges } from './history.ts';
+import { settingFindings } from './settings.ts';
+import { writerFindings } from './writers.ts';
+
+/**
+ * Compares the services that run with those that a release would run. Returns the destructive findings first, then the
+ * surprising ones, and then one ordinary finding for each service that changes.
+ */
+export function planChanges(transition: Transition, facts: Facts = {}): Finding[] {
+  const ordinary = serviceFindings(transition, facts);
+  const isChanged = ordinary.some(({ code }) => code !== 'service-rerun');
+  return byClass([
+    ...(isChanged ? otherEnvFiles(transition, facts) : []),
+    ...dataFindings(transition, facts),
+    ...writerFindings(transition, facts),
+    ...settingFindings(transition, facts),
+    ...overwrittenChanges(transition, facts),
+    ...ordinary,
+  ]);
+}
+
+/** Returns the local volumes and host paths whose states can change the plan. Most deployments have none. */
+export function storageInQuestion(transition: Transition, facts: Facts = {}): string[] {
+  const names = [...dataFindings(transition, facts), ...writerFindings(transition, facts)]
+    .flatMap((finding): unknown[] => Object.values(finding).flat())
+    .filter((field): field is Storage => typeof field === 'object' && 'subpath' in (field ?? {}))
+    .filter(({ kind, name }) => ['volume', 'host-path'].includes(kind) && !name.includes('{{'))
+    .map(({ name }) => name);
+  return [...new Set(names)];
+}
+
+/** Returns the services for which the plan can use the `VOLUME` paths of their current image. */
+export function servicesWithNewVolumes(transition: Transition): string[] {
+  return updatesOf(transition).flatMap((one) =>
+    newVolumesOf(one).length > 0 ? one.after.name : [],
+  );
+}
+
+function serviceFindings(transition: Transition, { reruns = [] }: Facts): Finding[] {
+  const { before, after } = transition;
+  return [
+    ...absentFrom(after, before).map(
+      (one): Finding => ({
+        code: 'service-created',
+        service: one.name,
+        differences: summaryOf(one, 'added'),
+      }),
+    ),
+    ...updatesOf(transition).flatMap((update): Finding[] => {
+      const service = update.after.name;
+      if (reruns.includes(service)) return [{ code: 'service-rerun', service }];
+      const differences = differencesOf(update.before, update.after);
+      return differences.length === 0 ? [] : [{ code: 'service-updated', service, differences }];
+    }),
+    ...absentFrom(before, after).map(
+      (one): Finding => ({
+        code: 'service-removed',
+        service: one.name,
+        differences: summaryOf(one, 'removed'),
+      }),
+    ),
+  ];
+}

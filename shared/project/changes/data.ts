@@ -1,0 +1,183 @@
+// Finds the changes that delete or hide written data, or that take it away from its service.
+
+import { repositoryOf } from '../../docker/reference.ts';
+import { isWithin } from '../../model/volume/bind-paths.ts';
+import { REPLICATED_DRIVER } from '../../model/volume/cluster-mounts.ts';
+import { isAnonymousVolumeName } from '../../model/volume/derived-volumes.ts';
+import { absolutePath } from '../compose/paths.ts';
+import { absentFrom, type Facts, type Transition, type Update, updatesOf } from './facts.ts';
+import type { Finding } from './findings.ts';
+import {
+  contains,
+  hasSameDriver,
+  holdsData,
+  isPersistent,
+  isSame,
+  type Place,
+  placeAt,
+  placeOf,
+  placesOf,
+  slotsOf,
+} from './places.ts';
+import { hasSeveralTasks, isJob, type MountView, type ServiceView } from './service-view.ts';
+
+/** Reports whether any service mounts a place's data after the release. */
+type IsMounted = (place: Place) => boolean;
+
+export function dataFindings(transition: Transition, facts: Facts): Finding[] {
+  const remaining = transition.after.flatMap(placesOf);
+  const isMounted: IsMounted = (place) => remaining.some((other) => contains(other, place));
+  return [
+    ...updatesOf(transition).flatMap((update) => [
+      ...changedMounts(update, facts),
+      ...addedVolumes(update, facts),
+      ...droppedAnonymousVolumes(update.before, update.after),
+    ]),
+    ...renamedServices(transition, facts, isMounted),
+    ...absentFrom(transition.before, transition.after).flatMap((service): Finding[] => {
+      const kept = placesOf(service)
+        .filter((place) => holdsData(place, facts) && !isMounted(place))
+        .map(({ storage }) => storage);
+      return [
+        ...(kept.length > 0 ? [{ code: 'data-left', service: service.name, kept } as const] : []),
+        ...droppedAnonymousVolumes(service, undefined),
+      ];
+    }),
+  ];
+}
+
+/** Compares what each remaining slot sees at the paths of its data, and at the new mounts below those paths. */
+function changedMounts(update: Update, facts: Facts): Finding[] {
+  const { before, after } = update;
+  const mounts = [...before.mounts, ...after.mounts];
+  const hasTemplates = mounts.some(({ source }) => source.includes('{{'));
+  const slots = slotsOf(before).slice(0, hasTemplates ? slotsOf(after).length : 1);
+  const findings = [...new Set(mounts.map(({ target }) => target))].flatMap((path) =>
+    slots.flatMap((slot) => {
+      const now = placeAt(before, path, slot);
+      return now && holdsData(now, facts) ? changeAt(now, update, facts) : [];
+    }),
+  );
+  // Slots that share a volume have the same finding.
+  return [...new Map(findings.map((one) => [JSON.stringify(one), one])).values()];
+}
+
+function changeAt(now: Place, update: Update, facts: Facts): Finding[] {
+  const { before, after } = update;
+  const { path, slot, storage: from } = now;
+  const service = after.name;
+  const next = placeAt(after, path, slot);
+  if (next !== undefined && isSame(now, next)) {
+    const isIgnored =
+      from.name === next.storage.name &&
+      now.mount.driver !== REPLICATED_DRIVER &&
+      !hasSameDriver(now, next);
+    return isIgnored ? [{ code: 'driver-ignored', service, volume: from.name }] : [];
+  }
+  const isInside = path !== now.mount.target;
+  if (next !== undefined && isInside) {
+    // The finding for the whole mount covers its directories.
+    const around = placeAt(after, now.mount.target, slot);
+    if (around === undefined || !isSame(placeOf(before, now.mount, slot), around)) return [];
+    // A read-only mount, a socket or a device inside a volume usually adds a file to it.
+    if (!isPersistent(next) && next.storage.kind !== 'temporary') return [];
+  }
+  if (next !== undefined && takesPath(now, next, update)) {
+    const isNew = next.storage.kind === 'temporary' || isMissing(next, facts);
+    return [{ code: 'data-replaced', service, path, from, to: next.storage, isNew }];
+  }
+  const moved = after.mounts.find((mount) => contains(placeOf(after, mount, slot), now));
+  if (moved !== undefined)
+    return [{ code: 'data-unmounted', service, path, from, movedTo: moved.target }];
+  return [{ code: 'data-unmounted', service, path, from }];
+}
+
+const isMissing = ({ storage }: Place, facts: Facts) =>
+  facts.storage?.get(storage.name) === 'missing';
+
+/**
+ * Reports whether other storage takes the path of `now`. That is not the case if the edit only uncovers an outer mount, or
+ * mounts the same data further up.
+ */
+function takesPath(now: Place, next: Place, { before, after }: Update): boolean {
+  if (next.mount.target === now.path) return true;
+  const outer = placeOf(after, next.mount, next.slot);
+  const isUnchanged = (mount: MountView) =>
+    mount.target === outer.path &&
+    (outer.storage.kind === 'temporary' || isSame(placeOf(before, mount, now.slot), outer));
+  return !before.mounts.some(isUnchanged) && !contains(outer, now);
+}
+
+/** Returns the new volumes at paths whose files have so far been deleted with each task. */
+export function newVolumesOf({ before, after }: Update): Place[] {
+  if (before.replicas === 0 || isJob(before)) return [];
+  return after.mounts
+    .map((mount) => placeOf(after, mount, 1))
+    .filter((place) => {
+      const now = placeAt(before, place.path, 1);
+      return isPersistent(place) && (now === undefined || isAnonymous(now.mount));
+    });
+}
+
+const isAnonymous = ({ type, source, isReadOnly }: MountView) =>
+  type === 'volume' && source === '' && !isReadOnly;
+
+function addedVolumes(update: Update, facts: Facts): Finding[] {
+  const { before, after } = update;
+  const declared = facts.imageVolumes?.get(before.name)?.map((path) => absolutePath('/', path));
+  const anonymous = [
+    ...before.mounts.filter(isAnonymous).map(({ target }) => target),
+    ...(declared ?? []).filter((path) => !before.mounts.some(({ target }) => target === path)),
+  ];
+  return newVolumesOf(update).flatMap(({ path, mount, storage: to }): Finding[] => {
+    const fields = { service: after.name, path, to };
+    // The anonymous volumes of several replicas hold scratch data, which every update deletes.
+    if (anonymous.includes(path) && !hasSeveralTasks(before))
+      return [{ code: 'data-deleted', ...fields }];
+    if (anonymous.some((other) => isWithin(other, path) || isWithin(path, other)))
+      return [{ code: 'path-covered', ...fields }];
+    const isNewInImage = mount.isOfImage && declared !== undefined;
+    // If the volume only moves to this path, `changeAt` reports it.
+    const isMoved = before.mounts.some(({ source }) => source === mount.source);
+    return isNewInImage || isMoved || before.hasReadOnlyRoot
+      ? []
+      : [{ code: 'path-covered', ...fields }];
+  });
+}
+
+function droppedAnonymousVolumes(before: ServiceView, after: ServiceView | undefined): Finding[] {
+  if (before.replicas === 0 || isJob(before) || hasSeveralTasks(before)) return [];
+  return before.mounts.filter(isAnonymous).flatMap(({ target: path }): Finding[] => {
+    const next = after && placeAt(after, path, 1);
+    const isKept = next?.mount.target === path && (isAnonymous(next.mount) || isPersistent(next));
+    return isKept ? [] : [{ code: 'anonymous-volume-dropped', service: before.name, path }];
+  });
+}
+
+/**
+ * The names of anonymous volumes and of images' volumes contain the service's name. A file does not show a rename, so a new
+ * service counts as one if it has the image and the path of a service that has left the file.
+ */
+function renamedServices(
+  { before, after }: Transition,
+  facts: Facts,
+  isMounted: IsMounted,
+): Finding[] {
+  const isLeftOver = ({ name }: ServiceView) => facts.leftOver?.includes(name) ?? false;
+  const formers = [...absentFrom(before, after), ...before.filter(isLeftOver)];
+  return absentFrom(after, before).flatMap((service) =>
+    placesOf(service).flatMap((next) =>
+      formers.flatMap((former): Finding[] => {
+        const now = placeAt(former, next.path, next.slot);
+        if (now?.mount.target !== next.path || !holdsData(now, facts) || !isPersistent(next))
+          return [];
+        const isSimilar =
+          repositoryOf(former.image) === repositoryOf(service.image) ||
+          [now, next].every(({ storage }) => isAnonymousVolumeName(storage.name));
+        if (!isSimilar || isSame(now, next) || (isMounted(now) && !isLeftOver(former))) return [];
+        const places = { path: next.path, from: now.storage, to: next.storage };
+        return [{ code: 'service-renamed', service: service.name, former: former.name, ...places }];
+      }),
+    ),
+  );
+}

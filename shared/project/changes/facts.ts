@@ -1,0 +1,56 @@
+// The input of the plan. Every fact is optional, so that a caller supplies only those that it can know.
+
+import type { ServiceView } from './service-view.ts';
+
+/** `unwritten` is a bind with only its shipped files, or an empty volume of an image. `missing` exists on no node. */
+export type StorageState = 'written' | 'unwritten' | 'missing';
+
+/** An earlier spec of a service, which someone has changed since. */
+export type EarlierSpec = Readonly<{
+  spec: ServiceView;
+  /** The last release that has changed the service since. Absent if it was changed outside of a release. */
+  changedBy?: Readonly<{ release: number; user: string }>;
+}>;
+
+export type Facts = Readonly<{
+  /** The states of the volumes and host paths that `storageInQuestion` lists. One without a state counts as written. */
+  storage?: ReadonlyMap<string, StorageState>;
+  /** The `VOLUME` paths of the images that services run now, by service. `servicesWithNewVolumes` lists the services. */
+  imageVolumes?: ReadonlyMap<string, readonly string[]>;
+  /** The result of `rotatedSecrets`. */
+  rotatedSecrets?: ReadonlySet<string>;
+  earlierSpecs?: readonly EarlierSpec[];
+  /** The env files of the last deployment from files, if it has recorded them, and those of this deployment. */
+  envFiles?: Readonly<{ before: readonly string[] | undefined; after: readonly string[] }>;
+  /** The services that stay, although they are no longer in the files. */
+  leftOver?: readonly string[];
+  /** The unchanged services that the release runs again, such as jobs. */
+  reruns?: readonly string[];
+}>;
+
+export type Transition = Readonly<{
+  /** The services that exist now. */
+  before: readonly ServiceView[];
+  /** The services that exist after the release, including the unchanged ones. */
+  after: readonly ServiceView[];
+}>;
+
+/** The two versions of a service that exists before and after a release. */
+export type Update = Readonly<{ before: ServiceView; after: ServiceView }>;
+
+export function updatesOf({ before, after }: Transition): Update[] {
+  const old = new Map(before.map((service) => [service.name, service]));
+  return after.flatMap((service) => {
+    const was = old.get(service.name);
+    return was === undefined ? [] : { before: was, after: service };
+  });
+}
+
+/** Returns the services that have no namesake in `others`. */
+export function absentFrom(
+  services: readonly ServiceView[],
+  others: readonly ServiceView[],
+): ServiceView[] {
+  const names = new Set(others.map(({ name }) => name));
+  return services.filter(({ name }) => !names.has(name));
+}

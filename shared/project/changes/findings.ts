@@ -1,0 +1,113 @@
+// The result of the plan. A finding is a code with fields. `text.ts` renders it, and it never holds the value of a variable.
+
+export type ChangeClass = 'destructive' | 'surprising' | 'ordinary';
+
+/** A directory in a volume or on a host. */
+export type Storage = Readonly<{
+  /** `temporary` is a tmpfs, or a volume that no later task mounts. */
+  kind: 'volume' | 'cluster-volume' | 'host-path' | 'temporary';
+  /** The volume's name for one slot, or the host path. For the kind `temporary`, a description. */
+  name: string;
+  /** The directory below `name`, without a leading slash. */
+  subpath: string;
+}>;
+
+/** One part of a service that is added, removed or changed. */
+export type Difference = Readonly<{
+  kind: 'added' | 'removed' | 'changed';
+  /** Such as `variable`, `image` or `healthcheck`. */
+  setting: string;
+  /** Which one of the setting's items differs, such as the name of a variable. */
+  item?: string;
+  /** The values, if they can be shown. */
+  from?: string;
+  to?: string;
+}>;
+
+type OfService = Readonly<{ service: string }>;
+type AtPath = OfService & Readonly<{ path: string }>;
+type Differing = OfService & Readonly<{ differences: readonly Difference[] }>;
+
+type Fields = {
+  /** `to` takes the path of the written data in `from`. There is one finding for each slot with its own volume. */
+  'data-replaced': AtPath & { from: Storage; to: Storage; isNew: boolean };
+  /** `to` takes the path of an anonymous volume, which is deleted with its task. */
+  'data-deleted': AtPath & { to: Storage };
+  'secret-returns': OfService & { secret: string };
+
+  /** `movedTo` is the path at which the service mounts the data instead. */
+  'data-unmounted': AtPath & { from: Storage; movedTo?: string };
+  'data-left': OfService & { kept: readonly Storage[] };
+  /** A new service has an empty volume where a similar service, which is no longer in the files, has data. */
+  'service-renamed': AtPath & { former: string; from: Storage; to: Storage };
+  /** A volume is added at a path where the tasks have written to their containers or to anonymous volumes, if at all. */
+  'path-covered': AtPath & { to: Storage };
+  'anonymous-volume-dropped': AtPath;
+  'driver-ignored': OfService & { volume: string };
+  /** The tasks can move to other nodes, and their data does not follow. */
+  'data-stays-behind': OfService & { kept: readonly Storage[] };
+  /** `kept` are the volumes of the removed slots. `perNode` are those of which each node has its own copy. */
+  'fewer-replicas': OfService & {
+    from: number | 'global';
+    to: number;
+    kept: readonly Storage[];
+    perNode: readonly Storage[];
+  };
+  /** `other` is the service that already writes. It is absent if the service's own replicas are the writers. */
+  'second-writer': OfService & { data: Storage; isPerNode: boolean; other?: string };
+  'image-with-data': OfService & { from: string; to: string; data: readonly Storage[] };
+  'port-published': OfService & { ports: readonly string[] };
+  'host-dropped': OfService & { hosts: readonly string[] };
+  'variable-emptied': OfService & { variables: readonly string[] };
+  'change-overwritten': Differing & { changedBy?: Readonly<{ release: number; user: string }> };
+  'other-env-files': { before: readonly string[] | undefined; after: readonly string[] };
+
+  'service-created': Differing;
+  'service-updated': Differing;
+  'service-removed': Differing;
+  'service-rerun': OfService;
+};
+
+export type FindingCode = keyof Fields;
+
+export type Finding<Code extends FindingCode = FindingCode> = {
+  [C in Code]: Readonly<{ code: C } & Fields[C]>;
+}[Code];
+
+const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
+  'data-replaced': 'destructive',
+  'data-deleted': 'destructive',
+  'secret-returns': 'destructive',
+  'data-unmounted': 'surprising',
+  'data-left': 'surprising',
+  'service-renamed': 'surprising',
+  'path-covered': 'surprising',
+  'anonymous-volume-dropped': 'surprising',
+  'driver-ignored': 'surprising',
+  'data-stays-behind': 'surprising',
+  'fewer-replicas': 'surprising',
+  'second-writer': 'surprising',
+  'image-with-data': 'surprising',
+  'port-published': 'surprising',
+  'host-dropped': 'surprising',
+  'variable-emptied': 'surprising',
+  'change-overwritten': 'surprising',
+  'other-env-files': 'surprising',
+  'service-created': 'ordinary',
+  'service-updated': 'ordinary',
+  'service-removed': 'ordinary',
+  'service-rerun': 'ordinary',
+};
+
+export const classOf = ({ code }: Finding): ChangeClass => CLASSES[code];
+
+export function ofClass(findings: readonly Finding[], wanted: ChangeClass): Finding[] {
+  return findings.filter((finding) => classOf(finding) === wanted);
+}
+
+/** Returns the findings with the destructive ones first and the ordinary ones last. */
+export function byClass(findings: readonly Finding[]): Finding[] {
+  return (['destructive', 'surprising', 'ordinary'] as const).flatMap((one) =>
+    ofClass(findings, one),
+  );
+}

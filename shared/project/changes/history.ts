@@ -1,0 +1,47 @@
+// Finds the changes that conflict with what happened to a stack before.
+
+import { sameValue } from '../../model/equal.ts';
+import { differenceAt, differingKeys, partsOf } from './differences.ts';
+import { type Facts, type Transition, updatesOf } from './facts.ts';
+import type { Finding } from './findings.ts';
+
+const DEFAULT_ENV_FILE = '.env';
+
+/**
+ * Finds the later changes that a release would overwrite. A change that came with another release counts only if it is
+ * reverted, because the user can have edited the files further after receiving that change.
+ */
+export function overwrittenChanges(
+  transition: Transition,
+  { earlierSpecs = [] }: Facts,
+): Finding[] {
+  const updates = updatesOf(transition);
+  return earlierSpecs.flatMap(({ spec, changedBy }): Finding[] => {
+    const update = updates.find(({ after }) => after.name === spec.name);
+    if (update === undefined) return [];
+    const [earlier, now, next] = [partsOf(spec), partsOf(update.before), partsOf(update.after)];
+    const changedSince = new Set(differingKeys(earlier, now));
+    const differences = differingKeys(now, next)
+      .filter((key) => changedSince.has(key))
+      .filter((key) => !changedBy || sameValue(earlier.get(key)?.value, next.get(key)?.value))
+      .map((key) => differenceAt(key, now, next))
+      .filter(({ setting }) => setting !== 'forced update')
+      .filter(({ setting }) => setting !== 'replicas' || !update.before.isAutoscaled);
+    const fields = { service: spec.name, differences, ...(changedBy && { changedBy }) };
+    return differences.length === 0 ? [] : [{ code: 'change-overwritten', ...fields }];
+  });
+}
+
+/** Finds a deployment that changes a stack with the variables of another environment, or without its variables. */
+export function otherEnvFiles(transition: Transition, { envFiles }: Facts): Finding[] {
+  if (envFiles === undefined || transition.before.length === 0) return [];
+  const { before, after } = envFiles;
+  const isDefault = after.every((name) => name === DEFAULT_ENV_FILE);
+  const changesVariables = () =>
+    updatesOf(transition).some((one) => !sameValue(one.before.env, one.after.env));
+  const isOther =
+    before === undefined
+      ? !isDefault && changesVariables()
+      : !sameValue(before, after) && !(before.length === 0 && isDefault);
+  return isOther ? [{ code: 'other-env-files', before, after }] : [];
+}

@@ -1,0 +1,75 @@
+// Finds the surprising changes of ports, host names and variables, and the secrets that return.
+
+import { routeSecrets, routesOf } from '../../model/http/routes.ts';
+import { isLoopbackAddress } from '../../model/network/port-address.ts';
+import { withoutVersion } from '../../model/secret/versions.ts';
+import { type Facts, type Transition, updatesOf } from './facts.ts';
+import type { Finding } from './findings.ts';
+import { type PortView, type ServiceView, variablesOf } from './service-view.ts';
+import { portText } from './terms.ts';
+
+export function settingFindings(transition: Transition, facts: Facts): Finding[] {
+  return [
+    ...returningSecrets(transition, facts),
+    ...newPorts(transition),
+    ...droppedHosts(transition),
+    ...emptiedVariables(transition),
+  ];
+}
+
+function returningSecrets({ before, after }: Transition, { rotatedSecrets }: Facts): Finding[] {
+  const namesOf = ({ secrets, labels }: ServiceView) => [
+    ...secrets.map(({ name }) => name),
+    ...routeSecrets(routesOf(labels)),
+  ];
+  return after.flatMap((service) => {
+    const used = before.filter(({ name }) => name === service.name).flatMap(namesOf);
+    const returning = namesOf(service).filter(
+      (one) => rotatedSecrets?.has(one) && !used.includes(one),
+    );
+    return [...new Set(returning.map(withoutVersion))].map(
+      (secret): Finding => ({ code: 'secret-returns', service: service.name, secret }),
+    );
+  });
+}
+
+/** A port that moves to another service of the stack, or that loses addresses, is not new. */
+function newPorts({ before, after }: Transition): Finding[] {
+  const open = before.flatMap(({ ports }) => ports);
+  const isNew = ({ published, target, protocol, addresses }: PortView) => {
+    const same = open.filter(
+      (port) =>
+        port.published === published && port.target === target && port.protocol === protocol,
+    );
+    if (same.some((port) => port.addresses.length === 0)) return false;
+    const isKnown = (address: string) =>
+      isLoopbackAddress(address) || same.some((port) => port.addresses.includes(address));
+    return addresses.length === 0 || !addresses.every(isKnown);
+  };
+  return after.flatMap(({ name: service, ports: all }): Finding[] => {
+    const ports = all.filter(isNew).map(portText);
+    return ports.length === 0 ? [] : [{ code: 'port-published', service, ports }];
+  });
+}
+
+/** A host name that moves to another service of the stack is not dropped. */
+function droppedHosts({ before, after }: Transition): Finding[] {
+  const hostsOf = ({ labels }: ServiceView) => routesOf(labels).flatMap(({ hosts }) => hosts);
+  const served = new Set(after.flatMap(hostsOf));
+  return before.flatMap((service): Finding[] => {
+    const hosts = [...new Set(hostsOf(service))].filter((host) => !served.has(host));
+    return hosts.length === 0 ? [] : [{ code: 'host-dropped', service: service.name, hosts }];
+  });
+}
+
+function emptiedVariables(transition: Transition): Finding[] {
+  return updatesOf(transition).flatMap(({ before, after }): Finding[] => {
+    const old = variablesOf(before);
+    const variables = [...variablesOf(after)].flatMap(([name, value]) =>
+      value === '' && old.get(name) ? name : [],
+    );
+    return variables.length === 0
+      ? []
+      : [{ code: 'variable-emptied', service: after.name, variables }];
+  });
+}

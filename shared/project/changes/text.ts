@@ -1,0 +1,169 @@
+// Renders the plan. No other file has the text of a finding.
+
+import { printable } from '../../text/text.ts';
+import {
+  byClass,
+  type ChangeClass,
+  classOf,
+  type Difference,
+  type Finding,
+  type FindingCode,
+  ofClass,
+  type Storage,
+} from './findings.ts';
+import { imageText, storageText } from './terms.ts';
+
+export type PlanHeading = Readonly<{
+  /** The context or the address that selects the cluster. */
+  cluster: string;
+  /** Absent for services that belong to no stack. */
+  stack?: string | undefined;
+  /** The Compose files and env files that were read. */
+  files?: readonly string[] | undefined;
+}>;
+
+const PREFIXES: Readonly<Record<ChangeClass, string>> = {
+  destructive: 'Destructive: ',
+  surprising: 'Warning: ',
+  ordinary: '',
+};
+
+const list = (items: readonly string[]) => items.join(', ');
+const storages = (all: readonly Storage[]) => list([...new Set(all.map(storageText))]);
+const counted = (noun: string, items: readonly string[]) =>
+  `${noun}${items.length === 1 ? '' : 's'} ${list(items)}`;
+const envFiles = (names: readonly string[]) => (names.length === 0 ? 'no env file' : list(names));
+const withDetails = (text: string, details: string) => (details ? `${text}: ${details}` : text);
+
+const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => string } = {
+  'data-replaced': ({ service, path, from, to, isNew }) =>
+    `${service} loses its data at ${path}, because ${storageText(to)}${isNew && to.kind !== 'temporary' ? ', which is new,' : ''} replaces ${storageText(from)}`,
+  'data-deleted': ({ service, path, to }) =>
+    `${service} loses its data at ${path}, because ${storageText(to)} replaces an anonymous volume, which is deleted with its task`,
+  'secret-returns': ({ service, secret }) =>
+    `${service} gets a value of secret ${secret} that "secret rotate" has replaced`,
+  'data-unmounted': ({ service, path, from, movedTo }) =>
+    movedTo === undefined
+      ? `${service} no longer mounts ${storageText(from)} at ${path}. The data stays there until you remove it`
+      : `${service} mounts ${storageText(from)} at ${movedTo} instead of ${path}`,
+  'data-left': ({ service, kept }) =>
+    `${service} is removed. Its data stays in ${storages(kept)}, which no service of the stack mounts`,
+  'service-renamed': ({ service, former, path, from, to }) =>
+    `${service} starts with ${storageText(to)} at ${path}, and not with the data of ${former} in ${storageText(from)}. If you have renamed the service, add --keep-data`,
+  'path-covered': ({ service, path, to }) =>
+    `${service} gets ${storageText(to)} at ${path}, without any files that its current tasks have written there. To keep such files, save them with "shoal cp" first`,
+  'anonymous-volume-dropped': ({ service, path }) =>
+    `the anonymous volume ${path} of ${service} is deleted with its task. To keep its files, save them with "shoal cp" first`,
+  'driver-ignored': ({ service, volume }) =>
+    `${service} changes the driver or the options of volume ${volume}. A node that has the volume keeps it as it is, and other nodes create a different one`,
+  'data-stays-behind': ({ service, kept }) =>
+    `the new placement of ${service} can move its tasks to other nodes, while its data in ${storages(kept)} stays on the current ones`,
+  'fewer-replicas': ({ service, from, to, kept, perNode }) =>
+    [
+      `${service} goes from ${from === 'global' ? 'one task on each node' : from} to ${to} ${to === 1 ? 'replica' : 'replicas'}`,
+      kept.length > 0 && `The data in ${storages(kept)} is kept, but is no longer mounted`,
+      perNode.length > 0 &&
+        `Each node has its own copy of ${storages(perNode)}. The copies on nodes without a task are kept, but are no longer mounted`,
+    ]
+      .filter(Boolean)
+      .join('. '),
+  'second-writer': ({ service, data, isPerNode, other }) =>
+    other === undefined
+      ? `several tasks of ${service} write to ${storageText(data)}, which can corrupt a database${isPerNode ? '. Tasks on other nodes get separate copies without the current data' : ''}`
+      : `${service} starts to write to ${storageText(data)}, which ${other} also writes to`,
+  'image-with-data': ({ service, from, to, data }) =>
+    `${service} changes its image from ${imageText(from)} to ${imageText(to)}. A rollback does not undo what that image does to the data in ${storages(data)}`,
+  'port-published': ({ service, ports }) =>
+    `${service} publishes the new ${counted('port', ports)}, which anyone who can reach a node can connect to`,
+  'host-dropped': ({ service, hosts }) =>
+    `${service} no longer serves the ${counted('host name', hosts)}`,
+  'variable-emptied': ({ service, variables }) =>
+    `the ${counted('variable', variables)} of ${service} ${variables.length === 1 ? 'becomes' : 'become'} empty`,
+  'change-overwritten': ({ service, differences, changedBy }) =>
+    `this overwrites a change of ${service} ${changedBy ? `from release ${changedBy.release} by ${changedBy.user}` : 'that was made after the last release'}: ${differencesText(differences, true)}`,
+  'other-env-files': ({ before, after }) =>
+    `the variables come from ${envFiles(after)}, but ${before ? `the last deployment used ${envFiles(before)}` : 'the last release has other values, and no record of its env files'}. Check that this is the right stack and directory`,
+  'service-created': ({ service, differences }) =>
+    withDetails(`Create ${service}`, differencesText(differences, false)),
+  'service-updated': ({ service, differences }) =>
+    withDetails(`Update ${service}`, differencesText(differences, true)),
+  'service-removed': ({ service, differences }) =>
+    withDetails(`Remove ${service}`, differencesText(differences, false)),
+  'service-rerun': ({ service }) => `Run ${service} again, because it is a job or is not running`,
+};
+
+/** Returns the text of a finding, without the prefix of its class. */
+export function findingText<Code extends FindingCode>(finding: Finding<Code>): string {
+  return printable(TEXTS[finding.code as Code](finding));
+}
+
+export function headingText({ cluster, stack, files = [] }: PlanHeading): string {
+  const subject = stack === undefined ? 'Plan' : `Plan for stack ${stack}`;
+  const origin = files.length === 0 ? '' : `, from ${list(files)}`;
+  return printable(`${subject} on cluster ${cluster}${origin}`);
+}
+
+/** Returns the heading and one line for each finding. */
+export function planLines(heading: PlanHeading, findings: readonly Finding[]): string[] {
+  const lines = byClass(findings).map((one) => PREFIXES[classOf(one)] + findingText(one));
+  return [headingText(heading), ...lines];
+}
+
+/** Returns the findings as `--format json` prints them. */
+export function findingsJson(findings: readonly Finding[]): object[] {
+  return byClass(findings).map((one) => ({ class: classOf(one), text: findingText(one), ...one }));
+}
+
+/** Returns why a release is refused and how to keep the data, or undefined if no finding is destructive. */
+export function refusalText(findings: readonly Finding[]): string | undefined {
+  const destructive = ofClass(findings, 'destructive');
+  if (destructive.length === 0) return undefined;
+  const count = destructive.length === 1 ? 'a destructive change' : 'destructive changes';
+  return [
+    `the plan has ${count}.`,
+    ...new Set(destructive.flatMap((finding) => remedyText(finding) ?? [])),
+    'To apply the plan as it is, add --allow-destructive.',
+  ].join('\n');
+}
+
+/** Returns how to avoid the loss that a destructive finding describes. */
+export function remedyText(finding: Finding): string | undefined {
+  const text = remedyOf(finding);
+  return text && printable(text);
+}
+
+function remedyOf(finding: Finding): string | undefined {
+  if (finding.code === 'secret-returns')
+    return `To keep the new value of secret ${finding.secret}, put it in the secret's file or variable, or declare the secret with "external: true" and "name: ${finding.secret}".`;
+  if (finding.code === 'data-deleted') {
+    const { service, path } = finding;
+    return `To keep the data of ${service} at ${path}, save it with "shoal cp ${service}:${path} DIRECTORY", and copy it back after the deployment.`;
+  }
+  if (finding.code !== 'data-replaced') return undefined;
+  const { service, path, from, to } = finding;
+  const restore = `mount ${storageText(from)} there again`;
+  return to.kind === 'temporary'
+    ? `To keep the data of ${service} at ${path}, ${restore}.`
+    : `To keep the data of ${service} at ${path}, add --keep-data, which copies it to ${storageText(to)}, or ${restore}.`;
+}
+
+/** Formats differences such as `image nginx:1 -> nginx:2; new variables A, B; healthcheck`. */
+function differencesText(differences: readonly Difference[], showsKinds: boolean): string {
+  const groups = Map.groupBy(differences, ({ kind, setting }) => `${kind} ${setting}`).values();
+  return [...groups]
+    .map((group) => {
+      const [{ kind, setting } = { kind: 'changed', setting: '' }] = group;
+      const prefix = showsKinds ? { added: 'new ', removed: 'no more ', changed: '' }[kind] : '';
+      const items = group.map(itemText).filter(Boolean);
+      if (items.length === 0) return prefix + setting;
+      return (
+        prefix + (setting.endsWith(' at') ? `${setting} ${list(items)}` : counted(setting, items))
+      );
+    })
+    .join('; ');
+}
+
+function itemText({ item, from, to }: Difference): string {
+  const values = [...new Set([from, to])].filter(Boolean).join(' -> ');
+  return item && values ? `${item} = ${values}` : (item ?? values);
+}

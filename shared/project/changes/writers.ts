@@ -1,0 +1,130 @@
+// Finds the changes of the tasks that use a service's data: their number, their nodes and their image.
+
+import { digestOfName, isSameImageName, withoutDigest } from '../../docker/reference.ts';
+import { PLACE_VOLUME_LABEL } from '../../labels/names.ts';
+import { isSharedMount } from '../../model/volume/shared-mounts.ts';
+import { type Facts, type Transition, type Update, updatesOf } from './facts.ts';
+import type { Finding, Storage } from './findings.ts';
+import {
+  contains,
+  holdsData,
+  isOfSlot,
+  isPerNode,
+  isPersistent,
+  isSame,
+  type Place,
+  placesOf,
+} from './places.ts';
+import { hasSeveralTasks, isJob, type ServiceView } from './service-view.ts';
+
+export function writerFindings(transition: Transition, facts: Facts): Finding[] {
+  return [
+    ...updatesOf(transition).flatMap((update) => {
+      const data = placesOf(update.before).filter((place) => holdsData(place, facts));
+      const next = placesOf(update.after);
+      const stillUsed = data.filter((now) => next.some((other) => isSame(now, other)));
+      return [
+        ...fewerReplicas(update, data),
+        ...moreReplicas(update, stillUsed),
+        ...otherNodes(update, stillUsed),
+        ...otherImage(update, stillUsed),
+      ];
+    }),
+    ...otherWriters(transition, facts),
+  ];
+}
+
+const storageOf = (places: readonly Place[]): Storage[] => places.map(({ storage }) => storage);
+
+const isMarkedShared = ({ labels }: ServiceView, { mount }: Place) =>
+  isSharedMount(labels, mount.target);
+
+function fewerReplicas({ before, after }: Update, data: readonly Place[]): Finding[] {
+  const { name: service, replicas: to } = after;
+  const from = before.replicas ?? 'global';
+  if (to === undefined || isJob(after) || (from !== 'global' && to >= from)) return [];
+  // The autoscaler keeps its count, so the count in the spec has no effect.
+  if (before.isAutoscaled && after.isAutoscaled && to > 0) return [];
+  const kept = data.filter((place) => to === 0 || (place.slot > to && isOfSlot(before, place)));
+  const perNode = data.filter((place) => to > 0 && isPerNode(place) && !isOfSlot(before, place));
+  return [
+    {
+      code: 'fewer-replicas',
+      service,
+      from,
+      to,
+      kept: storageOf(kept),
+      perNode: storageOf(perNode),
+    },
+  ];
+}
+
+function moreReplicas({ before, after }: Update, data: readonly Place[]): Finding[] {
+  if (hasSeveralTasks(before) || !hasSeveralTasks(after)) return [];
+  return placesOf(after)
+    .filter((next) => isPersistent(next) && data.some((now) => isSame(now, next)))
+    .filter((next) => !isOfSlot(after, next) && !isMarkedShared(after, next))
+    .map((next) => ({
+      code: 'second-writer',
+      service: after.name,
+      data: next.storage,
+      isPerNode: isPerNode(next),
+    }));
+}
+
+/** Finds the services that start to write data which another service continues to write. */
+function otherWriters(transition: Transition, facts: Facts): Finding[] {
+  const writesOf = (service: ServiceView | undefined) =>
+    service && service.replicas !== 0 ? placesOf(service).filter(isPersistent) : [];
+  const overlaps = (place: Place, others: readonly Place[]) =>
+    others.some((other) => contains(other, place) || contains(place, other));
+  const writers = updatesOf(transition)
+    .filter(({ after }) => !isJob(after))
+    .map(({ before, after }) => {
+      const earlier = writesOf(before).filter((place) => holdsData(place, facts));
+      const kept = writesOf(after).filter((place) => overlaps(place, earlier));
+      return { name: after.name, kept: kept.filter((place) => !isMarkedShared(after, place)) };
+    });
+  return transition.after.flatMap((service) => {
+    const earlier = writesOf(transition.before.find(({ name }) => name === service.name));
+    return writesOf(service).flatMap((place): Finding[] => {
+      if (overlaps(place, earlier) || isMarkedShared(service, place)) return [];
+      const other = writers.find(
+        ({ name, kept }) => name !== service.name && overlaps(place, kept),
+      );
+      if (other === undefined) return [];
+      const fields = { data: place.storage, isPerNode: isPerNode(place), other: other.name };
+      return [{ code: 'second-writer', service: service.name, ...fields }];
+    });
+  });
+}
+
+/** The managers record the node of a volume that belongs to one slot, and keep the slot's tasks with that volume. */
+function otherNodes({ before, after }: Update, data: readonly Place[]): Finding[] {
+  const isRestricted = after.constraints.some(
+    (one) => !before.constraints.some((earlier) => implies(earlier, one)),
+  );
+  if (!isRestricted) return [];
+  const isTracked = (place: Place) =>
+    place.storage.kind === 'volume' &&
+    after.replicas !== undefined &&
+    after.labels[PLACE_VOLUME_LABEL]?.trim() !== 'ignore' &&
+    (!hasSeveralTasks(after) || isOfSlot(before, place));
+  const kept = storageOf(data.filter((place) => isPerNode(place) && !isTracked(place)));
+  return kept.length === 0 ? [] : [{ code: 'data-stays-behind', service: after.name, kept }];
+}
+
+/** Reports whether every node that meets one constraint meets the other. A bind's constraint lists node ids. */
+function implies(one: string, other: string): boolean {
+  const [a = '', b = ''] = [one, other].map((text) => text.replaceAll(' ', ''));
+  const [ids, allowed] = [a, b].map((text) => /^node\.id==(.*)$/.exec(text)?.[1]?.split('|'));
+  return ids && allowed ? ids.every((id) => allowed.includes(id)) : a === b;
+}
+
+function otherImage({ before, after }: Update, data: readonly Place[]): Finding[] {
+  const [from, to] = [before.image, after.image];
+  const [a, b] = [digestOfName(from), digestOfName(to)];
+  const isSameImage = a && b ? a === b : isSameImageName(withoutDigest(from), withoutDigest(to));
+  if (data.length === 0 || isSameImage) return [];
+  return [{ code: 'image-with-data', service: after.name, from, to, data: storageOf(data) }];
+}
