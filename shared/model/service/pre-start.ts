@@ -57,7 +57,8 @@ export function stepContainerSpec(service: ContainerSpec, step: PreStartStep): C
     args: step.args,
     env: [...service.env.filter((each) => !overridden.has(nameOf(each))), ...step.env],
     dir: step.dir || service.dir,
-    user: step.user || (hasOwnImage ? '' : service.user),
+    // As in Compose, a step that names any image runs as the user of that image.
+    user: step.user || (step.image === '' ? service.user : ''),
     labels: {
       ...Object.fromEntries(labels),
       ...(step.privileged && { [PRIVILEGED_LABEL]: 'true' }),

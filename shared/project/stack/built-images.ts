@@ -33,7 +33,7 @@ export function withBuiltImages(
     const withStepImage = (step: unknown) => {
       const built = isTree(step) ? builtAs(step.image) : undefined;
       if (!isTree(step) || built === undefined) return step;
-      // A step that names its service's image without the digest inherits the service's entrypoint and user.
+      // A step that names its service's image without the digest inherits the service's entrypoint.
       return { ...step, image: built === image ? withoutDigest(built) : built };
     };
     const steps = service.pre_start;

@@ -25,7 +25,8 @@ for (const [step, expected] of [
   [{ args: ['m'] }, { image, registryAuth: 'login', command: ['entry'], args: ['m'], user: 'app' }],
   [{ image: 'tool' }, { registryAuth: '', command: [], args: [], user: '', dir: '/app' }],
   [{ image: 'shop/web:1' }, { image: 'shop/web:1', registryAuth: 'login' }],
-  [{ image: 'shop/web:2' }, { image, user: 'app' }],
+  [{ image: 'shop/web:2' }, { image, user: '', command: ['entry'] }],
+  [{ image: 'shop/web:2', user: 'app' }, { user: 'app' }],
   [{ env: ['B=3', 'C'] }, { env: ['A=1', 'B=3', 'C'] }],
   [
     { command: ['sh'], dir: '/', user: 'root' },
