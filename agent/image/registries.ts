@@ -7,8 +7,9 @@ import { login, Repository } from './io/registry.ts';
 import { type RegistryOptions, withoutHostCredentials } from './io/registry-host.ts';
 import { searchRegistry } from './io/search.ts';
 import { isIndexDocument, type Platform, parseConfig, parseManifest } from './manifest.ts';
+import { RecentDocuments } from './recent-documents.ts';
 import { loginDomain } from './registry-names.ts';
-import type { ImageSource } from './source.ts';
+import type { FetchedManifest, ImageSource } from './source.ts';
 import type { FoundRepository, ImageProgress, Images, RegistryAuth } from './types.ts';
 
 type RegistriesDeps = Readonly<{
@@ -29,6 +30,7 @@ export class Registries {
   readonly #clock: Clock;
   readonly #options: RegistryOptions;
   readonly #architecture: string;
+  readonly #recent = new RecentDocuments();
 
   constructor(deps: RegistriesDeps) {
     this.#store = deps.store;
@@ -73,18 +75,23 @@ export class Registries {
     reference: string,
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
+    { isDigestOnly = false } = {},
   ): ReturnType<Images['resolve']> {
-    const repository = await this.repository(parseReference(reference), auth);
-    const { descriptor, bytes } = await repository.top(signal);
-    const document = parseManifest(bytes);
+    const repository = this.#forLookup(reference, auth);
+    if (isDigestOnly) {
+      const { mediaType, digest, size } = await repository.descriptor(signal);
+      return { mediaType, digest, sizeBytes: size, platforms: [] };
+    }
+    const top = await repository.top(signal);
+    const document = this.#keepManifest(top);
     const platforms = isIndexDocument(document)
       ? document.manifests.flatMap(({ platform }) =>
           platform === undefined ? [] : [{ architecture: platform.architecture, os: platform.os }],
         )
-      : [parseConfig(await repository.document(document.config.digest, signal)).image].map(
+      : [await this.#config(repository, document.config.digest, signal)].map(
           ({ architecture, os }) => ({ architecture, os }),
         );
-    const { mediaType, digest, size } = descriptor;
+    const { mediaType, digest, size } = top.descriptor;
     return { mediaType, digest, sizeBytes: size, platforms };
   }
 
@@ -94,23 +101,22 @@ export class Registries {
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
   ): Promise<readonly string[]> {
-    const repository = await this.repository(parseReference(reference), auth);
-    let document = parseManifest((await repository.top(signal)).bytes);
+    const repository = this.#forLookup(reference, auth);
+    let document = this.#keepManifest(await repository.top(signal));
     if (isIndexDocument(document)) {
       const linux = document.manifests.filter(({ platform }) => platform?.os === 'linux');
       const own = linux.find(({ platform }) => platform?.architecture === this.#architecture);
       const { digest } = own ?? linux[0] ?? {};
-      if (digest) document = parseManifest((await repository.manifest(digest, signal)).bytes);
+      if (digest) document = this.#keepManifest(await repository.manifest(digest, signal));
     }
     if (isIndexDocument(document))
       throw new ShoalError('not-found', `${reference} has no image for Linux`);
-    const { image } = parseConfig(await repository.document(document.config.digest, signal));
-    return image.config.volumes;
+    return (await this.#config(repository, document.config.digest, signal)).config.volumes;
   }
 
   /**
-   * Opens a repository. If this host already has images from it, a HEAD request checks whether a stored manifest is
-   * current. Otherwise, that request is skipped.
+   * Opens a repository for a pull. If this host already has images from it, a HEAD request checks whether a stored
+   * manifest is current. Otherwise, that request is skipped.
    */
   async repository(
     reference: Reference,
@@ -120,12 +126,36 @@ export class Registries {
     const { named } = await this.#names.read();
     const prefixes = [':', '@'].map((mark) => `${reference.domain}/${reference.path}${mark}`);
     const isKnown = named.some(({ name }) => prefixes.some((prefix) => name.startsWith(prefix)));
-    const stored = (digest: string) =>
-      this.#store.content.document(digest).catch((error: unknown) => {
-        if (isShoalError(error, 'not-found')) return undefined;
-        throw error;
-      });
+    const stored = (digest: string) => this.#stored(digest);
     return new Repository(reference, auth, options, isKnown ? stored : undefined);
+  }
+
+  /** Opens a repository that starts with a HEAD request, and downloads only the documents that this host has not seen. */
+  #forLookup(reference: string, auth: RegistryAuth | undefined): Repository {
+    const known = async (digest: string) => this.#recent.get(digest) ?? this.#stored(digest);
+    return new Repository(parseReference(reference), auth, this.#options, known);
+  }
+
+  #stored(digest: string): Promise<Buffer | undefined> {
+    return this.#store.content.document(digest).catch((error: unknown) => {
+      if (isShoalError(error, 'not-found')) return undefined;
+      throw error;
+    });
+  }
+
+  #keepManifest({ descriptor, bytes }: FetchedManifest): ReturnType<typeof parseManifest> {
+    this.#recent.add(descriptor.digest, bytes);
+    return parseManifest(bytes);
+  }
+
+  async #config(
+    repository: Repository,
+    digest: string,
+    signal: AbortSignal,
+  ): Promise<ReturnType<typeof parseConfig>['image']> {
+    const bytes = await repository.document(digest, signal);
+    this.#recent.add(digest, bytes);
+    return parseConfig(bytes).image;
   }
 
   /** Returns the registry settings for a transfer that reports rate limiting in its progress output. */

@@ -261,11 +261,15 @@ export interface Images {
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
   ): Promise<readonly string[]>;
-  /** Returns the manifest digest and platforms of a reference in its registry, for `GET /distribution/{name}/json`. */
+  /**
+   * Returns the manifest digest and platforms of a reference in its registry, for `GET /distribution/{name}/json`.
+   * `isDigestOnly` omits the platforms, so that a HEAD request is enough.
+   */
   resolve(
     reference: string,
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
+    options?: Readonly<{ isDigestOnly?: boolean }>,
   ): Promise<
     Readonly<{
       mediaType: string;

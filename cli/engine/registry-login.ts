@@ -8,7 +8,7 @@ const DOCKER_HUB = 'https://index.docker.io/v1/';
  * requests.
  */
 export function imageOfCall(path: string, body: unknown): string | undefined {
-  const requested = /^\/distribution\/(.+)\/(?:json|volumes)$/.exec(path)?.[1];
+  const requested = /^\/distribution\/(.+)\/(?:json|volumes)(?:\?|$)/.exec(path)?.[1];
   if (requested !== undefined || !/^\/services\/(create$|[^/]+\/update\?)/.test(path))
     return requested;
   const at = (value: unknown, key: string) => (isTree(value) ? value[key] : undefined);

@@ -6320,6 +6320,44 @@ paths:
                 type: string
         default:
           $ref: '#/components/responses/Error'
+  /distribution/{name}/json:
+    get:
+      operationId: DistributionInspect
+      tags:
+        - Docker
+      summary: Resolve an image name to a digest
+      x-shoal-permission:
+        role: operator
+        scoped: false
+        hosts: false
+      x-shoal-extends-docker: true
+      parameters:
+        - name: name
+          in: path
+          description: Name of the image. It can contain slashes.
+          required: true
+          schema:
+            type: string
+        - name: lookup
+          in: query
+          description: '`digest` sends only a HEAD request to the registry, and omits the platforms of its image. `nodes` asks only the nodes.'
+          required: false
+          schema:
+            type: string
+      responses:
+        '200':
+          description: As in Docker's API.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Local:
+                    description: Whether the image was built or loaded in the cluster. Present only with `lookup`.
+                    type: boolean
+                additionalProperties: true
+        default:
+          $ref: '#/components/responses/Error'
   /swarm:
     get:
       operationId: SwarmInspect

@@ -8,6 +8,7 @@ import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { bodyOf, type HttpResponse, readBody } from '../../host/http/io/http.ts';
 import { isForRegistry } from '../auth.ts';
 import {
+  type Descriptor,
   DOCKER_INDEX,
   DOCKER_MANIFEST,
   MAX_DOCUMENT_BYTES,
@@ -78,6 +79,19 @@ export class Repository implements ImageSource {
     );
     this.#hasServedTop = true;
     return top;
+  }
+
+  /** Returns the descriptor of `top`. It downloads the manifest only if the registry's response to a HEAD request lacks it. */
+  descriptor(signal: AbortSignal): Promise<Descriptor> {
+    const name = this.#reference.digest ?? this.#reference.tag ?? 'latest';
+    return this.#first(signal, async (session) => {
+      const { status, headers } = await this.#head(session, name, signal);
+      const digest = DIGEST.test(name) ? name : String(headers['docker-content-digest']);
+      if (status !== 200 || !DIGEST.test(digest))
+        return (await this.#download(session, name, signal)).descriptor;
+      const mediaType = String(headers['content-type'] ?? '');
+      return { mediaType, digest, size: Number(headers['content-length']) || 0 };
+    });
   }
 
   /**

@@ -254,6 +254,27 @@ export const DOCKER_ADDITIONS: Section = {
         },
       },
     },
+    'GET /distribution/{name*}/json': {
+      id: 'DistributionInspect',
+      summary: 'Resolve an image name to a digest',
+      role: 'operator',
+      extendsDocker: true,
+      query: {
+        'lookup?': string(
+          '`digest` sends only a HEAD request to the registry, and omits the platforms of its image. `nodes` asks only the nodes.',
+        ),
+      },
+      responses: {
+        200: {
+          ...AS_IN_DOCKER,
+          schema: openObject({
+            'Local?': boolean(
+              'Whether the image was built or loaded in the cluster. Present only with `lookup`.',
+            ),
+          }),
+        },
+      },
+    },
     'GET /swarm': {
       id: 'SwarmInspect',
       summary: 'Inspect the cluster',

@@ -23,6 +23,7 @@ test('the registry of an image has the same name as in docker login', (t) => {
 test('requests that refer to an image are recognized by their path and body', (t) => {
   const body = { TaskTemplate: { ContainerSpec: { Image: 'a/b:1' } } };
   t.is(imageOfCall('/distribution/a/b:1/json', undefined), 'a/b:1');
+  t.is(imageOfCall('/distribution/a/b:1/json?lookup=digest', undefined), 'a/b:1');
   t.is(imageOfCall('/services/create', body), 'a/b:1');
   t.is(imageOfCall('/services/x/update?version=3', body), 'a/b:1');
   t.is(imageOfCall('/networks/create', {}), undefined);

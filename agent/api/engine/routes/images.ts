@@ -24,7 +24,7 @@ import { filterFound, SEARCH_FILTERS, searchLimit } from '../images/image-search
 import { registryAuth } from '../images/registry-auth.ts';
 import { historyJson, imageJson, imageSummaryJson, manifestsJson } from '../json/image.ts';
 import { parseFilters } from '../query/filters.ts';
-import { resolveImage, volumesOfImage } from '../services/cluster-image.ts';
+import { resolveImage, resolveWithoutPull, volumesOfImage } from '../services/cluster-image.ts';
 import { primed } from '../streams/primed.ts';
 import { withDeadline } from './common.ts';
 import { line, progress, progressLines, QUEUED_LINES } from './progress.ts';
@@ -330,12 +330,18 @@ export function publishImageEvent(
 }
 
 async function distribution(deps: Deps, call: Call): Promise<Reply> {
-  const found = await resolveImage(deps, call.params.name ?? '', call).catch((error: unknown) => {
+  const [name, lookup] = [call.params.name ?? '', call.query.get('lookup') ?? ''];
+  if (lookup !== '' && lookup !== 'digest' && lookup !== 'nodes')
+    throw new HttpError(400, `invalid lookup "${lookup}": expected digest or nodes`);
+  const resolved =
+    lookup === '' ? resolveImage(deps, name, call) : resolveWithoutPull(deps, name, lookup, call);
+  const found = await resolved.catch((error: unknown) => {
     throw pullError(error);
   });
   return json({
     Descriptor: { mediaType: found.mediaType, digest: found.digest, size: found.sizeBytes },
     Platforms: found.platforms.map(({ architecture, os }) => ({ architecture, os })),
+    ...('isLocal' in found && { Local: found.isLocal }),
   });
 }
 

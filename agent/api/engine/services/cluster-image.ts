@@ -35,6 +35,8 @@ const REGISTRY_MS = 20_000;
  * cluster may have no route to a registry.
  */
 const REGISTRY_BEFORE_LOCAL_MS = 3_000;
+/** Time after which the registry is asked for an image's configuration too, because a node that has just failed delays the search. */
+const NODES_BEFORE_REGISTRY_MS = 2_000;
 
 /**
  * Resolves an image name to a digest for the whole cluster. If the registry lookup fails, this throws even if a node
@@ -62,30 +64,87 @@ export async function resolveImage(deps: Deps, name: string, call: Request): Pro
   throw lookup.error;
 }
 
-/** Returns the paths that the image which a service would get for this name declares with `VOLUME`. */
+/**
+ * Resolves a name without downloading a manifest. `digest` resolves it as `resolveImage` does, but omits the platforms of a
+ * registry's image. `nodes` asks no registry. `isLocal` reports whether the image was built or loaded in the cluster.
+ */
+export async function resolveWithoutPull(
+  deps: Deps,
+  name: string,
+  source: 'digest' | 'nodes',
+  { headers, signal }: Request,
+): Promise<Resolved & Readonly<{ isLocal: boolean }>> {
+  if (source === 'nodes') {
+    const copy = await copyOnNodes(deps, name, signal);
+    if (copy === undefined) throw new ShoalError('not-found', `no node has the image ${name}`);
+    return { ...toResolvedImage(copy), isLocal: !copy.isPulled };
+  }
+  const auth = registryAuth(headers['x-registry-auth']);
+  const lookup = await lookUp(deps, name, auth, signal, { isDigestOnly: true });
+  if ('image' in lookup) return { ...lookup.image, isLocal: lookup.local !== undefined };
+  throw lookup.error;
+}
+
+async function copyOnNodes(
+  { images, membership }: Deps,
+  name: string,
+  signal: AbortSignal,
+): Promise<FoundImage | undefined> {
+  return (await images.named(name)) ?? membership.findImage(name, signal);
+}
+
+/**
+ * Returns the paths that the image which a service would get for this name declares with `VOLUME`. It downloads the
+ * configuration only if no node has the image.
+ */
 export async function volumesOfImage(
   deps: Deps,
   name: string,
   { headers, signal }: Request,
 ): Promise<readonly string[]> {
-  const { images, clock } = deps;
-  if (await isImageId(deps, name)) return (await images.get(name)).config.volumes;
-  const exact = digestOfName(name) === undefined ? undefined : await images.named(name);
-  if (exact?.volumes !== undefined) return exact.volumes;
+  if (await isImageId(deps, name)) return (await deps.images.get(name)).config.volumes;
   const auth = registryAuth(headers['x-registry-auth']);
-  const lookup = await lookUp(deps, name, auth, signal);
+  if (digestOfName(name) !== undefined) return volumesOfDigest(deps, name, auth, signal);
+  const lookup = await lookUp(deps, name, auth, signal, { isDigestOnly: true });
   if (!('image' in lookup)) {
     if (lookup.copy?.volumes === undefined) throw lookup.error;
     return lookup.copy.volumes;
   }
-  const pinned = `${withoutDigest(name)}@${lookup.image.digest}`;
-  const copy = lookup.local ?? (await images.named(pinned));
-  if (copy === undefined)
-    return withDeadline(clock, REGISTRY_MS, signal, (limited) =>
-      images.declaredVolumes(pinned, auth, limited),
-    );
-  if (copy.volumes !== undefined) return copy.volumes;
+  if (lookup.local === undefined)
+    return volumesOfDigest(deps, `${name}@${lookup.image.digest}`, auth, signal);
+  if (lookup.local.volumes !== undefined) return lookup.local.volumes;
   throw new ShoalError('failed-precondition', 'the node that has the image is not upgraded');
+}
+
+async function volumesOfDigest(
+  deps: Deps,
+  pinned: string,
+  auth: RegistryAuth | undefined,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const { images, clock, log } = deps;
+  const done = new AbortController();
+  const running = AbortSignal.any([signal, done.signal]);
+  const ofNodes = copyOnNodes(deps, pinned, running).then(
+    (copy) => (copy?.digest === digestOfName(pinned) ? copy?.volumes : undefined),
+    (error: unknown) => {
+      if (!running.aborted)
+        log.warn('cannot search the nodes for an image', {
+          image: pinned,
+          error: messageOf(error),
+        });
+      return undefined;
+    },
+  );
+  try {
+    const early = await Promise.race([ofNodes, sleep(clock, NODES_BEFORE_REGISTRY_MS, running)]);
+    if (early !== undefined) return early;
+    return await withDeadline(clock, REGISTRY_MS, signal, (limited) =>
+      images.declaredVolumes(pinned, auth, limited),
+    ).catch(async (error: unknown) => (await ofNodes) ?? Promise.reject(error));
+  } finally {
+    done.abort();
+  }
 }
 
 /**
@@ -163,6 +222,7 @@ async function lookUp(
   name: string,
   auth: RegistryAuth | undefined,
   signal: AbortSignal,
+  options: Readonly<{ isDigestOnly?: boolean }> = {},
 ): Promise<Lookup> {
   const here = await images.named(name);
   if (here?.isPulled === false) return { image: toResolvedImage(here), local: here };
@@ -170,7 +230,7 @@ async function lookUp(
   const running = AbortSignal.any([signal, done.signal]);
   try {
     const registry = withDeadline(clock, REGISTRY_MS, running, (limited) =>
-      images.resolve(name, auth, limited),
+      images.resolve(name, auth, limited, options),
     ).then(
       (image) => ({ image }),
       (error: unknown) => ({ error }),
