@@ -39,6 +39,7 @@ import {
   requireReleases,
   rollbackDifference,
 } from '../stack/stack-history.ts';
+import { parseImageRules } from '../stack/stack-images.ts';
 import { defaultStack, servicesIn } from '../stack/stack-name.ts';
 import { startRollback } from '../stack/start-release.ts';
 import { traefikRoutes } from '../stack/traefik-routes.ts';
@@ -67,9 +68,15 @@ const FILES = {
   'with-registry-auth': {
     about: 'Send the registry credentials from "shoal login" or "docker login" to the nodes',
   },
+  pull: {
+    value: 'WHEN',
+    about:
+      'Pull the images of tags that have moved: always, missing, never or policy (default: policy)',
+  },
   'resolve-image': {
     value: 'WHEN',
-    about: 'Query the registry to resolve image digests: always (default), changed or never',
+    about:
+      'Query the registry to resolve image digests: always (as "--pull always"), changed or never',
   },
 } as const satisfies Flags;
 
@@ -99,21 +106,14 @@ async function changeOf(
     throw new UsageError(`invalid stack name "${stack}": use only letters, digits, "-" and "_"`);
   }
   await checkName?.(project, stack);
-  const resolve = flags['resolve-image'] ?? 'always';
-  if (!isResolve(resolve)) {
-    throw new UsageError(`invalid --resolve-image "${resolve}": expected always, changed or never`);
-  }
   return stackChange(engine, project, {
     stack,
-    resolveImage: resolve,
+    imageRules: parseImageRules(flags.pull, flags['resolve-image'], Date.now()),
     prune: flags.prune ?? false,
     acceptChanges: flags['accept-changes'] ?? false,
     ...(build && { build }),
   });
 }
-
-const isResolve = (word: string): word is ChangeOptions['resolveImage'] =>
-  ['always', 'changed', 'never'].includes(word);
 
 const NOTE = {
   note: { value: 'TEXT', about: 'Record a note with the release, such as the commit' },

@@ -46,6 +46,7 @@ import {
 } from '../../shared/project/stack/desired-files.ts';
 import { existingNetworkNotes } from '../../shared/project/stack/existing-networks.ts';
 import { type DesiredFile, fileVersion } from '../../shared/project/stack/file-version.ts';
+import type { ImageRules } from '../../shared/project/stack/image-choice.ts';
 import { withLiveSettings } from '../../shared/project/stack/live-settings.ts';
 import { publishedServices, withoutBuilds } from '../../shared/project/stack/published-images.ts';
 import { socketNotes } from '../../shared/project/stack/socket-notes.ts';
@@ -59,12 +60,7 @@ import { contentVersion } from './io/content-version.ts';
 import { localBindFiles } from './io/project-files.ts';
 import { rerunSteps } from './rerun-steps.ts';
 import { shipmentSteps } from './shipments.ts';
-import {
-  imageExists,
-  type ResolveImage,
-  withLiveImages,
-  withWantedImages,
-} from './stack-images.ts';
+import { imageExists, withLiveImages, withWantedImages } from './stack-images.ts';
 import { chooseMeanings, type HeldChange } from './stack-meanings.ts';
 
 export type StackChange = Readonly<{
@@ -107,7 +103,7 @@ export type ChangeOptions = Readonly<{
    * Builds the images of services with `build:` and returns them by service. If absent, those images stay unchanged.
    */
   build?: (builds: readonly ComposeBuild[]) => Promise<ReadonlyMap<string, string>>;
-  resolveImage: ResolveImage;
+  imageRules: ImageRules;
   prune: boolean;
   /** Gives all services the newest meaning, including those that were deployed with an older one. */
   acceptChanges: boolean;
@@ -117,7 +113,7 @@ export type ChangeOptions = Readonly<{
 export async function stackChange(
   engine: Engine,
   source: ProjectFiles,
-  { stack, build, resolveImage, prune, acceptChanges }: ChangeOptions,
+  { stack, build, imageRules, prune, acceptChanges }: ChangeOptions,
 ): Promise<StackChange> {
   const liveSpecs = async () =>
     (await engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] })).map(
@@ -128,14 +124,14 @@ export async function stackChange(
     source.load(acceptChanges ? ALL_COMPOSE : deployedMeanings(specs, stack), stack),
     stack,
     specs,
-    (image) => imageExists(engine, image),
+    (image, policy) => imageExists(engine, image, imageRules.pull ?? policy),
   );
   const load = (meaningOf: MeaningOf) => withoutBuilds(source.load(meaningOf, stack), published);
   const converter = new StackConverter(engine, {
     stack,
     directory: source.directory,
     files: localBindFiles(engine.isRemote),
-    updatesImages: resolveImage === 'always',
+    imageRules,
   });
   const convert = async (meaningOf: MeaningOf, built?: ReadonlyMap<string, string>) => {
     const project = load(meaningOf);
@@ -176,7 +172,7 @@ export async function stackChange(
   const { storage } = wanted;
   const shipped = await shipmentSteps(engine, stack, storage.shipments);
   const renamed = withFileVersions(wanted, files.names);
-  const { stack: pinned, warnings } = await withWantedImages(engine, renamed, specs, resolveImage);
+  const { stack: pinned, warnings } = withWantedImages(renamed, wanted.images);
   const after = withLiveSettings(pinned, specs, features);
   const inFile = new Set(after.services.map(({ Name }) => Name));
   const others = specs.map(({ Name }) => Name).filter((name) => !inFile.has(name));

@@ -1,33 +1,55 @@
-// Chooses the image that each service of a deployment runs.
+// Applies the flags about images, and the images that a conversion has chosen.
 
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import { isSameImageName, withoutDigest } from '../../shared/docker/reference.ts';
-import { messageOf } from '../../shared/errors.ts';
+import type { PullPolicy } from '../../shared/project/compose/pull-policy.ts';
 import type { Stack } from '../../shared/project/compose/stack.ts';
-import { type FoundImage, findImage, withFoundImage } from '../../shared/project/plan/apply.ts';
+import {
+  type ImageChoice,
+  type ImageRules,
+  imageOf,
+  withChosenImage,
+} from '../../shared/project/stack/image-choice.ts';
+import { ImageLookups } from '../../shared/project/stack/image-lookups.ts';
+import { printable } from '../../shared/text/text.ts';
+import { UsageError } from '../command-line/arguments.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 
-export type ResolveImage = 'always' | 'changed' | 'never';
+const PULL = ['always', 'missing', 'never', 'policy'] as const;
+const RESOLVE = ['always', 'changed', 'never'] as const;
 
-/** Reports whether the daemon or a registry has an image. */
-export async function imageExists(engine: Engine, image: string): Promise<boolean> {
-  // A build cannot produce a given digest.
-  if (image.includes('@')) return true;
+/** Converts the values of `--pull` and `--resolve-image`. Throws UsageError. */
+export function parseImageRules(
+  pullFlag: string | undefined,
+  resolveFlag: string | undefined,
+  nowMs: number,
+): ImageRules {
+  const pull = PULL.find((word) => word === (pullFlag ?? 'policy'));
+  if (pull === undefined)
+    throw new UsageError(`invalid --pull "${pullFlag}": expected always, missing, never or policy`);
+  if (resolveFlag === undefined) return { nowMs, ...(pull !== 'policy' && { pull }) };
+  const resolve = RESOLVE.find((word) => word === resolveFlag);
+  if (resolve === undefined) {
+    throw new UsageError(
+      `invalid --resolve-image "${resolveFlag}": expected always, changed or never`,
+    );
+  }
+  if (pull !== 'policy') throw new UsageError('--pull cannot be combined with --resolve-image');
+  return resolve === 'always' ? { nowMs, pull: 'always' } : { nowMs, resolve };
+}
+
+/** Reports whether the cluster has an image, or a registry if the policy allows a pull. */
+export async function imageExists(
+  engine: Engine,
+  image: string,
+  policy: PullPolicy | undefined,
+): Promise<boolean> {
   try {
-    await engine.get(`/images/${image}/json`);
+    if (!image.includes('@')) await engine.get(`/images/${image}/json`);
     return true;
   } catch (error) {
     if (!(error instanceof EngineError)) throw error;
-    return (await findImage(engine, image)) !== undefined;
+    return new ImageLookups(engine).exists(image, policy);
   }
-}
-
-const imageOf = (spec: ServiceSpecJson) => spec.TaskTemplate.ContainerSpec?.Image ?? '';
-
-function withImage(spec: ServiceSpecJson, image: string): ServiceSpecJson {
-  const { TaskTemplate } = spec;
-  const ContainerSpec = { ...TaskTemplate.ContainerSpec, Image: image };
-  return { ...spec, TaskTemplate: { ...TaskTemplate, ContainerSpec } };
 }
 
 /** Replaces each image with the digest-pinned reference that the running service uses. */
@@ -36,52 +58,24 @@ export function withLiveImages(
   specs: readonly ServiceSpecJson[],
 ): Stack | undefined {
   const images = new Map(specs.map((spec) => [spec.Name, imageOf(spec)]));
-  return (
-    before && {
-      ...before,
-      services: before.services.map((spec) =>
-        withImage(spec, images.get(spec.Name) ?? imageOf(spec)),
-      ),
-    }
-  );
+  const pinned = (spec: ServiceSpecJson) =>
+    withChosenImage(spec, {
+      image: { name: images.get(spec.Name) ?? imageOf(spec), platforms: [] },
+    });
+  return before && { ...before, services: before.services.map(pinned) };
 }
 
-/** Resolves images to digests according to `resolve`. A tag that moved in the registry counts as a changed image. */
-export async function withWantedImages(
-  engine: Engine,
+/** Pins the chosen images. A tag that has moved in the registry then counts as a changed image. */
+export function withWantedImages(
   after: Stack,
-  specs: readonly ServiceSpecJson[],
-  resolve: ResolveImage,
-): Promise<Readonly<{ stack: Stack; warnings: readonly string[] }>> {
-  const warnings: string[] = [];
-  const live = new Map(specs.map((spec) => [spec.Name, spec]));
-  const images = new Map<string, Promise<FoundImage | undefined>>();
-  const services = await Promise.all(
-    after.services.map(async (spec) => {
-      const image = imageOf(spec);
-      const now = live.get(spec.Name);
-      const hasSameImage =
-        now !== undefined &&
-        [imageOf(now), withoutDigest(imageOf(now))].some((name) => isSameImageName(name, image));
-      if (resolve === 'never' || (resolve === 'changed' && hasSameImage)) {
-        return hasSameImage ? withImage(spec, imageOf(now)) : spec;
-      }
-      const warn = (error: unknown) => {
-        // For an image name that is new to the service, the daemon returns its own warning about the failed registry
-        // lookup.
-        if (!hasSameImage) return;
-        warnings.push(
-          `image ${image} could not be accessed on its registry: ${messageOf(error)}. The service keeps its current image, which may be outdated.`,
-        );
-      };
-      const lookup = images.get(image) ?? findImage(engine, image, warn);
-      images.set(image, lookup);
-      const found = await lookup;
-      if (hasSameImage && (found === undefined || isSameImageName(found.name, imageOf(now)))) {
-        return withImage(spec, imageOf(now));
-      }
-      return found === undefined ? spec : withFoundImage(spec, found);
-    }),
-  );
-  return { stack: { ...after, services }, warnings };
+  choices: ReadonlyMap<string, ImageChoice>,
+): Readonly<{ stack: Stack; warnings: readonly string[] }> {
+  const warnings = after.services.flatMap((spec) => {
+    const { problem } = choices.get(spec.Name) ?? {};
+    return problem === undefined
+      ? []
+      : `image ${imageOf(spec)} could not be accessed on its registry: ${problem}. The service keeps its current image, which may be outdated.`;
+  });
+  const services = after.services.map((spec) => withChosenImage(spec, choices.get(spec.Name)));
+  return { stack: { ...after, services }, warnings: [...new Set(warnings)].map(printable) };
 }

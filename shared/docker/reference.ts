@@ -133,6 +133,13 @@ export function repositoryOf(text: string): string {
   return `${domain}/${path}`;
 }
 
+/** Returns the name of an official Docker Hub image, such as `mysql`, or undefined for a reference of another repository. */
+export function officialImageName(text: string): string | undefined {
+  const reference = qualifyReference(text);
+  const name = familiarPath(reference);
+  return name === reference.path ? undefined : name;
+}
+
 function isWellFormed({ domain, path, tag, digest }: Reference, digestSyntax: RegExp): boolean {
   return (
     isDomain(domain) &&

@@ -128,6 +128,7 @@ export const ROTATED_LABEL = 'stack.rotated-versions';
 export const SHARED_MOUNTS_LABEL = 'stack.shared-mounts';
 export const SINGLE_NODE_LABEL = 'stack.single-node';
 export const IMAGE_VOLUME_LABEL = 'stack.image-volume';
+export const IMAGE_PULLED_AT_LABEL = 'stack.image-pulled-at';
 export const BINDS_LABEL = 'shoal.binds';
 export const STACK_VARIABLES_LABEL = 'shoal.stack-variables';
 export const SHIPPED_LABEL = 'shoal.shipped';

@@ -528,6 +528,14 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: '`true`',
     description: "Marks a volume that keeps the data of an image's `VOLUME`.",
   },
+  [names.IMAGE_PULLED_AT_LABEL]: {
+    topic: 'internal',
+    objects: ['service'],
+    setBy: 'Shoal',
+    format: 'An RFC 3339 time',
+    description:
+      'Records when a service got its digest, if its `pull_policy` has an interval such as `daily`.',
+  },
   [names.STACK_VARIABLES_LABEL]: {
     topic: 'internal',
     objects: ['secret'],

@@ -1,6 +1,7 @@
 import { isSupportedNetworkMode } from './network-mode.ts';
 import { shortPorts } from './ports.ts';
 import { securityRemark } from './privileges.ts';
+import { parsePullPolicy } from './pull-policy.ts';
 import {
   anything,
   byMeaning,
@@ -295,11 +296,11 @@ const service = keys({
   profiles: list(text),
   provider: ignored(),
   pull_policy: remarked((policy) =>
-    ['always', 'build'].includes(policy)
-      ? undefined
-      : 'has no effect in a cluster: use --resolve-image',
+    parsePullPolicy(policy) === undefined
+      ? 'is ignored: expected always, missing, never, build, daily, weekly or every_DURATION'
+      : undefined,
   ),
-  pull_refresh_after: ignored(),
+  pull_refresh_after: ignored('use pull_policy: every_DURATION'),
   read_only: flag,
   restart: text,
   runtime: ignored(),

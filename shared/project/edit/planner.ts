@@ -10,9 +10,10 @@ import {
   writableMeanings,
 } from '../compose/meaning.ts';
 import { absolutePath, mountPathOf } from '../compose/paths.ts';
+import type { PullPolicy } from '../compose/pull-policy.ts';
 import type { Need, Stack } from '../compose/stack.ts';
 import { MAX_SOURCE_BYTES, sourceBytes } from '../deploy/limits.ts';
-import { type ClusterApi, type FoundImage, findImage, withFoundImage } from '../plan/apply.ts';
+import type { ClusterApi } from '../plan/apply.ts';
 import { type DifferenceLine, specDifference } from '../plan/io/difference.ts';
 import type { Step } from '../plan/plan.ts';
 import { planVolumes } from '../plan/plan-volumes.ts';
@@ -22,6 +23,8 @@ import { type ConvertedStack, StackConverter } from '../stack/converter.ts';
 import { namesOfFiles, withFileVersions } from '../stack/desired-files.ts';
 import type { Adoption } from '../stack/existing-volumes.ts';
 import type { ContentVersion } from '../stack/file-version.ts';
+import { imageOf, withChosenImage } from '../stack/image-choice.ts';
+import { ImageLookups } from '../stack/image-lookups.ts';
 import { withLiveSettings } from '../stack/live-settings.ts';
 import { publishedServices, withoutBuilds } from '../stack/published-images.ts';
 import { shipmentCreations } from '../stack/shipments.ts';
@@ -71,12 +74,13 @@ export class EditPlanner {
   readonly #pending: readonly ServiceSpecJson[];
   /** The last known spec of each service that is running or part of the release. */
   readonly #specs: readonly ServiceSpecJson[];
-  readonly #images = new Map<string, Promise<FoundImage | undefined>>();
+  readonly #lookups: ImageLookups;
   #converter: StackConverter | undefined;
 
   /** `base` is the source before the edit. It is undefined for a new stack. */
   constructor(api: ClusterApi, hashes: Hashes, deployed: Deployed, base: Source | undefined) {
     this.#api = api;
+    this.#lookups = new ImageLookups(api);
     this.#hashes = hashes;
     this.#deployed = deployed;
     this.#base = base;
@@ -135,7 +139,7 @@ export class EditPlanner {
 
     const before = old && (await this.#convert(old, files.before));
     const after = await this.#convert(edited, files.after);
-    const pinned = await this.#withDigests(before, after, edited.project);
+    const pinned = this.#withDigests(before, after, edited.project);
     const services = serviceSteps(
       this.#deployed,
       this.#pending,
@@ -223,8 +227,8 @@ export class EditPlanner {
     const { stack } = this.#deployed;
     const { valid, ...rest } = readSource(source, { stack, meaningOf: this.#meaningOf(source) });
     if (valid === undefined) return { ...rest, version: undefined };
-    const exists = async (image: string) =>
-      image.includes('@') || (await this.#findImage(image)) !== undefined;
+    const exists = (image: string, policy: PullPolicy | undefined) =>
+      this.#lookups.exists(image, policy);
     const published = await publishedServices(valid.project, stack, this.#specs, exists);
     const version: Version = {
       source,
@@ -245,7 +249,7 @@ export class EditPlanner {
       stack,
       directory,
       files: this.#bindFiles(directory),
-      updatesImages: false,
+      imageRules: { resolve: 'changed' },
     });
     const conversion = {
       ...keptBuilds(project, stack, live),
@@ -253,8 +257,11 @@ export class EditPlanner {
       live,
       isUnbuilt: false,
     };
-    const { storage, ...converted } = await this.#converter.convert(project, conversion);
-    return { ...withLiveSettings(withFileVersions(converted, versions), live, features), storage };
+    const converted = await this.#converter.convert(project, conversion);
+    return {
+      ...converted,
+      ...withLiveSettings(withFileVersions(converted, versions), live, features),
+    };
   }
 
   /** Returns a project directory that has the deployed bind sources, and no other files. */
@@ -278,22 +285,16 @@ export class EditPlanner {
   }
 
   /** Pins the images that the edit introduces. The other services keep their digests. */
-  async #withDigests(before: Stack | undefined, after: Stack, project: Project): Promise<Stack> {
-    const imageOf = (spec?: ServiceSpecJson) => spec?.TaskTemplate.ContainerSpec?.Image ?? '';
+  #withDigests(before: Stack | undefined, after: ConvertedStack, project: Project): Stack {
     const built = [...keptBuilds(project, this.#deployed.stack, this.#specs).images.values()];
-    const services = after.services.map(async (spec) => {
+    const services = after.services.map((spec) => {
       const image = imageOf(spec);
       const isKept = image === imageOf(before?.services.find(({ Name }) => Name === spec.Name));
-      const found = isKept || built.includes(image) ? undefined : await this.#findImage(image);
-      return found ? withFoundImage(spec, found) : spec;
+      return isKept || built.includes(image)
+        ? spec
+        : withChosenImage(spec, after.images.get(spec.Name));
     });
-    return { ...after, services: await Promise.all(services) };
-  }
-
-  #findImage(image: string): Promise<FoundImage | undefined> {
-    const lookup = this.#images.get(image) ?? findImage(this.#api, image);
-    this.#images.set(image, lookup);
-    return lookup;
+    return { ...after, services };
   }
 }
 

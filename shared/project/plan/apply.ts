@@ -95,7 +95,7 @@ export type FoundImage = Readonly<{ name: string; platforms: readonly Platform[]
  * Resolves an image name to its current digest. Returns undefined if the name already has a digest or the lookup fails.
  */
 export async function findImage(
-  api: ClusterApi,
+  api: Pick<ClusterApi, 'get'>,
   image: string,
   onError: (error: unknown) => void = () => undefined,
 ): Promise<FoundImage | undefined> {

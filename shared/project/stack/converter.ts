@@ -1,21 +1,30 @@
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { printable } from '../../text/text.ts';
 import type { MeaningOf } from '../compose/meaning.ts';
+import { parsePullPolicy } from '../compose/pull-policy.ts';
+import { Entry, type Tree } from '../compose/reader.ts';
 import { readStack, type Stack } from '../compose/stack.ts';
 import { type Build, usersOfBuilds, withBuiltImages } from './built-images.ts';
 import type { BindFiles, ClusterReader, Project } from './client.ts';
+import { type ImageChoice, ImageChooser, type ImageRules } from './image-choice.ts';
+import { ImageLookups } from './image-lookups.ts';
 import { ImageVolumes } from './image-volumes.ts';
+import { withLiveCounts } from './live-counts.ts';
 import { StackBinds, type StorageChange } from './stack-binds.ts';
 
-export type ConvertedStack = Stack & Readonly<{ storage: StorageChange }>;
+export type ConvertedStack = Stack &
+  Readonly<{
+    storage: StorageChange;
+    /** The image that each service gets, by its name. The specs still have the references of the file. */
+    images: ReadonlyMap<string, ImageChoice>;
+  }>;
 
 type Target = Readonly<{
   stack: string;
   /** The project's directory. */
   directory: string;
   files: BindFiles;
-  /** False if a service whose image name is unchanged keeps its digest. */
-  updatesImages: boolean;
+  imageRules: ImageRules;
 }>;
 
 type Conversion = Readonly<{
@@ -34,12 +43,16 @@ type Conversion = Readonly<{
 export class StackConverter {
   readonly #stack: string;
   readonly #binds: StackBinds;
+  readonly #imageRules: ImageRules;
+  readonly #lookups: ImageLookups;
   readonly #imageVolumes: ImageVolumes;
 
-  constructor(api: ClusterReader, { stack, directory, files, updatesImages }: Target) {
+  constructor(api: ClusterReader, { stack, directory, files, imageRules }: Target) {
     this.#stack = stack;
     this.#binds = new StackBinds(api, stack, directory, files);
-    this.#imageVolumes = new ImageVolumes(api, stack, updatesImages);
+    this.#imageRules = imageRules;
+    this.#lookups = new ImageLookups(api);
+    this.#imageVolumes = new ImageVolumes(api, this.#lookups, stack);
   }
 
   /** Every step that depends on a meaning belongs here. */
@@ -47,8 +60,17 @@ export class StackConverter {
     const { meaningOf, live, builds, images, isUnbuilt, check = (read) => read } = conversion;
     const tree = withBuiltImages(project.tree, builds, images, meaningOf);
     const unbuilt = isUnbuilt ? usersOfBuilds(tree, images) : new Map();
-    const read = project.reading(() => check(readStack(tree, this.#stack, meaningOf)));
+    const inFile = project.reading(() => check(readStack(tree, this.#stack, meaningOf)));
+    // The number of replicas decides about volumes and placement groups.
+    const { stack: read, notes: countNotes } = withLiveCounts(inFile, live);
+    const chosen = await this.#chooseImages(
+      read.services,
+      tree,
+      usersOfBuilds(tree, images),
+      conversion,
+    );
     const { services, summary, notes } = await this.#imageVolumes.resolve(read.services, {
+      images: chosen,
       meaningOf,
       unbuilt,
       live,
@@ -61,8 +83,33 @@ export class StackConverter {
     );
     const lines = {
       summary: [...storage.summary, ...summary].map(printable),
-      notes: [...storage.notes, ...notes].map(printable),
+      notes: [...storage.notes, ...notes, ...countNotes].map(printable),
     };
-    return { ...bound, storage: { ...storage, ...lines } };
+    return { ...bound, storage: { ...storage, ...lines }, images: chosen };
+  }
+
+  /** `built` has the keys of the services that run a build of the file, to which no pull policy applies. */
+  async #chooseImages(
+    services: readonly ServiceSpecJson[],
+    tree: Tree,
+    built: ReadonlyMap<string, string>,
+    { live, isUnbuilt }: Conversion,
+  ): Promise<ReadonlyMap<string, ImageChoice>> {
+    const rules = this.#imageRules;
+    const ofFile = new ImageChooser(this.#lookups, rules, live);
+    const ofBuilds = new ImageChooser(
+      this.#lookups,
+      { resolve: isUnbuilt ? 'never' : rules.resolve },
+      live,
+    );
+    const choices = services.map(async (spec) => {
+      const key = spec.Name.slice(this.#stack.length + 1);
+      const policy = new Entry(tree, '').at('services').at(key).at('pull_policy').value;
+      const choice = built.has(key)
+        ? ofBuilds.choose(spec, 'always')
+        : ofFile.choose(spec, parsePullPolicy(policy));
+      return [spec.Name, await choice] as const;
+    });
+    return new Map(await Promise.all(choices));
   }
 }

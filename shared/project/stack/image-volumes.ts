@@ -1,8 +1,7 @@
 // Gives each `VOLUME` of a service's image a named volume, because Compose keeps its data when it recreates a container.
 
 import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
-import { isSameImageName, withoutDigest } from '../../docker/reference.ts';
-import { messageOf } from '../../errors.ts';
+import type { TaskJson } from '../../docker/api/swarm.ts';
 import { IMAGE_VOLUME_LABEL, STACK_LABEL } from '../../labels/names.ts';
 import { anonymousVolumeSource } from '../../model/volume/derived-volumes.ts';
 import type { MeaningOf } from '../compose/meaning.ts';
@@ -10,22 +9,25 @@ import { hasTmpfsOptions } from '../compose/mount-options.ts';
 import { hasOneTask } from '../compose/one-task.ts';
 import { absolutePath } from '../compose/paths.ts';
 import { mountsOf } from './bind-records.ts';
-import { type ClusterReader, statusOfError } from './client.ts';
+import type { ClusterReader } from './client.ts';
+import { type ImageChoice, imageOf } from './image-choice.ts';
+import type { ImageLookups, Problem } from './image-lookups.ts';
 
 /** The paths that an image declares, or why they are unknown. An empty problem causes no warning. */
-type Declared = Readonly<{ paths: readonly string[] } | { problem: string }>;
+type Declared = Readonly<{ paths: readonly string[] }> | Problem;
 
 type Situation = Readonly<{
   meaningOf: MeaningOf;
   live: readonly ServiceSpecJson[];
   unbuilt: Pick<ReadonlySet<string>, 'has'>;
+  /** The images that the services will run, by their names. The default is the image of the spec. */
+  images: ReadonlyMap<string, ImageChoice>;
 }>;
 
 type Lines = Readonly<{ summary: readonly string[]; notes: readonly string[] }>;
 type Converted = Lines & Readonly<{ spec: ServiceSpecJson }>;
 type Resolved = Lines & Readonly<{ services: readonly ServiceSpecJson[] }>;
 
-const imageOf = (spec?: ServiceSpecJson) => spec?.TaskTemplate.ContainerSpec?.Image ?? '';
 const targetOf = ({ Target = '' }: MountJson) => absolutePath('/', Target);
 const isOfImage = ({ VolumeOptions }: MountJson) =>
   VolumeOptions?.Labels?.[IMAGE_VOLUME_LABEL] !== undefined;
@@ -35,35 +37,36 @@ export function imageVolumePaths(spec: ServiceSpecJson): string[] {
   return mountsOf(spec).filter(isOfImage).map(targetOf);
 }
 
-/** Adds the volumes of images to a stack. A deployment converts its file several times, so each image is read once. */
+/** Adds the volumes of images to a stack. */
 export class ImageVolumes {
-  readonly #engine: ClusterReader;
+  readonly #api: ClusterReader;
+  readonly #lookups: ImageLookups;
   readonly #stack: string;
-  readonly #updatesImages: boolean;
-  readonly #lookups = new Map<string, Promise<Declared>>();
 
-  /** `updatesImages` is false if a service whose image name is unchanged keeps its digest. */
-  constructor(engine: ClusterReader, stack: string, updatesImages: boolean) {
-    this.#engine = engine;
+  constructor(api: ClusterReader, lookups: ImageLookups, stack: string) {
+    this.#api = api;
+    this.#lookups = lookups;
     this.#stack = stack;
-    this.#updatesImages = updatesImages;
   }
 
   /** `unbuilt` has the keys of the services whose image the deployment is yet to build. */
   async resolve(
     services: readonly ServiceSpecJson[],
-    { meaningOf, live, unbuilt }: Situation,
+    { meaningOf, live, unbuilt, images }: Situation,
   ): Promise<Resolved> {
     const converted = await Promise.all(
-      services.map(async (spec): Promise<Converted> => {
+      services.map(async (spec) => {
         const key = spec.Name.slice(this.#stack.length + 1);
         if (meaningOf(key) !== 'compose') return { spec, summary: [], notes: [] };
         const deployed = live.find(({ Name }) => Name === spec.Name);
+        const image = images.get(spec.Name)?.image.name ?? imageOf(spec);
         const declared =
           unbuilt.has(key) && deployed === undefined
             ? { problem: '' }
-            : await this.#declared(imageOf(spec), imageOf(deployed));
-        return withImageVolumes(spec, this.#stack, declared, deployed);
+            : await this.#declared(image, imageOf(deployed));
+        const result = withImageVolumes(spec, this.#stack, declared, deployed);
+        const losses = deployed ? await this.#losses(result.spec, deployed) : [];
+        return { ...result, notes: [...result.notes, ...losses] };
       }),
     );
     return {
@@ -73,30 +76,35 @@ export class ImageVolumes {
     };
   }
 
-  /** Reads the image that the service will run. That is its current one if the name cannot be resolved. */
   async #declared(wanted: string, current: string): Promise<Declared> {
-    const isSame =
-      current !== '' &&
-      [current, withoutDigest(current)].some((one) => isSameImageName(one, wanted));
-    const found = await this.#lookUp(isSame && !this.#updatesImages ? current : wanted);
-    if (!isSame || 'paths' in found) return found;
-    const running = await this.#lookUp(current);
+    const found = await this.#lookups.volumes(wanted);
     // The deployment that introduced the image has already reported the problem.
-    return 'paths' in running ? running : { problem: '' };
+    return 'problem' in found && wanted === current ? { problem: '' } : found;
   }
 
-  #lookUp(image: string): Promise<Declared> {
-    const lookup =
-      this.#lookups.get(image) ??
-      this.#engine.get<{ Volumes: string[] }>(`/distribution/${image}/volumes`).then(
-        ({ Volumes }) => ({ paths: Volumes }),
-        (error: unknown) => {
-          if (statusOfError(error) === undefined) throw error;
-          return { problem: messageOf(error) };
-        },
-      );
-    this.#lookups.set(image, lookup);
-    return lookup;
+  /** Finds the new volumes at whose paths the running tasks have anonymous volumes, which are deleted with them. */
+  async #losses(spec: ServiceSpecJson, live: ServiceSpecJson): Promise<string[]> {
+    const mountAt = (path: string) => mountsOf(live).find((mount) => targetOf(mount) === path);
+    const added = imageVolumePaths(spec).filter((path) => {
+      const mount = mountAt(path);
+      return mount === undefined || (mount.Type === 'volume' && !mount.Source);
+    });
+    if (added.length === 0 || !(await this.#mayBeRunning(live))) return [];
+    const running = await this.#lookups.volumes(imageOf(live));
+    const declared = 'paths' in running && running.paths.map((path) => absolutePath('/', path));
+    const paths = added.filter((path) => !declared || declared.includes(path) || mountAt(path));
+    return paths.map(
+      (path) =>
+        `${spec.Name}: any current data in the VOLUME ${path} of its image is deleted with its task. To keep that data, save it with "shoal cp" before you deploy`,
+    );
+  }
+
+  /** A service whose tasks have all stopped or failed to start, as after a failed pull, has no data to lose. */
+  async #mayBeRunning({ Name, Mode }: ServiceSpecJson): Promise<boolean> {
+    const filters = encodeURIComponent(JSON.stringify({ service: [Name] }));
+    const tasks = await this.#api.get<TaskJson[]>(`/tasks?filters=${filters}`);
+    if (tasks.length === 0) return Mode.Replicated?.Replicas !== 0;
+    return tasks.some(({ Status }) => ['starting', 'running'].includes(Status.State));
   }
 }
 
@@ -138,11 +146,6 @@ function withImageVolumes(
         `${Name}: the VOLUME ${Target} of its image starts empty in every new task. To keep its data, mount a named volume there`,
       );
       return [];
-    }
-    if (live !== undefined && !deployed.some((one) => one.Source && targetOf(one) === Target)) {
-      notes.push(
-        `${Name}: any current data in the VOLUME ${Target} of its image is deleted with its task. To keep that data, save it with "shoal cp" before you deploy`,
-      );
     }
     summary.push(`VOLUME ${Target} of the image of ${Name}: volume ${Source}`);
     const Labels = { [IMAGE_VOLUME_LABEL]: 'true', [STACK_LABEL]: stack };

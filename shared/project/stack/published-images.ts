@@ -4,6 +4,7 @@
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { splitReference } from '../../docker/reference.ts';
 import { STACK_IMAGE_LABEL } from '../../labels/names.ts';
+import { type PullPolicy, parsePullPolicy } from '../compose/pull-policy.ts';
 import { Entry, isTree } from '../compose/reader.ts';
 import type { Project } from './client.ts';
 
@@ -18,7 +19,7 @@ export async function publishedServices(
   { tree, reading }: Pick<Project, 'tree' | 'reading'>,
   stack: string,
   live: readonly ServiceSpecJson[],
-  exists: (image: string) => Promise<boolean>,
+  exists: (image: string, policy: PullPolicy | undefined) => Promise<boolean>,
 ): Promise<ReadonlySet<string>> {
   const candidates = reading(() => {
     const services = new Entry(tree, '').at('services');
@@ -26,19 +27,25 @@ export async function publishedServices(
       service.at('build').isGiven &&
       service.at('image').isGiven &&
       service.at('pull_policy').value !== 'build'
-        ? [{ name, image: service.at('image').text }]
+        ? [
+            {
+              name,
+              image: service.at('image').text,
+              policy: parsePullPolicy(service.at('pull_policy').value),
+            },
+          ]
         : [],
     );
   });
   const published = new Set<string>();
-  for (const { name, image } of candidates) {
+  for (const { name, image, policy } of candidates) {
     const { tag, digest } = splitReference(image);
     if (!digest && (!tag || tag === 'latest')) continue;
     const spec = live.find(({ Name }) => Name === `${stack}_${name}`);
     const deployed = spec?.Labels?.[STACK_IMAGE_LABEL] ?? '';
     const isBuilt = BUILT_TAG.test(splitReference(deployed).tag ?? '');
     // An unreachable registry must not turn a deployed image into a build.
-    if (deployed === image || (!isBuilt && (await exists(image)))) published.add(name);
+    if (deployed === image || (!isBuilt && (await exists(image, policy)))) published.add(name);
   }
   return published;
 }

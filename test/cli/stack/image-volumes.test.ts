@@ -15,6 +15,7 @@ import {
   withVolumePolicy,
 } from '../../../shared/project/plan/volume-policy.ts';
 import { mountsOf } from '../../../shared/project/stack/bind-records.ts';
+import { ImageLookups } from '../../../shared/project/stack/image-lookups.ts';
 import { ImageVolumes } from '../../../shared/project/stack/image-volumes.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
 
@@ -22,6 +23,7 @@ type Options = Readonly<{
   live?: ServiceSpecJson | undefined;
   meaningOf?: MeaningOf;
   isUnbuilt?: boolean;
+  state?: string;
 }>;
 
 const IMAGES: Readonly<Record<string, string[]>> = {
@@ -33,22 +35,34 @@ const SOURCE = anonymousVolumeSource('app', 'db', TARGET);
 
 async function resolve(
   service: object,
-  { live, meaningOf = ALL_COMPOSE, isUnbuilt }: Options = {},
+  { live, meaningOf = ALL_COMPOSE, isUnbuilt, state = 'running' }: Options = {},
 ) {
   const asked: string[] = [];
   const get = async (path: string) => {
+    if (path.startsWith('/tasks')) return [{ Status: { State: state } }];
     const image = path.split('/')[2] ?? '';
     asked.push(image);
     if (IMAGES[image] === undefined) throw new EngineError(500, 'the registry is unreachable');
     return { Volumes: IMAGES[image] };
   };
   const file = { services: { db: { image: 'db:1', ...service } }, volumes: { rows: {} } };
-  const { services, notes } = await new ImageVolumes({ get: get as never }, 'app', true).resolve(
+  const api = { get: get as never };
+  const { services, notes } = await new ImageVolumes(api, new ImageLookups(api), 'app').resolve(
     readStack(file, 'app', meaningOf).services,
-    { meaningOf, live: live ? [live] : [], unbuilt: new Set(isUnbuilt ? ['db'] : []) },
+    {
+      meaningOf,
+      images: new Map(),
+      live: live ? [live] : [],
+      unbuilt: new Set(isUnbuilt ? ['db'] : []),
+    },
   );
   const spec = services[0] as ServiceSpecJson;
-  return { spec, asked, notes: notes.join('\n'), sources: mountsOf(spec).map((one) => one.Source) };
+  return {
+    spec,
+    asked,
+    notes: notes.join('\n'),
+    sources: mountsOf(spec).map((one) => one.Source),
+  };
 }
 
 test("an image's VOLUME gets a volume, also below a named one, unless the file mounts its path", async (t) => {
@@ -115,6 +129,21 @@ test('a service keeps its volumes if its image cannot be read, and a new one get
   t.is((await resolve({ image: 'db:3' }, { live: unreadable })).notes, '');
   const unbuilt = await resolve({ image: 'db:3' }, { isUnbuilt: true });
   t.deepEqual([unbuilt.asked, unbuilt.notes], [[], '']);
+});
+
+test('a volume that replaces the data of a running task is reported, and a new VOLUME is not', async (t) => {
+  const withoutVolume = (image: string) => {
+    const [spec] = readStack({ services: { db: { image } } }, 'app').services;
+    return withMeaning(spec as ServiceSpecJson, 'compose');
+  };
+  const live = withoutVolume('db:1');
+  t.regex((await resolve({}, { live })).notes, /is deleted with its task/);
+  for (const options of [{ live, state: 'rejected' }, { live: withoutVolume('db:2') }]) {
+    const { sources, notes } = await resolve({}, options);
+    t.deepEqual([sources, notes], [[SOURCE], '']);
+  }
+  const unknown = await resolve({}, { live: withoutVolume('db:3') });
+  t.regex(unknown.notes, /any current data in the VOLUME/);
 });
 
 test('a deployment reports a volume that is no longer mounted', async (t) => {

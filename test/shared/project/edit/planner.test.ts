@@ -45,7 +45,7 @@ async function cliChange(
     writeFileSync(pathOf(name), text);
   }
   return stackChange(engine, await readProject(roots.map(pathOf), []), {
-    ...{ stack, resolveImage: 'changed', prune, acceptChanges: false },
+    ...{ stack, imageRules: { resolve: 'changed' }, prune, acceptChanges: false },
     build: async (builds) => new Map(builds.map(({ service }) => [service, BUILT])),
   });
 }
