@@ -15,7 +15,7 @@ import {
 } from './draft.ts';
 import { fallbackOf } from './fallback.ts';
 import { awaitsHandover, isNeededForRoutes } from './order.ts';
-import { permitStop } from './permit.ts';
+import { permitStop, RECHECK_RULES_MS } from './permit.ts';
 import { startDueMs } from './tasks.ts';
 
 /** How long a running but unready task blocks the next step. It equals the time that agents wait for an open port. */
@@ -38,8 +38,13 @@ export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceCont
     wanted.filter((entry) => !clean.includes(entry)),
     context,
   );
+  const duplicates = wanted.filter((entry) => entry !== best && entry !== bestDirty);
+  // The task to keep may have exited while its node was silent, so a serving duplicate can be the slot's only replica.
+  const isPostponed = (entry: Entry) =>
+    isServing(entry) && isInDoubt(clean.includes(entry) ? best : bestDirty, context);
+  if (duplicates.some(isPostponed)) draft.wakeAt(context.nowMs + RECHECK_RULES_MS);
   draft.stop(
-    wanted.filter((entry) => entry !== best && entry !== bestDirty),
+    duplicates.filter((entry) => !isPostponed(entry)),
     'duplicate',
   );
   if (best === undefined || bestDirty === undefined) return;
@@ -112,15 +117,19 @@ function hasClients(draft: ServiceDraft, context: ServiceContext): boolean {
   return !running.some((entry) => isSilent(entry) && !isDirty(context, entry.task));
 }
 
+function isInDoubt(entry: Entry | undefined, { cluster }: ServiceContext): boolean {
+  return entry !== undefined && cluster.presence?.isConfirmed(entry.task) === false;
+}
+
 /**
  * Returns the task that has advanced furthest. A running task can still be unready or lack the ports of its routes, and
  * one on a node that has missed heartbeats can have exited.
  */
-function furthest(entries: readonly Entry[], { cluster }: ServiceContext): Entry | undefined {
+function furthest(entries: readonly Entry[], context: ServiceContext): Entry | undefined {
   const rank = (entry: Entry) => (isTerminal(observed(entry)) ? -1 : observed(entry));
   const readiness = ({ task }: Entry) =>
     Number(task.status?.healthy === true) + Number(servesRoutes(task));
-  const doubt = ({ task }: Entry) => Number(cluster.presence?.isConfirmed(task) === false);
+  const doubt = (entry: Entry) => Number(isInDoubt(entry, context));
   const closed = ({ task }: Entry) => closedPortsOf(task).length;
   return [...entries].sort(
     (a, b) =>

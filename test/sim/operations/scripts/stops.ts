@@ -55,23 +55,10 @@ export const STOP_STORIES = {
     steps.world.host(b).tasks.kill();
     await untilGone(steps, 'files', 2, a);
   },
-  'a drain ends while the old task of a handover is on a silent node': async (steps) => {
-    const { world } = steps;
-    const spec = serviceSpec('files', 'files:1', {
-      replicas: 2,
-      data: ['/srv/files'],
-      order: 'start-first',
-    });
-    const [id = ''] = await steps.start(spec);
-    await steps.drain(id);
-    // The node is not marked as down, because an election restarts its timeout.
-    world.host(id).die();
-    world.changeLeader();
-    await world.until('the replacement', () => steps.ready('files').length === 2);
-    await steps.activate(id);
-    await world.run(1_000);
-    steps.expect(steps.ready('files').length === 2, 'the working task of the two was stopped');
-  },
+  'a drain ends while the old task of a handover is on a silent node': (steps) =>
+    endDrainDuringHandover(steps, false),
+  'a drain ends during a handover, just after an election': (steps) =>
+    endDrainDuringHandover(steps, true),
   'a new task is drained while the update of a constraint is paused': async (steps) => {
     const spec = (operator: string) =>
       serviceSpec('web', 'web:1', {
@@ -253,4 +240,24 @@ async function updateSurvivors(
 function constrainedTo(constraints: string[]): (spec: ServiceSpec) => ServiceSpec {
   return (spec) =>
     ServiceSpec.fromPartial({ ...spec, task: { ...spec.task, placement: { constraints } } });
+}
+
+/** Ends a drain after its node has died. A new leader has not heard from the node of the replacement either. */
+async function endDrainDuringHandover(steps: Steps, hasNewLeader: boolean): Promise<void> {
+  const { world } = steps;
+  const spec = serviceSpec('files', 'files:1', {
+    replicas: 2,
+    data: ['/srv/files'],
+    order: 'start-first',
+  });
+  const [id = ''] = await steps.start(spec);
+  await steps.drain(id);
+  // The node is not marked as down, because an election restarts its timeout.
+  world.host(id).die();
+  world.changeLeader();
+  await world.until('the replacement', () => steps.ready('files').length === 2);
+  if (hasNewLeader) world.changeLeader();
+  await steps.activate(id);
+  await world.run(1_000);
+  steps.expect(steps.ready('files').length === 2, 'the working task of the two was stopped');
 }
