@@ -1,5 +1,6 @@
 import type { ServiceSpecJson } from '../shared/docker/api/service-spec.ts';
 import { nextForceUpdate } from '../shared/json/integers.ts';
+import type { Finding } from '../shared/project/changes/findings.ts';
 
 /** An action that the user must confirm. If the dialog asks for a count, `run` receives it. */
 export type Action = Readonly<{
@@ -12,6 +13,9 @@ export type Action = Readonly<{
   /** Whether the action is irreversible. */
   isDanger?: boolean;
   count?: number;
+  /** Loads what the plan needs. The action cannot be confirmed before its plan is shown. */
+  loadPlan?: () => Promise<(count: number) => readonly Finding[]>;
+  stack?: string | undefined;
   run: (count: number) => Promise<void>;
 }>;
 

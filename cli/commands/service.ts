@@ -1,6 +1,8 @@
 import type { NetworkJson } from '../../shared/docker/api/engine.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
+import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { creationRefusal } from '../../shared/project/plan/check-steps.ts';
+import { scalingFacts, scalingFindings } from '../../shared/project/plan/scaling.ts';
 import { serviceExplain } from '../autoscale/autoscale.ts';
 import {
   BUILD_FLAGS,
@@ -40,6 +42,7 @@ import {
   serviceSpec,
   withImage,
 } from '../service/service-spec.ts';
+import { reviewPlan, YES_TO_PLAN } from '../stack/io/review-plan.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
 import { serviceRestart } from './restart.ts';
 import { autoscale } from './service-autoscale.ts';
@@ -193,15 +196,29 @@ export const scale = command({
   name: 'scale',
   about: 'Scale one or more replicated services or jobs',
   takes: 'SERVICE=REPLICAS...',
-  flags: DETACH,
+  flags: { ...DETACH, ...YES_TO_PLAN },
   waits: true,
   examples: ['shoal service scale web=5', 'shoal service scale web=5 worker=20'],
   async run({ engine, flags, rest }) {
-    const scaled = new Map<string, readonly [ServiceJson, number]>();
+    const scaled = new Map<
+      string,
+      Readonly<{ name: string; service: ServiceJson; replicas: number }>
+    >();
     for (const { service: name, replicas } of requireArguments(rest, 'SERVICE=REPLICAS').map(
       scalePair,
     )) {
       const service = await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
+      scaled.set(service.ID, { name, service, replicas });
+    }
+    const scalings = [...scaled.values()].map(({ name, service: { Spec }, replicas }) => ({
+      spec: Spec,
+      mode: scaledMode(name, Spec.Mode, replicas),
+    }));
+    const findings = scalingFindings(scalings, await scalingFacts(engine, scalings));
+    const stacks = new Set(scalings.map(({ spec }) => spec.Labels?.[STACK_LABEL]));
+    const [stack] = stacks.size === 1 ? stacks : [];
+    if (findings.length > 0) await reviewPlan(engine, { stack, findings }, flags);
+    for (const { name, service, replicas } of scaled.values()) {
       const modeOf = ({ Spec }: ServiceJson) => scaledMode(name, Spec.Mode, replicas);
       const warnings = await updateService(engine, service.ID, {
         change: (current) => ({ ...current.Spec, Mode: modeOf(current) }),
@@ -210,10 +227,10 @@ export const scale = command({
       });
       warnings.forEach(warn);
       printLine(`${name} scaled to ${replicas}`);
-      scaled.set(service.ID, [service, replicas]);
     }
     if (flags.detach) return;
-    for (const [before, replicas] of scaled.values()) await followScaling(engine, before, replicas);
+    for (const { service, replicas } of scaled.values())
+      await followScaling(engine, service, replicas);
   },
 });
 

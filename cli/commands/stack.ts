@@ -27,6 +27,7 @@ import { buildRefusals, builtImages } from '../stack/compose-build.ts';
 import { printRelease } from '../stack/deployment-result.ts';
 import { followRelease } from '../stack/follow-release.ts';
 import { type ProjectFiles, readProject } from '../stack/io/compose-files.ts';
+import { PLAN_FLAGS } from '../stack/io/review-plan.ts';
 import { type ChangeOptions, type StackChange, stackChange } from '../stack/stack-change.ts';
 import { changeText } from '../stack/stack-change-text.ts';
 import { deploy as deployChange, refusalsOf } from '../stack/stack-deploy.ts';
@@ -37,11 +38,10 @@ import {
   pruneReleases,
   releasesOf,
   requireReleases,
-  rollbackDifference,
 } from '../stack/stack-history.ts';
 import { parseImageRules } from '../stack/stack-images.ts';
 import { defaultStack, servicesIn } from '../stack/stack-name.ts';
-import { startRollback } from '../stack/start-release.ts';
+import { rollBackStack, rollbackDifference } from '../stack/stack-rollback.ts';
 import { traefikRoutes } from '../stack/traefik-routes.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
 import { traefikText } from '../traefik/text.ts';
@@ -228,9 +228,8 @@ const diff = command({
         oneArgument(rest, 'a stack name'),
         parseRelease('--release', flags.release),
       ];
-      await requireReleases(engine, '--release');
       const output = await rollbackDifference(engine, stack, to);
-      for (const note of output.json.notes) warn(note);
+      for (const note of output.notes) warn(note);
       printOutput(flags, output);
       return;
     }
@@ -287,6 +286,7 @@ export const rollback = command({
       about:
         'Start services without their data if an earlier volume or bind source no longer exists',
     },
+    ...PLAN_FLAGS,
     ...NOTE,
     ...RELEASE_FLAGS,
     ...TIMEOUT_FLAG,
@@ -304,9 +304,12 @@ export const rollback = command({
       AllowEmptyVolumes: flags['allow-empty-volumes'],
       AllowSharedVolumes: flags['allow-shared-volumes'],
     };
-    await requireReleases(engine, '"stack rollback"');
+    const options = {
+      yes: flags.yes ?? false,
+      allowDestructive: flags['allow-destructive'] ?? false,
+    };
     await interruptible(engine, async (signal) => {
-      const { Release } = await startRollback(engine, stack, body);
+      const { Release } = await rollBackStack(engine, stack, body, options);
       if (Release === undefined) printLine('No changes.');
       else
         await printRelease(

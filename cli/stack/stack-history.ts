@@ -3,13 +3,10 @@
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { humanDuration } from '../../shared/docker/duration.ts';
 import { clusterFeatures } from '../../shared/project/plan/check-steps.ts';
-import { previewRollback } from '../../shared/project/plan/io/rollback-preview.ts';
 import { changesText, stackPath } from '../../shared/project/plan/release.ts';
 import { printable } from '../../shared/text/text.ts';
 import { type Engine, EngineError, isUnknownRoute } from '../engine/io/engine.ts';
 import { table } from '../terminal/table.ts';
-import { differenceText } from './stack-change-text.ts';
-import { STEP_LABELS } from './step-labels.ts';
 
 /** Returns the error for a feature that needs releases, on a cluster that has none. */
 export function withoutReleases(feature: string): Error {
@@ -18,8 +15,14 @@ export function withoutReleases(feature: string): Error {
   );
 }
 
-export async function requireReleases(engine: Engine, feature: string): Promise<void> {
-  if (!(await clusterFeatures(engine)).has('stack-releases')) throw withoutReleases(feature);
+/** Returns the cluster's features, and throws if it has no releases. */
+export async function requireReleases(
+  engine: Engine,
+  feature: string,
+): Promise<ReadonlySet<string>> {
+  const features = await clusterFeatures(engine);
+  if (!features.has('stack-releases')) throw withoutReleases(feature);
+  return features;
 }
 
 /** Returns the retained releases of a stack, newest first. */
@@ -108,16 +111,4 @@ export function expiryText(expiresAt: string, nowMs: number): string {
   const atMs = Date.parse(expiresAt);
   const time = new Date(atMs).toISOString().replace(/\.\d+Z$/, 'Z');
   return `in ${humanDuration(atMs - nowMs).toLowerCase()}, at ${time}`;
-}
-
-/** Returns the output of `stack diff --release`, which shows what a rollback to that release would change. */
-export async function rollbackDifference(engine: Engine, stack: string, to: number) {
-  const { release, steps, difference } = await previewRollback(engine, stack, to);
-  const lines = steps.map(({ kind, name }) => `${STEP_LABELS[kind][0]} ${name}`);
-  return {
-    json: { steps, difference, notes: release.Warnings },
-    text: [...differenceText(difference), ...(lines.length > 0 ? lines : ['No changes.']), ''].join(
-      '\n',
-    ),
-  };
 }

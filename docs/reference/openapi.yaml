@@ -708,6 +708,14 @@ paths:
                   type: array
                   items:
                     type: string
+                EnvFiles:
+                  description: The env files that have supplied the variables.
+                  type: array
+                  items:
+                    type: string
+                Edit:
+                  description: Marks a deployment that edits the stored files, which the users' own files then lack.
+                  type: boolean
                 ExpiresInMs:
                   description: The time until the stack is removed. 0 makes it permanent.
                   type: integer
@@ -740,6 +748,13 @@ paths:
                     type: array
                     items:
                       type: string
+                  Refusals:
+                    description: For a dry run, why the nodes or the data would prevent the rollback.
+                    type: array
+                    items:
+                      type: string
+                  Facts:
+                    $ref: '#/components/schemas/PlanFacts'
                 required:
                   - Warnings
         default:
@@ -827,7 +842,7 @@ paths:
       tags:
         - Releases
       summary: Check the volumes and binds of a deployment
-      description: Reports the changes that would give a service the data of another one. The deployment's networks, secrets and configs need not exist. Nothing is stored.
+      description: Reports the changes that would give a service the data of another one. With `AllowDestructive`, also returns the facts for the plan. The deployment's networks, secrets and configs need not exist. Nothing is stored.
       x-shoal-permission:
         role: viewer
         scoped: true
@@ -907,6 +922,14 @@ paths:
                   type: array
                   items:
                     type: string
+                EnvFiles:
+                  description: The env files that have supplied the variables.
+                  type: array
+                  items:
+                    type: string
+                Edit:
+                  description: Marks a deployment that edits the stored files, which the users' own files then lack.
+                  type: boolean
                 ExpiresInMs:
                   description: The time until the stack is removed. 0 makes it permanent.
                   type: integer
@@ -940,6 +963,8 @@ paths:
                     type: array
                     items:
                       type: string
+                  Facts:
+                    $ref: '#/components/schemas/PlanFacts'
                 required:
                   - Refusals
                   - Warnings
@@ -981,7 +1006,7 @@ paths:
                   description: Lets a service start to write a volume that another stack writes, although it is not external.
                   type: boolean
                 DryRun:
-                  description: Returns the planned release with its specs. Requires only the viewer role.
+                  description: Returns the planned release with its specs, and with `AllowDestructive` the facts for its plan. Requires only the viewer role.
                   type: boolean
                 Note:
                   description: One line of at most 500 characters, such as a commit.
@@ -1011,6 +1036,13 @@ paths:
                     type: array
                     items:
                       type: string
+                  Refusals:
+                    description: For a dry run, why the nodes or the data would prevent the rollback.
+                    type: array
+                    items:
+                      type: string
+                  Facts:
+                    $ref: '#/components/schemas/PlanFacts'
                 required:
                   - Warnings
         default:
@@ -6676,6 +6708,43 @@ components:
         - Generated
         - Variables
         - EnvFiles
+    PlanFacts:
+      type: object
+      properties:
+        Storage:
+          description: '`written`, `unwritten` or `missing` for each local volume and host path that the changes concern. A source whose state is unknown has no entry.'
+          type: object
+          additionalProperties:
+            type: string
+        RotatedSecrets:
+          description: The release's secrets whose content `shoal secret rotate` has replaced.
+          type: array
+          items:
+            type: string
+        EarlierSpecs:
+          description: The specs from before the changes that you may not know about. Without `Release`, the change was made outside of a release.
+          type: array
+          items:
+            type: object
+            properties:
+              Spec:
+                $ref: '#/components/schemas/ServiceSpec'
+              Release:
+                type: integer
+                format: int64
+              User:
+                type: string
+            required:
+              - Spec
+        EnvFiles:
+          description: The env files of the last deployment, if it has recorded them.
+          type: array
+          items:
+            type: string
+      required:
+        - Storage
+        - RotatedSecrets
+        - EarlierSpecs
     Release:
       type: object
       properties:

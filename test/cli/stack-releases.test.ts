@@ -80,7 +80,12 @@ test.serial(
       /- +by: hand\n(.*\n)*- +image: web:2\n\+ +image: web:1@sha256:\w+\n(.*\n)*update service shop_web\n$/,
     );
     t.regex((await stack('rollback', 'shop')).stdout, /^Rolling back to release 4 as release 5\n/);
-    t.like(await stack('rollback', 'shop'), { code: 0, stderr: '' });
+    const second = await stack('rollback', 'shop');
+    t.is(second.code, 0);
+    t.regex(
+      second.stderr,
+      /^Plan for stack shop on .*\nUpdate shop_web: image web:2 -> web:1\S*\n$/,
+    );
     t.deepEqual(images('shop'), first);
     t.like(await stack('diff', '--release', '1', 'shop'), { stdout: 'No changes.\n' });
   },

@@ -421,6 +421,8 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
         AllowSharedVolumes: true,
         AllowDestructive: false,
         OwnVolumes: ['data'],
+        EnvFiles: ['.env'],
+        Edit: false,
         ExpiresInMs: 1000,
         Note: 'note',
         TimeoutMs: 1000,

@@ -80,7 +80,8 @@ export class FailingManagers {
     const sent = await buffer(request);
     const body = headers['content-type'] === 'application/json' ? JSON.parse(`${sent}`) : {};
     const call = `${method} ${url.replace(/^\/v[\d.]+|\?.*/g, '')}`;
-    const isWrite = method !== 'GET' && !call.endsWith('/check') && body.Action !== 'preview';
+    const isQuery = call.endsWith('/check') || body.Action === 'preview' || body.DryRun === true;
+    const isWrite = method !== 'GET' && !isQuery;
     if (isWrite) this.#broken ??= server;
     const fails = this.#fails(
       server,

@@ -26,10 +26,11 @@ export async function editStack(
   engine: Engine,
   stack: string,
   change: (base: Source) => Source,
+  allowDestructive = false,
 ): Promise<EditPlan> {
   const { plan, errors } = await planEdit(engine, stack, change);
   if (plan === undefined) throw new Error(errors.join('\n'));
-  await applyEdit(engine, plan);
+  await applyEdit(engine, plan, { allowDestructive });
   await untilReleased(engine, stack);
   return plan;
 }

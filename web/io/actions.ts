@@ -8,7 +8,7 @@ import type { ObjectRow } from '../objects.ts';
 import type { StackRow } from '../stacks.ts';
 import { change, cluster, post, remove } from './api.ts';
 
-export function scale({ id, name, wanted }: ServiceRow, isScaled: boolean): Action {
+export function scale({ id, name, stack, wanted }: ServiceRow, isScaled: boolean): Action {
   const byLoad = isScaled ? ' Autoscaling may change the replica count again.' : '';
   return {
     title: `Scale ${name}`,
@@ -18,6 +18,17 @@ export function scale({ id, name, wanted }: ServiceRow, isScaled: boolean): Acti
       if (count === 0) return `Stops all tasks. ${name} will no longer serve requests.${byLoad}`;
       const verb = count < wanted ? 'Stops' : 'Starts';
       return `${verb} ${tasksText(Math.abs(count - wanted))}: from ${wanted} to ${count}.${byLoad}`;
+    },
+    stack: stack || undefined,
+    loadPlan: async () => {
+      const { scalingFacts, scalingFindings } = await import(
+        '../../shared/project/plan/scaling.ts'
+      );
+      const { Spec: spec } = await cluster.get<ServiceJson>(`/services/${id}`);
+      const to = (count: number) => [{ spec, mode: scaledTo(spec, count).Mode }];
+      // These counts concern all of the service's volumes, so the facts apply to any other count.
+      const facts = await scalingFacts(cluster, to(wanted === 0 ? 2 : 0));
+      return (count) => scalingFindings(to(count), facts);
     },
     button: 'Scale',
     run: (count) => change<ServiceJson>(`services/${id}`, (spec) => scaledTo(spec, count)),

@@ -2,7 +2,8 @@
 
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { applyEdit, editRefusals } from '../../shared/project/edit/apply-edit.ts';
+import type { Finding } from '../../shared/project/changes/findings.ts';
+import { applyEdit, reviewEdit } from '../../shared/project/edit/apply-edit.ts';
 import {
   type Deployed,
   generatedSource,
@@ -25,6 +26,7 @@ const MAX_START_POLLS = 50;
 
 export type Changes = Readonly<{
   steps: readonly Step[];
+  findings: readonly Finding[];
   difference: readonly DifferenceLine[];
   summary?: readonly string[];
   notes: readonly string[];
@@ -35,7 +37,7 @@ export type Preview = Readonly<{
   missingFiles: readonly string[];
   changes?: Changes;
   /** Applies the changes, and reports whether a release was recorded. Absent if there are errors or nothing to do. */
-  apply?: (onStep: (step: Step) => void) => Promise<boolean>;
+  apply?: (onStep: (step: Step) => void, allowDestructive: boolean) => Promise<boolean>;
 }>;
 
 export type EditSession = Readonly<{
@@ -75,19 +77,20 @@ function stackSession(deployed: Deployed, base: Source | undefined, hashes: Hash
       return { errors: [`A stack named ${stack} already exists.`], missingFiles: [] };
     const { plan, ...result } = await planner.plan(draft);
     if (plan === undefined) return result;
-    const errors = await editRefusals(cluster, plan);
+    const { refusals: errors, warnings, findings } = await reviewEdit(cluster, plan);
+    const changes = { ...plan, findings, notes: [...warnings, ...plan.notes] };
     const hasEffect =
       plan.steps.length > 0 || (plan.source !== undefined && !sameValue(draft, base));
-    const apply = async (onStep: (step: Step) => void) => {
+    const apply = async (onStep: (step: Step) => void, allowDestructive: boolean) => {
       try {
-        const recorded = await applyEdit(cluster, plan, onStep);
+        const recorded = await applyEdit(cluster, plan, { onStep, allowDestructive });
         if (recorded !== undefined && base === undefined) await untilStarted(recorded);
         return recorded !== undefined;
       } finally {
         refresh();
       }
     };
-    return { ...result, errors, changes: plan, ...(errors.length === 0 && hasEffect && { apply }) };
+    return { ...result, errors, changes, ...(errors.length === 0 && hasEffect && { apply }) };
   };
   const reopen = async (draft: Source): Promise<Reopened> => {
     const now = await readDeployed(cluster, stack);

@@ -3,8 +3,17 @@
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
-import type { DifferenceLine } from '../../shared/project/plan/io/difference.ts';
-import { compareSpecs, liveSpecs } from '../../shared/project/plan/io/rollback-preview.ts';
+import type { Finding } from '../../shared/project/changes/findings.ts';
+import { clusterFeatures } from '../../shared/project/plan/check-steps.ts';
+import { type DifferenceLine, specDifference } from '../../shared/project/plan/io/difference.ts';
+import {
+  compareSpecs,
+  liveSpecs,
+  networkNames,
+  previewRollback,
+  type RollbackPreview,
+} from '../../shared/project/plan/io/rollback-preview.ts';
+import { specFindings } from '../../shared/project/plan/plan-facts.ts';
 import { stackPath } from '../../shared/project/plan/release.ts';
 import { change, cluster } from './api.ts';
 
@@ -36,16 +45,38 @@ export async function modifications(
   return compareSpecs(cluster, stack, from, to);
 }
 
-export async function rollBackStack(stack: string, to: number): Promise<void> {
-  await cluster.post(`${stackPath(stack)}/rollback`, { To: to });
+/** The preview of a rollback, and a function that starts exactly that rollback. */
+export type Rollback = Readonly<{
+  findings: readonly Finding[];
+  difference: Difference;
+  start: (allowDestructive: boolean) => Promise<void>;
+}>;
+
+/** If `to` is 0, the managers choose the release as for `shoal rollback`. */
+export async function previewStackRollback(
+  stack: string,
+  to: number,
+): Promise<Rollback & RollbackPreview> {
+  const checksPlans = (await clusterFeatures(cluster)).has('release-plans');
+  const bodyOf = (To: number, AllowDestructive: boolean) => ({
+    To,
+    ...(checksPlans && { AllowDestructive }),
+  });
+  const preview = await previewRollback(cluster, stack, bodyOf(to, false));
+  const start = async (allowDestructive: boolean) => {
+    await cluster.post(
+      `${stackPath(stack)}/rollback`,
+      bodyOf(preview.release.RollbackTo ?? to, allowDestructive),
+    );
+  };
+  return { ...preview, start };
 }
 
-/** Returns what a rollback of a service would change, and a function that starts exactly that rollback. */
 export async function previewServiceRollback(
   id: string,
   stack: string,
   isScaled: boolean,
-): Promise<Readonly<{ difference: Difference; start: () => Promise<void> }>> {
+): Promise<Rollback> {
   const { Spec, PreviousSpec } = await cluster.getForUpdate<ServiceJson>(`/services/${id}`);
   if (PreviousSpec === undefined) throw new Error('The service has no previous version.');
   // The autoscaler owns the replica count, which a rollback keeps and which can change at any time.
@@ -58,8 +89,10 @@ export async function previewServiceRollback(
       'The service has changed since this preview. Close the preview and open it again.',
     );
   };
+  const [before, after, networks] = [plain(Spec), plain(PreviousSpec), await networkNames(cluster)];
   return {
-    difference: await compareSpecs(cluster, stack, plain(Spec), plain(PreviousSpec)),
+    findings: specFindings(before, after, networks),
+    difference: specDifference(before, after, stack, networks),
     start: () => change<ServiceJson>(`services/${id}`, ifUnchanged, '&rollback=previous'),
   };
 }

@@ -2,6 +2,7 @@ import { type ComponentChildren, h } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Action } from '../actions.ts';
 import { refresh } from '../io/feeds.ts';
+import { useLoaded } from './use-loaded.ts';
 
 /** A modal dialog. The browser traps the focus in it, and Escape closes it unless `canClose` returns false. */
 export function Dialog({
@@ -58,14 +59,25 @@ export function Warnings({ warnings }: Readonly<{ warnings: readonly string[] }>
     : h('p', { class: 'problem', role: 'status' }, warnings.join(' '));
 }
 
+/** Returns a function that renders an action's plan for a count. Few actions have a plan, so its code is loaded on demand. */
+async function planViewOf({ loadPlan, stack }: Action) {
+  if (loadPlan === undefined) return undefined;
+  const [findingsFor, { Plan }] = await Promise.all([loadPlan(), import('./plan.ts')]);
+  return (count: number) => h(Plan, { stack, findings: findingsFor(count) });
+}
+
 export function Confirm({ action, close }: Readonly<{ action: Action; close: () => void }>) {
   const [count, setCount] = useState(action.count ?? 0);
   const [problem, setProblem] = useState('');
   const [isBusy, setBusy] = useState(false);
   const isValid = Number.isInteger(count) && count >= 0;
+  const loaded = useLoaded(() => planViewOf(action));
+  const canRun =
+    isValid && !isBusy && (action.loadPlan === undefined || loaded.value !== undefined);
+  const failure = problem || loaded.problem;
   const submit = async (event: Event) => {
     event.preventDefault();
-    if (!isValid || isBusy) return;
+    if (!canRun) return;
     setBusy(true);
     try {
       await action.run(count);
@@ -103,7 +115,8 @@ export function Confirm({ action, close }: Readonly<{ action: Action; close: () 
         ),
       h('p', null, isValid ? action.effect(count) : 'Enter a whole number of 0 or more.'),
       h(Warnings, { warnings: action.warnings ?? [] }),
-      problem !== '' && h('p', { class: 'problem', role: 'alert' }, problem),
+      isValid && loaded.value?.(count),
+      failure && h('p', { class: 'problem', role: 'alert' }, failure),
       h(
         'div',
         { class: 'buttons' },
@@ -113,7 +126,7 @@ export function Confirm({ action, close }: Readonly<{ action: Action; close: () 
           {
             type: 'submit',
             class: action.isDanger ? 'main danger' : 'main',
-            disabled: !isValid || isBusy,
+            disabled: !canRun,
           },
           action.button,
         ),

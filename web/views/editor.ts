@@ -1,6 +1,7 @@
 import { h } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { sameValue } from '../../shared/model/equal.ts';
+import { classOf } from '../../shared/project/changes/findings.ts';
 import { type Source, sourceWith, textOf } from '../../shared/project/edit/source.ts';
 import type { Step } from '../../shared/project/plan/plan.ts';
 import { type EditSession, openService, openStack, type Preview } from '../io/edit-session.ts';
@@ -12,6 +13,7 @@ import { DraftLock, useDraftLock } from './draft-lock.ts';
 import { EditorFiles, FileButton, withText } from './editor-files.ts';
 import { EditorVariables } from './editor-variables.ts';
 import { Icon } from './icons.ts';
+import { confirmWarnings, Plan, useConsent } from './plan.ts';
 import { Steps, VERBS } from './steps.ts';
 
 type Props = Readonly<{
@@ -93,12 +95,18 @@ export function Editor(props: Props) {
     };
   }, [target, isLocked, attempt]);
   const { preview, isCurrent } = usePreview(session, draft);
+  const findings = preview?.changes?.findings ?? [];
+  const consent = useConsent(findings);
   const canApply =
-    nameProblem === '' && isCurrent && preview?.apply !== undefined && progress === undefined;
+    nameProblem === '' &&
+    !consent.isMissing &&
+    isCurrent &&
+    preview?.apply !== undefined &&
+    progress === undefined;
 
   const submit = async (event: Event) => {
     event.preventDefault();
-    if (!canApply || session === undefined) return;
+    if (!canApply || session === undefined || !confirmWarnings(findings)) return;
     setProgress('checking');
     try {
       const next = await reopen(session);
@@ -111,7 +119,7 @@ export function Editor(props: Props) {
         throw new Error(
           `${next.warning || 'The cluster has changed in the meantime.'} Nothing was applied. Review the changes again.`,
         );
-      const isRelease = await fresh.apply(setProgress);
+      const isRelease = await fresh.apply(setProgress, consent.allowsDestructive);
       releaseDraft();
       if (isRelease) showReleases(name);
       else close();
@@ -184,6 +192,12 @@ export function Editor(props: Props) {
         [...new Set(errors)].map((each) =>
           h('p', { key: each, class: 'problem', role: 'alert' }, each),
         ),
+        h(Plan, {
+          steps: preview?.changes?.steps,
+          stack: name || undefined,
+          files: service ? [] : filesOf(draft),
+          findings,
+        }),
         preview?.changes && h(Steps, { plan: preview.changes, doing: activeStep }),
         !isNew &&
           Boolean(preview?.changes?.difference.length) &&
@@ -197,6 +211,7 @@ export function Editor(props: Props) {
           { class: 'quiet checking', role: 'status' },
           !isCurrent && problem === '' && 'Checking…',
         ),
+        consent.checkbox,
         (problem !== '' || Boolean(preview?.errors.length)) &&
           h('button', { type: 'button', onClick: () => setAttempt(attempt + 1) }, 'Check again'),
         h('button', { type: 'button', onClick: leave }, 'Cancel'),
@@ -243,7 +258,12 @@ function effectOf({ changes }: Preview): string {
     changes?.steps.map(({ kind, name }) => [kind, name]),
     lines,
     changes?.summary,
+    changes?.findings.filter((one) => classOf(one) !== 'ordinary'),
   ]);
+}
+
+function filesOf({ Roots, Files, EnvFiles }: Source): string[] {
+  return [...new Set([...Roots, ...Object.keys(Files), ...Object.keys(EnvFiles)])];
 }
 
 function stackNameError(name: string, taken: ReadonlySet<string>): string {

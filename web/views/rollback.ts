@@ -1,18 +1,14 @@
 import { type ComponentChildren, h } from 'preact';
 import { useState } from 'preact/hooks';
-import type { DifferenceLine } from '../../shared/project/plan/io/difference.ts';
-import { previewRollback } from '../../shared/project/plan/io/rollback-preview.ts';
-import { cluster } from '../io/api.ts';
 import { messageOf, refresh } from '../io/feeds.ts';
-import { previewServiceRollback, rollBackStack } from '../io/releases.ts';
+import { previewServiceRollback, previewStackRollback, type Rollback } from '../io/releases.ts';
 import type { ServiceRow } from '../model.ts';
 import { Dialog } from './dialog.ts';
 import { Difference } from './difference.ts';
+import { Plan, useConsent } from './plan.ts';
 import { useLoaded } from './use-loaded.ts';
 
 type Close = (hasStarted: boolean) => void;
-
-const VERBS = { create: 'Create', update: 'Update', remove: 'Remove' } as const;
 
 /** Previews the rollback of a stack to a release. If `to` is 0, the managers choose the release as for `shoal rollback`. */
 export function StackRollback({
@@ -20,26 +16,23 @@ export function StackRollback({
   to,
   close,
 }: Readonly<{ stack: string; to: number; close: Close }>) {
-  const { value: plan, problem } = useLoaded(() => previewRollback(cluster, stack, to));
+  const { value: plan, problem } = useLoaded(() => previewStackRollback(stack, to));
   const number = plan?.release.RollbackTo ?? to;
-  const steps = (plan?.steps ?? []).map(({ kind, name }) =>
-    h('li', { key: name, class: kind }, h('strong', null, VERBS[kind]), ` ${name}`),
-  );
   return h(
     Preview,
     {
       title: number === 0 ? `Roll back ${stack}` : `Roll back ${stack} to release ${number}`,
       effect: 'The rollback is a new release. It does not change the data in volumes.',
       refusal: problem,
-      difference: plan?.difference,
-      start: steps.length === 0 ? undefined : () => rollBackStack(stack, number),
+      stack,
+      plan: plan?.steps.length ? plan : undefined,
       close,
     },
     plan &&
       h(
         'ul',
         { class: 'steps' },
-        steps.length === 0 ? h('li', { class: 'quiet' }, 'No changes.') : steps,
+        plan.steps.length === 0 && h('li', { class: 'quiet' }, 'No changes.'),
         plan.release.Warnings.map((text) => h('li', { key: text, class: 'quiet' }, text)),
       ),
   );
@@ -59,8 +52,8 @@ export function ServiceRollback({
       effect:
         'Reverts the service to its previous settings and image. It does not change the data in volumes.',
       refusal: problem,
-      difference: plan?.difference,
-      start: plan?.start,
+      stack: stack || undefined,
+      plan,
       close,
     },
     plan?.difference.length === 0 &&
@@ -76,31 +69,25 @@ type PreviewProps = Readonly<{
   title: string;
   effect: string;
   refusal: string | undefined;
-  difference: readonly DifferenceLine[] | undefined;
+  stack: string | undefined;
   /** Undefined while there is nothing to start. */
-  start: (() => Promise<void>) | undefined;
+  plan: Rollback | undefined;
   close: Close;
   children?: ComponentChildren;
 }>;
 
 /** Shows what a rollback would change, and starts it when the user confirms. */
-function Preview({
-  title,
-  effect,
-  refusal,
-  difference = [],
-  start,
-  close,
-  children,
-}: PreviewProps) {
+function Preview({ title, effect, refusal, stack, plan, close, children }: PreviewProps) {
   const [problem, setProblem] = useState('');
   const [isBusy, setBusy] = useState(false);
+  const { findings = [], difference = [] } = plan ?? {};
+  const consent = useConsent(findings);
   const submit = async (event: Event) => {
     event.preventDefault();
-    if (start === undefined) return;
+    if (plan === undefined || consent.isMissing) return;
     setBusy(true);
     try {
-      await start();
+      await plan.start(consent.allowsDestructive);
       refresh();
       close(true);
     } catch (error) {
@@ -117,15 +104,21 @@ function Preview({
       h('h2', null, title),
       h('p', null, effect),
       (refusal || problem) && h('p', { class: 'problem', role: 'alert' }, refusal || problem),
+      h(Plan, { stack, findings }),
       children,
       difference.length > 0 && h(Difference, { lines: difference }),
+      consent.checkbox,
       h(
         'div',
         { class: 'buttons' },
         h('button', { type: 'button', onClick: () => close(false) }, 'Cancel'),
         h(
           'button',
-          { type: 'submit', class: 'main', disabled: start === undefined || isBusy },
+          {
+            type: 'submit',
+            class: 'main',
+            disabled: plan === undefined || consent.isMissing || isBusy,
+          },
           'Roll back',
         ),
       ),

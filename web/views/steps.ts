@@ -1,6 +1,9 @@
 import { h } from 'preact';
+import { ofClass } from '../../shared/project/changes/findings.ts';
 import type { Step } from '../../shared/project/plan/plan.ts';
+import { changesService } from '../../shared/project/plan/release.ts';
 import type { Changes } from '../io/edit-session.ts';
+import { TaskEffect } from './plan.ts';
 
 export const VERBS = {
   'create-network': { will: 'Create network', now: 'Creating network' },
@@ -13,12 +16,17 @@ export const VERBS = {
   remove: { will: 'Remove', now: 'Removing' },
 } as const;
 
+/** Lists the steps that have no line in the plan, such as the creation of a network, and the notes. */
 export function Steps({ plan, doing }: Readonly<{ plan: Changes; doing: Step | undefined }>) {
+  const planned = new Set(
+    ofClass(plan.findings, 'ordinary').flatMap((one) => ('service' in one ? one.service : [])),
+  );
+  const others = plan.steps.filter((step) => !changesService(step) || !planned.has(step.name));
   return h(
     'ul',
     { class: 'steps' },
     plan.steps.length === 0 && h('li', { class: 'quiet' }, 'No changes.'),
-    plan.steps.map((step) =>
+    others.map((step) =>
       h(
         'li',
         {
@@ -30,8 +38,7 @@ export function Steps({ plan, doing }: Readonly<{ plan: Changes; doing: Step | u
         },
         h('strong', null, VERBS[step.kind].will),
         ` ${step.name}`,
-        step.kind === 'update' &&
-          h('small', null, step.replaces ? 'replaces its tasks' : 'its tasks keep running'),
+        step.kind === 'update' && h(TaskEffect, { replaces: step.replaces }),
       ),
     ),
     plan.summary?.map((line) => h('li', { key: line, class: 'quiet' }, line)),

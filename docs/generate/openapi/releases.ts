@@ -44,6 +44,10 @@ const DEPLOYMENT = object({
   'Atomic?': boolean('Rolls back all services if one fails.'),
   'AllowSharedVolumes?': ALLOW_SHARED_VOLUMES,
   'OwnVolumes?': array(string(), 'The cluster volumes that the files declare without `external`.'),
+  'EnvFiles?': array(string(), 'The env files that have supplied the variables.'),
+  'Edit?': boolean(
+    "Marks a deployment that edits the stored files, which the users' own files then lack.",
+  ),
   'ExpiresInMs?': integer('The time until the stack is removed. 0 makes it permanent.'),
   ...COMMON,
 });
@@ -52,6 +56,11 @@ const CREATED = returns(
   object({
     'Release?': ref('Release'),
     Warnings: array(string(), 'Problems with images and proxies.'),
+    'Refusals?': array(
+      string(),
+      'For a dry run, why the nodes or the data would prevent the rollback.',
+    ),
+    'Facts?': ref('PlanFacts'),
   }),
 );
 
@@ -68,6 +77,23 @@ export const RELEASES: Section = {
       Generated: boolean('Whether the file was first generated from running services.'),
       Variables: stringMap('Override the variables of `VariablesFile`. Stored in a secret.'),
       EnvFiles: stringMap('All other files, by name. Stored in the same secret.'),
+    }),
+    PlanFacts: object({
+      Storage: stringMap(
+        '`written`, `unwritten` or `missing` for each local volume and host path that the changes concern. A source whose state is unknown has no entry.',
+      ),
+      RotatedSecrets: array(
+        string(),
+        "The release's secrets whose content `shoal secret rotate` has replaced.",
+      ),
+      EarlierSpecs: array(
+        object({ Spec: ref('ServiceSpec'), 'Release?': integer(), 'User?': string() }),
+        'The specs from before the changes that you may not know about. Without `Release`, the change was made outside of a release.',
+      ),
+      'EnvFiles?': array(
+        string(),
+        'The env files of the last deployment, if it has recorded them.',
+      ),
     }),
     Release: object({
       Stack: string(),
@@ -143,12 +169,16 @@ export const RELEASES: Section = {
       id: 'ReleaseCheck',
       summary: 'Check the volumes and binds of a deployment',
       description:
-        "Reports the changes that would give a service the data of another one. The deployment's networks, secrets and configs need not exist. Nothing is stored.",
+        "Reports the changes that would give a service the data of another one. With `AllowDestructive`, also returns the facts for the plan. The deployment's networks, secrets and configs need not exist. Nothing is stored.",
       ...READS,
       body: { schema: DEPLOYMENT },
       responses: returns(
         'The result.',
-        object({ Refusals: array(string()), Warnings: array(string()) }),
+        object({
+          Refusals: array(string()),
+          Warnings: array(string()),
+          'Facts?': ref('PlanFacts'),
+        }),
       ),
     },
     'POST /stacks/{name}/rollback': {
@@ -164,7 +194,7 @@ export const RELEASES: Section = {
           ),
           'AllowSharedVolumes?': ALLOW_SHARED_VOLUMES,
           'DryRun?': boolean(
-            'Returns the planned release with its specs. Requires only the viewer role.',
+            'Returns the planned release with its specs, and with `AllowDestructive` the facts for its plan. Requires only the viewer role.',
           ),
           ...COMMON,
         }),

@@ -33,6 +33,7 @@ import {
 import { needsOf } from './step.ts';
 
 const MAX_CHANGES = 5000;
+const MAX_NAMES_LENGTH = 65_536;
 const ACTIONS = ['create', 'update', 'remove'];
 const CONDITIONS = ['started', 'healthy', 'completed'];
 
@@ -52,7 +53,7 @@ export async function planDeployment(
   deployment: Deployment,
   facts: StackFacts,
 ): Promise<Plan> {
-  const { needs, atomic, ownVolumes } = deployment;
+  const { needs, atomic, ownVolumes, isEdit } = deployment;
   const wanted = entriesOf(draft.store, deployment, facts);
   const dataErrors = dataRefusals(draft.store, wanted, deployment, facts);
   const foreign = foreignVolumeWarnings(draft.store, facts.stack, wanted);
@@ -62,7 +63,9 @@ export async function planDeployment(
   checkRefusals(dataErrors);
   const undoable = entries.map((entry) => withRunnableUndo(draft.store, actor, entry));
   const warnings = [...foreign, ...startFirstWarnings(draft.store, entries)];
-  return { kind: 'deploy', entries: undoable, needs, atomic, ownVolumes, warnings };
+  const envFiles = isEdit ? facts.newest?.envFiles : deployment.envFiles;
+  const origin = { ownVolumes, isEdit, envFiles };
+  return { kind: 'deploy', entries: undoable, needs, atomic, warnings, ...origin };
 }
 
 /** Returns the changes that would give a service the data of another one, take its own data away, or stop its group. */
@@ -114,11 +117,13 @@ export function entriesOf(
 
 function checkDeployment(
   stack: string,
-  { changes, watched, needs }: Deployment,
+  { changes, watched, needs, ownVolumes, envFiles }: Deployment,
   live: ReadonlyMap<string, Service>,
 ): void {
   if (changes.length > MAX_CHANGES)
     throw invalid(`a release cannot have more than ${MAX_CHANGES} changes`);
+  if ([...ownVolumes, ...(envFiles?.names ?? [])].join().length > MAX_NAMES_LENGTH)
+    throw invalid(`the names of the volumes and env files exceed ${MAX_NAMES_LENGTH} characters`);
   const after = new Set(live.keys());
   const seen = new Set<string>();
   for (const change of changes) {

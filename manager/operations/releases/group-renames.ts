@@ -1,5 +1,6 @@
 // Refuses a release that would stop several members of an availability group by giving them other names.
 import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { CreateReleaseRequest } from '../../../shared/gen/shoal/v1/releases.ts';
 import { AVAILABILITY_GROUP_LABEL } from '../../../shared/labels/names.ts';
 import { type Entry, type Refusal, refusalOf } from './plan.ts';
 
@@ -24,4 +25,12 @@ export function groupRenameRefusals(entries: readonly Entry[]): Refusal[] {
       );
     },
   );
+}
+
+/** Reports whether that refusal applies to a request. Older clients do not send `allowDestructive`. */
+export function protectsGroups({
+  allowDestructive,
+  allowDowntime,
+}: Pick<CreateReleaseRequest, 'allowDestructive' | 'allowDowntime'>): boolean {
+  return allowDestructive !== undefined && !allowDowntime;
 }

@@ -47,7 +47,15 @@ export type Plan = Readonly<{
   Partial<
     Pick<
       Release,
-      'needs' | 'atomic' | 'rollbackTo' | 'warnings' | 'failedService' | 'sourceId' | 'ownVolumes'
+      | 'needs'
+      | 'atomic'
+      | 'rollbackTo'
+      | 'warnings'
+      | 'failedService'
+      | 'sourceId'
+      | 'ownVolumes'
+      | 'isEdit'
+      | 'envFiles'
     >
   >;
 

@@ -1,7 +1,7 @@
 import type { Caller } from '../../../shared/access/caller.ts';
 import type { ReleaseState } from '../../../shared/docker/api/release.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
-import { type Release, Service, type ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Release, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
   type CancelReleaseRequest,
   type CancelReleaseResponse,
@@ -9,16 +9,21 @@ import {
   type CheckDeploymentResponse,
   type CreateReleaseRequest,
   type CreateReleaseResponse,
-  Deployment,
+  type Deployment,
   type ListReleasesRequest,
   type ListReleasesResponse,
   type PruneReleasesRequest,
+  type ReleaseStatus,
   type RemoveReleasesRequest,
   type RemoveReleasesResponse,
   Rollback,
 } from '../../../shared/gen/shoal/v1/releases.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { preStartSteps, stepTimeoutMs } from '../../../shared/model/service/pre-start.ts';
+import {
+  refusalText as destructiveText,
+  findingText,
+} from '../../../shared/project/changes/text.ts';
 import { MAX_EXPIRY_MS, noteProblem } from '../../../shared/project/deploy/limits.ts';
 import { blockingNode, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import type { Feature } from '../../../shared/version-gates/table.ts';
@@ -29,21 +34,15 @@ import { checkPermission, subjectOf } from '../../api/control/permissions/method
 import type { NodeListeners } from '../../api/control/permissions/rules.ts';
 import { invalid, precondition } from '../../model/errors.ts';
 import { isRunning, kindOf, stateOf } from '../../model/services/releases.ts';
-import { createAction, toStoreObject, updateAction } from '../../store/tables.ts';
+import { createAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
-import {
-  type Actor,
-  authorOf,
-  canChange,
-  type Draft,
-  draftOf,
-  isAuthorized,
-  subjectOfSpec,
-} from './changes.ts';
+import { type Actor, authorOf, canChange, type Draft, draftOf, subjectOfSpec } from './changes.ts';
+import { checkDeployment } from './check.ts';
 import { checkSource, storeSource } from './compose-files.ts';
-import { foreignVolumeWarnings, startFirstWarnings } from './data-checks.ts';
-import { dataRefusals, entriesOf, planDeployment } from './deployment.ts';
+import { planDeployment } from './deployment.ts';
+import { beforeOutsideChanges } from './earlier-specs.ts';
 import { reportActions } from './effects.ts';
+import { protectsGroups } from './group-renames.ts';
 import {
   declaredSpec,
   historyOf,
@@ -54,10 +53,17 @@ import {
   specsOf,
 } from './history.ts';
 import { type Entry, keptEntry, type Plan, refusalText } from './plan.ts';
+import { destructiveFindings, factsFor, readableEntries, sourcesInQuestion } from './plan-facts.ts';
 import { Recorder } from './record.ts';
 import { collect, historyRemoval } from './retention.ts';
 import { planRollback, type RollbackRequest } from './rollback.ts';
-import { type FoundSources, lookUpSources, type SourceDeps } from './sources.ts';
+import {
+  type FoundSources,
+  lookUpSources,
+  type SourceDeps,
+  type StorageStates,
+  storageStates,
+} from './sources.ts';
 import { statusOf } from './status.ts';
 
 export type ReleasesDeps = Pick<ControlDeps, 'store' | 'consensus' | 'clock'> &
@@ -106,58 +112,34 @@ export class Releases {
     if (rollback) readableHistory(store, caller, stack);
     const found = rollback ? await lookUpSources(this.#deps, stack, signal) : new Map();
     if (rollback?.dryRun)
-      return control.exclusively(
-        (deps) =>
-          this.#preview(deps, request, {
-            ...rollback,
-            found,
-            protectsGroups: protectsGroups(request),
-          }),
+      return this.#dryRun(
+        request,
+        { ...rollback, found, protectsGroups: protectsGroups(request) },
         signal,
       );
     const listeners = caller.role === 'operator' ? await readListeners?.() : undefined;
     const action = rollback ? 'rollback' : 'deploy';
-    return audit.follow(
-      caller,
-      () => ({ action, kind: 'stack', name: stack, id: '' }),
-      () =>
-        control.exclusively((deps) => create(deps, { caller, listeners }, request, found), signal),
-    );
+    const attempt = (storage?: StorageStates) =>
+      control.exclusively(
+        (deps) => create(deps, { caller, listeners }, request, { found, storage }),
+        signal,
+      );
+    const record = async (): Promise<CreateReleaseResponse> => {
+      let outcome = await attempt();
+      // The nodes are asked without the lock, and only if the release would otherwise be refused.
+      if (outcome.inQuestion)
+        outcome = await attempt(await storageStates(this.#deps, outcome.inQuestion, signal));
+      return { release: outcome.release, refusals: [], facts: undefined };
+    };
+    return audit.follow(caller, () => ({ action, kind: 'stack', name: stack, id: '' }), record);
   }
 
-  /**
-   * Returns the refusals and warnings that concern the data of a deployment, before the client has created anything for it. Changes
-   * that the caller is not allowed to make are omitted, so that the result reveals nothing about other teams' volumes.
-   */
   async check(
     request: CheckDeploymentRequest,
     signal?: AbortSignal,
   ): Promise<CheckDeploymentResponse> {
-    const { stack, deployment = Deployment.create() } = request;
-    const { store, consensus } = this.#deps;
-    const actor = { caller: this.#caller };
-    await consensus.readBarrier(signal);
-    for (const { name, spec } of deployment.changes) {
-      const subject = spec ?? store.byName('service', name)?.spec;
-      checkPermission(actor.caller, 'read', subjectOfSpec(subject));
-    }
-    const [newest] = historyOf(store, stack);
-    const isTemporary = (deployment.expiresInMs ?? newest?.expiresAtMs ?? 0) > 0;
-    const facts = { stack, newest, isTemporary, protectsGroups: protectsGroups(request) };
-    const entries = entriesOf(store, deployment, facts);
-    const isAllowed = ({ live, spec }: Entry) => {
-      const after = spec && toStoreObject('service', { ...(live ?? Service.create()), spec });
-      return isAuthorized({ store }, actor, live && toStoreObject('service', live), after);
-    };
-    const refusals = dataRefusals(store, entries, deployment, facts)
-      .filter(({ entry }) => isAllowed(entry))
-      .map(({ entry, error }) => refusalText(entry, error.message));
-    const allowed = entries.filter((entry) => entry.action === 'keep' || isAllowed(entry));
-    const warnings = [
-      ...foreignVolumeWarnings(store, stack, allowed),
-      ...startFirstWarnings(store, allowed),
-    ];
-    return { refusals, warnings };
+    await this.#deps.consensus.readBarrier(signal);
+    return checkDeployment(this.#deps, this.#caller, request, signal);
   }
 
   /** Ends the release in progress where it is. This requires the permission to change all of its services. */
@@ -237,6 +219,27 @@ export class Releases {
     );
   }
 
+  async #dryRun(
+    request: CreateReleaseRequest,
+    rollback: RollbackRequest,
+    signal?: AbortSignal,
+  ): Promise<CreateReleaseResponse> {
+    const { store, control } = this.#deps;
+    const {
+      release,
+      entries,
+      refusals: all,
+    } = await control.exclusively((deps) => this.#preview(deps, request, rollback), signal);
+    const readable = readableEntries(this.#caller, entries);
+    const refusals = all
+      .filter(({ entry }) => readable.some(({ name }) => name === entry.name))
+      .map(({ entry, error }) => refusalText(entry, error.message));
+    if (request.allowDestructive === undefined) return { release, refusals, facts: undefined };
+    const storage = await storageStates(this.#deps, sourcesInQuestion(readable), signal);
+    const earlier = beforeOutsideChanges(store, historyOf(store, request.stack));
+    return { release, refusals, facts: factsFor(store, readable, storage, earlier) };
+  }
+
   /** Plans a rollback without authorizing its changes, so that every reader of a release can compare it with the stack. */
   async #preview(deps: ControlDeps, request: CreateReleaseRequest, rollback: RollbackRequest) {
     const { stack, note, timeoutMs } = request;
@@ -244,7 +247,13 @@ export class Releases {
     const files = draftOf(deps);
     const author = authorOf(this.#caller);
     const caller = { ...this.#caller, role: 'admin', scope: [] } as const;
-    const plan = await planRollback(files, undefined, { caller }, history, rollback);
+    const { refusals = [], ...plan } = await planRollback(
+      files,
+      undefined,
+      { caller },
+      history,
+      rollback,
+    );
     const recorder = new Recorder(files.store, deps.random, stack);
     const number = (history[0]?.number ?? 0) + 1;
     const entries = plan.entries.map((one) => withNewNetworksNamed(one, deps.store, files.store));
@@ -252,7 +261,7 @@ export class Releases {
     const release = recorder.release({ ...plan, entries }, fields);
     await recorder.write(files.writer, [], []);
     const options = { isNewest: false, withSpecs: true };
-    return { release: statusOf(files.store, this.#caller, release, options) };
+    return { release: statusOf(files.store, this.#caller, release, options), entries, refusals };
   }
 }
 
@@ -267,12 +276,18 @@ function withNewNetworksNamed(entry: Entry, view: ReadView, draft: ReadView): En
   return { ...entry, spec: { ...spec, task: { ...spec.task, networks } } };
 }
 
+/** What the nodes have reported. `storage` is undefined until they have been asked for it. */
+type NodeReports = Readonly<{ found: FoundSources; storage: StorageStates | undefined }>;
+
+/** With `inQuestion`, nothing was recorded, because the release is destructive unless those sources hold no data. */
+type Outcome = Readonly<{ release?: ReleaseStatus | undefined; inQuestion?: readonly string[] }>;
+
 async function create(
   deps: ControlDeps,
   actor: Actor,
   request: CreateReleaseRequest,
-  found: FoundSources,
-): Promise<CreateReleaseResponse> {
+  { found, storage }: NodeReports,
+): Promise<Outcome> {
   const { stack, note, allowDowntime, plan: wanted } = request;
   const { store, writer, clock, random } = deps;
   const { caller } = actor;
@@ -306,6 +321,15 @@ async function create(
   // The override applies to all services of the stack.
   for (const { live } of allowDowntime ? plan.entries : [])
     if (live) checkPermission(caller, 'change', subjectOfSpec(live.spec));
+  if (request.allowDestructive === false) {
+    // Only the nodes can tell whether a volume is empty.
+    const allowsEmpty = rollback.allowEmptyVolumes && storage !== undefined;
+    const rules = { storage: storage ?? new Map(), allowsEmpty };
+    const destructive = destructiveFindings(store, plan.entries, rules);
+    if (destructive.length > 0 && !storage) return { inQuestion: sourcesInQuestion(plan.entries) };
+    const refusal = destructiveText(destructive);
+    if (refusal) throw precondition([...destructive.map(findingText), refusal].join('\n'));
+  }
   const statusFor = (id: string) => {
     const release = store.get('release', id);
     return release && statusOf(store, caller, release, { isNewest: true, withSpecs: false });
@@ -314,8 +338,10 @@ async function create(
   if (newest !== undefined && isRedundant(store, plan, newest, { timeoutMs, allowDowntime })) {
     // The files can change without an effect on the services, as with a new comment.
     const sourceId = (ownsAll(caller, plan) && plan.sourceId) || newest.sourceId;
-    const ownVolumes = (sourceId === plan.sourceId && plan.ownVolumes) || newest.ownVolumes;
-    const updated = { ...newest, expiresAtMs, sourceId, ownVolumes };
+    const isFromFiles =
+      deployment && request.allowDestructive !== undefined && ownsAll(caller, plan);
+    const { ownVolumes = [], envFiles } = isFromFiles ? plan : newest;
+    const updated = { ...newest, expiresAtMs, sourceId, ownVolumes, envFiles };
     if (!sameValue(updated, newest))
       await recorder.write(writer, files.actions, [updateAction('release', updated)]);
     return { release: isRunning(newest) ? statusFor(newest.id) : undefined };
@@ -339,14 +365,6 @@ async function create(
   }
   await recorder.write(writer, files.actions, actions);
   return { release: statusFor(release.id) };
-}
-
-/** Older clients do not send `allowDestructive`, and their requests are accepted as before. */
-function protectsGroups({
-  allowDestructive,
-  allowDowntime,
-}: Pick<CreateReleaseRequest, 'allowDestructive' | 'allowDowntime'>): boolean {
-  return allowDestructive !== undefined && !allowDowntime;
 }
 
 /** Stores the source of a deployment. If that is refused, the deployment continues with a warning. */

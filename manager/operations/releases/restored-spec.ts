@@ -141,7 +141,11 @@ function versionsFor(
 }
 
 /** Returns the versions of a secret or config, newest first. */
-function versionsOf<K extends 'secret' | 'config'>(view: ReadView, table: K, name: string) {
+export function versionsOf<K extends 'secret' | 'config'>(
+  view: ReadView,
+  table: K,
+  name: string,
+): Tables[K][] {
   const first = view.byName(table, name);
   const later = view.byKey(table, 'label', labelFilterKey(`${VERSION_OF_LABEL}=${name}`));
   const createdAtMs = ({ meta }: Tables[K]) => meta?.createdAtMs ?? 0;

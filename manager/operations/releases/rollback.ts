@@ -46,7 +46,7 @@ export type RollbackRequest = Pick<Rollback, 'to' | 'allowEmptyVolumes' | 'allow
 /**
  * Plans a rollback to the release with the number `to`, or with 0 to the previous successful one. `history` is newest
  * first. Configs that no longer exist are created in `files`. The changes are checked in `rehearsal`, a draft on top of
- * it. That is absent for a preview, which has a warning for each change that the nodes or the data would prevent.
+ * it. That is absent for a preview, which has a refusal and a warning for each change that the nodes or the data would prevent.
  */
 export async function planRollback(
   files: Draft,
@@ -54,7 +54,7 @@ export async function planRollback(
   actor: Actor,
   history: readonly Release[],
   { to, allowEmptyVolumes, allowSharedVolumes, protectsGroups, found }: RollbackRequest,
-): Promise<Plan> {
+): Promise<Plan & Readonly<{ refusals?: readonly Refusal[] }>> {
   const { store } = files;
   const target = to === 0 ? await defaultTarget(files, actor, history) : numbered(history, to);
   const earlier = specsOf(store, target);
@@ -74,7 +74,7 @@ export async function planRollback(
     allowsEmpty: allowEmptyVolumes,
     isUndo: false,
   });
-  const { stack, number: rollbackTo, sourceId, ownVolumes } = target;
+  const { stack, number: rollbackTo, sourceId, ownVolumes, envFiles } = target;
   obstacles.push(
     ...secondStackRefusals(store, stack, planned.entries, { allowSharedVolumes, ownVolumes }),
     ...(protectsGroups ? groupRenameRefusals(planned.entries) : []),
@@ -87,12 +87,13 @@ export async function planRollback(
     rollbackTo,
     sourceId,
     ownVolumes,
+    envFiles,
   } as const;
   if (rehearsal === undefined) {
     const failures = obstacles.map(
       ({ entry, error }) => `${entry.name}: the rollback would be refused: ${error.message}`,
     );
-    return { ...plan, warnings: [...warnings, ...failures] };
+    return { ...plan, warnings: [...warnings, ...failures], refusals: obstacles };
   }
   const { entries, refusals } = await rehearse(rehearsal, actor, planned.entries, true);
   checkRefusals(refusals);
@@ -149,6 +150,7 @@ export async function planUndo(
     rollbackTo: restored?.number ?? 0,
     sourceId: restored?.sourceId ?? '',
     ownVolumes: restored?.ownVolumes ?? [],
+    envFiles: restored?.envFiles,
     failedService: omitted[0]?.entry.name ?? '',
     warnings: [
       ...planned.warnings,

@@ -1,4 +1,4 @@
-// Asks the nodes whether they still have the volumes and bind sources that only earlier specs of a stack mount.
+// Asks the nodes whether they have the volumes and bind sources that a release concerns, and whether those hold data.
 import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import {
@@ -10,7 +10,10 @@ import type { Mount, Node, ServiceSpec } from '../../../shared/gen/shoal/v1/obje
 import { parseJson } from '../../../shared/json/fields.ts';
 import { isString, recordOf } from '../../../shared/json/shape.ts';
 import { isDataPath } from '../../../shared/model/volume/bind-paths.ts';
+import { isBindVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
+import { unwrittenOn } from '../../../shared/model/volume/unwritten.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
+import type { StorageState } from '../../../shared/project/changes/facts.ts';
 import { supports } from '../../../shared/version-gates/support.ts';
 import {
   bodyOf,
@@ -35,24 +38,73 @@ export type SourceDeps = Readonly<{
 /** The responses by node id. A node that has not responded has no states, and one that was not asked has no entry. */
 export type FoundSources = ReadonlyMap<string, SourceStatesJson>;
 
+export type StorageStates = ReadonlyMap<string, StorageState>;
+
 /** Returns the local volumes and the bind sources that `spec` mounts and `live` does not. Only a path starts with `/`. */
 export function regainedSources(live: ServiceSpec | undefined, spec: ServiceSpec): string[] {
   const mounted = new Set(live && localSources(live));
   return localSources(spec).filter((source) => !mounted.has(source));
 }
 
-/** Call this function before taking the control API's lock, because a node can be slow. */
-export async function lookUpSources(
-  { store, clock, getFromNode }: SourceDeps,
+/**
+ * Looks up the sources that only earlier specs of a stack mount. Call this function before taking the control API's lock,
+ * because a node can be slow.
+ */
+export function lookUpSources(
+  deps: SourceDeps,
   stack: string,
   signal?: AbortSignal,
 ): Promise<FoundSources> {
+  const { store } = deps;
   const regained = store
     .byKey('releaseSpec', 'stack', stack)
     .flatMap(({ service }) =>
       service ? regainedSources(store.byName('service', service.name)?.spec, service) : [],
     );
-  const sources = [...new Set(regained)];
+  return askNodes(deps, [...new Set(regained)], signal);
+}
+
+/** Returns the states of the sources that are certain. Like `lookUpSources`, it can be slow. */
+export async function storageStates(
+  deps: SourceDeps,
+  sources: readonly string[],
+  signal?: AbortSignal,
+): Promise<StorageStates> {
+  const found = await askNodes(deps, sources, signal);
+  return new Map(
+    sources.flatMap((source) => {
+      const state = found.size === 0 ? undefined : storageState(deps.store, found, source);
+      return state ? [[source, state] as const] : [];
+    }),
+  );
+}
+
+function storageState(
+  view: ReadView,
+  found: FoundSources,
+  source: string,
+): StorageState | undefined {
+  const stateOn = (nodeId: string): StorageState | undefined => {
+    const state = found.get(nodeId)?.[source];
+    if (state !== 'present') return state === 'unknown' ? undefined : state;
+    // A node reports `written` only for the volume of a bind.
+    const isUnwritten = isBindVolumeName(source) || unwrittenOn(view.get('node', nodeId), source);
+    return isUnwritten ? 'unwritten' : 'written';
+  };
+  const responses = [...found.keys()].map(stateOn);
+  if (responses.includes('written')) return 'written';
+  // Without a record of the volume's node, any node that has not responded can have the data.
+  const homes = view.byKey('location', 'volume', source).flatMap(({ nodeId }) => nodeId || []);
+  const candidates = homes.length > 0 ? homes : [...view.all('node')].map(({ id }) => id);
+  if (candidates.map(stateOn).includes(undefined)) return undefined;
+  return responses.includes('unwritten') ? 'unwritten' : 'missing';
+}
+
+async function askNodes(
+  { store, clock, getFromNode }: SourceDeps,
+  sources: readonly string[],
+  signal?: AbortSignal,
+): Promise<FoundSources> {
   if (sources.length === 0 || getFromNode === undefined) return new Map();
   const nodes = [...store.all('node')].filter(
     (node) => !isDown(node) && supports(node.description?.features, 'stack-binds'),
@@ -89,7 +141,8 @@ async function statesOn(
   return states;
 }
 
-function localSources(spec: ServiceSpec): string[] {
+/** Returns the plain local volumes and the bind sources of a spec, which the nodes can look up. */
+export function localSources(spec: ServiceSpec): string[] {
   const isKnowable = (source: string) =>
     source.startsWith('/') ? isDataPath(source) && !source.includes('{{') : isVolumeName(source);
   return (spec.task?.container?.mounts ?? [])

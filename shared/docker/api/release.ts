@@ -79,10 +79,28 @@ export type CreatedReleaseJson = Readonly<{
   /** Absent if the stack already matches the request and no release is in progress. */
   Release?: ReleaseJson;
   Warnings: readonly string[];
+  /** Present for the dry run of a rollback that the nodes or the data would prevent. */
+  Refusals?: readonly string[];
+  /** Present for the dry run of a rollback with `AllowDestructive`. */
+  Facts?: PlanFactsJson;
+}>;
+
+/** What only the managers know about the changes of a release. */
+export type PlanFactsJson = Readonly<{
+  /** The states of the local volumes and host paths that the changes concern, as far as they are certain. */
+  Storage: Readonly<Record<string, 'written' | 'unwritten' | 'missing'>>;
+  /** The release's secrets whose content `secret rotate` has replaced. */
+  RotatedSecrets: readonly string[];
+  /** The specs from before the changes that the caller may not know about. Without `Release`, no release has made them. */
+  EarlierSpecs: readonly Readonly<{ Spec: ServiceSpecJson; Release?: number; User?: string }>[];
+  /** The env files of the last deployment, if it has recorded them. */
+  EnvFiles?: readonly string[];
 }>;
 
 /** The response of `POST /stacks/{name}/check`. Versions before 0.5.0 return only `Refusals`. */
 export type ReleaseCheckJson = Readonly<{
   Refusals: readonly string[];
   Warnings?: readonly string[];
+  /** Present if the request has `AllowDestructive`. */
+  Facts?: PlanFactsJson;
 }>;

@@ -1,43 +1,79 @@
 import type { ReleaseJson } from '../../docker/api/release.ts';
 import { ShoalError } from '../../errors.ts';
+import type { Finding } from '../changes/findings.ts';
 import { inDependencyOrder } from '../deploy/order.ts';
 import { applyStep, type ClusterApi } from '../plan/apply.ts';
 import { checkSteps } from '../plan/check-steps.ts';
 import type { Step } from '../plan/plan.ts';
-import { changesService, checkRelease, submitRelease } from '../plan/release.ts';
+import { factsOfJson, specFindings } from '../plan/plan-facts.ts';
+import {
+  changesService,
+  checkRelease,
+  type PlanFields,
+  type ReleaseCheck,
+  submitRelease,
+} from '../plan/release.ts';
 import { changeLocation } from '../stack/volume-locations.ts';
 import type { EditPlan } from './planner.ts';
 
 const isService = ({ kind }: Step) => kind === 'create' || kind === 'update';
 
-function orderedSteps({ steps, needs }: EditPlan): Step[] {
+function orderedSteps({ steps, needs }: Submission): Step[] {
   return [
     ...steps.filter((step) => !isService(step)),
     ...inDependencyOrder(steps.filter(isService), needs),
   ];
 }
 
-/** Returns a message for each step that the managers would reject. */
-export async function editRefusals(api: ClusterApi, plan: EditPlan): Promise<readonly string[]> {
-  const { stack, steps, services, hasReleases, ownVolumes } = plan;
-  const refusals = await checkSteps(api, orderedSteps(plan));
-  if (refusals.length > 0 || !hasReleases)
-    return refusals.map(({ step, message }) => `${step.name}: ${message}`);
-  const fields = ownVolumes && { ownVolumes, allowDestructive: false };
-  return (await checkRelease(api, stack, { steps, services, plan: fields })).refusals;
+/** The parts of a plan that are submitted. */
+type Submission = Pick<
+  EditPlan,
+  'stack' | 'steps' | 'services' | 'needs' | 'source' | 'adoptions' | 'hasReleases' | 'ownVolumes'
+>;
+
+export type EditReview = Pick<ReleaseCheck, 'refusals' | 'warnings'> &
+  Readonly<{ findings: readonly Finding[] }>;
+
+type ApplyOptions = Readonly<{
+  /** Called before each step. */
+  onStep?: (step: Step) => void;
+  allowDestructive?: boolean;
+}>;
+
+/** Returns the plan of an edit's changes, with the reasons why the managers would reject it and with their warnings. */
+export async function reviewEdit(api: ClusterApi, plan: EditPlan): Promise<EditReview> {
+  const { specs, networks } = plan;
+  const { refusals, warnings, facts } = await checkEdit(api, plan);
+  const findings = specFindings(specs.before, specs.after, networks, factsOfJson(facts, networks));
+  return { refusals, warnings, findings };
+}
+
+async function checkEdit(api: ClusterApi, plan: Submission): Promise<ReleaseCheck> {
+  const { stack, steps, services, hasReleases } = plan;
+  const refused = await checkSteps(api, orderedSteps(plan));
+  if (refused.length > 0 || !hasReleases)
+    return {
+      refusals: refused.map(({ step, message }) => `${step.name}: ${message}`),
+      warnings: [],
+    };
+  return checkRelease(api, stack, { steps, services, plan: fieldsOf(plan, false) });
+}
+
+function fieldsOf({ ownVolumes }: Submission, allowDestructive: boolean): PlanFields | undefined {
+  return ownVolumes && { ownVolumes, allowDestructive, isEdit: true };
 }
 
 /**
- * Checks all steps of a plan, creates the objects that the services need, and submits the release. Calls `onStep` before
- * each step. Returns undefined if no release was recorded.
+ * Checks all steps of a plan, creates the objects that the services need, and submits the release.
+ * Returns undefined if no release was recorded.
  */
 export async function applyEdit(
   api: ClusterApi,
-  plan: EditPlan,
-  onStep: (step: Step) => void = () => undefined,
+  plan: Submission,
+  { onStep = () => undefined, allowDestructive = false }: ApplyOptions = {},
 ): Promise<ReleaseJson | undefined> {
-  const { stack, steps, services, needs, source, adoptions, hasReleases, ownVolumes } = plan;
-  const refusals = await editRefusals(api, plan);
+  const { stack, steps, services, needs, source, adoptions, hasReleases } = plan;
+  const { refusals } = await checkEdit(api, plan);
   if (refusals.length > 0) throw new ShoalError('failed-precondition', refusals.join('\n'));
   const run = async (some: readonly Step[]) => {
     for (const step of some) {
@@ -54,7 +90,7 @@ export async function applyEdit(
     return undefined;
   }
   if (changes[0] !== undefined) onStep(changes[0]);
-  const fields = ownVolumes && { ownVolumes, allowDestructive: false };
+  const fields = fieldsOf(plan, allowDestructive);
   return (await submitRelease(api, stack, { steps, services, needs, source, plan: fields }))
     .Release;
 }

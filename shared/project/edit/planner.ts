@@ -51,6 +51,9 @@ export type EditPlan = Readonly<{
   hasReleases: boolean;
   /** The cluster volumes that the files declare as their own. Undefined unless the managers check plans. */
   ownVolumes: readonly string[] | undefined;
+  /** The stack's services before and after the steps, and the names of the networks by id. */
+  specs: Readonly<Record<'before' | 'after', readonly ServiceSpecJson[]>>;
+  networks: ReadonlyMap<string, string>;
   difference: readonly DifferenceLine[];
   /** What happens to binds and volumes. */
   summary: readonly string[];
@@ -172,6 +175,8 @@ export class EditPlanner {
       source: features.has('stack-sources') ? withFileKinds(source, read.composeFiles) : undefined,
       hasReleases: features.has('stack-releases'),
       ownVolumes: features.has('release-plans') ? after.volumes.map(({ Name }) => Name) : undefined,
+      specs: { before: this.#deployed.live, after: services.specs },
+      networks: this.#deployed.networks,
       difference: specDifference(
         this.#deployed.live,
         services.specs,

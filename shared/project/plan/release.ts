@@ -1,6 +1,7 @@
 // Submits the steps of a deployment as a release, and compares releases.
 import type {
   CreatedReleaseJson,
+  PlanFactsJson,
   ReleaseCheckJson,
   ReleaseJson,
   StackSourceJson,
@@ -38,10 +39,19 @@ export type PlanFields = Readonly<{
   allowDestructive: boolean;
   /** The cluster volumes that the files declare without `external`. */
   ownVolumes: readonly string[];
+  /** The env files that have supplied the variables. `PlanFactsJson.EnvFiles` returns them to the next deployment. */
+  envFiles?: readonly string[] | undefined;
+  /** Whether the release edits the stored files. */
+  isEdit?: boolean | undefined;
 }>;
 
 /** What the managers report about a release that is not recorded yet. */
-export type ReleaseCheck = Readonly<{ refusals: readonly string[]; warnings: readonly string[] }>;
+export type ReleaseCheck = Readonly<{
+  refusals: readonly string[];
+  warnings: readonly string[];
+  /** The input of `factsOfJson`. Undefined without `ReleaseRequest.plan`. */
+  facts?: PlanFactsJson | undefined;
+}>;
 
 const NOTHING_FOUND: ReleaseCheck = { refusals: [], warnings: [] };
 const MAX_LISTED_SERVICES = 3;
@@ -74,15 +84,17 @@ export async function checkRelease(
   >,
 ): Promise<ReleaseCheck> {
   const body = await bodyOf(api, { ...request, needs: [] });
-  const isRelevant = ({ Action, Spec }: (typeof body.Changes)[number]) =>
-    Spec?.TaskTemplate.ContainerSpec?.Mounts?.length || (request.plan && Action !== 'create');
-  if (!body.Changes.some(isRelevant)) return NOTHING_FOUND;
+  const hasMounts = body.Changes.some(
+    ({ Spec }) => Spec?.TaskTemplate.ContainerSpec?.Mounts?.length,
+  );
+  if (request.plan ? body.Changes.length === 0 : !hasMounts) return NOTHING_FOUND;
   try {
-    const { Refusals, Warnings = [] } = await api.post<ReleaseCheckJson>(
-      `${stackPath(stack)}/check`,
-      body,
-    );
-    return { refusals: Refusals, warnings: Warnings };
+    const {
+      Refusals,
+      Warnings = [],
+      Facts,
+    } = await api.post<ReleaseCheckJson>(`${stackPath(stack)}/check`, body);
+    return { refusals: Refusals, warnings: Warnings, facts: Facts };
   } catch (error) {
     const status = error instanceof Error && 'status' in error ? error.status : undefined;
     if (status === 404 || status === 501) return NOTHING_FOUND;
@@ -119,6 +131,8 @@ async function bodyOf(
     ...(options.plan && {
       AllowDestructive: options.plan.allowDestructive,
       OwnVolumes: options.plan.ownVolumes,
+      EnvFiles: options.plan.envFiles,
+      Edit: options.plan.isEdit,
     }),
   };
 }

@@ -1,11 +1,17 @@
-import type { ReleaseJson, StackSourceJson } from '../../../../shared/docker/api/release.ts';
+import type {
+  PlanFactsJson,
+  ReleaseJson,
+  StackSourceJson,
+} from '../../../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
 import {
+  type EnvFileNames,
   Release,
   type ReleaseNeed,
   ReleaseSource,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type {
+  PlanFacts,
   ReleaseStatus,
   ServiceChange,
   StackSource,
@@ -19,6 +25,7 @@ import {
   textMap,
   texts,
   uint64,
+  via,
 } from '../../../../shared/json/codec.ts';
 import { rfc3339 } from './meta.ts';
 import { serviceSpec } from './service.ts';
@@ -90,6 +97,8 @@ export const deploymentBody = exact<
     atomic: boolean;
     allowSharedVolumes: boolean;
     ownVolumes: string[];
+    isEdit: boolean;
+    envFiles: EnvFileNames | undefined;
     expiresInMs: number | undefined;
     source: SourceBody | undefined;
   }
@@ -100,6 +109,17 @@ export const deploymentBody = exact<
   atomic: ['Atomic', flag],
   allowSharedVolumes: ['AllowSharedVolumes', flag],
   ownVolumes: ['OwnVolumes', texts],
+  isEdit: ['Edit', flag],
+  envFiles: [
+    'EnvFiles',
+    maybe(
+      via(
+        texts,
+        (names) => ({ names }),
+        ({ names }) => names,
+      ),
+    ),
+  ],
   allowDestructive: ['AllowDestructive', maybe(flag)],
   source: ['Source', maybe(sourceBody)],
   expiresInMs: ['ExpiresInMs', maybe(uint64)],
@@ -167,5 +187,23 @@ export function releaseJson(status: ReleaseStatus): ReleaseJson {
       })),
     }),
     ...(source && { Source: sourceJson(source) }),
+  };
+}
+
+export function factsJson({
+  storage,
+  rotatedSecrets,
+  earlierSpecs,
+  envFiles,
+}: PlanFacts): PlanFactsJson {
+  return {
+    Storage: storage as PlanFactsJson['Storage'],
+    RotatedSecrets: rotatedSecrets,
+    EarlierSpecs: earlierSpecs.flatMap(({ spec, release, user }) => {
+      if (spec === undefined) return [];
+      const Spec = serviceSpec.encode(shownSpec(spec)) as ServiceSpecJson;
+      return { Spec, ...(release > 0 && { Release: release, User: user }) };
+    }),
+    ...(envFiles && { EnvFiles: envFiles.names }),
   };
 }

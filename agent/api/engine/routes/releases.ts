@@ -10,6 +10,7 @@ import {
   type ChangeBody,
   type CommonBody,
   deploymentBody,
+  factsJson,
   releaseJson,
   rollbackBody,
   stackSourceOf,
@@ -122,8 +123,15 @@ async function rollBack({ access }: Deps, call: Call): Promise<Reply> {
   const body = rollbackBody.decode(await call.json(), '');
   const plan = { $case: 'rollback', value: body } as const;
   const request = { ...commonOf(call, body), plan, source: undefined };
-  const { release } = await access.control(call.caller).createRelease(request, call.signal);
-  return created({ ...(release && { Release: releaseJson(release) }), Warnings: [] });
+  const { release, refusals, facts } = await access
+    .control(call.caller)
+    .createRelease(request, call.signal);
+  return created({
+    ...(release && { Release: releaseJson(release) }),
+    Warnings: [],
+    ...(refusals.length > 0 && { Refusals: refusals }),
+    ...(facts && { Facts: factsJson(facts) }),
+  });
 }
 
 function commonOf(
@@ -143,10 +151,14 @@ function commonOf(
 async function check({ access }: Deps, call: Call): Promise<Reply> {
   const deployment = deploymentBody.decode(await call.json(), '');
   const request = { ...commonOf(call, deployment), deployment };
-  const { refusals, warnings } = await access
+  const { refusals, warnings, facts } = await access
     .control(call.caller)
     .checkDeployment(request, call.signal);
-  return json({ Refusals: refusals, Warnings: warnings });
+  return json({
+    Refusals: refusals,
+    Warnings: warnings,
+    ...(facts && { Facts: factsJson(facts) }),
+  });
 }
 
 async function cancel({ access }: Deps, { caller, params, signal }: Call): Promise<Reply> {

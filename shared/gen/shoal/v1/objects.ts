@@ -1801,6 +1801,14 @@ export interface Release {
   sourceId: string;
   /** The cluster volumes that the Compose files declare without `external`. A rollback has those of its target. */
   ownVolumes: string[];
+  /** True for a deployment that edits the stored files, as the dashboard does. The users' own files lack such an edit. */
+  isEdit: boolean;
+  /** The env files that have supplied the variables. An edit and a rollback inherit them. Absent if they are unknown. */
+  envFiles: EnvFileNames | undefined;
+}
+
+export interface EnvFileNames {
+  names: string[];
 }
 
 /** The caller that created a release, with the permissions at that time. The leader authorizes each change for it. */
@@ -16254,6 +16262,8 @@ function createBaseRelease(): Release {
     allowDowntime: false,
     sourceId: "",
     ownVolumes: [],
+    isEdit: false,
+    envFiles: undefined,
   };
 }
 
@@ -16324,6 +16334,12 @@ export const Release: MessageFns<Release> = {
     }
     for (const v of message.ownVolumes) {
       writer.uint32(178).string(v!);
+    }
+    if (message.isEdit !== false) {
+      writer.uint32(184).bool(message.isEdit);
+    }
+    if (message.envFiles !== undefined) {
+      EnvFileNames.encode(message.envFiles, writer.uint32(194).fork()).join();
     }
     return writer;
   },
@@ -16517,6 +16533,22 @@ export const Release: MessageFns<Release> = {
             message.ownVolumes.push(reader.string());
             continue;
           }
+          case 23: {
+            if (tag !== 184) {
+              break;
+            }
+
+            message.isEdit = reader.bool();
+            continue;
+          }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.envFiles = EnvFileNames.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -16558,6 +16590,65 @@ export const Release: MessageFns<Release> = {
     message.allowDowntime = object.allowDowntime ?? false;
     message.sourceId = object.sourceId ?? "";
     message.ownVolumes = object.ownVolumes?.map((e) => e) || [];
+    message.isEdit = object.isEdit ?? false;
+    message.envFiles = (object.envFiles !== undefined && object.envFiles !== null)
+      ? EnvFileNames.fromPartial(object.envFiles)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseEnvFileNames(): EnvFileNames {
+  return { names: [] };
+}
+
+export const EnvFileNames: MessageFns<EnvFileNames> = {
+  encode(message: EnvFileNames, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.names) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EnvFileNames {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEnvFileNames();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.names.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<EnvFileNames>): EnvFileNames {
+    return EnvFileNames.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<EnvFileNames>): EnvFileNames {
+    const message = createBaseEnvFileNames();
+    message.names = object.names?.map((e) => e) || [];
     return message;
   },
 };

@@ -3,7 +3,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
-import { Release, ReleaseNeed, ReleaseSource, ServiceSpec } from "./objects.ts";
+import { EnvFileNames, Release, ReleaseNeed, ReleaseSource, ServiceSpec } from "./objects.ts";
 
 export interface CreateReleaseRequest {
   stack: string;
@@ -65,6 +65,8 @@ export interface Deployment {
   allowSharedVolumes: boolean;
   /** As in `Release`. */
   ownVolumes: string[];
+  isEdit: boolean;
+  envFiles: EnvFileNames | undefined;
 }
 
 export interface ServiceChange {
@@ -88,7 +90,41 @@ export interface Rollback {
 
 export interface CreateReleaseResponse {
   /** Absent if the stack already matches the request and no release is in progress. */
-  release: ReleaseStatus | undefined;
+  release:
+    | ReleaseStatus
+    | undefined;
+  /** Set for the dry run of a rollback, if the request has `allow_destructive`. */
+  facts:
+    | PlanFacts
+    | undefined;
+  /** For a dry run, one message for each service whose nodes or data would prevent the rollback. */
+  refusals: string[];
+}
+
+/** What only the managers know about the changes of a release. Clients pass it to the plan in `shared/project/changes`. */
+export interface PlanFacts {
+  /** written, unwritten or missing, by local volume or host path. A source whose state is unknown has no entry. */
+  storage: { [key: string]: string };
+  /** The release's secrets whose content `secret rotate` has replaced. */
+  rotatedSecrets: string[];
+  earlierSpecs: EarlierSpec[];
+  /** Those of the newest release. */
+  envFiles: EnvFileNames | undefined;
+}
+
+export interface PlanFacts_StorageEntry {
+  key: string;
+  value: string;
+}
+
+/** The spec of a service before a change that the caller may not know about. */
+export interface EarlierSpec {
+  spec:
+    | ServiceSpec
+    | undefined;
+  /** The release that has made the change, and its author. 0 for a change outside of a release. */
+  release: number;
+  user: string;
 }
 
 export interface ListReleasesRequest {
@@ -147,6 +183,8 @@ export interface CheckDeploymentResponse {
   refusals: string[];
   /** The warnings that the release would have. */
   warnings: string[];
+  /** Set if the request has `allow_destructive`. */
+  facts: PlanFacts | undefined;
 }
 
 export interface CancelReleaseRequest {
@@ -593,6 +631,8 @@ function createBaseDeployment(): Deployment {
     expiresInMs: undefined,
     allowSharedVolumes: false,
     ownVolumes: [],
+    isEdit: false,
+    envFiles: undefined,
   };
 }
 
@@ -618,6 +658,12 @@ export const Deployment: MessageFns<Deployment> = {
     }
     for (const v of message.ownVolumes) {
       writer.uint32(58).string(v!);
+    }
+    if (message.isEdit !== false) {
+      writer.uint32(64).bool(message.isEdit);
+    }
+    if (message.envFiles !== undefined) {
+      EnvFileNames.encode(message.envFiles, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -691,6 +737,22 @@ export const Deployment: MessageFns<Deployment> = {
             message.ownVolumes.push(reader.string());
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.isEdit = reader.bool();
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.envFiles = EnvFileNames.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -715,6 +777,10 @@ export const Deployment: MessageFns<Deployment> = {
     message.expiresInMs = object.expiresInMs ?? undefined;
     message.allowSharedVolumes = object.allowSharedVolumes ?? false;
     message.ownVolumes = object.ownVolumes?.map((e) => e) || [];
+    message.isEdit = object.isEdit ?? false;
+    message.envFiles = (object.envFiles !== undefined && object.envFiles !== null)
+      ? EnvFileNames.fromPartial(object.envFiles)
+      : undefined;
     return message;
   },
 };
@@ -892,13 +958,19 @@ export const Rollback: MessageFns<Rollback> = {
 };
 
 function createBaseCreateReleaseResponse(): CreateReleaseResponse {
-  return { release: undefined };
+  return { release: undefined, facts: undefined, refusals: [] };
 }
 
 export const CreateReleaseResponse: MessageFns<CreateReleaseResponse> = {
   encode(message: CreateReleaseResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.release !== undefined) {
       ReleaseStatus.encode(message.release, writer.uint32(10).fork()).join();
+    }
+    if (message.facts !== undefined) {
+      PlanFacts.encode(message.facts, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.refusals) {
+      writer.uint32(26).string(v!);
     }
     return writer;
   },
@@ -924,6 +996,22 @@ export const CreateReleaseResponse: MessageFns<CreateReleaseResponse> = {
             message.release = ReleaseStatus.decode(reader, reader.uint32());
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.facts = PlanFacts.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.refusals.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -944,6 +1032,262 @@ export const CreateReleaseResponse: MessageFns<CreateReleaseResponse> = {
     message.release = (object.release !== undefined && object.release !== null)
       ? ReleaseStatus.fromPartial(object.release)
       : undefined;
+    message.facts = (object.facts !== undefined && object.facts !== null)
+      ? PlanFacts.fromPartial(object.facts)
+      : undefined;
+    message.refusals = object.refusals?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBasePlanFacts(): PlanFacts {
+  return { storage: {}, rotatedSecrets: [], earlierSpecs: [], envFiles: undefined };
+}
+
+export const PlanFacts: MessageFns<PlanFacts> = {
+  encode(message: PlanFacts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    globalThis.Object.entries(message.storage).forEach(([key, value]: [string, string]) => {
+      PlanFacts_StorageEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    for (const v of message.rotatedSecrets) {
+      writer.uint32(18).string(v!);
+    }
+    for (const v of message.earlierSpecs) {
+      EarlierSpec.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.envFiles !== undefined) {
+      EnvFileNames.encode(message.envFiles, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PlanFacts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePlanFacts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const entry1 = PlanFacts_StorageEntry.decode(reader, reader.uint32());
+            if (entry1.value !== undefined) {
+              message.storage[entry1.key] = entry1.value;
+            }
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.rotatedSecrets.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.earlierSpecs.push(EarlierSpec.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.envFiles = EnvFileNames.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PlanFacts>): PlanFacts {
+    return PlanFacts.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PlanFacts>): PlanFacts {
+    const message = createBasePlanFacts();
+    message.storage = (globalThis.Object.entries(object.storage ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.rotatedSecrets = object.rotatedSecrets?.map((e) => e) || [];
+    message.earlierSpecs = object.earlierSpecs?.map((e) => EarlierSpec.fromPartial(e)) || [];
+    message.envFiles = (object.envFiles !== undefined && object.envFiles !== null)
+      ? EnvFileNames.fromPartial(object.envFiles)
+      : undefined;
+    return message;
+  },
+};
+
+function createBasePlanFacts_StorageEntry(): PlanFacts_StorageEntry {
+  return { key: "", value: "" };
+}
+
+export const PlanFacts_StorageEntry: MessageFns<PlanFacts_StorageEntry> = {
+  encode(message: PlanFacts_StorageEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PlanFacts_StorageEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePlanFacts_StorageEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PlanFacts_StorageEntry>): PlanFacts_StorageEntry {
+    return PlanFacts_StorageEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PlanFacts_StorageEntry>): PlanFacts_StorageEntry {
+    const message = createBasePlanFacts_StorageEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseEarlierSpec(): EarlierSpec {
+  return { spec: undefined, release: 0, user: "" };
+}
+
+export const EarlierSpec: MessageFns<EarlierSpec> = {
+  encode(message: EarlierSpec, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.spec !== undefined) {
+      ServiceSpec.encode(message.spec, writer.uint32(10).fork()).join();
+    }
+    if (message.release !== 0) {
+      writer.uint32(16).int64(message.release);
+    }
+    if (message.user !== "") {
+      writer.uint32(26).string(message.user);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EarlierSpec {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEarlierSpec();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.spec = ServiceSpec.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.release = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.user = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<EarlierSpec>): EarlierSpec {
+    return EarlierSpec.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<EarlierSpec>): EarlierSpec {
+    const message = createBaseEarlierSpec();
+    message.spec = (object.spec !== undefined && object.spec !== null)
+      ? ServiceSpec.fromPartial(object.spec)
+      : undefined;
+    message.release = object.release ?? 0;
+    message.user = object.user ?? "";
     return message;
   },
 };
@@ -1454,7 +1798,7 @@ export const CheckDeploymentRequest: MessageFns<CheckDeploymentRequest> = {
 };
 
 function createBaseCheckDeploymentResponse(): CheckDeploymentResponse {
-  return { refusals: [], warnings: [] };
+  return { refusals: [], warnings: [], facts: undefined };
 }
 
 export const CheckDeploymentResponse: MessageFns<CheckDeploymentResponse> = {
@@ -1464,6 +1808,9 @@ export const CheckDeploymentResponse: MessageFns<CheckDeploymentResponse> = {
     }
     for (const v of message.warnings) {
       writer.uint32(18).string(v!);
+    }
+    if (message.facts !== undefined) {
+      PlanFacts.encode(message.facts, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -1497,6 +1844,14 @@ export const CheckDeploymentResponse: MessageFns<CheckDeploymentResponse> = {
             message.warnings.push(reader.string());
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.facts = PlanFacts.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1516,6 +1871,9 @@ export const CheckDeploymentResponse: MessageFns<CheckDeploymentResponse> = {
     const message = createBaseCheckDeploymentResponse();
     message.refusals = object.refusals?.map((e) => e) || [];
     message.warnings = object.warnings?.map((e) => e) || [];
+    message.facts = (object.facts !== undefined && object.facts !== null)
+      ? PlanFacts.fromPartial(object.facts)
+      : undefined;
     return message;
   },
 };

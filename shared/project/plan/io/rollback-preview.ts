@@ -3,7 +3,10 @@ import type { NetworkJson } from '../../../docker/api/engine.ts';
 import type { CreatedReleaseJson, ReleaseJson } from '../../../docker/api/release.ts';
 import type { ServiceSpecJson } from '../../../docker/api/service-spec.ts';
 import type { ServiceJson } from '../../../docker/api/swarm.ts';
+import type { Facts } from '../../changes/facts.ts';
+import type { Finding } from '../../changes/findings.ts';
 import { type ClusterApi, ofStack } from '../apply.ts';
+import { factsOfJson, specFindings } from '../plan-facts.ts';
 import { stackPath } from '../release.ts';
 import { type DifferenceLine, specDifference } from './difference.ts';
 
@@ -12,28 +15,49 @@ export type RollbackPreview = Readonly<{
   release: ReleaseJson;
   steps: readonly Readonly<{ kind: 'create' | 'update' | 'remove'; name: string }>[];
   difference: readonly DifferenceLine[];
+  findings: readonly Finding[];
+  facts: Facts;
+  /** Why the nodes or the data would prevent the rollback. Older managers report that only in the release's warnings. */
+  refusals: readonly string[];
+}>;
+
+/** The fields of `POST /stacks/{name}/rollback` that a preview reads. */
+export type RollbackBody = Readonly<{
+  /** 0 selects the previous successful release. */
+  To: number;
+  AllowEmptyVolumes?: boolean | undefined;
+  /** Send it only if the cluster has the feature `release-plans`. Without it, the plan has no facts. */
+  AllowDestructive?: boolean | undefined;
 }>;
 
 /** Returns what a rollback to a release would change. The changes are neither validated nor authorized. */
 export async function previewRollback(
   api: ClusterApi,
   stack: string,
-  to: number,
+  body: RollbackBody,
 ): Promise<RollbackPreview> {
-  const body = { To: to, DryRun: true };
-  const { Release } = await api.post<CreatedReleaseJson>(`${stackPath(stack)}/rollback`, body);
-  if (Release === undefined) throw new Error(`release ${to} of stack ${stack} not found`);
-  const live = await liveSpecs(api, stack);
+  const path = `${stackPath(stack)}/rollback`;
+  const {
+    Release,
+    Refusals = [],
+    Facts,
+  } = await api.post<CreatedReleaseJson>(path, { ...body, DryRun: true });
+  if (Release === undefined) throw new Error(`release ${body.To} of stack ${stack} not found`);
+  const [live, networks] = await Promise.all([liveSpecs(api, stack), networkNames(api)]);
   const after = Release.Services.flatMap(
     ({ Name, Action, Spec }) =>
       (Action === 'keep' ? live.find((spec) => spec.Name === Name) : Spec) ?? [],
   );
+  const facts = factsOfJson(Facts, networks);
   return {
     release: Release,
     steps: Release.Services.flatMap(({ Action, Name }) =>
       Action === 'keep' ? [] : [{ kind: Action, name: Name }],
     ),
-    difference: await compareSpecs(api, stack, live, after),
+    difference: specDifference(live, after, stack, networks),
+    findings: specFindings(live, after, networks, facts),
+    facts,
+    refusals: Refusals,
   };
 }
 
@@ -48,6 +72,11 @@ export async function compareSpecs(
   before: readonly ServiceSpecJson[],
   after: readonly ServiceSpecJson[],
 ): Promise<readonly DifferenceLine[]> {
+  return specDifference(before, after, stack, await networkNames(api));
+}
+
+/** Returns the names of the networks by id. */
+export async function networkNames(api: ClusterApi): Promise<Map<string, string>> {
   const networks = await api.get<NetworkJson[]>('/networks');
-  return specDifference(before, after, stack, new Map(networks.map(({ Id, Name }) => [Id, Name])));
+  return new Map(networks.map(({ Id, Name }) => [Id, Name]));
 }

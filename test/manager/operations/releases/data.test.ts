@@ -206,7 +206,7 @@ test("a temporary stack mounts another stack's volume only if it is external", a
   t.regex((await world.api().check(request)).refusals.join(), message);
   const scope = [{ prefixes: ['shop_'], labels: [] }];
   const stranger = world.api({ ...SOCKET_CALLER, role: 'operator', scope, mayUseHosts: false });
-  t.deepEqual(await stranger.check(request), { refusals: [], warnings: [] });
+  t.deepEqual(await stranger.check(request), { refusals: [], warnings: [], facts: undefined });
   const mounts = [{ type: 'volume', source: 'live', target: '/data' }];
   t.truthy(
     await world.submit([spec('db', 'slow', { task: { container: { mounts } } })], { expiresInMs }),

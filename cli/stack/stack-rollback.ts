@@ -1,0 +1,70 @@
+// Shows the plan of a stack's rollback, and starts it.
+
+import type { CreatedReleaseJson } from '../../shared/docker/api/release.ts';
+import { findingsJson } from '../../shared/project/changes/text.ts';
+import {
+  previewRollback,
+  type RollbackBody,
+} from '../../shared/project/plan/io/rollback-preview.ts';
+import { refusedFindings } from '../../shared/project/plan/plan-facts.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import { repeat } from '../follow/io/repeat.ts';
+import { printNote } from '../output/io/output.ts';
+import { planText, reviewPlan } from './io/review-plan.ts';
+import { differenceText } from './stack-change-text.ts';
+import { requireReleases } from './stack-history.ts';
+import { startRollback } from './start-release.ts';
+import { STEP_LABELS } from './step-labels.ts';
+
+type Options = Readonly<{ yes: boolean; allowDestructive: boolean }>;
+
+/** Prints the plan of a rollback, and records the rollback unless it is refused or the user declines it. */
+export async function rollBackStack(
+  engine: Engine,
+  stack: string,
+  given: RollbackBody,
+  { yes, allowDestructive }: Options,
+): Promise<CreatedReleaseJson> {
+  const features = await requireReleases(engine, '"stack rollback"');
+  const body = {
+    ...given,
+    ...(features.has('release-plans') && { AllowDestructive: allowDestructive }),
+  };
+  const { release, findings, facts, refusals } = await repeat(
+    () => previewRollback(engine, stack, body),
+    { signal: engine.signal },
+  );
+  const review = { stack, findings };
+  if (refusals.length > 0) {
+    printNote(planText(engine, review));
+    throw new Error([...refusals, 'Nothing was changed.'].join('\n'));
+  }
+  const refused = refusedFindings(findings, facts, body.AllowEmptyVolumes ?? false);
+  const consent = { yes, 'allow-destructive': allowDestructive || refused.length === 0 };
+  if (findings.length > 0) await reviewPlan(engine, review, consent);
+  // The default target can change while the user reads the plan.
+  return startRollback(engine, stack, { ...body, To: release.RollbackTo ?? body.To });
+}
+
+/** Returns the output of `stack diff --release`, which shows what a rollback to that release would change. */
+export async function rollbackDifference(
+  engine: Engine,
+  stack: string,
+  to: number,
+): Promise<Readonly<{ json: object; text: string; notes: readonly string[] }>> {
+  const features = await requireReleases(engine, '--release');
+  const body = { To: to, ...(features.has('release-plans') && { AllowDestructive: false }) };
+  const { release, steps, difference, findings } = await previewRollback(engine, stack, body);
+  const notes = release.Warnings;
+  const lines = [
+    planText(engine, { stack, findings }),
+    ...differenceText(difference),
+    ...steps.map(({ kind, name }) => `${STEP_LABELS[kind][0]} ${name}`),
+    '',
+  ];
+  return {
+    notes,
+    json: { steps, difference, notes, plan: findingsJson(findings) },
+    text: steps.length === 0 ? 'No changes.\n' : lines.join('\n'),
+  };
+}

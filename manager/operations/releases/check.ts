@@ -1,0 +1,81 @@
+import type { Caller } from '../../../shared/access/caller.ts';
+import { Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type CheckDeploymentRequest,
+  type CheckDeploymentResponse,
+  Deployment,
+} from '../../../shared/gen/shoal/v1/releases.ts';
+import type { ControlDeps } from '../../api/control/deps.ts';
+import { checkPermission } from '../../api/control/permissions/method-permissions.ts';
+import { toStoreObject } from '../../store/tables.ts';
+import { isAuthorized, subjectOfSpec } from './changes.ts';
+import { foreignVolumeWarnings, startFirstWarnings } from './data-checks.ts';
+import { dataRefusals, entriesOf } from './deployment.ts';
+import { beforeOtherReleases, beforeOutsideChanges } from './earlier-specs.ts';
+import { protectsGroups } from './group-renames.ts';
+import { historyOf } from './history.ts';
+import { type Entry, refusalText } from './plan.ts';
+import { factsFor, readableEntries, sourcesInQuestion } from './plan-facts.ts';
+import { localSources, type SourceDeps, storageStates } from './sources.ts';
+
+/**
+ * Returns the refusals and warnings of a deployment and the facts for its plan, before the client has created anything for
+ * it. Changes that the caller is not allowed to make are omitted, so that the result reveals nothing about other teams' volumes.
+ */
+export async function checkDeployment(
+  deps: SourceDeps & Pick<ControlDeps, 'store'>,
+  caller: Caller,
+  request: CheckDeploymentRequest,
+  signal?: AbortSignal,
+): Promise<CheckDeploymentResponse> {
+  const { stack, deployment = Deployment.create() } = request;
+  const { store } = deps;
+  const actor = { caller };
+  for (const { name, spec } of deployment.changes) {
+    const subject = spec ?? store.byName('service', name)?.spec;
+    checkPermission(caller, 'read', subjectOfSpec(subject));
+  }
+  const history = historyOf(store, stack);
+  const [newest] = history;
+  const isTemporary = (deployment.expiresInMs ?? newest?.expiresAtMs ?? 0) > 0;
+  const facts = { stack, newest, isTemporary, protectsGroups: protectsGroups(request) };
+  const entries = entriesOf(store, deployment, facts);
+  const isAllowed = ({ live, spec }: Entry) => {
+    const after = spec && toStoreObject('service', { ...(live ?? Service.create()), spec });
+    return isAuthorized({ store }, actor, live && toStoreObject('service', live), after);
+  };
+  const refusals = dataRefusals(store, entries, deployment, facts)
+    .filter(({ entry }) => isAllowed(entry))
+    .map(({ entry, error }) => refusalText(entry, error.message));
+  const allowed = entries.filter((entry) => entry.action === 'keep' || isAllowed(entry));
+  const warnings = [
+    ...foreignVolumeWarnings(store, stack, allowed),
+    ...startFirstWarnings(store, allowed),
+  ];
+  if (request.allowDestructive === undefined) return { refusals, warnings, facts: undefined };
+
+  const { watched, isEdit } = deployment;
+  const readable = readableEntries(caller, entries);
+  // A caller who cannot make a change learns nothing about the sources that it would mount.
+  const known = new Set(
+    readable
+      .flatMap((one) => [one.live?.spec, allowed.includes(one) ? one.spec : undefined])
+      .flatMap((spec) => (spec ? localSources(spec) : [])),
+  );
+  const leftOver = readable.flatMap(({ name, action }) =>
+    action === 'keep' && !watched.includes(name) ? name : [],
+  );
+  const sources = sourcesInQuestion(readable, { leftOver }).filter((one) => known.has(one));
+  const storage = await storageStates(deps, sources, signal);
+  const earlier = [
+    ...beforeOutsideChanges(store, history),
+    // An edit starts from the files of the newest release.
+    ...(isEdit ? [] : beforeOtherReleases(store, history, caller.name)),
+  ];
+  const envFiles = readable.some(({ live }) => live) ? newest?.envFiles : undefined;
+  return {
+    refusals,
+    warnings,
+    facts: { ...factsFor(store, readable, storage, earlier), envFiles },
+  };
+}

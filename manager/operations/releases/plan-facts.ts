@@ -1,0 +1,87 @@
+// Collects the facts for the plan of `shared/project/changes` that only the managers know, and checks that plan again.
+import type { Caller } from '../../../shared/access/caller.ts';
+import { can } from '../../../shared/access/can.ts';
+import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { EarlierSpec, PlanFacts } from '../../../shared/gen/shoal/v1/releases.ts';
+import { VERSION_OF_LABEL } from '../../../shared/labels/names.ts';
+import { secretNamesOf, withoutVersion } from '../../../shared/model/secret/versions.ts';
+import { planChanges, storageInQuestion } from '../../../shared/project/changes/changes.ts';
+import type { Facts, Transition } from '../../../shared/project/changes/facts.ts';
+import type { Finding } from '../../../shared/project/changes/findings.ts';
+import { rotatedSecrets } from '../../../shared/project/changes/rotated-secrets.ts';
+import { viewOfStored } from '../../../shared/project/changes/stored-view.ts';
+import { refusedFindings } from '../../../shared/project/plan/plan-facts.ts';
+import { redactServiceSpec } from '../../api/control/reads/redact.ts';
+import type { ReadView } from '../../store/types.ts';
+import { subjectOfSpec } from './changes.ts';
+import type { Entry } from './plan.ts';
+import { versionsOf } from './restored-spec.ts';
+import { localSources, type StorageStates } from './sources.ts';
+
+type Rules = Readonly<{ storage: StorageStates; allowsEmpty: boolean }>;
+
+/** Returns the changes for which a release needs `allowDestructive`. */
+export function destructiveFindings(
+  view: ReadView,
+  entries: readonly Entry[],
+  { storage, allowsEmpty }: Rules,
+): Finding[] {
+  const facts = { storage, rotatedSecrets: rotatedAmong(view, entries) };
+  return refusedFindings(planChanges(transitionOf(entries), facts), facts, allowsEmpty);
+}
+
+/**
+ * Returns the sources whose states on the nodes can change the plan. A volume with a driver or with options is omitted,
+ * because its data can exist although no node has the volume.
+ */
+export function sourcesInQuestion(entries: readonly Entry[], facts: Facts = {}): string[] {
+  const specs = entries.flatMap(({ live, spec }) => [live?.spec ?? [], spec ?? []].flat());
+  const local = new Set(specs.flatMap(localSources));
+  if (local.size === 0) return [];
+  return storageInQuestion(transitionOf(entries), facts).filter((name) => local.has(name));
+}
+
+/** Returns the entries of the services that the caller is allowed to read. */
+export function readableEntries(caller: Caller, entries: readonly Entry[]): Entry[] {
+  return entries.filter(({ live, spec }) => can(caller, 'read', subjectOfSpec(live?.spec ?? spec)));
+}
+
+/** Returns the facts about the changes in `entries`, in the form in which a client receives them. */
+export function factsFor(
+  view: ReadView,
+  entries: readonly Entry[],
+  storage: StorageStates,
+  earlier: readonly EarlierSpec[],
+): PlanFacts {
+  const updated = new Set(entries.flatMap(({ name, action }) => (action === 'update' ? name : [])));
+  return {
+    storage: Object.fromEntries(storage),
+    rotatedSecrets: [...rotatedAmong(view, entries)],
+    earlierSpecs: earlier
+      .filter(({ spec }) => updated.has(spec?.name ?? ''))
+      .map((one) => ({ ...one, spec: redactServiceSpec(one.spec) })),
+    envFiles: undefined,
+  };
+}
+
+function transitionOf(entries: readonly Entry[]): Transition {
+  const views = (specs: readonly (ServiceSpec | undefined)[]) =>
+    specs.flatMap((spec) => (spec ? viewOfStored(spec) : []));
+  return {
+    before: views(entries.map(({ live }) => live?.spec)),
+    after: views(entries.map(({ action, live, spec }) => (action === 'keep' ? live?.spec : spec))),
+  };
+}
+
+/** Returns the secrets of the changed services whose content `secret rotate` has replaced. */
+function rotatedAmong(view: ReadView, entries: readonly Entry[]): Set<string> {
+  const names = new Set(
+    entries.flatMap(({ action, spec }) => (action !== 'keep' && spec ? secretNamesOf(spec) : [])),
+  );
+  const originalOf = (name: string) =>
+    view.byName('secret', name)?.spec?.labels[VERSION_OF_LABEL] ?? withoutVersion(name);
+  const versions = [...new Set([...names].map(originalOf))]
+    .flatMap((original) => versionsOf(view, 'secret', original))
+    .flatMap(({ spec }) => spec ?? []);
+  return new Set([...rotatedSecrets(versions)].filter((name) => names.has(name)));
+}

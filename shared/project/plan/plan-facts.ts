@@ -1,0 +1,51 @@
+// Connects the plan of `../changes` with what the managers report about a release.
+import type { PlanFactsJson } from '../../docker/api/release.ts';
+import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import { planChanges } from '../changes/changes.ts';
+import type { Facts } from '../changes/facts.ts';
+import { type Finding, ofClass } from '../changes/findings.ts';
+import { viewOfJson } from '../changes/json-view.ts';
+
+/** Returns no facts for a manager that sends none. `networks` has the names of the networks by id. */
+export function factsOfJson(
+  json: PlanFactsJson | undefined,
+  networks: ReadonlyMap<string, string>,
+): Facts {
+  if (json === undefined) return {};
+  return {
+    storage: new Map(Object.entries(json.Storage)),
+    rotatedSecrets: new Set(json.RotatedSecrets),
+    earlierSpecs: json.EarlierSpecs.map(({ Spec, Release, User = '' }) => ({
+      spec: viewOfJson(Spec, networks),
+      ...(Release !== undefined && { changedBy: { release: Release, user: User } }),
+    })),
+  };
+}
+
+/** Returns the plan for two versions of a stack's services. */
+export function specFindings(
+  before: readonly ServiceSpecJson[],
+  after: readonly ServiceSpecJson[],
+  networks: ReadonlyMap<string, string>,
+  facts: Facts = {},
+): Finding[] {
+  const views = (specs: readonly ServiceSpecJson[]) =>
+    specs.map((one) => viewOfJson(one, networks));
+  return planChanges({ before: views(before), after: views(after) }, facts);
+}
+
+/**
+ * Returns the findings that need `--allow-destructive`. With `allowsEmpty`, a rollback can replace data with a volume or a
+ * bind source that is not known to have data of its own.
+ */
+export function refusedFindings(
+  findings: readonly Finding[],
+  { storage }: Facts,
+  allowsEmpty: boolean,
+): Finding[] {
+  const startsEmpty = (finding: Finding) =>
+    finding.code === 'data-replaced' &&
+    finding.to.kind !== 'temporary' &&
+    storage?.get(finding.to.name) !== 'written';
+  return ofClass(findings, 'destructive').filter((one) => !(allowsEmpty && startsEmpty(one)));
+}

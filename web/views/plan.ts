@@ -1,0 +1,76 @@
+import { h } from 'preact';
+import { useState } from 'preact/hooks';
+import { classOf, type Finding, ofClass } from '../../shared/project/changes/findings.ts';
+import {
+  findingText,
+  headingText,
+  type PlanHeading,
+  remedyText,
+} from '../../shared/project/changes/text.ts';
+import type { Step } from '../../shared/project/plan/plan.ts';
+
+type Props = Omit<PlanHeading, 'cluster'> &
+  Readonly<{ findings: readonly Finding[]; steps?: readonly Step[] | undefined }>;
+
+const LABELS = { destructive: 'Destructive: ', surprising: 'Warning: ', ordinary: '' } as const;
+
+/** Shows a plan as the CLI prints it. `findings` are in the order of their classes. */
+export function Plan({ findings, steps = [], ...heading }: Props) {
+  if (findings.length === 0) return null;
+  const effectOf = (finding: Finding) => {
+    const step =
+      finding.code === 'service-updated' &&
+      steps.find(({ kind, name }) => kind === 'update' && name === finding.service);
+    return step && step.kind === 'update' && h(TaskEffect, { replaces: step.replaces });
+  };
+  return h(
+    'ul',
+    { class: 'steps', 'aria-label': 'Plan' },
+    h('li', { class: 'quiet' }, headingText({ ...heading, cluster: location.host })),
+    findings.map((finding) =>
+      h(
+        'li',
+        { key: JSON.stringify(finding), class: `${classOf(finding)} ${finding.code}` },
+        h('strong', null, LABELS[classOf(finding)]),
+        findingText(finding),
+        effectOf(finding),
+        classOf(finding) === 'destructive' && h('p', null, remedyText(finding)),
+      ),
+    ),
+  );
+}
+
+export function TaskEffect({ replaces }: Readonly<{ replaces: boolean }>) {
+  return h('small', null, replaces ? 'replaces its tasks' : 'its tasks keep running');
+}
+
+/**
+ * Returns the checkbox that allows the destructive changes of a plan, if it has any. The choice applies only to the changes
+ * that were shown when the user made it.
+ */
+export function useConsent(findings: readonly Finding[] = []) {
+  const [accepted, setAccepted] = useState('');
+  const destructive = ofClass(findings, 'destructive').map(findingText).join('\n');
+  const allowsDestructive = destructive !== '' && accepted === destructive;
+  const checkbox =
+    destructive !== '' &&
+    h(
+      'label',
+      { class: 'consent' },
+      h('input', {
+        type: 'checkbox',
+        checked: allowsDestructive,
+        onChange: () => setAccepted(allowsDestructive ? '' : destructive),
+      }),
+      'Allow the destructive changes',
+    );
+  return { checkbox, allowsDestructive, isMissing: destructive !== '' && !allowsDestructive };
+}
+
+/** Asks the user about the surprising changes of a plan. Returns true without a question if there are none. */
+export function confirmWarnings(findings: readonly Finding[] = []): boolean {
+  const warnings = ofClass(findings, 'surprising').map(
+    (one) => LABELS.surprising + findingText(one),
+  );
+  return warnings.length === 0 || confirm([...warnings, 'Continue?'].join('\n\n'));
+}
