@@ -12,6 +12,7 @@ import {
   type MeaningOf,
 } from '../../../shared/project/compose/meaning.ts';
 import { childOf, type Node } from '../../../shared/project/compose/node.ts';
+import { UNSET_IN_DOTENV, unsetText } from '../../../shared/project/compose/unset-variables.ts';
 import type { ProjectInputs } from '../../../shared/project/edit/capture.ts';
 import type { Project } from '../../../shared/project/stack/client.ts';
 import { fileReason } from '../../../shared/text/io/text-file.ts';
@@ -76,7 +77,8 @@ export async function readProject(
   // The Swarm meaning ignores COMPOSE_FILE.
   const older = listed.length > 0 && defaultFiles().length > 0 ? await parsed(defaultFiles()) : own;
   const swarm = { roots: older.roots, variables: variablesIn(older.directory, envFiles, 'swarm') };
-  const project = variablesIn(own.directory, envFiles, 'compose');
+  const dotenvNotes: Note[] = [];
+  const project = variablesIn(own.directory, envFiles, 'compose', undefined, dotenvNotes);
   const { name, fileName } = namesOf(own, project);
 
   const [composeFiles, otherFiles] = [new Map(own.texts), new Map<string, string>()];
@@ -109,7 +111,7 @@ export async function readProject(
         text: (path) => (existsSync(path) ? recorded(otherFiles, path) : undefined),
       },
       unset: (variable, location) => {
-        const text = `variable ${variable} is not set: defaulting to an empty string. Set it in .env or in the environment`;
+        const text = unsetText(variable);
         if (!unset.has(variable)) unset.set(variable, { place: location, path: '', text });
         return '';
       },
@@ -119,7 +121,11 @@ export async function readProject(
       (key) => meaningOf(key) === 'swarm',
     );
     const shared = isMixed ? { ...variables, ...swarm.variables } : variables;
-    return { ...loaded, notes: [...unset.values(), ...loaded.notes], variables: shared };
+    return {
+      ...loaded,
+      notes: [...dotenvNotes, ...unset.values(), ...loaded.notes],
+      variables: shared,
+    };
   };
   return { name, fileName, directory: own.directory, load, inputs };
 }
@@ -181,14 +187,19 @@ function variablesIn(
   envFiles: readonly string[],
   meaning: Meaning,
   missing?: string,
+  notes: Note[] = [],
 ): Variables {
   let found: Variables = {};
   for (const path of variablesFiles(directory, envFiles, meaning)) {
     const text = readComposeText(path);
     const earlier = found;
+    const onUnset = (_: string, line: number) => {
+      if (notes.some(({ place }) => place.file === path && place.line === line)) return;
+      notes.push({ place: { file: path, line, directory }, path: '', text: UNSET_IN_DOTENV });
+    };
     found = {
       ...found,
-      ...atFile(path, () => parseDotenv(text, process.env, { meaning, earlier, missing })),
+      ...atFile(path, () => parseDotenv(text, process.env, { meaning, earlier, missing, onUnset })),
     };
   }
   return { ...found, ...process.env };

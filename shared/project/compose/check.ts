@@ -2,10 +2,20 @@ import { messageOf } from '../../errors.ts';
 import { isOneTypo, nearest } from '../../text/nearest.ts';
 import { printable } from '../../text/text.ts';
 import { ALL_COMPOSE, type Meaning, type MeaningOf } from './meaning.ts';
-import { below, isList, isMapping, type Node, type Place, placeText } from './node.ts';
+import {
+  below,
+  childOf,
+  isList,
+  isMapping,
+  type Node,
+  type Place,
+  placesOf,
+  placeText,
+} from './node.ts';
 import { Entry } from './reader.ts';
-import { COMPOSE } from './schema.ts';
+import { COMPOSE, EXTENSIONS } from './schema.ts';
 import type { Shape, Word } from './shape.ts';
+import { SINGLE_NODE_KEY } from './single-node.ts';
 
 /** A message about a location in a Compose file. */
 export type Note = Readonly<{ place: Place; path: string; text: string }>;
@@ -76,8 +86,9 @@ export function check(file: Node, meaningOf: MeaningOf = ALL_COMPOSE): Findings 
             });
           } else {
             const meant = misspelledExtension(key, shape.keys);
-            const text = `is ignored: did you mean "${meant}"?`;
-            if (meant) idle.push({ place: each.place, path: below(path, key), text });
+            const advice = meant ? `did you mean "${meant}"?` : properPlace(key, each, path, file);
+            const text = `is ignored: ${advice}`;
+            if (advice) idle.push({ place: each.place, path: below(path, key), text });
           }
         }
         return;
@@ -157,6 +168,22 @@ function nameOf(shape: Shape): string {
 function unknownKey(key: string, known: Readonly<Record<string, Shape>>): string {
   const suggestion = nearest(key, Object.keys(known));
   return `is unknown${suggestion === undefined ? ': see the Compose Specification for its keys' : `: did you mean "${suggestion}"?`}`;
+}
+
+/** Returns where one of Shoal's extensions belongs, for a key below `path` that is not known there. */
+function properPlace(key: string, node: Node, path: string, file: Node): string | undefined {
+  if (key === SINGLE_NODE_KEY) return 'move it to the top level of the file';
+  if (!Object.hasOwn(EXTENSIONS, key)) return undefined;
+  const services = childOf(file, 'services');
+  if (path === '' && services !== undefined) {
+    // A top-level extension often only holds an anchor for the services.
+    const used = [...placesOf(services)];
+    const lines = new Set([...placesOf(node).values()].map(placeText));
+    const isUse = ([at, place]: readonly [string, Place]) =>
+      at.endsWith(`.${key}`) || lines.has(placeText(place));
+    if (used.some(isUse)) return undefined;
+  }
+  return 'move it into a service, at the level of "image"';
 }
 
 /** Returns the known extension that `key` resembles. Only near misses count, because other tools have extensions too. */

@@ -32,7 +32,7 @@ type DotenvOptions = Readonly<{
   /** The values from earlier files. A reference uses them only if neither `variables` nor this file has the name. */
   earlier?: Variables;
   /** Called for a reference to a variable that has no value and no default. */
-  onUnset?: (name: string) => void;
+  onUnset?: (name: string, line: number) => void;
   /** The substitute for a required variable that is not set. By default, such a reference is an error. */
   missing?: string | undefined;
 }>;
@@ -55,8 +55,8 @@ export function parseDotenv(
     return match;
   };
   let start = 0;
-  const invalid = (reason: string) =>
-    new Error(`line ${text.slice(0, start).split('\n').length}: ${reason}`);
+  const line = () => text.slice(0, start).split('\n').length;
+  const invalid = (reason: string) => new Error(`line ${line()}: ${reason}`);
   const filled = (value: string) => {
     // The parser's own message quotes the value, which can be a password.
     let reason = 'invalid variable reference: use $$ for a literal dollar sign';
@@ -67,7 +67,7 @@ export function parseDotenv(
           reason = `variable ${name} is not set${why === '' ? '' : `: ${why}`}`;
           throw new Error(reason);
         }
-        onUnset?.(name);
+        onUnset?.(name, line());
         return '';
       });
     } catch {

@@ -9,6 +9,7 @@ import { interpolated, type Variables } from './interpolate.ts';
 import { limitNotes } from './limit-notes.ts';
 import { ALL_COMPOSE, type Meaning, type MeaningOf } from './meaning.ts';
 import { mergedFiles, mergedServices, pairsAsMapping, withIncluded } from './merge-files.ts';
+import { mistakeNotes, type PathNote } from './mistake-notes.ts';
 import { withOlderServices } from './mixed-meanings.ts';
 import {
   type Change,
@@ -30,6 +31,7 @@ import { absolutePath, directoryOf, homeOf, mountPathOf } from './paths.ts';
 import { seccompFile } from './privileges.ts';
 import { isTree, PlaceError, type Tree } from './reader.ts';
 import { withValidServiceKeys } from './service-keys.ts';
+import { type UnsetVariable, unsetHint } from './unset-variables.ts';
 import { withVolumesFrom } from './volumes-from.ts';
 import { withPosixBindSources } from './windows-binds.ts';
 
@@ -71,8 +73,16 @@ export type Loaded = Readonly<{
  * Loads and merges Compose files, with later files overriding earlier ones. Throws ShoalError `invalid-argument` that
  * names the file and line.
  */
-export function loadCompose(roots: readonly Node[], options: LoadOptions): Loaded {
+export function loadCompose(roots: readonly Node[], given: LoadOptions): Loaded {
   const notes: Note[] = [];
+  const unset: UnsetVariable[] = [];
+  const options: LoadOptions = {
+    ...given,
+    unset: (name, place) => {
+      unset.push({ name, place });
+      return given.unset(name, place);
+    },
+  };
   const { meaningOf = ALL_COMPOSE, swarm } = options;
   const own = { roots, variables: options.variables };
   const read = (meaning: Meaning, from = own) =>
@@ -97,7 +107,9 @@ export function loadCompose(roots: readonly Node[], options: LoadOptions): Loade
   if (faults.length > 0) {
     const more = faults.length - MAX_REPORTED_ERRORS;
     const lines = [
-      ...faults.slice(0, MAX_REPORTED_ERRORS).map(noteText),
+      ...faults
+        .slice(0, MAX_REPORTED_ERRORS)
+        .map((fault) => noteText(fault) + unsetHint(unset, merged, fault.path)),
       ...(more > 0 ? [`and ${more} more`] : []),
     ];
     throw new ShoalError('invalid-argument', lines.join('\n'));
@@ -116,13 +128,18 @@ export function loadCompose(roots: readonly Node[], options: LoadOptions): Loade
       return read();
     } catch (error) {
       if (!(error instanceof PlaceError)) throw error;
-      throw errorAt(placeOf(error.path), error.message);
+      const profiles =
+        entriesOf(childOf(file, 'services')).length === 0 ? profilesOf(canonical) : [];
+      const hint =
+        profiles.length > 0
+          ? `, but every service is in a profile (${profiles.join(', ')}): enable one with --profile ${profiles[0]} or COMPOSE_PROFILES`
+          : unsetHint(unset, merged, error.path);
+      throw errorAt(placeOf(error.path), error.message + hint);
     }
   };
-  const limits = reading(() => limitNotes(tree)).map((note) => ({
-    ...note,
-    place: placeOf(note.path),
-  }));
+  const limits = reading((): PathNote[] => [...limitNotes(tree), ...mistakeNotes(tree)]).map(
+    ({ path, at = path, text }) => ({ path, text, place: placeOf(at) }),
+  );
   return {
     tree,
     notes: [...notes, ...idle, ...limits],
@@ -298,12 +315,22 @@ function withoutEmptyNames(file: Node): Node {
   );
 }
 
+function ownProfiles(service: Node): string[] {
+  const own = childOf(service, 'profiles');
+  return own && isList(own.value) ? own.value.map(({ value }) => String(value)) : [];
+}
+
+function profilesOf(file: Node): string[] {
+  return [
+    ...new Set(entriesOf(childOf(file, 'services')).flatMap(([, each]) => ownProfiles(each))),
+  ];
+}
+
 /** Removes the services whose profiles are not active. */
 function withProfiles(file: Node, { profiles }: LoadOptions): Node {
   const disabled = new Map<string, string>();
   for (const [name, service] of entriesOf(childOf(file, 'services'))) {
-    const own = childOf(service, 'profiles');
-    const names = own && isList(own.value) ? own.value.map(({ value }) => String(value)) : [];
+    const names = ownProfiles(service);
     const isActive =
       names.length === 0 || names.some((each) => profiles.includes(each)) || profiles.includes('*');
     if (!isActive) disabled.set(name, names.join(', '));

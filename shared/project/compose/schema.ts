@@ -72,7 +72,7 @@ const update = keys({
 });
 
 /** The extensions that a service and its `deploy` section can have. Their readers validate them. */
-const EXTENSIONS = {
+export const EXTENSIONS = {
   'x-autoscale': anything,
   'x-availability-group': anything,
   'x-canary': anything,

@@ -110,7 +110,7 @@ export function loadSource(source: Source, context: LoadContext): Project {
       text: (path) => read(path, 'other'),
     },
     unset: (name, place) => {
-      const text = `variable ${name} is not set: defaulting to an empty string`;
+      const text = `variable ${name} is not set: defaulting to an empty string. Set it, or write $$ for a literal dollar sign`;
       if (!unset.has(name)) unset.set(name, { place, path: '', text });
       return '';
     },

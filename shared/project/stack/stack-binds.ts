@@ -273,7 +273,15 @@ function notesOf(bind: BindSource, decision: BindDecision, facts: BindFacts): st
       `${source} is shipped from this computer, although ${path} also exists on ${holders}. To mount the node's files, remove the service and write the absolute path`,
     ];
   }
-  if (isOfProject(bind)) return [];
+  if (isOfProject(bind)) {
+    // A missing directory for data is normal, but a missing file or read-only source is usually a typo.
+    const isFileName = /[^/.]\.[a-z]\w{1,4}$/i.test(source);
+    if (bind.existsLocally || (bind.isWritable && !isFileName) || decision.source !== source)
+      return [];
+    return [
+      `${source} does not exist in the project, so an empty directory is mounted in its place: correct the path, or create it`,
+    ];
+  }
   const local = bind.existsLocally ? '. It is outside of the project, so it is not shipped' : '';
   const replacement = kind === 'volume' ? 'a volume' : 'an empty directory';
   return [`no node has the host path ${path}, so ${replacement} replaces it${local}`];
