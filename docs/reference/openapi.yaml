@@ -1285,7 +1285,7 @@ paths:
             type: string
         - name: tail
           in: query
-          description: Number of log lines, from 0 to 100. The default is 10.
+          description: Number of log lines, from 0 to 100. The default is 10, and the message of an error whose trace is longer.
           required: false
           schema:
             type: integer

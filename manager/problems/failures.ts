@@ -6,7 +6,7 @@ import { causeOf } from '../../shared/model/replica/cause.ts';
 import { EARLY_EXIT_MS, isFailure, isRunning } from '../../shared/model/replica/task.ts';
 import type { StoredReplica, StoredTask } from '../model/services/replicas.ts';
 import { type Facts, type Finding, UNCHANGED, UNOBSERVED } from './finding.ts';
-import { failureText, nameOfTask } from './task-text.ts';
+import { failureRemedy, failureText, nameOfTask } from './task-text.ts';
 
 /** A replica fails repeatedly if it has this many failures within WINDOW_MS. */
 const REPEATED = 3;
@@ -53,6 +53,7 @@ export function crashLoop(
   const finding: Finding = {
     cause: `${nameOfTask(facts.view, worst.last.stored)} ${crashText(worst)}: ${failureText(worst.last)}${others}`,
     ...(isTotal && !isWorker && { severity: 'critical' }),
+    ...failureRemedy(worst.last),
     ...(isWorker && { remedy: WORKER_REMEDY }),
     ...(crashes.every((one) => isWarmUp(facts, service, one)) && { severity: 'info' }),
     ...(untilMs < Infinity && { recheckAtMs: untilMs }),
@@ -156,7 +157,10 @@ export function jobFailed(
       const [last] = failures;
       if (last === undefined || (isOpen(replica) && failures.length < REPEATED)) continue;
       const outcome = isOpen(replica) ? 'keeps failing' : 'has failed';
-      return { cause: `${nameOfTask(view, last.stored)} ${outcome}: ${failureText(last)}` };
+      return {
+        cause: `${nameOfTask(view, last.stored)} ${outcome}: ${failureText(last)}`,
+        ...failureRemedy(last),
+      };
     }
     if (unfinished.length < run.length && !run.some(isOpen)) return {};
   }

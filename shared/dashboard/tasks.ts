@@ -4,6 +4,7 @@
 import type { TaskSummaryJson } from '../docker/api/extensions.ts';
 import { conditionOf, isEnded, type TaskCondition } from '../model/replica/task.ts';
 import { ONE_OFF_STEP, stepName } from '../model/service/one-off.ts';
+import { plainError } from '../reasons/plain-error.ts';
 
 /** The health of an object. `bad` needs attention, and `busy` is still converging to the desired state. */
 export type Level = 'ok' | 'busy' | 'bad' | 'off';
@@ -70,7 +71,7 @@ function isFault(state: string): boolean {
 
 /** Returns a task's error, or else its status message if that explains why the task is not running. */
 export function reasonOf(state: string, error = '', message = ''): string {
-  return error || (state === 'pending' || isFault(state) ? message : '');
+  return plainError(error) || (state === 'pending' || isFault(state) ? message : '');
 }
 
 /** Returns a task as it is shown. A task on a down node keeps the state that the node last reported, which is outdated. */

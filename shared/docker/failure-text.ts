@@ -1,5 +1,6 @@
 // Describes the failures of a service in sentences that the CLI and the dashboard share.
 
+import { plainError } from '../reasons/plain-error.ts';
 import { taskJsonReason } from '../reasons/read.ts';
 import type { FailedSlotJson, FailuresJson } from './api/advice.ts';
 
@@ -32,9 +33,9 @@ export function causeText(slot: FailedSlotJson): string {
         ? `health check failed: ${reason.output}`
         : 'health check failed';
     case 'rejected':
-      return `rejected: ${message}`;
+      return `rejected: ${plainError(message)}`;
     default:
-      return message;
+      return plainError(message);
   }
 }
 

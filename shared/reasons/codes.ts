@@ -36,9 +36,9 @@ export const FIELDS = {
   exited: { exitCode: 'number', error: 'string?' },
   'out-of-memory': { exitCode: 'number' },
   /** The task was stopped because its health check failed. */
-  unhealthy: { output: 'string' },
+  unhealthy: { output: 'string', diagnosis: 'reason?' },
   /** The health check fails, but the task keeps running. */
-  initializing: { output: 'string' },
+  initializing: { output: 'string', diagnosis: 'reason?' },
   restarted: {},
   'container-lost': {},
   'host-shutdown': {},
@@ -57,6 +57,17 @@ export const FIELDS = {
   /** The task is about to stop, and waits for the end of the import into its new data. */
   'awaits-import': { ports: 'string', minutes: 'number' },
   'data-incomplete': { text: 'string' },
+
+  // Why a task does not become ready, or does not exit. `isCertain` is set once a slow start no longer explains it.
+  // `open` names the ports that the process listens on.
+  'check-fails': { isCertain: 'boolean?' },
+  'check-port-closed': { port: 'number', open: 'string', isCertain: 'boolean?' },
+  /** The check's connection is refused, although the process listens on the port. */
+  'check-refused': { port: 'number', isCertain: 'boolean?' },
+  /** The check gets an HTTP status of the class 4xx. */
+  'check-rejected': { status: 'number', isCertain: 'boolean?' },
+  /** A step or a job listens on a port of its service. */
+  'runs-server': { open: 'string', isCertain: 'boolean?' },
 
   // The statuses of tasks whose node will not report again.
   'node-removed': {},
@@ -202,5 +213,8 @@ export type ReasonOf<C extends Code> = { readonly code: C } & FieldsOf<(typeof F
 
 /** Why a task, an update or a request is in its state. Decisions read the code and the fields, never the text. */
 export type Reason = { [C in Code]: ReasonOf<C> }[Code];
+
+/** The reasons why a task does not become ready, or does not exit. */
+export type Diagnosis = Extract<Reason, { code: `check-${string}` | 'runs-server' }>;
 
 export const other = (text: string): Reason => ({ code: 'other', text });

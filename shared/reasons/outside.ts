@@ -16,6 +16,8 @@ const ERRORS = {
   'shim-gone': /ttrpc: closed|failed to start shim/,
   'cannot-execute': /permission denied|is a directory|exec format error/i,
   'command-not-found': /executable file not found|no such file or directory|not a directory/i,
+  'unknown-user': /unable to find (user|group) /,
+  'no-command': /^no command specified/,
   'content-locked': /\bref \S+ locked\b/,
   'unpack-host-fault':
     /no space left|disk quota|input\/output error|read-only file system|cannot allocate|too many open|permission denied|operation not permitted|failed to mount|context /,
@@ -43,6 +45,7 @@ const ERRORS = {
   'yaml-comma': /^missed comma/,
 
   // Servers, and the libraries that connect to them.
+  'connection-refused': /connection refused|\bECONNREFUSED\b/i,
   'not-tls': /wrong version number|packet length/,
   'untrusted-certificate': /self.signed certificate|unable to (get|verify) /,
   'registry-denied': /^denied/,
@@ -86,6 +89,13 @@ export function withoutUnpackMount(error: string): string {
 /** Removes the name of the error code that containerd appends to an error without one. */
 export const withoutUnknownCode = (error: string): string => error.replace(/: unknown(?=$|: )/, '');
 
+/** Removes the layers through which containerd and the OCI runtime have passed an error in starting a container. */
+export function withoutRuntimePrefix(error: string): string {
+  const layers =
+    /^(?:(?:failed to create (?:shim task|task for container)|OCI runtime (?:create|start) failed|runc create failed|unable to start container process|error during container init): )+/;
+  return layers.test(error) ? withoutUnknownCode(error.replace(layers, '')) : error;
+}
+
 /** Removes the details from the error of a gRPC call that has timed out, because they differ for each call. */
 export const withoutElapsedTime = (error: string): string => error.replace(/ after [\d.]+s.*/, '');
 
@@ -127,6 +137,14 @@ export function missingShellCommand(output: string): string | undefined {
   return /sh: (?:(?:line )?\d+: )?([^\s:]+): (?:command )?not found$/.exec(output)?.[1];
 }
 
+/** Returns the HTTP error status that curl, wget or Python has printed. */
+export function httpStatusOf(output: string): number | undefined {
+  const pattern =
+    /(?:returned error: (?:HTTP\/[\d.]+ )?|HTTP Error |ERROR |awaiting response\.\.\. )([45]\d\d)\b/;
+  const [, status] = pattern.exec(output) ?? [];
+  return status === undefined ? undefined : Number(status);
+}
+
 /** Classifies the error of a pull. Returns undefined if another attempt can succeed. */
 export function pullFault(error: string): 'wrong-platform' | 'refused' | 'untrusted' | undefined {
   if (error.includes('no matching manifest')) return 'wrong-platform';
@@ -148,7 +166,19 @@ export function isTransient(error: string): boolean {
   return TRANSIENT.some((pattern) => pattern.test(error));
 }
 
-export type LogFault = 'wrong-format' | 'no-interpreter' | 'line-endings';
+export type LogFault =
+  | 'wrong-format'
+  | 'no-interpreter'
+  | 'line-endings'
+  | 'secret-missing'
+  | 'localhost-refused'
+  | 'name-unknown'
+  | 'not-writable'
+  | 'read-only';
+
+/** Returns a pattern for a line that matches both patterns, in any order. */
+const lineWith = (a: RegExp, b: RegExp) =>
+  new RegExp(`^(?=.*(?:${a.source})).*(?:${b.source})`, 'im');
 
 const LOG_FAULTS: readonly (readonly [RegExp, LogFault])[] = [
   [/exec format error$/im, 'wrong-format'],
@@ -157,7 +187,25 @@ const LOG_FAULTS: readonly (readonly [RegExp, LogFault])[] = [
     /(\r|\\r|\^M)['’]?: (command not found|not found|no such file|bad interpreter)|illegal option -\r/i,
     'line-endings',
   ],
+  [lineWith(/\/run\/secrets\//, /no such file|\bENOENT\b|not found|not exist/), 'secret-missing'],
+  [
+    lineWith(/\blocalhost\b|\b127\.0\.0\.1\b|::1\b/, /refused|can't connect|failed to connect/),
+    'localhost-refused',
+  ],
+  [
+    /\b(ENOTFOUND|EAI_AGAIN|UnknownHostException)\b|bad address '|no such host|name or service not known|name does not resolve|failure in name resolution|could not (translate host name|resolve host)|host not found in upstream|unknown (mysql )?server host/i,
+    'name-unknown',
+  ],
+  [/\bEROFS\b|read-only file system/i, 'read-only'],
+  [lineWith(/[\s'"]\.?\/\w/, /\bEACCES\b|permission denied(?! for )/), 'not-writable'],
 ];
+
+/** Reports whether a log line begins the report of an uncaught error in Node.js, Python, Java, .NET, PHP, Go or Rust. */
+export function isErrorHeadline(line: string): boolean {
+  return /^(?:[\w.$]*(?:Error|Exception)\b(?: \[\w+\])?(?::|\s*$)|error: |Exception in thread |Caused by: |Unhandled exception|(?:PHP )?Fatal error: |panic: |fatal error: |thread '.*' panicked)/.test(
+    line,
+  );
+}
 
 /** Returns a mistake that only the log of a failed task shows. */
 export function logFault(log: string): LogFault | undefined {

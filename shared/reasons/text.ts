@@ -62,6 +62,14 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
     `cannot stop yet: it may be importing its new data, so it keeps running until it listens on ${ports}, at most ${minutes} minutes after its start (to override, scale the service to 0)`,
   'data-incomplete': ({ text }) => text,
 
+  'check-fails': () => 'its health check has not passed yet',
+  'check-port-closed': ({ port, open }) =>
+    `its health check connects to port ${port}, but the container listens on ${open}`,
+  'check-refused': ({ port }) =>
+    `its health check cannot connect to localhost, although the container listens on port ${port}`,
+  'check-rejected': ({ status }) => `its health check gets the HTTP status ${status}`,
+  'runs-server': ({ open }) => `it listens on ${open} like a server, and does not exit`,
+
   'node-removed': () => "the task's node was removed from the cluster",
   'node-expired': () => "the task's node has been down for a day",
 

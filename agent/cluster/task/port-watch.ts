@@ -170,12 +170,12 @@ export function portFinding(
   return { ...finding, problem: `${uses} ${closed}, but the container ${reason}` };
 }
 
-function portsText(ports: readonly number[]): string {
+export function portsText(ports: readonly number[]): string {
   const more = ports.length > MAX_LISTED_PORTS ? ' and others' : '';
   return `${ports.length === 1 ? 'port' : 'ports'} ${ports.slice(0, MAX_LISTED_PORTS).join(', ')}${more}`;
 }
 
-function tcpPorts(ports: ReadonlySet<string>): number[] {
+export function tcpPorts(ports: ReadonlySet<string>): number[] {
   const tcp = [...ports].filter((port) => port.endsWith('/tcp'));
   return tcp.map((port) => Number.parseInt(port, 10)).sort((a, b) => a - b);
 }

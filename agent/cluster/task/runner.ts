@@ -273,6 +273,7 @@ export class TaskRunner {
       drain: this.#drain,
       onProgress: (event) => this.#dispatch(event),
       onPortsChanged: () => this.#reportPorts(),
+      onDiagnosis: () => this.#reportDiagnosis(),
       onImportEnded: () => this.#reportImportEnd(),
       removal: this.#removal.signal,
     });
@@ -285,6 +286,22 @@ export class TaskRunner {
     if (this.#state.phase !== 'running' || last?.report.state !== TaskState.RUNNING) return;
     const problem = this.#process?.portFinding?.problem ?? '';
     if (last.report.healthy || problem !== last.portProblem) this.#report(last.report);
+  }
+
+  /** Repeats the last status with the new diagnosis, unless the error of that status cannot include it. */
+  #reportDiagnosis(): void {
+    const last = this.#lastReport?.report;
+    if (last === undefined || !this.isStarted || this.#stop.signal.aborted) return;
+    if (last.error === undefined || last.error.code === 'initializing') this.#report(last);
+  }
+
+  /** Adds what is known about a task that does not become ready or does not exit. */
+  #diagnosed(report: Report): Report {
+    const { error } = report;
+    if (error?.code === 'unhealthy' || error?.code === 'initializing')
+      return { ...report, error: { ...error, diagnosis: this.#process?.checkFault } };
+    const diagnosis = this.isStarted && error === undefined && this.#process?.diagnosis;
+    return diagnosis ? { ...report, message: diagnosis } : report;
   }
 
   /** Repeats a status that has reported an import. A task that is being stopped soon reports its end instead. */
@@ -308,11 +325,18 @@ export class TaskRunner {
   }
 
   #report(report: Report): void {
-    const { state, message, pid = 0, exitCode = 0, healthy = false } = report;
+    const {
+      state,
+      message,
+      error: own,
+      pid = 0,
+      exitCode = 0,
+      healthy = false,
+    } = this.#diagnosed(report);
     const finding = this.#process?.portFinding;
     const portProblem = state === TaskState.RUNNING ? (finding?.problem ?? '') : '';
     const error: Reason | undefined =
-      report.error ?? (portProblem ? { code: 'port-closed', text: portProblem } : undefined);
+      own ?? (portProblem ? { code: 'port-closed', text: portProblem } : undefined);
     const atMs = this.#reportTime(state);
     const importing = !isTerminal(state) && this.#process?.isImporting === true;
     this.#lastReport = { report, portProblem, importing, atMs };
@@ -325,6 +349,7 @@ export class TaskRunner {
       ports: [...ports],
       healthy,
       ...(importing && { importing }),
+      ...(state === TaskState.RUNNING && this.#process?.isUnchecked && { unchecked: true }),
       ...(healthy && this.#process?.isSilent && { silent: true }),
       ...(finding?.kind === 'route' && { closedPorts: finding.closed }),
       ...(finding?.kind === 'published' &&

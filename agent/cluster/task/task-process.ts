@@ -2,11 +2,12 @@ import { aborted } from '../../../shared/async/abort.ts';
 import { within } from '../../../shared/async/within.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { isShoalError } from '../../../shared/errors.ts';
-import { type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type Healthcheck, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { remainingGraceMs } from '../../../shared/model/http/stop-time.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { incompleteDataText } from '../../../shared/model/volume/incomplete-data.ts';
+import type { Diagnosis } from '../../../shared/reasons/codes.ts';
 import { monitorHealth } from '../../containers/common/health.ts';
 import type { HealthStore } from '../../containers/common/health-store.ts';
 import { type Outcome, stopContainer } from '../../containers/common/stop-container.ts';
@@ -15,11 +16,13 @@ import type { Runtime } from '../../containers/runtime/types.ts';
 import type { Images } from '../../image/types.ts';
 import { containerSpec } from './container-config.ts';
 import type { Drain } from './drain.ts';
+import { type Evidence, type FailedProbe, withProbe } from './health-diagnosis.ts';
 import { type IsEmpty, importPorts, untilImported } from './import-watch.ts';
 import { expectedPorts, type ReadPendingInput, type ReadPorts, untilReady } from './listening.ts';
 import type { LoadBalancerSync } from './load-balancer-sync.ts';
 import { type PortFinding, PortWatch } from './port-watch.ts';
 import { runPreStop } from './pre-stop.ts';
+import { serverPorts, watchForServer } from './server-watch.ts';
 import { networkOwnerName } from './shared-network.ts';
 import type { Progress, Result } from './state-machine.ts';
 
@@ -48,6 +51,8 @@ type TaskProcessOptions = Readonly<{
   onProgress: (event: Progress) => void;
   /** Called when `portFinding` has changed. */
   onPortsChanged: () => void;
+  /** Called when `diagnosis` has changed. */
+  onDiagnosis: () => void;
   /** Called when `isImporting` has become false. */
   onImportEnded: () => void;
   /** Aborts when the task is removed. A removal does not wait for an import. */
@@ -72,6 +77,10 @@ export class TaskProcess {
   /** Called when the task has changed. */
   #onTaskChanged: () => void = () => undefined;
   #portWatch: PortWatch | undefined;
+  /** What the failed probes have shown. It is cleared when the task is healthy. */
+  #evidence: Evidence | undefined;
+  #server: Diagnosis | undefined;
+  #isUnchecked = false;
   /** Set while the process may be importing its new data. `ended` resolves to whether it listens afterwards. */
   #dataImport: Readonly<{ ports: readonly string[]; ended: Promise<boolean> }> | undefined;
 
@@ -99,6 +108,22 @@ export class TaskProcess {
     return this.#portWatch?.finding;
   }
 
+  /** Whether the task has the Compose life cycle, and neither its service nor its image has a health check. */
+  get isUnchecked(): boolean {
+    return this.#isUnchecked;
+  }
+
+  /** The likely cause of a failed health check, if more is known than the check's output. */
+  get checkFault(): Diagnosis | undefined {
+    const diagnosis = this.#evidence?.diagnosis;
+    return diagnosis?.code === 'check-fails' ? undefined : diagnosis;
+  }
+
+  /** Why the task has not become ready or has not exited, once that has lasted for a few seconds. */
+  get diagnosis(): Diagnosis | undefined {
+    return this.#server ?? (this.#evidence?.isDue ? this.#evidence.diagnosis : undefined);
+  }
+
   taskChanged(): void {
     this.#portWatch?.taskChanged();
     this.#onTaskChanged();
@@ -106,14 +131,25 @@ export class TaskProcess {
 
   /**
    * Returns the warning for stopping a Compose service's task that has data and has not been healthy yet. Such a task
-   * may be importing, migrating or recovering its data, so a failing health check does not stop it. After a restart of
-   * the agent, only the status from the managers shows that the task has been healthy.
+   * may be importing, migrating or recovering its data, so a failing health check does not stop it.
    */
   #incompleteData(): string | undefined {
-    const { serviceLabels, status, spec } = this.#options.task();
-    const hasBeenHealthy = this.#hasBeenHealthy || (status?.state ?? 0) >= TaskState.RUNNING;
-    if (hasBeenHealthy || !hasComposeLifecycle(serviceLabels)) return undefined;
+    const { serviceLabels, spec } = this.#options.task();
+    if (this.#wasHealthy() || !hasComposeLifecycle(serviceLabels)) return undefined;
     return incompleteDataText(spec?.container?.mounts);
+  }
+
+  /** After a restart of the agent, only the status from the managers shows that the task has been healthy. */
+  #wasHealthy(): boolean {
+    return this.#hasBeenHealthy || (this.#options.task().status?.state ?? 0) >= TaskState.RUNNING;
+  }
+
+  #addEvidence(probe: FailedProbe, check: Healthcheck): void {
+    const before = this.diagnosis;
+    this.#evidence = withProbe(this.#evidence, probe, check);
+    const after = this.diagnosis;
+    if (before?.code !== after?.code || before?.isCertain !== after?.isCertain)
+      this.#options.onDiagnosis();
   }
 
   /**
@@ -139,6 +175,20 @@ export class TaskProcess {
     });
     this.#portWatch = portWatch;
     const expected = expectedPorts(task(), image?.exposedPorts ?? []);
+    void watchForServer({
+      ports: serverPorts(task(), image?.exposedPorts ?? []),
+      readPorts,
+      clock,
+      signal,
+      onChange: (diagnosis) => {
+        this.#server = diagnosis;
+        this.#options.onDiagnosis();
+      },
+    });
+    const check = withImageHealthcheck(containerSpec(task()).healthcheck, image?.healthcheck);
+    const isCompose = hasComposeLifecycle(task().serviceLabels);
+    this.#isUnchecked = isCompose && (check?.test[0] ?? 'NONE') === 'NONE';
+    const checkedSinceMs = clock.monotonicMs();
     const firstVerdict = new AbortController();
     const failed = new AbortController();
     const waiting = {
@@ -151,7 +201,14 @@ export class TaskProcess {
       runtime,
       clock,
       containerId,
-      check: withImageHealthcheck(containerSpec(task()).healthcheck, image?.healthcheck),
+      check,
+      onFailure: async (output, isUnhealthy) => {
+        if (!isCompose || !check || !expected || this.#wasHealthy()) return;
+        const [reachable, loopback] = [await readPorts(), await readPorts('loopback')];
+        const ranMs = clock.monotonicMs() - checkedSinceMs;
+        const ports = { reachable, loopback, servicePorts: expected.ports };
+        this.#addEvidence({ output, isUnhealthy, ranMs, ...ports }, check);
+      },
       up: async () => {
         if (expected === undefined) return;
         const notYet = () => onProgress({ kind: 'not-listening', ports: [...expected.ports] });
@@ -179,6 +236,7 @@ export class TaskProcess {
           this.#onTaskChanged = () => undefined;
           if (healthy) {
             this.#hasBeenHealthy = true;
+            this.#evidence = undefined;
             await portWatch.check();
             onProgress({ kind: 'healthy' });
           } else if (this.#incompleteData() === undefined) {

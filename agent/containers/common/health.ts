@@ -76,6 +76,8 @@ export async function* monitorHealth(options: {
    * must resolve when the signal aborts. A check with a start interval or a short interval gets no additional probes.
    */
   probesEarlyAfter?: () => Promise<void>;
+  /** Called after each failed probe, before its verdict is yielded. */
+  onFailure?: (output: string, isUnhealthy: boolean) => Promise<void>;
   goesOn?: boolean;
   book: HealthStore;
   signal: AbortSignal;
@@ -138,6 +140,7 @@ export async function* monitorHealth(options: {
       { startedAtMs, endedAtMs: clock.now(), exitCode, output },
       { status: statusOf(state), failingStreak: state.failures },
     );
+    if (!probe.ok) await options.onFailure?.(output, state.unhealthy === true);
     if (next.verdict !== undefined) yield next.verdict;
     if (next.verdict?.healthy === false && !options.goesOn) return;
   }

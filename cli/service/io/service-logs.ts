@@ -1,5 +1,6 @@
 import { FrameReader } from '../../../shared/docker/stream-frames.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { logExcerpt, SEARCHED_LINES } from '../../../shared/model/replica/log-excerpt.ts';
 import { logRemedy } from '../../../shared/project/deploy/remedies.ts';
 import type { FailedTask } from '../../../shared/project/deploy/service-state.ts';
 import { printable } from '../../../shared/text/text.ts';
@@ -12,7 +13,9 @@ const LAST_OUTPUT_TIMEOUT_MS = 10_000;
 export async function lastOutput(engine: Engine, { id, hasTty }: FailedTask): Promise<string[]> {
   const chunks: Uint8Array[] = [];
   try {
-    const response = await engine.stream(`/tasks/${id}/logs?stdout=1&stderr=1&tail=${LAST_LINES}`);
+    const response = await engine.stream(
+      `/tasks/${id}/logs?stdout=1&stderr=1&tail=${SEARCHED_LINES}`,
+    );
     const late = () => response.destroy(new Error('its node did not respond'));
     response.setTimeout(LAST_OUTPUT_TIMEOUT_MS, late);
     const frames = new FrameReader();
@@ -25,6 +28,9 @@ export async function lastOutput(engine: Engine, { id, hasTty }: FailedTask): Pr
   }
   const text = Buffer.concat(chunks).toString().trimEnd();
   if (text === '') return [];
-  const lines = text.split(/\r?\n/).map((line) => `  ${printable(line.replaceAll('\t', '    '))}`);
-  return ['Last log lines:', ...lines, ...[logRemedy(text) ?? []].flat()];
+  const excerpt = logExcerpt(text.split('\n'), LAST_LINES);
+  const lines = excerpt.map(
+    (line) => `  ${printable(line.replace(/\r$/, '').replaceAll('\t', '    '))}`,
+  );
+  return ['Last log lines:', ...lines, ...[logRemedy(excerpt.join('\n')) ?? []].flat()];
 }

@@ -128,7 +128,11 @@ export const ADVICE: Section = {
       description:
         'Reports failures of the last hour, and older ones from which a replica has not recovered.',
       ...READS,
-      query: { 'tail?': integer('Number of log lines, from 0 to 100. The default is 10.') },
+      query: {
+        'tail?': integer(
+          'Number of log lines, from 0 to 100. The default is 10, and the message of an error whose trace is longer.',
+        ),
+      },
       responses: returns('The failures.', ref('Failures')),
     },
     'GET /cluster/service-usage': {

@@ -95,6 +95,9 @@ export class StoredTask implements TaskFacts {
   get hasTty() {
     return this.stored.spec?.container?.tty === true;
   }
+  get isUnchecked() {
+    return this.stored.status?.unchecked === true;
+  }
   get mountTargets() {
     return (this.stored.spec?.container?.mounts ?? []).map(({ target }) => target);
   }

@@ -2,7 +2,7 @@ import { nsToMs } from '../../../shared/docker/units.ts';
 import type { ReleaseService, Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { type ServiceFacts, serviceState } from '../../../shared/project/deploy/service-state.ts';
-import { updateReason } from '../../../shared/reasons/read.ts';
+import { taskReason, updateReason } from '../../../shared/reasons/read.ts';
 import { countTasks } from '../../api/control/reads/list.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { StoredTask, storedReplicas } from '../../model/services/replicas.ts';
@@ -37,6 +37,8 @@ function factsOf(view: ReadView, service: Service): ServiceFacts {
   const { spec, updateStatus, preStart } = service;
   const { runningTasks, desiredTasks, completedTasks: done } = countTasks(view, service);
   const mode = spec?.mode;
+  const step = preStart && view.get('task', preStart.taskId);
+  const { command = [], args = [] } = spec?.task?.container ?? {};
   return {
     name: spec?.name ?? '',
     labels: spec?.labels ?? {},
@@ -58,7 +60,9 @@ function factsOf(view: ReadView, service: Service): ServiceFacts {
       reason: updateReason(updateStatus),
     },
     steps: preStart && {
-      failedTaskId: preStart.failed ? view.get('task', preStart.taskId)?.id : undefined,
+      failedTaskId: preStart.failed ? step?.id : undefined,
+      reason: taskReason(step?.status),
     },
+    hasCommand: command.length + args.length > 0,
   };
 }

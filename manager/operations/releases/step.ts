@@ -9,7 +9,9 @@ import {
   optionalServices,
   satisfied,
   unblocked,
+  uncheckedWarnings,
   unreadyWarnings,
+  withEndlessWait,
 } from '../../../shared/project/deploy/order.ts';
 import {
   type ServiceState,
@@ -111,6 +113,8 @@ export function step(
 
   const { awaited, blocked } = waitOf(release, handovers);
   const optional = optionalServices(needs);
+  // A job holds up the end of the release too, but another service holds up only the changes that depend on it.
+  const openNeeds = needs.filter(({ service }) => next.some(({ name }) => name === service));
   const found = new Map<string, ServiceState>();
   // The old service has already given up the data, so a timeout would leave the stack with neither service.
   const unconfirmed = next.flatMap(({ name }) => {
@@ -127,7 +131,7 @@ export function step(
     if (isHeld) held ??= `${name}: ${state.failure}`;
     const isStarting = state.lacksTasks && elapsedMs < NO_TASKS_MS;
     found.set(name, {
-      ...state,
+      ...withEndlessWait(state, state.running.length > 0 ? openNeeds : needs),
       ...(isHeld && { failure: undefined, findObstacle: undefined }),
       ...((isStarting || isHeld) && {
         reached: { started: isHeld && state.reached.started, healthy: false, completed: false },
@@ -186,8 +190,12 @@ export function step(
 }
 
 /** Returns the last effect of a release whose services are ready. An undo fails if it had to omit a service. */
-function endOf({ failedService: service, warnings }: Release, states: ServiceStates): Effect {
-  if (service === '') return { kind: 'finish', warnings: unreadyWarnings(states) };
+function endOf(release: Release, states: ServiceStates): Effect {
+  const { failedService: service, warnings } = release;
+  if (service === '') {
+    const unchecked = uncheckedWarnings(states, needsOf(release));
+    return { kind: 'finish', warnings: [...unreadyWarnings(states), ...unchecked] };
+  }
   const message = warnings.findLast((text) => text.startsWith(`${service} `)) ?? '';
   return { kind: 'fail', message, service, taskId: '', undoes: false };
 }

@@ -8,6 +8,7 @@ import {
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { DRAIN_DELAY_LABEL, PRE_STOP_LABEL } from '../../../shared/labels/names.ts';
+import { runsServer } from '../../../shared/model/replica/diagnosis.ts';
 import {
   preStartSteps,
   stepTaskSpec,
@@ -15,6 +16,8 @@ import {
 } from '../../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
+import { plainError } from '../../../shared/reasons/plain-error.ts';
+import { taskReason } from '../../../shared/reasons/read.ts';
 import { messageFields, stopFields } from '../../../shared/reasons/write.ts';
 import { displayName } from '../../model/find.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
@@ -42,7 +45,9 @@ export function stepPreStart(draft: ServiceDraft, context: ServiceContext): void
     const isCurrent = entry.task.id === progress?.taskId;
     // A step of a superseded update can finish once it has started, because stopping a migration can do harm.
     const isCancelled = !isCurrent && entry.task.desiredState < TaskState.RUNNING;
-    if (isCancelled || exitedOnItsOwn(entry.task)) draft.stop([entry], 'step');
+    // A step that runs a server would hold up the update that corrects it until its timeout.
+    const isEndless = !isCurrent && runsServer(taskReason(entry.task.status));
+    if (isCancelled || isEndless || exitedOnItsOwn(entry.task)) draft.stop([entry], 'step');
     else supervise(draft, service, entry, context);
   }
   if (progress === undefined || progress.failed) return;
@@ -110,10 +115,15 @@ function createStep(
     report(draft, service, { code: 'step-waiting', step: stepTitle(service) });
     return;
   }
+  const ports = (spec.endpoint?.ports ?? []).map(({ targetPort }) => targetPort);
   const created: Task = {
     ...newStepTask(context.cluster, draft, service, stepTaskSpec(spec.task, step)),
     sequence: (draft.steps.entries[0]?.task.sequence ?? 0) + 1,
-    preStart: { step: progress.completed + 1, timeoutMs: stepTimeoutMs(step) },
+    preStart: {
+      step: progress.completed + 1,
+      timeoutMs: stepTimeoutMs(step),
+      ...(step.timeoutNs === 0 && { servicePorts: { ports } }),
+    },
   };
   draft.create(draft.steps, created);
   const started = { ...service, preStart: { ...progress, taskId: created.id } };
@@ -156,7 +166,8 @@ function followStep(
     finishStep(draft, service, progress.completed + 1, context);
   } else if (!isWanted(entry.task.desiredState)) {
     const { stopReason, status } = entry.task;
-    draft.service = withFailedStep(service, stopReason || status?.err || status?.message || '');
+    const error = stopReason || plainError(status?.err ?? '') || status?.message;
+    draft.service = withFailedStep(service, error ?? '');
   } else if (service.updateStatus?.state === 'updating') {
     // A node never creates a container for a step that is allowed to run, even if it has lost the first container.
     const isDue =

@@ -10,9 +10,11 @@ import { newId } from '../../../shared/ids.ts';
 import { NETWORK_OF_LABEL } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isAttachment } from '../../../shared/model/network/attachment.ts';
+import { runsServer } from '../../../shared/model/replica/diagnosis.ts';
 import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
+import { taskReason } from '../../../shared/reasons/read.ts';
 import {
   type LeaderDeps,
   type LoopBody,
@@ -250,6 +252,7 @@ export class Orchestrator implements LoopBody {
       object.desiredState !== previous.desiredState ||
       // A rolling update waits for its new tasks to be ready, so a change in health matters.
       (is === TaskState.RUNNING && object.status?.healthy !== previous.status?.healthy) ||
+      (isPreStart(object) && runsServer(taskReason(object.status))) ||
       closedPortsOf(object).length !== closedPortsOf(previous).length ||
       // The node can fail or be drained while the scheduler's assignment is being committed.
       (object.nodeId !== previous.nodeId && this.#hasChangedSince(object.nodeId, previous))

@@ -1,6 +1,17 @@
 // Explains why a task has failed, and decides whether another attempt can succeed.
-import { badCommand, isTransient, missingShellCommand, pullFault } from '../../reasons/outside.ts';
+import type { Diagnosis } from '../../reasons/codes.ts';
+import {
+  badCommand,
+  isOutsideError,
+  isTransient,
+  missingShellCommand,
+  pullFault,
+  withoutRuntimePrefix,
+} from '../../reasons/outside.ts';
+import { badCommandText } from '../../reasons/plain-error.ts';
+import { reasonText } from '../../reasons/text.ts';
 import { printable } from '../../text/text.ts';
+import { checkRemedy, diagnosisOf } from './diagnosis.ts';
 import type { TaskFacts } from './task.ts';
 
 export type CauseKind =
@@ -43,7 +54,7 @@ export function causeOf(task: Failed): Cause {
   switch (coded?.code) {
     case 'unhealthy':
     case 'initializing':
-      return healthCause(reason, printable(coded.output));
+      return healthCause(reason, printable(coded.output), diagnosisOf(coded));
     case 'out-of-memory': {
       const remedy = 'Raise deploy.resources.limits.memory, or make the program use less memory.';
       return { reason, remedy, kind: 'crash' };
@@ -61,34 +72,46 @@ export function causeOf(task: Failed): Cause {
     case 'setup-delayed':
       return { reason, kind: 'temporary' };
     default:
-      return (
-        commandCause(reason, task) ?? { reason, kind: isTransient(reason) ? 'temporary' : 'setup' }
-      );
+      return commandCause(reason, task) ?? setupCause(withoutRuntimePrefix(reason));
   }
+}
+
+function setupCause(reason: string): Cause {
+  if (isOutsideError('unknown-user', reason)) {
+    const remedy = 'Set "user" and "group_add" to names that the image has, or to numeric IDs.';
+    return { reason, remedy, kind: 'setup' };
+  }
+  if (isOutsideError('no-command', reason))
+    return { reason, remedy: 'Set "command", or add a CMD to the Dockerfile.', kind: 'permanent' };
+  return { reason, kind: isTransient(reason) ? 'temporary' : 'setup' };
 }
 
 /** Explains a command that the runtime cannot run. Another service can still provide a command below a mount. */
 function commandCause(error: string, { mountTargets }: Failed): Cause | undefined {
-  const { quoted, isPresent } = badCommand(error) ?? {};
-  if (quoted === undefined) return undefined;
-  const isMounted = mountTargets.some((target) => quoted.startsWith(`"${target}`));
-  const kind = isMounted ? 'crash' : 'permanent';
-  if (isPresent) {
-    const remedy = 'Make the file executable with "chmod +x".';
-    return { reason: `the command ${quoted} is not executable`, remedy, kind };
-  }
-  const remedy = 'Correct "command" or "entrypoint", or install the program in the image.';
-  return { reason: `the command ${quoted} is not in the image`, remedy, kind };
+  const command = badCommand(error);
+  if (command === undefined) return undefined;
+  const isMounted = mountTargets.some((target) => command.quoted.startsWith(`"${target}`));
+  const remedy = command.isPresent
+    ? 'Make the file executable with "chmod +x".'
+    : 'Correct "command" or "entrypoint", or install the program in the image.';
+  return { reason: badCommandText(command), remedy, kind: isMounted ? 'crash' : 'permanent' };
 }
 
-function healthCause(reason: string, output: string): Cause {
+function healthCause(reason: string, output: string, diagnosis: Diagnosis | undefined): Cause {
   const word = missingShellCommand(output);
   const command = badCommand(output)?.quoted ?? (word && `"${word}"`);
-  if (!command) return { reason, kind: 'crash' };
+  if (command) {
+    return {
+      reason: `the health check needs ${command}, which the image cannot run`,
+      remedy: 'Install the program in the image, or change "healthcheck.test".',
+      kind: 'permanent',
+    };
+  }
+  if (diagnosis === undefined || diagnosis.code === 'runs-server') return { reason, kind: 'crash' };
   return {
-    reason: `the health check needs ${command}, which the image cannot run`,
-    remedy: 'Install the program in the image, or change "healthcheck.test".',
-    kind: 'permanent',
+    reason: printable(reasonText(diagnosis)),
+    remedy: checkRemedy(diagnosis),
+    kind: diagnosis.isCertain ? 'permanent' : 'crash',
   };
 }
 

@@ -50,6 +50,8 @@ export type TaskFacts = TaskProgress &
     /** Whether the task has a published port or a route. */
     hasClients: boolean;
     hasTty: boolean;
+    /** Whether the agent has reported that the task has no health check. Only the store has this. */
+    isUnchecked?: boolean;
     mountTargets: readonly string[];
     closedPorts: ClosedPorts | undefined;
     closedTargets: ClosedPorts | undefined;

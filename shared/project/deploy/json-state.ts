@@ -2,7 +2,7 @@ import type { ServiceJson, TaskJson } from '../../docker/api/swarm.ts';
 import { nsToMs } from '../../docker/units.ts';
 import { completions } from '../../model/jobs/completions.ts';
 import { replicasOfJson } from '../../model/replica/json.ts';
-import { updateJsonReason } from '../../reasons/read.ts';
+import { taskJsonReason, updateJsonReason } from '../../reasons/read.ts';
 import { type ServiceState, serviceState } from './service-state.ts';
 
 /**
@@ -12,6 +12,8 @@ import { type ServiceState, serviceState } from './service-state.ts';
 export function stateOfJson(service: ServiceJson, tasks: readonly TaskJson[]): ServiceState {
   const { Spec, ServiceStatus, UpdateStatus, PreStartStatus } = service;
   const own = tasks.filter(({ ServiceID }) => ServiceID === service.ID);
+  const step = own.find(({ ID }) => ID === PreStartStatus?.TaskID);
+  const { Command = [], Args = [] } = Spec.TaskTemplate.ContainerSpec ?? {};
   const facts = {
     name: Spec.Name,
     labels: Spec.Labels ?? {},
@@ -29,7 +31,9 @@ export function stateOfJson(service: ServiceJson, tasks: readonly TaskJson[]): S
     },
     steps: PreStartStatus && {
       failedTaskId: PreStartStatus.Failed ? PreStartStatus.TaskID : undefined,
+      reason: step && taskJsonReason(step.Status),
     },
+    hasCommand: Command.length + Args.length > 0,
   };
   return serviceState(facts, replicasOfJson(Spec, own));
 }

@@ -130,8 +130,6 @@ function isCrashing(state: ServiceState): boolean {
 type Verdict = Pick<ServiceState, 'failure' | 'failedTask'>;
 
 function crashLoop(state: ServiceState, seen: Observed, warmAtMs: number): Verdict | undefined {
-  // The failure action of an update in progress comes first.
-  if (state.isUpdating) return undefined;
   const isFinal = (replica: FailingReplica) => {
     const { task, cause } = replica.failure;
     const {
@@ -140,6 +138,10 @@ function crashLoop(state: ServiceState, seen: Observed, warmAtMs: number): Verdi
       isRepeated,
       countByNode,
     } = seen.failures.get(replica.key) ?? {};
+    // A task that keeps running despite its health check triggers no failure action, and no later failure replaces it.
+    if (replica.state === 'unhealthy' && task === replica.live) return true;
+    // The failure action of an update in progress comes first.
+    if (state.isUpdating) return false;
     if (isUp(replica) || atMs === NEVER || cause.kind === 'temporary') return false;
     // The task of a global service has no slot, and cannot move.
     const canMove = task.slot > 0 && (countByNode?.get(task.nodeId) ?? 0) < LAST_NODE_FAILURES;

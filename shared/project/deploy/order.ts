@@ -46,6 +46,30 @@ export function satisfied<T extends Change>(
   return changes.filter(({ name }) => !blocked.has(name));
 }
 
+/** Returns the state of a service with a failure if another service waits for a completion that cannot happen. */
+export function withEndlessWait(state: ServiceState, needs: readonly Need[]): ServiceState {
+  const { name, endless, failure, reached } = state;
+  if (endless === undefined || failure !== undefined) return state;
+  const need = needs.find(({ on, until }) => on === name && until === 'completed');
+  if (need === undefined) return state;
+  return {
+    ...state,
+    reached: { ...reached, healthy: false },
+    failure: `${need.service} waits for it to complete, but ${endless}`,
+  };
+}
+
+/** Returns a warning for each service that was awaited with `service_healthy`, but has no health check. */
+export function uncheckedWarnings(states: ServiceStates, needs: readonly Need[]): string[] {
+  const unchecked = needs.filter(
+    ({ on, until }) => until === 'healthy' && states.get(on)?.isUnchecked,
+  );
+  return [...new Set(unchecked.map(({ on }) => on))].map(
+    (name) =>
+      `${name} has no health check, so "condition: service_healthy" waits only until it has started: add a "healthcheck"`,
+  );
+}
+
 /** Returns the services that are only optional dependencies. Their failure does not stop a deployment. */
 export function optionalServices(needs: readonly Need[]): Set<string> {
   const required = new Set(needs.filter(({ isOptional }) => !isOptional).map(({ on }) => on));
@@ -67,9 +91,11 @@ export function unreadyWarnings(states: ServiceStates): string[] {
       return `${name} exited with status 0, so nothing serves its ports: run the server in the foreground`;
     if (hasExited)
       return `${name} exited with status 0, and its restart policy does not start it again: set restart: always, or disable its health check if it is meant to finish`;
-    if (!isOpen(state)) return portWarning ? `${name}: ${portWarning}` : [];
+    if (state.lacksCommand)
+      return `${name} ran its image's default command, which exited at once with status 0: set "command", or add a CMD to the Dockerfile. If it is meant to run once, set restart: "no"`;
+    if (!isOpen(state) && !state.isRepeating) return portWarning ? `${name}: ${portWarning}` : [];
     return failure === undefined
-      ? `${name} exited with status 0 and will be restarted: to run it once, set restart: "no"`
+      ? `${name} exited with status 0 and will be restarted: to run it once, set restart: "no". If it must keep running, check its command`
       : `${name}, which no service requires: ${failure.replace('\n', '. ')}`;
   });
 }

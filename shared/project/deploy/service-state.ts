@@ -1,9 +1,10 @@
 import { CRON_SCHEDULE_LABEL } from '../../labels/names.ts';
 import { routePorts, routesOf } from '../../model/http/routes.ts';
 import { causeOf } from '../../model/replica/cause.ts';
+import { checkRemedy, diagnosisOf, runsServer } from '../../model/replica/diagnosis.ts';
 import { type Failure, isUp, type Replica } from '../../model/replica/replica.ts';
 import { hasClients, isEnded, isRunning, type TaskFacts } from '../../model/replica/task.ts';
-import { hasComposeLifecycle } from '../../model/service/lifecycle.ts';
+import { hasComposeLifecycle, mayFinish } from '../../model/service/lifecycle.ts';
 import type { Reason } from '../../reasons/codes.ts';
 import { findReason, isAvailabilityRefusal } from '../../reasons/read.ts';
 import { placementDetails, reasonText } from '../../reasons/text.ts';
@@ -29,7 +30,15 @@ export type ServiceFacts = Readonly<{
   /** The state is empty if the service has had no update. */
   update: Readonly<{ state: string; message: string; reason: Reason | undefined }>;
   /** Set until all `pre_start` steps of the spec have succeeded. */
-  steps: Readonly<{ failedTaskId: string | undefined }> | undefined;
+  steps: StepFacts | undefined;
+  /** Whether the spec has a command or an entrypoint. */
+  hasCommand: boolean;
+}>;
+
+type StepFacts = Readonly<{
+  failedTaskId: string | undefined;
+  /** The reason in the status of the outstanding step's task. */
+  reason: Reason | undefined;
 }>;
 
 /** The part of a task that is needed to read its log. */
@@ -69,6 +78,12 @@ export type ServiceState = Readonly<{
   isUnserved: boolean;
   /** Whether the service is a server, but a task has exited with status 0 and is not restarted. */
   hasExited: boolean;
+  /** Whether the service has no command and no restart policy, and its tasks have exited with status 0 just after their start. */
+  lacksCommand?: boolean;
+  /** Whether a running task has no health check. */
+  isUnchecked?: boolean;
+  /** Why the service cannot complete, if that is certain. It is a failure only if another service waits for the completion. */
+  endless?: string | undefined;
   /** Whether an update or a rollback has begun and has not completed. */
   isUpdating: boolean;
   /** Whether the update is paused because its canary waits for the operator. `failure` then describes how to continue. */
@@ -101,6 +116,15 @@ const DEFAULT_MONITOR_MS = 5_000;
 /** A replica has failed after `min` crashes. A restart policy with `max_attempts` can raise that up to `max`. */
 const CRASHES = { min: 3, max: 10 };
 
+/** A shell or an interpreter without input exits at once. The rest of this time is for the pull and the start. */
+const IMMEDIATE_EXIT_MS = 60_000;
+const REMEDIES = {
+  step: 'A step must exit: give it a command such as a migration, and not the one that starts the server. If the step needs the port for longer, set its "x-timeout".',
+  job: 'Wait for a server with "condition: service_healthy" or "service_started". If this is a job that needs the port for longer, set "healthcheck: {disable: true}".',
+  restarted:
+    'Wait for a server with "condition: service_healthy" or "service_started". For a job, remove "deploy.mode".',
+};
+
 const STOPPED = ['paused', 'rollback_paused'];
 const STARTED = ['starting', 'running', 'complete'];
 const EXITED = ['complete', 'failed'];
@@ -117,7 +141,7 @@ export function serviceState(
   replaced: readonly TaskFacts[] = [],
 ): ServiceState {
   const { name, labels, job, update, desiredTasks: desired } = service;
-  if (service.steps !== undefined) return stepState(service, service.steps.failedTaskId);
+  if (service.steps !== undefined) return stepState(service, service.steps);
   const message = printable(update.message);
   const tasks = replicas.flatMap((replica) => replica.tasks);
   const started = job ? [] : tasks.filter(isRunning);
@@ -167,9 +191,12 @@ export function serviceState(
   const exited = [culprit, last].find((task) => EXITED.includes(task?.state ?? ''));
   const disk = isBusy && findReason(update.reason, 'node-disk-pressure');
   const repeating = new Set(replicas.filter(isRepeating));
+  const isEverRestarted = started.length > 0 && started[0]?.restart.condition === 'any';
+  const server = tasks.find((task) => isRunning(task) && runsServer(task.reason));
+  const older = isStopped || isBusy ? (service.runningTasks ?? 0) - started.length : 0;
   return {
     name,
-    text: job ? `${job.done}/${job.total} completed` : `${running}/${wanted} tasks running`,
+    text: job ? `${job.done}/${job.total} completed` : countText(running, wanted, older),
     reached: {
       started: tasks.some(({ state }) => STARTED.includes(state)) || isReady,
       healthy: isReady,
@@ -202,6 +229,18 @@ export function serviceState(
     notice: delay ?? (lastError && `a task ${hasFailed ? 'failed' : 'is waiting'}: ${lastError}`),
     isUnserved: !job && isDone && hasClients(labels, service.targetPorts),
     hasExited: replicas.some(({ state }) => state === 'exited'),
+    lacksCommand:
+      !job &&
+      isDone &&
+      !service.hasCommand &&
+      mayFinish(labels) &&
+      replicas.every(({ newest }) => newest.lifetimeMs < IMMEDIATE_EXIT_MS),
+    isUnchecked: started.some(({ isUnchecked }) => isUnchecked),
+    endless: server?.reason
+      ? withRemedy(printable(reasonText(server.reason)), REMEDIES.job)
+      : isEverRestarted
+        ? withRemedy('it is restarted whenever it exits', REMEDIES.restarted)
+        : undefined,
     isUpdating: isStopped || isBusy,
     awaitsPromotion: isStopped && !hasGivenUp && update.reason?.code === 'awaits-promotion',
     isStable: true,
@@ -220,6 +259,12 @@ export function serviceState(
         })
       : undefined,
   };
+}
+
+/** `older` is the number of running tasks that an update has not replaced. */
+function countText(running: number, wanted: number, older: number): string {
+  if (older <= 0) return `${running}/${wanted} tasks running`;
+  return `${running}/${wanted} new tasks running, and ${older} old ${older === 1 ? 'one' : 'ones'}`;
 }
 
 /** A deployment only warns about a process without clients that exits with 0. */
@@ -272,7 +317,8 @@ function portState(
 
 /** Reports whether a task that is meant to run has an error that delays it. A task that is being stopped delays its successor. */
 function isHeldUp(task: TaskFacts): boolean {
-  if (!task.error || isEnded(task.state)) return false;
+  if (isEnded(task.state)) return false;
+  if (!task.error) return task.isWanted && diagnosisOf(task.reason) !== undefined;
   if (!task.isWanted)
     return task.reason?.code === 'drain-slow' || task.reason?.code === 'awaits-import';
   return task.state !== 'running' || (task.closedPorts ?? task.closedTargets) !== undefined;
@@ -280,15 +326,31 @@ function isHeldUp(task: TaskFacts): boolean {
 
 /** Returns the error of a task that has not ended, with the scheduler's detailed reasons if it is pending. */
 function waitText({ error, reason }: TaskFacts): string {
+  const diagnosis = diagnosisOf(reason);
+  if (diagnosis !== undefined) {
+    const remedy = diagnosis.code === 'runs-server' ? REMEDIES.job : checkRemedy(diagnosis);
+    return `${printable(reasonText(diagnosis))}. ${remedy}`;
+  }
   const details = placementDetails(reason);
   return printable(details === undefined ? error : `${error}: ${details}`);
 }
 
 /** Returns the state of a service whose `pre_start` steps have not all succeeded. Its tasks belong to an earlier spec. */
-function stepState({ name, update }: ServiceFacts, failedTaskId: string | undefined): ServiceState {
+function stepState(
+  { name, update }: ServiceFacts,
+  { failedTaskId, reason }: StepFacts,
+): ServiceState {
   const message = printable(update.message);
   const isStopped = STOPPED.includes(update.state);
   const isOfStep = findReason(update.reason, 'step-active', 'step-waiting', 'step-failed');
+  if (isOfStep?.code === 'step-active' && reason?.code === 'runs-server') {
+    const cause = printable(`${isOfStep.step}: ${reasonText(reason)}`);
+    return {
+      ...waitingState(name, cause),
+      failure: runsServer(reason) ? withRemedy(cause, REMEDIES.step) : undefined,
+      notice: `${cause}. ${REMEDIES.step}`,
+    };
+  }
   return {
     ...waitingState(name, message),
     failure: isStopped ? `the update is paused: ${message}` : undefined,

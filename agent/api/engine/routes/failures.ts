@@ -1,5 +1,6 @@
 import type { FailureLogJson } from '../../../../shared/docker/api/advice.ts';
 import { messageOf } from '../../../../shared/errors.ts';
+import { logExcerpt, SEARCHED_LINES } from '../../../../shared/model/replica/log-excerpt.ts';
 import { type Call, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
@@ -26,7 +27,10 @@ async function failures(deps: Deps, call: Call): Promise<Reply> {
   const [first] = shown.Slots;
   // A rejected task has never run.
   if (first === undefined || first.Cause === 'rejected' || tail === 0) return json(shown);
-  return json({ ...shown, Log: await lastLines(deps, call, first.TaskID, tail) });
+  if (call.query.has('tail'))
+    return json({ ...shown, Log: await lastLines(deps, call, first.TaskID, tail) });
+  const log = await lastLines(deps, call, first.TaskID, SEARCHED_LINES);
+  return json({ ...shown, Log: { ...log, Lines: logExcerpt(log.Lines, tail) } });
 }
 
 function tailOf({ query }: Call): number {

@@ -218,6 +218,10 @@ export interface TaskStatus {
   importing?:
     | boolean
     | undefined;
+  /** True if the task has the Compose life cycle and runs without a health check, so that it counts as healthy at once. */
+  unchecked?:
+    | boolean
+    | undefined;
   /** The code of `err`, or of `message` if there is no error. */
   reason?: StoredReason | undefined;
 }
@@ -634,7 +638,16 @@ export interface PreStartTask {
   step: number;
   timeoutMs: number;
   /** When the client of a one-off task last renewed its lease, by the leader's clock. Unset after a request to remove it. */
-  renewedAtMs?: number | undefined;
+  renewedAtMs?:
+    | number
+    | undefined;
+  /** Set if the step has no timeout of its own. Its agent then reports whether the step runs the service's server. */
+  servicePorts?: ServicePorts | undefined;
+}
+
+export interface ServicePorts {
+  /** The targets of the service's published ports. The task of a step publishes none. */
+  ports: number[];
 }
 
 export interface ReplicatedMode {
@@ -2210,6 +2223,7 @@ function createBaseTaskStatus(): TaskStatus {
     closedPorts: undefined,
     closedTargets: undefined,
     importing: undefined,
+    unchecked: undefined,
     reason: undefined,
   };
 }
@@ -2248,6 +2262,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     }
     if (message.importing !== undefined) {
       writer.uint32(88).bool(message.importing);
+    }
+    if (message.unchecked !== undefined) {
+      writer.uint32(96).bool(message.unchecked);
     }
     if (message.reason !== undefined) {
       StoredReason.encode(message.reason, writer.uint32(162).fork()).join();
@@ -2356,6 +2373,14 @@ export const TaskStatus: MessageFns<TaskStatus> = {
             message.importing = reader.bool();
             continue;
           }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.unchecked = reader.bool();
+            continue;
+          }
           case 20: {
             if (tag !== 162) {
               break;
@@ -2398,6 +2423,7 @@ export const TaskStatus: MessageFns<TaskStatus> = {
       ? ClosedPorts.fromPartial(object.closedTargets)
       : undefined;
     message.importing = object.importing ?? undefined;
+    message.unchecked = object.unchecked ?? undefined;
     message.reason = (object.reason !== undefined && object.reason !== null)
       ? StoredReason.fromPartial(object.reason)
       : undefined;
@@ -6956,7 +6982,7 @@ export const PreStartProgress: MessageFns<PreStartProgress> = {
 };
 
 function createBasePreStartTask(): PreStartTask {
-  return { step: 0, timeoutMs: 0, renewedAtMs: undefined };
+  return { step: 0, timeoutMs: 0, renewedAtMs: undefined, servicePorts: undefined };
 }
 
 export const PreStartTask: MessageFns<PreStartTask> = {
@@ -6969,6 +6995,9 @@ export const PreStartTask: MessageFns<PreStartTask> = {
     }
     if (message.renewedAtMs !== undefined) {
       writer.uint32(24).int64(message.renewedAtMs);
+    }
+    if (message.servicePorts !== undefined) {
+      ServicePorts.encode(message.servicePorts, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -7010,6 +7039,14 @@ export const PreStartTask: MessageFns<PreStartTask> = {
             message.renewedAtMs = longToNumber(reader.int64());
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.servicePorts = ServicePorts.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7030,6 +7067,78 @@ export const PreStartTask: MessageFns<PreStartTask> = {
     message.step = object.step ?? 0;
     message.timeoutMs = object.timeoutMs ?? 0;
     message.renewedAtMs = object.renewedAtMs ?? undefined;
+    message.servicePorts = (object.servicePorts !== undefined && object.servicePorts !== null)
+      ? ServicePorts.fromPartial(object.servicePorts)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseServicePorts(): ServicePorts {
+  return { ports: [] };
+}
+
+export const ServicePorts: MessageFns<ServicePorts> = {
+  encode(message: ServicePorts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.ports.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.ports) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ServicePorts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseServicePorts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.ports.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.ports.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ServicePorts>): ServicePorts {
+    return ServicePorts.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ServicePorts>): ServicePorts {
+    const message = createBaseServicePorts();
+    message.ports = object.ports?.map((e) => e) || [];
     return message;
   },
 };

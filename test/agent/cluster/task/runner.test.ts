@@ -1043,3 +1043,55 @@ test('a rejection has a code that marks a temporary error', async (t) => {
     t.deepEqual(taskReason(reports.at(-1)), { code: expected, text: 'some words' });
   }
 });
+
+/** Runs a task from the desired state READY, because an agent never creates a container for a step that can already run. */
+async function runFromReady(deps: RunnerDeps, task: Task): Promise<void> {
+  const runner = new TaskRunner(deps, { ...task, desiredState: TaskState.READY }, undefined);
+  await settle();
+  runner.update(task);
+}
+
+const STEP = { step: 1, timeoutMs: 1_800_000, servicePorts: { ports: [80] } };
+const JOB = { jobIteration: 0, serviceLabels: COMPOSE, ports: [{ targetPort: 80 }] };
+
+for (const [subject, fields] of [
+  ['step', { preStart: STEP }],
+  ['job', JOB],
+] as [string, Parameters<typeof wanted>[0]][]) {
+  test(`a ${subject} that keeps listening on its service's port is reported as a server`, async (t) => {
+    const { deps, clock, reports, listening } = setUp();
+    const reason = () => taskReason(reports.at(-1));
+    await runFromReady(deps, wanted(fields));
+    listening.add('9090/tcp');
+    await clock.advance(120_000);
+    t.is(reason(), undefined, 'another port is no evidence');
+    listening.add('80/tcp');
+    await clock.advance(55_000);
+    t.like(reason(), { code: 'runs-server', open: 'port 80', isCertain: false });
+    listening.delete('80/tcp');
+    await clock.advance(10_000);
+    t.is(reason(), undefined, 'a temporary server has stopped');
+    listening.add('80/tcp');
+    await clock.advance(55_000);
+    t.like(reason(), { isCertain: false });
+    await clock.advance(10_000);
+    t.like(reason(), { code: 'runs-server', isCertain: true });
+  });
+}
+
+for (const [subject, fields] of [
+  ['a step with its own timeout', { preStart: { step: 1, timeoutMs: 1_800_000 } }],
+  ["a job with Swarm's life cycle", { ...JOB, serviceLabels: {} }],
+  [
+    'a job whose health check is disabled',
+    { ...JOB, spec: { container: { image: 'web:1', healthcheck: { test: ['NONE'] } } } },
+  ],
+] as [string, Parameters<typeof wanted>[0]][]) {
+  test(`${subject} can listen for any time`, async (t) => {
+    const { deps, clock, reports, listening } = setUp();
+    listening.add('80/tcp');
+    await runFromReady(deps, wanted(fields));
+    await clock.advance(120_000);
+    t.like(reports.at(-1), { state: TaskState.RUNNING, message: 'started' });
+  });
+}

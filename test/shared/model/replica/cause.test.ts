@@ -1,5 +1,6 @@
 import test from 'ava';
 import { causeOf as taskCause } from '../../../../shared/model/replica/cause.ts';
+import { plainError } from '../../../../shared/reasons/plain-error.ts';
 import { taskJsonReason } from '../../../../shared/reasons/read.ts';
 
 const pinned = (error: string) =>
@@ -71,4 +72,18 @@ test('an error in starting a container is classified like a rejection, and an ex
   t.is(causeOf(`${START}: chdir to cwd ("/app"): not a directory`, false).kind, 'setup');
   t.is(causeOf(`${START}: fork: resource temporarily unavailable`, false).kind, 'temporary');
   t.is(causeOf('task: non-zero exit (1): connection refused', false).kind, 'crash');
+});
+
+test('plainError() removes the layers of the runtime, and leaves other errors unchanged', (t) => {
+  const shim = START.replace('container: ', 'container: failed to create shim task: ');
+  t.is(
+    plainError(`${shim}: exec: "npm": executable file not found in $PATH: unknown`),
+    'the command "npm" is not in the image',
+  );
+  t.is(
+    plainError(`${shim}: error during container init: mkdir /a: denied: unknown`),
+    'mkdir /a: denied',
+  );
+  const check = 'task: unhealthy container: exec: "curl": executable file not found in $PATH';
+  t.is(plainError(check), check);
 });

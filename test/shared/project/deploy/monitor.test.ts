@@ -57,7 +57,7 @@ test('an error in creating a container fails a wait once it repeats', (t) => {
   for (const history of [1, 5]) {
     t.deepEqual(failureAfter('aaaaaaaa', REPLICATED, [NO_USER], history), {
       count: 3,
-      failure: `a task cannot start: ${NO_USER}`,
+      failure: `a task cannot start: ${NO_USER}\nSet "user" and "group_add" to names that the image has, or to numeric IDs.`,
     });
   }
   t.is(failureAfter('aaaaaaaa', REPLICATED, [OUTAGE, OUTAGE, OUTAGE, NO_USER])?.count, 5);

@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { ServiceJson, TaskJson } from '../../../../shared/docker/api/swarm.ts';
 import { stateOfJson } from '../../../../shared/project/deploy/json-state.ts';
-import { unreadyWarnings } from '../../../../shared/project/deploy/order.ts';
+import { unreadyWarnings, withEndlessWait } from '../../../../shared/project/deploy/order.ts';
 import { beginWait, checkWait } from '../../../../shared/project/deploy/wait.ts';
 
 const REPLICATED = { Replicated: { Replicas: 2 } };
@@ -304,4 +304,24 @@ test('a server that has exited with 0 and is not restarted causes a warning', (t
   };
   t.regex(warningsOf(['CMD', 'true']), /^web exited with status 0, and its restart policy/);
   t.is(warningsOf(['NONE']), '');
+});
+
+test('the summary of an update counts the old tasks that still run', (t) => {
+  const ServiceStatus = { RunningTasks: 2, DesiredTasks: 2, CompletedTasks: 0 };
+  const updating = { ServiceStatus, UpdateStatus: { State: 'updating' } };
+  t.is(stateOf(REPLICATED, ['pending'], updating).text, '0/2 new tasks running, and 2 old ones');
+  t.is(stateOf(REPLICATED, ['running'], updating).text, '1/2 new tasks running, and 1 old one');
+  t.is(stateOf(REPLICATED, ['running', 'running'], updating).text, '2/2 tasks running');
+});
+
+test('a wait for the completion of a service that is always restarted fails', (t) => {
+  const server = stateOf(REPLICATED, ['running', 'running']);
+  const failureOf = (state: typeof server, until: 'completed' | 'healthy') =>
+    withEndlessWait(state, [{ service: 'app', on: 'web', until }]).failure;
+  t.regex(
+    failureOf(server, 'completed') ?? '',
+    /^app waits for it to complete, but it is restarted/,
+  );
+  t.is(failureOf(server, 'healthy'), undefined);
+  t.is(failureOf(stateOf(JOB, ['running']), 'completed'), undefined);
 });
