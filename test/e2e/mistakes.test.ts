@@ -1,4 +1,4 @@
-// Deploys each Compose file of `tables/mistakes.ts` as a stack of its own, several at a time.
+// Deploys each Compose file of `tables/mistakes.ts` that needs a cluster as a stack of its own, several at a time.
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,23 +9,26 @@ import type { ProblemsJson } from '../../shared/docker/api/problems.ts';
 import type { TaskJson } from '../../shared/docker/api/swarm.ts';
 import { CLI } from '../support/cli.ts';
 import { FakeRegistry, layer, refuse } from '../support/fake-registry.ts';
-import { IMAGE, TestCluster, until } from './support/cluster.ts';
+import { TestCluster, until } from './support/cluster.ts';
 import { createDisk, stateDirectory } from './support/disks.ts';
 import {
   ELSEWHERE,
   FULL_HOST,
+  filesOf,
   HOST_PORT,
   MISTAKES,
   type Mistake,
   SERVICE_PORT,
   type Source,
+  TAKEN_HOST,
 } from './tables/mistakes.ts';
 
 const cluster = new TestCluster('e2e-err', {
   HTTPS_PROXY: 'http://127.0.0.1:9',
   NO_PROXY: '10.0.0.0/8',
 });
-const deployments = new Limiter(10);
+/** Nine rows mostly wait for a minute, and the others have to pass them. */
+const deployments = new Limiter(18);
 let registry: FakeRegistry | undefined;
 let projects = '';
 
@@ -46,7 +49,11 @@ test.before(async () => {
   const record = `--host-record=${ELSEWHERE.name},${ELSEWHERE.address}`;
   const local = ['-C/dev/null', '--no-resolv', '--no-hosts', '--pid-file=', '-z', '-a127.0.0.1'];
   await cluster.exec(h1, 'dnsmasq', ...local, record);
-  await cluster.create(h1, 'holder', `-d --replicas 0 -p ${SERVICE_PORT}:80`);
+  await cluster.create(
+    h1,
+    'holder',
+    `-d --replicas 0 -p ${SERVICE_PORT}:80 --label shoal.http.host=${TAKEN_HOST}`,
+  );
   registry = await startRegistry(h1.address.replace(/\d+$/, '254'));
   await fillDisk();
 });
@@ -95,32 +102,22 @@ function shoal(cwd: string, ...args: string[]): Promise<{ code: number; output: 
   });
 }
 
-async function deploy(
-  stack: string,
-  source: Source,
-  { project, files = {} }: Partial<Mistake> = {},
-) {
+async function deploy(stack: string, source: Source, mistake: Partial<Mistake> = {}) {
   const directory = join(projects, stack);
-  const text =
-    typeof source === 'string'
-      ? source
-      : JSON.stringify(
-          { services: { web: { image: IMAGE, ...source } }, ...project },
-          undefined,
-          2,
-        );
   await mkdir(directory, { recursive: true });
-  for (const [name, content] of Object.entries({ ...files, 'compose.yaml': text }))
-    await writeFile(join(directory, name), content, { mode: 0o755 });
+  for (const [name, content] of Object.entries(filesOf(source, mistake)))
+    await writeFile(join(directory, name), content, { mode: mistake.fileMode ?? 0o755 });
   // The timeout only stops a broken test.
   return shoal(directory, 'stack', 'deploy', '--timeout', '6m', stack);
 }
 
-/** Returns the time of the first failure of the stack's service. */
+/** Returns the time of the first exit of the stack's service. */
 async function crashTimeMs(stack: string): Promise<number> {
   const filters = encodeURIComponent(JSON.stringify({ service: [`${stack}_web`] }));
   const { text } = await cluster.api(cluster.host(1), 'GET', `/tasks?filters=${filters}`);
-  const failed = (JSON.parse(text) as TaskJson[]).filter(({ Status }) => Status.State === 'failed');
+  const failed = (JSON.parse(text) as TaskJson[]).filter(({ Status }) =>
+    ['failed', 'complete'].includes(Status.State),
+  );
   return Math.min(...failed.map(({ Status }) => Date.parse(Status.Timestamp)));
 }
 
@@ -145,7 +142,8 @@ async function problemOf(t: ExecutionContext, stack: string): Promise<string> {
 }
 
 for (const [index, mistake] of MISTAKES.entries()) {
-  const { title, service, earlier, isLate, cause, fix } = mistake;
+  if (mistake.isLocal) continue;
+  const { title, service, earlier, corrected, others = {}, unseen, trigger } = mistake;
   const stack = `case${index}`;
   test(`a deployment with ${title} reports the cause and the fix`, (t) =>
     deployments.run(async () => {
@@ -154,11 +152,19 @@ for (const [index, mistake] of MISTAKES.entries()) {
       t.log(output);
       t.is(code, mistake.code);
       t.notRegex(output, /services not ready after/);
-      const report = isLate ? await problemOf(t, stack) : output;
-      t.regex(report, cause);
-      t.regex(report, fix);
+      if (trigger) t.like(await shoal(projects, ...trigger, `${stack}_web`), { code: 0 });
+      const report = unseen ? await problemOf(t, stack) : output;
+      t.regex(report, mistake.cause);
+      t.regex(report, mistake.fix);
+      if (mistake.notice) t.regex(output, mistake.notice);
+      if (mistake.status) t.regex(await problemOf(t, stack), mistake.status);
+      if (corrected !== undefined) {
+        const again = await deploy(stack, corrected, mistake);
+        t.is(again.code, 0, again.output);
+      }
       // A service that keeps restarting would slow down the other rows.
-      await cluster.api(cluster.host(1), 'DELETE', `/services/${stack}_web`);
+      for (const name of ['web', ...Object.keys(others)])
+        await cluster.api(cluster.host(1), 'DELETE', `/services/${stack}_${name}`);
     }));
 }
 

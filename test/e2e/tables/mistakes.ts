@@ -9,15 +9,43 @@ export type Mistake = Readonly<{
   service: Source;
   /** Other top-level keys of the Compose file. */
   project?: Readonly<Record<string, unknown>>;
+  /** The services beside `web`. */
+  others?: Readonly<Record<string, Readonly<Record<string, unknown>>>>;
   files?: Readonly<Record<string, string>>;
+  /** The mode of the files. By default, they are executable. */
+  fileMode?: number;
   /** A version that is deployed successfully first. */
   earlier?: Source;
+  /** A version of `web` that follows the fix, and must deploy afterwards. */
+  corrected?: Source;
   code: 0 | 1;
   cause: RegExp;
   fix: RegExp;
-  /** If true, the deployment cannot notice the mistake, and `shoal status` must report it. */
-  isLate?: true;
+  /** What the deployment prints while it is not certain yet. */
+  notice?: RegExp;
+  /** Why a deployment cannot see the mistake. `shoal status` must report it once it has had an effect. */
+  unseen?: string;
+  /** The command that gives an unseen mistake its effect. The name of the service follows. */
+  trigger?: readonly string[];
+  /** What `shoal status` reports in addition to the deployment. */
+  status?: RegExp;
+  /** If true, reading the project finds the mistake, and test/cli/stack/mistakes.test.ts checks it without a cluster. */
+  isLocal?: true;
 }>;
+
+/** Returns the files of a project, by name. */
+export function filesOf(
+  source: Source,
+  { project, others = {}, files }: Partial<Mistake>,
+): Record<string, string> {
+  if (typeof source === 'string') return { ...files, 'compose.yaml': source };
+  const services = Object.entries({ web: source, ...others }).map(([name, keys]) => [
+    name,
+    { image: IMAGE, ...keys },
+  ]);
+  const tree = { services: Object.fromEntries(services), ...project };
+  return { ...files, 'compose.yaml': JSON.stringify(tree, undefined, 2) };
+}
 
 /** The host whose disk is full. */
 export const FULL_HOST = 'h2';
@@ -25,6 +53,8 @@ export const FULL_HOST = 'h2';
 export const HOST_PORT = 8110;
 /** The port of a service outside of the stacks. */
 export const SERVICE_PORT = 8111;
+/** The host name of a route outside of the stacks. */
+export const TAKEN_HOST = 'taken.example.test';
 /** A host name that resolves to an address outside of the cluster. */
 export const ELSEWHERE = { name: 'moved.example.test', address: '198.51.100.7' };
 
@@ -33,9 +63,59 @@ const listening = (address: string) => ({ command: ['httpd', '-f', '-p', address
 /** An overloaded machine can report an exit late, so these services are watched for longer than the default. */
 const WATCHED = { update_config: { monitor: '1m' } };
 const BRIEF = { update_config: { monitor: '100ms' } };
+const checked = (url: string) => ({
+  volumes: ['/data'],
+  healthcheck: { test: `wget -qO- ${url}`, interval: '5s', timeout: '1m', retries: 1 },
+});
+const awaiting = (condition: string) => ({ depends_on: { api: { condition } }, deploy: BRIEF });
 
 /** The slowest rows come first. */
 export const MISTAKES: readonly Mistake[] = [
+  {
+    title: 'a pre_start step that starts the server',
+    service: { pre_start: [{ command: ['serve'] }] },
+    corrected: { pre_start: [{ command: ['true'] }], deploy: BRIEF },
+    code: 1,
+    notice:
+      /step 1 of 1: it listens on port 80 like a server, and does not exit\. A step must exit/,
+    cause: /step 1 of 1: it listens on port 80 like a server, and does not exit\n/,
+    fix: /\nA step must exit: give it a command such as a migration/,
+  },
+  {
+    title: 'service_completed_successfully on a server',
+    service: awaiting('service_completed_successfully'),
+    others: { api: {} },
+    corrected: awaiting('service_started'),
+    code: 1,
+    notice: /_api: a task is waiting: it listens on port 80 like a server/,
+    cause: /_web waits for it to complete, but it listens on port 80 like a server/,
+    fix: /\nWait for a server with "condition: service_healthy"/,
+  },
+  {
+    title: 'a health check on the wrong port, with a volume',
+    service: checked('http://127.0.0.1:8080/'),
+    code: 1,
+    notice: /a task is waiting: its health check connects to port 8080/,
+    cause:
+      /cannot start: its health check connects to port 8080, but the container listens on port 80\n/,
+    fix: /Use the container's port in "healthcheck\.test"/,
+  },
+  {
+    title: 'an update whose health check gets 404',
+    earlier: { volumes: ['/data'], deploy: BRIEF },
+    service: checked('http://127.0.0.1/healthz'),
+    code: 1,
+    notice: /a task is waiting: its health check gets the HTTP status 404/,
+    cause: /cannot start: its health check gets the HTTP status 404\n/,
+    fix: /Use a path in "healthcheck\.test" that responds with 200/,
+  },
+  {
+    title: 'x-http without a port',
+    service: { ...listening('3000'), 'x-http': 'default.example.test' },
+    code: 1,
+    cause: /route uses port 80, but the container listens on port 3000/,
+    fix: /set "port" in x-http/,
+  },
   {
     title: 'a wrong port in x-http',
     service: { ...listening('3000'), 'x-http': { host: 'port.example.test', port: 80 } },
@@ -72,10 +152,92 @@ export const MISTAKES: readonly Mistake[] = [
     fix: /Free disk space/,
   },
   {
+    title: 'services on different networks',
+    service: { environment: { API_HOST: 'api' }, command: ['nc', 'api', '80'], deploy: WATCHED },
+    others: { api: { networks: ['back'], deploy: BRIEF } },
+    project: { networks: { back: {} } },
+    code: 1,
+    notice: /API_HOST refers to the service api, which shares no network with web: add "back"/,
+    cause:
+      /bad address 'api'\nA service can resolve only the services with which it shares a network/,
+    fix: /the "networks" of both services/,
+  },
+  {
+    title: 'restart: always on a one-shot that runs for a while',
+    service: { command: ['sleep', '6'], restart: 'always', deploy: BRIEF },
+    code: 0,
+    unseen: 'a task that outlives its monitor period looks like a server',
+    cause: /exited with code 0, but must keep running/,
+    fix: /set restart: "no"/,
+  },
+  {
+    title: 'a misspelled cron command',
+    service: { command: ['bakup'], 'x-cron': '0 3 1 1 *' },
+    code: 0,
+    unseen:
+      'a deployment does not run a scheduled job, and a mount or an entrypoint can provide any command',
+    trigger: ['service', 'run-now', '--detach'],
+    cause: /the command "bakup" is not in the image/,
+    fix: /correct "command"/,
+  },
+  {
+    title: 'a script that is not executable',
+    service: { command: ['/start.sh'], volumes: ['./start.sh:/start.sh:ro'] },
+    files: { 'start.sh': '#!/bin/sh\nexec serve\n' },
+    fileMode: 0o644,
+    code: 1,
+    cause: /the command "\/start\.sh" is not executable/,
+    fix: /chmod \+x/,
+    status: /: the command "\/start\.sh" is not executable\n.*chmod \+x/,
+  },
+  {
+    title: 'an unknown user',
+    service: { user: 'node' },
+    code: 1,
+    cause: /cannot start: unable to find user node/,
+    fix: /Set "user" .* to names that the image has, or to numeric IDs/,
+  },
+  {
+    title: 'the database at localhost',
+    service: { command: ['nc', '127.0.0.1', '5432'], deploy: WATCHED },
+    code: 1,
+    cause: /Connection refused\nIn a container, localhost is the container itself/,
+    fix: /Connect to another service by its name/,
+  },
+  {
+    title: 'a user who cannot write ./data',
+    service: {
+      user: 'www',
+      command: ['touch', '/data/db'],
+      volumes: ['./data:/data'],
+      deploy: WATCHED,
+    },
+    code: 1,
+    cause: /Permission denied\nThe container's user lacks the permission/,
+    fix: /set "user" to its owner, or change the owner in a "pre_start" step/,
+  },
+  {
+    title: 'a secret that is not granted',
+    service: { command: ['cat', '/run/secrets/key'], deploy: WATCHED },
+    code: 1,
+    cause: /No such file or directory\nA container has only the secrets that its service lists/,
+    fix: /Add the secret to "secrets" of this service/,
+  },
+  {
+    title: 'a crash that prints many fields of its error',
+    service: {
+      command: shell('echo "Error: no pool"; seq 40 | sed "s/.*/  field&: undefined,/"; exit 1'),
+      deploy: WATCHED,
+    },
+    code: 1,
+    cause: /Last log lines:\n {2}Error: no pool\n(.*\n){2} {2}\[18 more lines\]\n/,
+    fix: /Fix the cause and deploy again/,
+  },
+  {
     title: 'a crash after 8 s',
     service: { command: shell('sleep 8; exit 7'), deploy: BRIEF },
     code: 0,
-    isLate: true,
+    unseen: 'the task outlives its monitor period',
     cause: /exit.*\b7\b/,
     fix: /shoal service (explain|logs)/,
   },
@@ -130,6 +292,39 @@ export const MISTAKES: readonly Mistake[] = [
     code: 1,
     cause: new RegExp(`port ${HOST_PORT}/tcp is already in use by .* on node h1`),
     fix: /publish another port/,
+  },
+  {
+    title: 'restart: always on a one-shot',
+    service: { command: ['true'], restart: 'always', deploy: WATCHED },
+    code: 0,
+    cause: /exited with status 0 and will be restarted/,
+    fix: /set restart: "no"/,
+  },
+  {
+    title: 'a worker without CMD',
+    service: { image: undefined, build: '.', deploy: WATCHED },
+    // Base images have a shell or an interpreter as their command.
+    files: { Dockerfile: `FROM ${IMAGE}\nCMD ["sh"]\n` },
+    code: 0,
+    cause: /ran its image's default command, which exited at once/,
+    fix: /set "command", or add a CMD to the Dockerfile/,
+  },
+  {
+    title: 'service_healthy without a health check',
+    service: awaiting('service_healthy'),
+    others: { api: { deploy: BRIEF } },
+    code: 0,
+    cause:
+      /_api has no health check, so "condition: service_healthy" waits only until it has started/,
+    fix: /add a "healthcheck"/,
+  },
+  {
+    title: "a typo in a bound file's name",
+    service: { volumes: ['./ngnix.conf:/etc/nginx.conf'], deploy: BRIEF },
+    files: { 'nginx.conf': '' },
+    code: 0,
+    cause: /ngnix\.conf does not exist in the project, so an empty directory is mounted/,
+    fix: /correct the path/,
   },
   {
     title: 'x-htpp',
@@ -246,5 +441,142 @@ export const MISTAKES: readonly Mistake[] = [
     code: 1,
     cause: /"\/app\.js": not found \(Dockerfile:2\)/,
     fix: /must be in the build context/,
+  },
+  {
+    title: 'a COPY source that .dockerignore hides',
+    service: { image: undefined, build: '.' },
+    files: { Dockerfile: `FROM ${IMAGE}\nCOPY app.js /\n`, 'app.js': '', '.dockerignore': '*.js' },
+    code: 1,
+    cause: /"\/app\.js": not found/,
+    fix: /not excluded by \.dockerignore/,
+  },
+  {
+    title: 'port 80 beside routes',
+    service: { ports: ['80:80'], 'x-http': 'both.example.test' },
+    code: 1,
+    cause: /port '80' is already in use by the proxies/,
+    fix: /publish another port, or serve this service through a route only/,
+  },
+  {
+    title: "another stack's host name",
+    service: { 'x-http': TAKEN_HOST },
+    code: 1,
+    cause: /route taken\.example\.test\S* is already in use by .*holder/,
+    fix: /use another host name or path/,
+  },
+  {
+    title: 'mem_limit: 512',
+    service: { mem_limit: 512 },
+    code: 1,
+    cause: /compose\.yaml:\d+: services\.web\.mem_limit is 512 bytes/,
+    fix: /add a unit, as in 512m/,
+  },
+  {
+    title: 'no .env',
+    service: { 'x-http': { host: '$DOMAIN' } },
+    code: 1,
+    cause: /host "" is not valid.*The variable DOMAIN is not set/,
+    fix: /set it in \.env/,
+  },
+  {
+    title: 'an undeclared volume',
+    isLocal: true,
+    service: { volumes: ['data:/data'] },
+    code: 1,
+    cause: /compose\.yaml:\d+: services\.web\.volumes\[0\]/,
+    fix: /"data" is not declared under "volumes"/,
+  },
+  {
+    title: 'all services in a profile',
+    isLocal: true,
+    service: { profiles: ['prod'] },
+    code: 1,
+    cause: /every service is in a profile \(prod\)/,
+    fix: /--profile prod/,
+  },
+  {
+    title: 'a && b without a shell',
+    isLocal: true,
+    service: { command: 'migrate && serve' },
+    code: 0,
+    cause: /command ends at the first "&".*no shell runs it/,
+    fix: /use sh -c/,
+  },
+  {
+    title: '$ in a password',
+    isLocal: true,
+    service: { environment: { PASSWORD: 'pa$sw0rd' } },
+    code: 0,
+    cause: /variable sw0rd is not set/,
+    fix: /write \$\$ for a literal dollar sign/,
+  },
+  {
+    title: '$ in a password in .env',
+    isLocal: true,
+    service: { environment: { PASSWORD: '$DB_PASSWORD' } },
+    files: { '.env': 'DB_USER=shop\nDB_PASSWORD=pa$sw0rd\n' },
+    code: 0,
+    cause: /\.env:2: the value has a "\$"/,
+    fix: /put the value in single quotes/,
+  },
+  {
+    title: 'DATABASE_URL at localhost',
+    isLocal: true,
+    service: { environment: { DATABASE_URL: 'postgres://shop:secret@localhost/shop' } },
+    others: { store: { image: 'postgres:17' } },
+    code: 0,
+    cause: /DATABASE_URL refers to localhost, which is the container itself/,
+    fix: /use the service name "store"/,
+  },
+  {
+    title: 'a _FILE variable for a secret that is not granted',
+    isLocal: true,
+    service: { environment: { KEY_FILE: '/run/secrets/key' } },
+    code: 0,
+    cause: /KEY_FILE refers to the secret key, which web does not have/,
+    fix: /add it to "secrets" of web/,
+  },
+  {
+    title: 'three replicas of a database',
+    isLocal: true,
+    service: { image: 'postgres:17', deploy: { replicas: 3 } },
+    code: 0,
+    cause: /replicas starts 3 servers that do not replicate their data/,
+    fix: /set it to 1/,
+  },
+  {
+    title: 'MODE = x',
+    isLocal: true,
+    service: { environment: ['MODE = x'] },
+    code: 0,
+    cause: /environment does not set MODE, because the name includes a space/,
+    fix: /write MODE=VALUE/,
+  },
+  {
+    title: 'DEBUG:false',
+    isLocal: true,
+    service: { environment: ['DEBUG:false'] },
+    code: 0,
+    cause: /environment does not set DEBUG, because the whole entry is read as a name/,
+    fix: /write DEBUG=VALUE/,
+  },
+  {
+    // A deployment cannot see this on a port that is not well known, because Shoal sends no request of its own to an
+    // application. The problem `route-errors` reports it once clients send requests.
+    title: 'a route to a port that does not speak HTTP',
+    isLocal: true,
+    service: { 'x-http': { host: 'db.example.test', port: 5432 } },
+    code: 0,
+    cause: /x-http sends plain HTTP to port 5432, which is usually PostgreSQL/,
+    fix: /use the container's HTTP port, or publish this one/,
+  },
+  {
+    title: 'x-http at the top level',
+    isLocal: true,
+    service: {},
+    project: { 'x-http': { host: 'top.example.test' } },
+    code: 0,
+    cause: /compose\.yaml:\d+: x-http is ignored/,
+    fix: /move it into a service/,
   },
 ];
