@@ -133,11 +133,14 @@ export const OPERATOR_ROUTES: ReadonlySet<string> = new Set([
   'POST /service-images/load',
 ]);
 
+const EXEC_ADVICE =
+  '. A command can run as root in a task, so this also applies to your own services. Ask an administrator for a user with --use-hosts, or run the command as a job or a pre_start step';
+
 /** Authorizes a route. Throws ShoalError `permission-denied`, which names the missing permission. */
 export function checkRoute(caller: Caller, route: string): void {
   if (UNRESTRICTED_ROUTES.has(route)) return;
   if (OPERATOR_ROUTES.has(route) && hasRole(caller.role, 'operator')) return;
-  checkHostUse(caller);
+  checkHostUse(caller, route === 'POST /containers/{id}/exec' ? EXEC_ADVICE : '');
 }
 
 /** Reports whether the caller is allowed to make this host contact a registry. */
@@ -146,9 +149,9 @@ export function canQueryRegistries(caller: Caller): boolean {
 }
 
 /** Throws ShoalError `permission-denied` unless the caller is allowed to use hosts. */
-export function checkHostUse(caller: Caller): void {
+export function checkHostUse(caller: Caller, advice = ''): void {
   const missing = denialReason(caller, 'use', HOST);
-  if (missing !== undefined) throw new ShoalError('permission-denied', missing);
+  if (missing !== undefined) throw new ShoalError('permission-denied', missing + advice);
 }
 
 /** Reports whether the caller is allowed to view and change this host's containers and networks. */

@@ -64,6 +64,12 @@ test('checkRoute() denies routes that reach the host to callers without host acc
   }
 });
 
+test('checkRoute() names what exec in an own service requires', (t) => {
+  t.throws(() => checkRoute(caller({ role: 'operator' }), 'POST /containers/{id}/exec'), {
+    message: /"hosts" permission\. .*your own services\. .*--use-hosts/,
+  });
+});
+
 test('checkRoute() allows all routes for administrators and callers with host access', (t) => {
   for (const by of [
     SOCKET_CALLER,
