@@ -1430,15 +1430,21 @@ paths:
           required: false
           schema:
             type: string
+        - name: exclude
+          in: query
+          description: A regular expression for the lines to omit. Requires Shoal 0.5.0.
+          required: false
+          schema:
+            type: string
         - name: fixed
           in: query
-          description: Whether `grep` is plain text.
+          description: Whether `grep` and `exclude` are plain text.
           required: false
           schema:
             type: boolean
         - name: ignoreCase
           in: query
-          description: Whether `grep` ignores case.
+          description: Whether `grep` and `exclude` ignore case.
           required: false
           schema:
             type: boolean

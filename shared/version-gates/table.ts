@@ -550,6 +550,13 @@ const TABLE = {
     // An older node would not pass the end of the client's input to the command.
     restrictsTask: isOneOff,
   },
+  'log-exclusion': {
+    title: 'inverted log searches',
+    usage: '`shoal logs --exclude`',
+    since: '0.5.0',
+    detect: {},
+    requiredInLog: false,
+  },
   'cluster-volumes': {
     title: 'cluster volumes',
     usage: 'A CSI volume or a replicated volume, or a service that mounts one',

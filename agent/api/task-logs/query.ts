@@ -6,8 +6,10 @@ import { HttpError, isTrue } from '../http/http.ts';
 import { type LogRange, parseRange, RANGE_FIELDS } from '../log-search/range.ts';
 
 export type Grep = {
-  /** A regular expression in Go's syntax, or with `isFixed`, plain text. */
+  /** A regular expression in Go's syntax, or with `isFixed`, plain text. An empty pattern matches all lines. */
   pattern: string;
+  /** A pattern in the same syntax for the lines to omit. */
+  exclude?: string | undefined;
   isFixed: boolean;
   ignoresCase: boolean;
 };
@@ -39,6 +41,7 @@ export type TaskLogQuery = LogRange & {
 
 const grepJson = struct<Grep>({
   pattern: ['Pattern', text],
+  exclude: ['Exclude', maybe(text)],
   isFixed: ['Fixed', flag],
   ignoresCase: ['IgnoreCase', flag],
 });
@@ -76,21 +79,28 @@ export function parseTaskLogQuery(parameters: URLSearchParams, nowMs: number): T
   if (names.length > MAX_NAMES) {
     throw new HttpError(400, `at most ${MAX_NAMES} services and tasks can be named`);
   }
-  const pattern = parameters.get('grep') ?? '';
-  if (pattern.length > MAX_PATTERN_LENGTH) {
-    throw new HttpError(
-      400,
-      `invalid value for "grep": it exceeds ${MAX_PATTERN_LENGTH} characters`,
-    );
-  }
+  const pattern = patternOf(parameters, 'grep');
+  const exclude = patternOf(parameters, 'exclude') || undefined;
   const isFixed = isTrue(parameters.get('fixed'));
   const ignoresCase = isTrue(parameters.get('ignoreCase'));
   const range = parseRange(parameters, nowMs);
   if (range.until !== '' && range.until <= range.after) {
     throw new HttpError(400, '"since" is later than "until"');
   }
-  const grep = pattern === '' ? undefined : { pattern, isFixed, ignoresCase };
+  const grep =
+    pattern === '' && exclude === undefined
+      ? undefined
+      : { pattern, exclude, isFixed, ignoresCase };
   return { ...range, stack, services, tasks, grep, access: undefined, isFollowed: range.follow };
+}
+
+function patternOf(parameters: URLSearchParams, name: string): string {
+  const pattern = parameters.get(name) ?? '';
+  if (pattern.length <= MAX_PATTERN_LENGTH) return pattern;
+  throw new HttpError(
+    400,
+    `invalid value for "${name}": it exceeds ${MAX_PATTERN_LENGTH} characters`,
+  );
 }
 
 /** Returns the test of whether a query selects a task's log, and its user is allowed to read it. */

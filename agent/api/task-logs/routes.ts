@@ -20,6 +20,11 @@ export interface NodeTaskLogs extends NodeLog<TaskLogQuery, TaskLogRecord> {
 type Deps = MergedRouteDeps & Readonly<{ taskLogs: NodeTaskLogs }>;
 
 const ENDPOINT: NodeEndpoint<TaskLogQuery> = { path: '/task-logs', query: taskLogQueryJson };
+/** An older node would ignore `exclude`. It does not serve this path, so the search reports the node as outdated. */
+const EXCLUDING_ENDPOINT: NodeEndpoint<TaskLogQuery> = {
+  ...ENDPOINT,
+  path: '/task-logs/excluding',
+};
 const ONLY_KEPT = 'searching only the logs of ended tasks';
 
 /** Returns the route that clients call on a manager. */
@@ -27,16 +32,16 @@ export function taskLogRoutes(deps: Deps): Route[] {
   return [['GET /logs', (call) => logs(deps, call)]];
 }
 
-/** Returns the route that managers call on this node. */
+/** Returns the routes that managers call on this node. */
 export function nodeTaskLogRoutes(logs: NodeTaskLogs): Route[] {
-  return nodeLogRoutes(ENDPOINT, logs);
+  return [ENDPOINT, EXCLUDING_ENDPOINT].flatMap((endpoint) => nodeLogRoutes(endpoint, logs));
 }
 
 async function logs(deps: Deps, call: Call): Promise<Reply> {
   const query = parseTaskLogQuery(call.query, deps.clock.now());
   return mergedLogReply(deps, call, {
     kind: taskLogKind(),
-    endpoint: ENDPOINT,
+    endpoint: query.grep?.exclude === undefined ? ENDPOINT : EXCLUDING_ENDPOINT,
     local: deps.taskLogs,
     query,
     nodes: call.query.getAll('node'),
@@ -48,13 +53,23 @@ async function logs(deps: Deps, call: Call): Promise<Reply> {
         : { readable: serviceIds, hidden: hiddenServiceIds, limits: scope },
     }),
     async check() {
-      const problem = query.grep && (await deps.taskLogs.patternProblem(query.grep, call.signal));
-      if (problem !== undefined) throw new HttpError(400, `invalid value for "grep": ${problem}`);
+      if (query.grep !== undefined) await checkPatterns(deps, call, query.grep);
       const checkOwners = query.services.length > 0 ? checkServices : checkStack;
       return [...(await checkOwners(deps, call, query)), ...(await checkTasks(deps, call, query))];
     },
     hasHeartbeats: true,
   });
+}
+
+async function checkPatterns(
+  { taskLogs }: Deps,
+  call: Call,
+  { exclude = '', ...grep }: Grep,
+): Promise<void> {
+  for (const [name, pattern] of Object.entries({ grep: grep.pattern, exclude })) {
+    const problem = await taskLogs.patternProblem({ ...grep, pattern }, call.signal);
+    if (problem !== undefined) throw new HttpError(400, `invalid value for "${name}": ${problem}`);
+  }
 }
 
 async function checkServices(

@@ -14,7 +14,7 @@ const MANAGER = { role: NodeRole.MANAGER };
 const CURRENT = { features: [...FEATURES], shoalVersion: '0.2.0' };
 
 test('every name that was ever announced is still announced', (t) => {
-  const unreleased: readonly string[] = ['availability-groups', 'release-plans'];
+  const unreleased: readonly string[] = ['availability-groups', 'release-plans', 'log-exclusion'];
   t.deepEqual([...FEATURES].sort(), [...FEATURES_OF_7149FA48, ...unreleased].sort());
 });
 
@@ -56,6 +56,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'compose-lifecycle',
       'pre-start',
       'one-off-tasks',
+      'log-exclusion',
       'cluster-volumes',
       'alert-sinks',
       'sink-options',

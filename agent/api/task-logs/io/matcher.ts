@@ -26,8 +26,22 @@ export function isPlainText({ pattern, isFixed }: Grep): boolean {
   return isFixed || !/[\\.^$|()[\]{}*+?]/.test(pattern);
 }
 
-/** Compiles a pattern, which can take 250 ms. Throws ShoalError `invalid-argument` if it is invalid. */
-export function compileMatcher(grep: Grep): Matcher {
+/** Compiles the patterns, each of which can take 250 ms. Throws ShoalError `invalid-argument` if one is invalid. */
+export function compileMatcher({ exclude, ...grep }: Grep): Matcher {
+  const included = grep.pattern === '' ? MATCH_ALL : compileOne(grep);
+  if (exclude === undefined) return included;
+  const excluded = compileOne({ ...grep, pattern: exclude });
+  return {
+    finder: included.finder,
+    filter(lines) {
+      const found = included.filter(lines);
+      const omitted = new Set(excluded.filter(found));
+      return found.filter((line) => !omitted.has(line));
+    },
+  };
+}
+
+function compileOne(grep: Grep): Matcher {
   const source = grep.isFixed ? quoteRegExp(grep.pattern) : grep.pattern;
   const hasFlag = source.startsWith(IGNORE_CASE);
   const ignoresCase = grep.ignoresCase || hasFlag;
