@@ -22,7 +22,15 @@ async function run(args: readonly string[]): Promise<void> {
     printText(request.text);
     return;
   }
-  const { command, flags, rest } = request;
+  const { command, rest } = request;
+  const flags =
+    request.flags.environment === undefined
+      ? request.flags
+      : await (await import('./project/io/enter-environment.ts')).enterEnvironment(
+          command,
+          request.flags,
+          await loadAll(),
+        );
   // Imported lazily, because `--help` needs no HTTP client.
   const { engineFor } = await import('./follow/io/engine-for.ts');
   const { destinationOf } = await import('./engine/io/destination.ts');

@@ -7,6 +7,8 @@ import type { Engine } from '../engine/io/engine.ts';
  */
 export type Flag = Readonly<{ short?: string; value?: string; many?: true; about: string }>;
 export type Flags = Readonly<Record<string, Flag>>;
+/** Flags for splitting a command line, which need no description. */
+export type FlagSyntax = Readonly<Record<string, Partial<Flag>>>;
 
 type ValueOf<F extends Flag> = F extends { many: true }
   ? readonly string[]
@@ -24,7 +26,7 @@ export const GLOBAL_FLAGS = {
       'Daemon to connect to: ssh://USER@HOST, https://HOST:PORT, tcp://HOST:PORT or unix:///PATH (default: $DOCKER_HOST, the current context, or the local daemon)',
   },
   context: {
-    value: 'NAME',
+    value: 'CONTEXT',
     about: 'Context to use (default: $DOCKER_CONTEXT, or the current context)',
   },
   tlsverify: { about: 'Use TLS and verify the daemon (default: $DOCKER_TLS_VERIFY)' },

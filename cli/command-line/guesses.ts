@@ -73,6 +73,8 @@ export const GUESSES: Readonly<Record<string, string>> = {
   'stack update': 'stack deploy',
   'stack inspect': 'use "shoal stack services STACK" or "shoal stack history STACK"',
   'stack logs': 'logs',
+  'logs --invert': 'logs --exclude PATTERN',
+  'logs --invert-match': 'logs --exclude PATTERN',
   'service stop': 'service scale SERVICE=0',
   'service start': 'service scale SERVICE=1',
   'service update --force': 'service restart SERVICE',

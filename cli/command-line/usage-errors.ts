@@ -1,5 +1,5 @@
 import { UnknownWordError, UsageError } from './arguments.ts';
-import type { Flags } from './command.ts';
+import type { Flag, FlagSyntax } from './command.ts';
 import { commandAdvice, flagAdvice, similarWord } from './guesses.ts';
 import { lookUp, type NamedCommand } from './lookup.ts';
 
@@ -21,22 +21,32 @@ export type GivenFlag = Readonly<{
 export function flagError(
   given: readonly GivenFlag[],
   path: string,
-  flags: Flags,
+  flags: FlagSyntax,
   commands: readonly NamedCommand[],
 ): UsageError | undefined {
-  for (const { name, rawName, value, inlineValue } of given) {
+  for (const one of given) {
+    const { name, rawName } = one;
     const flag = Object.hasOwn(flags, name) ? flags[name] : undefined;
     if (flag === undefined) {
       const hint = hintFor(name, path, Object.keys(flags), commands);
       return new UnknownWordError(`unknown flag ${rawName}${hint}`);
     }
-    if (flag.value === undefined) {
-      if (value !== undefined) return new UsageError(`--${name} takes no value`);
-    } else if (value === undefined || (!inlineValue && /^-./.test(value))) {
-      // A following argument that starts with a dash is more likely another flag than a value.
-      return new UsageError(`--${name} needs a value: --${name}=VALUE`);
-    }
+    const error = valueError(one, flag);
+    if (error !== undefined) return error;
   }
+  return undefined;
+}
+
+/** Returns an error if a flag lacks its value, or has a value although it takes none. */
+export function valueError(
+  { name, value, inlineValue }: GivenFlag,
+  flag: Pick<Flag, 'value'>,
+): UsageError | undefined {
+  if (flag.value === undefined)
+    return value === undefined ? undefined : new UsageError(`--${name} takes no value`);
+  // A following argument that starts with a dash is more likely another flag than a value.
+  if (value === undefined || (!inlineValue && /^-./.test(value)))
+    return new UsageError(`--${name} needs a value: --${name}=VALUE`);
   return undefined;
 }
 
@@ -47,6 +57,8 @@ function hintFor(
   commands: readonly NamedCommand[],
 ): string {
   if (name === 'stale') return ` for "${path}": only list commands accept --stale`;
+  if (name === 'environment')
+    return ` for "${path}": it does not use the project. To select a cluster, use --context`;
   const advice = flagAdvice(path.replace('shoal ', ''), [name]);
   if (advice !== undefined) return ` for "${path}": ${advice}`;
   const suggestion = similarWord(name, known);

@@ -1,7 +1,8 @@
 import { oneArgument } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { exitWith } from '../output/io/output.ts';
-import { findTarget } from '../task/io/find-target.ts';
+import { findProjectTarget } from '../project/io/find-task.ts';
+import { TASK_FLAGS } from '../project/project-flags.ts';
 import { attachStreams } from '../terminal/io/terminal.ts';
 
 type Container = Readonly<{
@@ -19,10 +20,11 @@ export const attach = command({
       value: 'KEYS',
       about: 'Key sequence for detaching from the task (default: ctrl-p,ctrl-q)',
     },
+    ...TASK_FLAGS,
   },
   examples: ['shoal attach web.2', 'shoal attach --no-stdin web'],
   async run({ engine, flags, rest }) {
-    const { id } = await findTarget(engine, oneArgument(rest, 'a task'));
+    const { id } = await findProjectTarget(engine, flags, oneArgument(rest, 'a task'));
     const path = `/containers/${id}`;
     const { Config } = await engine.get<Container>(`${path}/json`);
     const input = Config.OpenStdin && !flags['no-stdin'];

@@ -1,5 +1,6 @@
 import { command } from '../command-line/command.ts';
 import { timeText } from '../command-line/scope.ts';
+import { apiTime } from '../command-line/time-flag.ts';
 import { printList, warn } from '../output/io/output.ts';
 
 type Change = Readonly<{
@@ -22,7 +23,7 @@ export const audit = command({
   flags: {
     since: {
       value: 'TIME',
-      about: 'Show changes since a timestamp or a relative time, for example 24h',
+      about: 'Show changes since a timestamp or a relative time, for example 24h or 7d',
     },
     user: { value: 'NAME', about: 'Show only the changes made by this user' },
     limit: {
@@ -33,7 +34,7 @@ export const audit = command({
   examples: ['shoal audit --since 24h', 'shoal audit --user ann --limit 1000'],
   async run({ engine, flags }) {
     const query = new URLSearchParams({
-      since: flags.since ?? '',
+      since: apiTime(flags.since),
       who: flags.user ?? '',
       limit: flags.limit ?? '0',
     });

@@ -13,6 +13,7 @@ import type { Engine } from '../engine/io/engine.ts';
 import { readProblems } from '../engine/io/problems.ts';
 import { requireSettings } from '../engine/known-settings.ts';
 import { exitWith, printLine, printOutput, warn } from '../output/io/output.ts';
+import { withVolumeNames } from '../project/io/short-names.ts';
 import {
   createClusterFile,
   createVolumeFile,
@@ -265,8 +266,8 @@ export const backup: Group = {
     resume,
     off,
     createClusterFile,
-    createVolumeFile,
+    withVolumeNames(createVolumeFile),
     restoreClusterFile,
-    restoreVolumeFile,
+    withVolumeNames(restoreVolumeFile, { creates: true }),
   ],
 };

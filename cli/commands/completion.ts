@@ -5,7 +5,7 @@ import { printText } from '../output/io/output.ts';
 export const completion = command({
   name: 'completion',
   about:
-    'Print the script that completes commands, flags and the names of stacks, services and nodes in a shell',
+    'Print the script that completes commands, flags and the names of objects such as services, nodes and contexts in a shell',
   takes: 'bash|zsh|fish',
   examples: [
     `echo 'eval "$(shoal completion bash)"' >> ~/.bashrc`,

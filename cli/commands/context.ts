@@ -47,7 +47,7 @@ const create = command({
 const update = command({
   name: 'update',
   about: 'Replace the addresses or the cluster of a context',
-  takes: 'NAME [ADDRESS...]',
+  takes: 'CONTEXT [ADDRESS...]',
   flags: {
     'forget-cluster': { about: 'Tie the context to the cluster that the next command reaches' },
   },
@@ -69,7 +69,7 @@ const update = command({
 const use = command({
   name: 'use',
   about: 'Set the current context of shoal, but not of docker. "default" selects the local daemon',
-  takes: 'NAME',
+  takes: 'CONTEXT',
   examples: ['shoal context use prod', 'shoal context use default'],
   async run({ rest }) {
     const name = oneArgument(rest, 'a context');
@@ -84,7 +84,7 @@ const use = command({
 const rm = command({
   name: 'rm',
   about: 'Remove contexts. Their clusters are not affected',
-  takes: 'NAME...',
+  takes: 'CONTEXT...',
   examples: ['shoal context rm staging'],
   async run({ rest }) {
     const { removeContext } = await store();

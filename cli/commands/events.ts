@@ -1,5 +1,6 @@
 import { filtersOf, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
+import { apiTime } from '../command-line/time-flag.ts';
 import { ConnectionLostError } from '../engine/io/connection.ts';
 import { printEvents } from '../output/io/print-events.ts';
 
@@ -17,7 +18,8 @@ export const events = command({
     },
     since: {
       value: 'TIME',
-      about: 'Start with the recent events since a timestamp or a relative time, for example 10m',
+      about:
+        'Start with the recent events since a timestamp or a relative time, for example 10m or 2d',
     },
     until: { value: 'TIME', about: 'Stop at a timestamp or a relative time. 0s means now' },
   },
@@ -26,7 +28,7 @@ export const events = command({
     if (format !== 'table' && format !== 'json')
       throw new UsageError(`invalid --format "${format}": expected table or json`);
     const filters = filtersOf(filter, 'KEY=VALUE, such as type=node');
-    const range = new URLSearchParams({ since, until });
+    const range = new URLSearchParams({ since: apiTime(since), until: apiTime(until) });
     const input = await engine.stream(`/events?${range}&filters=${filters}`);
     await printEvents(input, format).catch((cause: unknown) => {
       throw cause instanceof ConnectionLostError ? new Error(STREAM_CLOSED, { cause }) : cause;

@@ -2,8 +2,13 @@ import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { exitWith, warn } from '../output/io/output.ts';
 import { findProjectTarget } from '../project/io/find-task.ts';
-import { PROJECT_FLAGS } from '../project/project-flags.ts';
-import { attachStreams, requireTerminal, terminalSize } from '../terminal/io/terminal.ts';
+import { TASK_FLAGS } from '../project/project-flags.ts';
+import {
+  attachStreams,
+  hasRedirectedInput,
+  requireTerminal,
+  terminalSize,
+} from '../terminal/io/terminal.ts';
 
 type ExecJson = Readonly<{ Running: boolean; ExitCode: number | null }>;
 
@@ -14,6 +19,7 @@ export const exec = command({
   passesAfter: 1,
   flags: {
     interactive: { short: 'i', about: 'Keep standard input open' },
+    'no-tty': { short: 'T', about: 'Pass standard input on, without a pseudo-TTY' },
     tty: {
       short: 't',
       about: 'Allocate a pseudo-TTY. The command is terminated when the connection closes',
@@ -26,21 +32,26 @@ export const exec = command({
       value: 'KEYS',
       about: 'Key sequence for detaching from the command (default: ctrl-p,ctrl-q)',
     },
-    ...PROJECT_FLAGS,
+    ...TASK_FLAGS,
   },
   examples: [
     'shoal exec -it web sh',
     'shoal exec web.3 cat /etc/hostname',
-    'shoal exec -i db.1 psql < dump.sql',
+    'shoal exec -T db psql < dump.sql',
   ],
   async run({ engine, flags, rest }) {
     const [name, ...Cmd] = rest;
     if (name === undefined || Cmd.length === 0) {
       throw new UsageError('this command requires at least two arguments: a task and a command');
     }
-    const { interactive: input = false, tty = false, detach = false } = flags;
+    const { interactive = false, 'no-tty': noTty = false, tty = false, detach = false } = flags;
+    const input = interactive || noTty;
     if (tty && input && !detach) requireTerminal();
     const { id } = await findProjectTarget(engine, flags, name);
+    if ((detach || !input) && hasRedirectedInput()) {
+      const remedy = detach ? 'replace --detach with -T' : tty ? 'replace -t with -T' : 'add -T';
+      warn(`ignoring the redirected standard input: to pass it to the command, ${remedy}`);
+    }
     const size = terminalSize();
     const ConsoleSize = tty && size !== undefined ? [size.rows, size.columns] : undefined;
     const { Id } = await engine.post<{ Id: string }>(`/containers/${id}/exec`, {

@@ -1,10 +1,12 @@
 import { MAX_LOG_TAIL } from '../../shared/docker/api/merged-log.ts';
 import type { TaskLogEntryJson } from '../../shared/docker/api/task-logs.ts';
 import { SeenLines } from '../../shared/model/logging/seen-lines.ts';
-import { UsageError } from '../command-line/arguments.ts';
+import { clusterFeatures } from '../../shared/project/plan/check-steps.ts';
+import { positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
+import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';
 import { type MergedLog, printMergedLog } from '../logs/io/merged-log.ts';
-import { selectLogs } from '../logs/io/selection.ts';
+import { replicaTasks, selectLogs } from '../logs/io/selection.ts';
 import { safeJson, taskLineFormatter } from '../logs/task-lines.ts';
 import { isTerminal } from '../output/io/output.ts';
 import { PROJECT_FLAGS } from '../project/project-flags.ts';
@@ -24,45 +26,60 @@ export const logs = command({
     },
     since: {
       value: 'TIME',
-      about: 'Show lines since a timestamp or a relative time, for example 10m',
+      about: 'Show lines since a timestamp or a relative time, for example 10m or 2d',
     },
     until: { value: 'TIME', about: 'Show lines until a timestamp or a relative time' },
     grep: {
       value: 'PATTERN',
       about: "Show only the lines that match a regular expression in Go's syntax",
     },
-    'ignore-case': { short: 'i', about: 'Ignore case in the pattern' },
-    'fixed-strings': { short: 'F', about: 'Treat the pattern as plain text' },
+    exclude: {
+      short: 'v',
+      value: 'PATTERN',
+      about: 'Omit the lines that match a regular expression',
+    },
+    'ignore-case': { short: 'i', about: 'Ignore case in the patterns' },
+    'fixed-strings': { short: 'F', about: 'Treat the patterns as plain text' },
+    index: { value: 'N', about: 'Show only the replica with this number of each named service' },
     task: { value: 'ID', many: true, about: 'Show only the task with this ID or ID prefix' },
     node: { value: 'NODE', many: true, about: 'Read only this node' },
     timestamps: { short: 't', about: 'Show the time of each line' },
     'no-log-prefix': { about: 'Omit the task and the node of each line' },
+    'no-color': { about: 'Print no colors, as with NO_COLOR' },
   },
   waits: true,
   examples: [
     'shoal logs --follow --tail 20',
     "shoal logs web --since 1h --grep 'timeout|refused'",
+    'shoal logs web --since 2d --exclude /health',
     'shoal logs --stack shop --format json',
   ],
   async run({ engine, flags, rest }) {
-    const { tail = 'all', since = '', until = '', grep, format = 'table' } = flags;
+    const { tail = 'all', since = '', until = '', grep, exclude, format = 'table' } = flags;
     if (format !== 'table' && format !== 'json') {
       throw new UsageError(`invalid --format "${format}": expected table or json`);
     }
-    if (grep === undefined && (flags['ignore-case'] || flags['fixed-strings'])) {
+    if ((grep ?? exclude) === undefined && (flags['ignore-case'] || flags['fixed-strings'])) {
       throw new UsageError('--ignore-case and --fixed-strings need a pattern: add --grep PATTERN');
     }
-    const { parameters, stack } = await selectLogs(engine, flags, rest, flags.task ?? []);
+    // An older manager would ignore the parameter.
+    if (exclude !== undefined && !(await clusterFeatures(engine)).has('log-exclusion'))
+      throw unsupportedFlag('--exclude');
+    const index = positiveInteger('--index', flags.index);
+    const ofReplica = index === 0 ? [] : await replicaTasks(engine, flags, rest, index);
+    const tasks = [...(flags.task ?? []), ...ofReplica];
+    const { parameters, stack } = await selectLogs(engine, flags, rest, tasks);
     const query = new URLSearchParams([...parameters]);
     for (const node of flags.node ?? []) query.append('node', node);
     if (grep !== undefined) query.set('grep', grep);
+    if (exclude !== undefined) query.set('exclude', exclude);
     if (flags['ignore-case']) query.set('ignoreCase', '1');
     if (flags['fixed-strings']) query.set('fixed', '1');
     const lineOf = taskLineFormatter({
       nameOf: (service) => (stack === undefined ? service : shortName(service, stack)),
       hasPrefix: !flags['no-log-prefix'],
       hasTimestamps: flags.timestamps === true,
-      hasColors: isTerminal() && !process.env.NO_COLOR,
+      hasColors: isTerminal() && !process.env.NO_COLOR && !flags['no-color'],
     });
     const log: MergedLog<TaskLogEntryJson> = {
       subject: 'the logs',

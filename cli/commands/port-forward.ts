@@ -1,6 +1,8 @@
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { printLine } from '../output/io/output.ts';
+import { findProjectTarget } from '../project/io/find-task.ts';
+import { TASK_FLAGS } from '../project/project-flags.ts';
 import { forwardPort } from '../task/io/forward-port.ts';
 import { parseForward } from '../task/port-forward.ts';
 
@@ -10,6 +12,7 @@ export const portForward = command({
   takes: 'SERVICE[.N] LOCAL:REMOTE...',
   flags: {
     address: { value: 'ADDRESS', about: 'Local address to listen on (default: 127.0.0.1)' },
+    ...TASK_FLAGS,
   },
   failover: 'any-time',
   examples: ['shoal port-forward db.1 5432:5432', 'shoal port-forward web :80'],
@@ -21,8 +24,9 @@ export const portForward = command({
       );
     }
     const address = flags.address ?? '127.0.0.1';
+    const find = () => findProjectTarget(engine, flags, name);
     for (const { local, remote } of ports.map(parseForward)) {
-      const { at, to } = await forwardPort(engine, { address, local, name, remote });
+      const { at, to } = await forwardPort(engine, { address, local, remote, find });
       printLine(`${at} forwards to port ${remote} of ${to}`);
     }
   },

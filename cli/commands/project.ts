@@ -1,8 +1,8 @@
 // The short forms of stack and service commands, for the project in the working directory.
-import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
+import { requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import { requireStack, resolveServices } from '../project/io/project.ts';
+import { argumentStack, resolveServices } from '../project/io/project.ts';
 import { PROJECT_FLAGS } from '../project/project-flags.ts';
 import { scalePair } from '../service/service-spec.ts';
 import type { ProjectFiles } from '../stack/io/compose-files.ts';
@@ -14,17 +14,13 @@ export const deploy = command({
   name: 'deploy',
   about: 'Build and deploy the project in the current directory',
   takes: '[STACK]',
-  flags: { ...DEPLOY_FLAGS, stack: PROJECT_FLAGS.stack },
+  flags: DEPLOY_FLAGS,
   waits: true,
-  examples: ['shoal deploy', 'shoal deploy --atomic --prune', 'shoal deploy shop-staging'],
+  examples: ['shoal deploy', 'shoal deploy --atomic --prune', 'shoal deploy --environment staging'],
   run({ engine, flags, rest }) {
-    const stack = namedStack(flags.stack, rest);
-    return deployStack(
-      { engine, flags, rest: stack === undefined ? [] : [stack] },
-      async (project, name) => {
-        if (rest.length > 0) await rejectServiceName(engine, project, name);
-      },
-    );
+    return deployStack({ engine, flags, rest }, async (project, name) => {
+      if (rest.length > 0) await rejectServiceName(engine, project, name);
+    });
   },
 });
 
@@ -36,7 +32,7 @@ export const rollback = command({
   waits: true,
   examples: ['shoal rollback', 'shoal rollback --to 4'],
   async run({ engine, flags, rest }) {
-    const stack = namedStack(flags.stack, rest) ?? (await requireStack(engine, flags));
+    const stack = await argumentStack(engine, flags, rest);
     await stackRollback.run({ engine, flags, rest: [stack] });
   },
 });
@@ -59,13 +55,6 @@ export const scale = command({
     await serviceScale.run({ engine, flags, rest: full });
   },
 });
-
-/** Returns the stack that the command line names, either as an argument or with `--stack`. */
-function namedStack(flag: string | undefined, rest: readonly string[]): string | undefined {
-  if (rest.length === 0) return flag;
-  if (flag !== undefined) throw new UsageError('--stack cannot be combined with an argument');
-  return oneArgument(rest, 'a stack name');
-}
 
 /**
  * Throws if the argument of `deploy` is a service of the project, as in `docker compose up web`. The command would

@@ -55,7 +55,7 @@ const logs = command({
     },
     since: {
       value: 'TIME',
-      about: 'Show requests since a timestamp or a relative time, for example 10m',
+      about: 'Show requests since a timestamp or a relative time, for example 10m or 2d',
     },
     until: { value: 'TIME', about: 'Show requests until a timestamp or a relative time' },
   },

@@ -1,6 +1,9 @@
+import { parseDotenv } from '../../shared/project/compose/dotenv.ts';
+import { atFile } from '../../shared/project/compose/environment.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { parseTimeoutMs } from '../command-line/timeout-flag.ts';
+import { inputFile } from '../files/io/input-file.ts';
 import { exitWith, printLine, warn } from '../output/io/output.ts';
 import { hasClearedEntrypoint } from '../project/io/cleared-entrypoint.ts';
 import { resolveService } from '../project/io/project.ts';
@@ -23,6 +26,7 @@ export const run = command({
       many: true,
       about: 'Set an environment variable. Without a value, it is taken from this environment',
     },
+    'env-from-file': { value: 'FILE', many: true, about: 'Set the variables of an env file' },
     user: { short: 'u', value: 'USER', about: 'User name or UID (format: USER[:GROUP])' },
     workdir: { short: 'w', value: 'DIRECTORY', about: 'Working directory inside the container' },
     entrypoint: { value: 'COMMAND', about: 'Replace the entrypoint. An empty value removes it' },
@@ -55,6 +59,7 @@ export const run = command({
       throw new UsageError('--tty cannot be combined with --no-tty');
     if (flags.tty) requireTerminal();
     const withinMs = parseTimeoutMs(flags.timeout);
+    const ofFiles = await Promise.all((flags['env-from-file'] ?? []).map(variablesInFile));
     const service = await resolveService(engine, flags, name);
     const warning = updateWarning(service);
     if (warning !== undefined) warn(warning);
@@ -62,7 +67,7 @@ export const run = command({
     const isCleared = mayBeCleared && (await hasClearedEntrypoint(service, flags));
     const request = {
       ...commandOf(isCleared ? '' : flags.entrypoint, words),
-      Env: variablesOf(flags.env ?? [], process.env),
+      Env: variablesOf([...ofFiles.flat(), ...(flags.env ?? [])], process.env),
       Dir: flags.workdir,
       User: flags.user,
       TTY: flags.tty ?? Boolean(!flags['no-tty'] && process.stdin.isTTY && process.stdout.isTTY),
@@ -71,3 +76,10 @@ export const run = command({
     exitWith(await runOneOff(engine, service, request, withinMs));
   },
 });
+
+async function variablesInFile(path: string): Promise<string[]> {
+  const { text } = await inputFile(path);
+  return Object.entries(atFile(path, () => parseDotenv(text, process.env))).flatMap(
+    ([name, value]) => (value === undefined ? [] : `${name}=${value}`),
+  );
+}

@@ -5,9 +5,10 @@ import { parseTimeoutMs, TIMEOUT_FLAG } from '../command-line/timeout-flag.ts';
 import { readPayload } from '../files/io/input-file.ts';
 import { interruptible } from '../follow/io/interruptible.ts';
 import { fileDetails } from '../output/details.ts';
-import { printLine, printList, printOutput } from '../output/io/output.ts';
+import { printData, printLine, printList } from '../output/io/output.ts';
 import { confirmRemoval, YES } from '../output/io/removal.ts';
 import { fileRows } from '../output/rows.ts';
+import { withFileNames } from '../project/io/short-names.ts';
 import type { FileKind } from '../stack/file-versions.ts';
 import { idsIn, rotate } from '../stack/rotate.ts';
 
@@ -63,7 +64,7 @@ const inspect = ({ kind, name }: Subject): Command =>
       const users = (await engine.get<ServiceJson[]>('/services'))
         .filter(({ Spec }) => idsIn(Spec, kind, [json]).includes(json.ID))
         .map(({ Spec }) => Spec.Name);
-      printOutput(flags, { json, text: fileDetails(json, users) });
+      printData(flags, { json, text: fileDetails(json, users) });
     },
   });
 
@@ -107,7 +108,10 @@ const rotation = ({ kind, name, file }: Subject): Command =>
   });
 
 function group(subject: Subject): Group {
-  const commands = [ls, create, inspect, rotation, rm].map((declare) => declare(subject));
+  const named = [inspect, rotation, rm].map((declare) =>
+    withFileNames(subject.kind, declare(subject)),
+  );
+  const commands = [ls(subject), create(subject), ...named];
   return { name: subject.kind, about: `Manage ${subject.kind}s`, commands };
 }
 

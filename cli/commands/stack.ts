@@ -22,11 +22,16 @@ import { registryLogins } from '../image/io/registry-logins.ts';
 import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
 import { announceRemoval } from '../output/io/removal.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
+import { deployedStack } from '../project/io/deployed-stack.ts';
+import { argumentStack } from '../project/io/project.ts';
+import { projectFiles } from '../project/io/selected-project.ts';
+import { withProjectStack, withSelectedStack } from '../project/io/short-names.ts';
+import { PROJECT_FLAGS } from '../project/project-flags.ts';
 import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
 import { buildRefusals, builtImages } from '../stack/compose-build.ts';
 import { printRelease } from '../stack/deployment-result.ts';
 import { followRelease } from '../stack/follow-release.ts';
-import { type ProjectFiles, readProject } from '../stack/io/compose-files.ts';
+import type { ProjectFiles } from '../stack/io/compose-files.ts';
 import { PLAN_FLAGS } from '../stack/io/review-plan.ts';
 import { type ChangeOptions, type StackChange, stackChange } from '../stack/stack-change.ts';
 import { changeText } from '../stack/stack-change-text.ts';
@@ -40,7 +45,6 @@ import {
   requireReleases,
 } from '../stack/stack-history.ts';
 import { parseImageRules } from '../stack/stack-images.ts';
-import { defaultStack, servicesIn } from '../stack/stack-name.ts';
 import { rollBackStack, rollbackDifference } from '../stack/stack-rollback.ts';
 import { traefikRoutes } from '../stack/traefik-routes.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
@@ -48,17 +52,13 @@ import { traefikText } from '../traefik/text.ts';
 import { DETACH } from './service.ts';
 
 const FILES = {
+  ...PROJECT_FLAGS,
   'compose-file': {
     short: 'c',
     value: 'FILE',
     many: true,
     about:
       'Path of a Compose file, or "-" for standard input. Later files override earlier ones (default: compose.yaml)',
-  },
-  'env-file': {
-    value: 'FILE',
-    many: true,
-    about: 'Read the variables for the Compose files from this file (default: .env)',
   },
   profile: { value: 'NAME', many: true, about: 'Enable a Compose profile' },
   prune: { about: 'Remove services that are no longer in the Compose files' },
@@ -93,18 +93,8 @@ async function changeOf(
   }: Pick<ChangeOptions, 'build'> & Readonly<{ checkName?: NameCheck | undefined }> = {},
 ): Promise<StackChange> {
   if (flags['with-registry-auth']) engine.useLogins(await registryLogins());
-  const project = await readProject(
-    flags['compose-file'] ?? [],
-    flags.profile ?? [],
-    flags['env-file'],
-  );
-  const stack =
-    rest.length === 0
-      ? await defaultStack(servicesIn(engine), project)
-      : oneArgument(rest, 'a stack name');
-  if (!/^[a-zA-Z0-9][a-zA-Z0-9_-]*$/.test(stack)) {
-    throw new UsageError(`invalid stack name "${stack}": use only letters, digits, "-" and "_"`);
-  }
+  const project = await projectFiles(flags, flags.profile);
+  const stack = await deployedStack(engine, project, flags, rest);
   await checkName?.(project, stack);
   return stackChange(engine, project, {
     stack,
@@ -215,19 +205,19 @@ const diff = command({
     ...FILES,
     ...BUILD_ON_FLAG,
     release: {
-      value: 'NUMBER',
+      value: 'RELEASE',
       about: 'Show what a rollback to this release would change, instead of reading Compose files',
     },
   },
   examples: ['shoal stack diff -c compose.yaml shop', 'shoal stack diff --release 4 shop'],
   async run({ engine, flags, rest }) {
     if (flags.release !== undefined) {
-      const other = (Object.keys(FILES) as (keyof typeof FILES)[]).find((name) => flags[name]);
+      const other = (Object.keys(FILES) as (keyof typeof FILES)[]).find(
+        (name) => flags[name] && !['environment', 'stack', 'project-directory'].includes(name),
+      );
       if (other) throw new UsageError(`--release cannot be combined with --${other}`);
-      const [stack, to] = [
-        oneArgument(rest, 'a stack name'),
-        parseRelease('--release', flags.release),
-      ];
+      const to = parseRelease('--release', flags.release);
+      const stack = await argumentStack(engine, flags, rest);
       const output = await rollbackDifference(engine, stack, to);
       for (const note of output.notes) warn(note);
       printOutput(flags, output);
@@ -262,7 +252,7 @@ const history = command({
   name: 'history',
   about: 'List the releases of a stack',
   takes: 'STACK',
-  examples: ['shoal stack history shop'],
+  examples: ['shoal stack history', 'shoal stack history shop'],
   async run({ engine, flags, rest }) {
     const stack = oneArgument(rest, 'a stack name');
     await requireReleases(engine, '"stack history"');
@@ -281,7 +271,7 @@ export const rollback = command({
     'Return the services of a stack to an earlier release. Volumes and secrets keep their content',
   takes: 'STACK',
   flags: {
-    to: { value: 'NUMBER', about: 'Release to return to (default: the previous successful one)' },
+    to: { value: 'RELEASE', about: 'Release to return to (default: the previous successful one)' },
     'allow-empty-volumes': {
       about:
         'Start services without their data if an earlier volume or bind source no longer exists',
@@ -425,7 +415,7 @@ const rm = command({
   about:
     'Remove one or more stacks with their releases, services, secrets, configs and networks. Volumes are kept',
   takes: 'STACK...',
-  examples: ['shoal stack rm shop'],
+  examples: ['shoal stack rm shop', 'shoal stack rm --environment staging'],
   async run({ engine, rest }) {
     for (const stack of requireArguments(rest, 'a stack name')) {
       const warnings = await incompleteDataWarnings(
@@ -449,5 +439,12 @@ const rm = command({
 export const stack: Group = {
   name: 'stack',
   about: 'Manage stacks',
-  commands: [deploy, diff, history, rollback, cancel, prune, ls, services, ps, rm],
+  commands: [
+    deploy,
+    diff,
+    ...[history, rollback, cancel, prune].map(withProjectStack),
+    ls,
+    ...[services, ps].map(withProjectStack),
+    withSelectedStack(rm),
+  ],
 };

@@ -7,6 +7,7 @@ import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
 import { EngineError } from '../engine/io/engine.ts';
 import { clearProgress, printLine, printList, showBytes, warn } from '../output/io/output.ts';
 import { untilStopped } from '../output/io/until-stopped.ts';
+import { withVolumeNames } from '../project/io/short-names.ts';
 import { moveVolume } from '../volume/io/move-volume.ts';
 import { create, detach, expand, inspect, promote, rm, update } from './cluster-volume.ts';
 import { snapshot } from './volume-snapshot.ts';
@@ -100,5 +101,11 @@ const move = command({
 export const volume: Group = {
   name: 'volume',
   about: 'Manage volumes',
-  commands: [ls, create, inspect, update, rm, expand, snapshot, move, use, detach, promote],
+  commands: [
+    ls,
+    create,
+    ...[inspect, update, rm, expand, snapshot, move, use, detach, promote].map((each) =>
+      withVolumeNames(each),
+    ),
+  ],
 };

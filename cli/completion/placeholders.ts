@@ -1,6 +1,13 @@
 // Derives what to complete from the placeholders in the help, such as `SERVICE` and `FILE`.
 
-export type ObjectKind = 'stack' | 'service' | 'node';
+export type ObjectKind =
+  | 'stack'
+  | 'service'
+  | 'node'
+  | 'volume'
+  | 'release'
+  | 'context'
+  | 'environment';
 
 export type Expected =
   | Readonly<{ kind: 'files' }>
@@ -13,6 +20,10 @@ const OBJECTS: Readonly<Record<string, ObjectKind>> = {
   SERVICE: 'service',
   JOB: 'service',
   NODE: 'node',
+  VOLUME: 'volume',
+  RELEASE: 'release',
+  CONTEXT: 'context',
+  ENVIRONMENT: 'environment',
 };
 
 /** Returns what the argument at `index` can be. `takes` is a command's arguments, or the placeholder of a flag's value. */
@@ -22,7 +33,7 @@ export function expectedAt(takes: string, index: number): Expected {
   const placeholders = takes.replace(/[[\]]/g, '').split(' ');
   const last = placeholders.at(-1) ?? '';
   const placeholder = placeholders[index] ?? (last.endsWith('...') ? last : '');
-  if (/FILE|PATH|LOCAL$|PACKAGE/.test(placeholder)) return { kind: 'files' };
+  if (/FILE|PATH|LOCAL$|PACKAGE|TARGET/.test(placeholder)) return { kind: 'files' };
   const kind = OBJECTS[/^[A-Z]*/.exec(placeholder)?.[0] ?? ''];
   if (kind === undefined) return { kind: 'words', words: [] };
   return { kind, suffix: placeholder.includes('=') ? '=' : '' };

@@ -33,7 +33,13 @@ _shoal() {
   if [[ $candidates[1] == *= ]]; then _describe shoal candidates -S ''; else _describe shoal candidates; fi
 }
 # The file is either loaded from fpath as the function itself, or sourced.
-if [[ $funcstack[1] == _shoal ]]; then _shoal "$@"; else compdef _shoal shoal; fi
+if [[ $funcstack[1] == _shoal ]]; then
+  _shoal "$@"
+else
+  # A default zsh has not initialized its completion system.
+  (( $+functions[compdef] )) || { autoload -Uz compinit && compinit -i; }
+  compdef _shoal shoal
+fi
 `;
 
 const FISH = `function __shoal_complete

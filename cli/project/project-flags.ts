@@ -1,7 +1,12 @@
 import type { Flags, Values } from '../command-line/command.ts';
 
-/** Flags that select the stack of a command that otherwise uses the project in the working directory. */
+/** Flags that select the project, or the stack of a command that otherwise uses the project in the working directory. */
 export const PROJECT_FLAGS = {
+  environment: {
+    value: 'ENVIRONMENT',
+    about:
+      'Use the stack PROJECT-ENVIRONMENT, with compose.ENVIRONMENT.yaml and .env.ENVIRONMENT instead of the override file and .env',
+  },
   stack: {
     value: 'STACK',
     about: 'Stack to use (default: that of the Compose file in the current directory)',
@@ -12,11 +17,28 @@ export const PROJECT_FLAGS = {
     many: true,
     about: 'Use the stack of this Compose file',
   },
+  'env-file': {
+    value: 'FILE',
+    many: true,
+    about: 'Read the variables for the Compose files from this file (default: .env)',
+  },
+  'project-directory': {
+    value: 'PATH',
+    about: 'Directory of the project (default: that of the first Compose file)',
+  },
 } as const satisfies Flags;
 
 export type ProjectFlags = Values<typeof PROJECT_FLAGS>;
 
-/** Reports whether the command line selects a stack. Such a command never uses a service of another stack. */
+/** Reports whether the command line selects a stack. Such a command never uses an object of another stack. */
 export function selectsStack(flags: ProjectFlags): boolean {
-  return flags.stack !== undefined || flags['compose-file'] !== undefined;
+  return Object.keys(PROJECT_FLAGS).some((name) => flags[name as keyof ProjectFlags] !== undefined);
 }
+
+/** Flags of the commands that act on one task of a service. */
+export const TASK_FLAGS = {
+  index: { value: 'N', about: 'Number of the replica, as in SERVICE.N' },
+  ...PROJECT_FLAGS,
+} as const satisfies Flags;
+
+export type TaskFlags = Values<typeof TASK_FLAGS>;

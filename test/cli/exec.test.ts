@@ -1,9 +1,10 @@
 // Tests `shoal exec` against a manager's API, with tasks on the same host and on another. The commands run as local
 // processes.
 
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
+import { promisify } from 'node:util';
 import anyTest, { type TestFn } from 'ava';
 import { ShoalError } from '../../shared/errors.ts';
 import { until } from '../e2e/support/cluster.ts';
@@ -66,6 +67,23 @@ test('exec delivers binary input intact, followed by EOF', async (t) => {
   const { code, stdout } = await run(host, ['-i', far, 'cat'], bytes);
   t.is(code, 0);
   t.true(stdout.equals(bytes));
+});
+
+test('exec -T passes its input on, and returns the exit code', async (t) => {
+  const { host, far } = t.context;
+  const bytes = randomBytes(8_000_000);
+  const args = ['-T', '--index', far.slice(-1), 'web', 'sh', '-c', 'cat; exit 5'];
+  const { code, stdout, stderr } = await run(host, args, bytes);
+  t.deepEqual([code, stderr, stdout.equals(bytes)], [5, '', true]);
+});
+
+test('exec reports redirected input that it ignores, and leaves that input unread', async (t) => {
+  const { host, far } = t.context;
+  const exec = `"$0" "$1" --host unix://${host.socketPath} exec ${far} cat`;
+  const script = `echo piped | { ${exec}; cat; }; ${exec} <"$1"; ${exec} </dev/null`;
+  const { stdout, stderr } = await promisify(execFile)('sh', ['-c', script, process.execPath, CLI]);
+  t.is(stdout, 'piped\n');
+  t.regex(stderr, /^(shoal: ignoring the redirected standard input: .* add -T\n){2}$/);
 });
 
 test('exec returns the output and exit code of a command that reads only part of its input', async (t) => {

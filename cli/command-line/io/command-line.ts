@@ -1,4 +1,3 @@
-import { parseArgs } from 'node:util';
 import { CommanderError, Option, Command as Parser } from 'commander';
 import { SHOAL_VERSION } from '../../../shared/version.ts';
 import { UsageError } from '../arguments.ts';
@@ -6,13 +5,17 @@ import {
   type Command,
   type Entry,
   type Flag,
+  type FlagSyntax,
   type Flags,
   GLOBAL_FLAGS,
   type Values,
 } from '../command.ts';
+import { COMPOSE_GLOBAL_FLAGS } from '../compose-flags.ts';
 import { commandsBelow, lookUp, type NamedCommand, namedCommands, nextWords } from '../lookup.ts';
 import { allCommandsHelp, DESCRIPTION, everydayHelp } from '../overview.ts';
 import { flagError, unknownCommand } from '../usage-errors.ts';
+import { withLeadingFlags, withoutComposeFlags } from './compose-syntax.ts';
+import { tokensOf } from './tokens.ts';
 
 const HELP_FLAGS = { all: { short: 'a', about: 'List all commands' } } as const satisfies Flags;
 
@@ -52,8 +55,9 @@ export async function loadCommandLine(
  * Flags can appear before and between the words of a command name, which commander does not accept for a subcommand's
  * own flags. Node's tokenizer therefore finds the command name first, and commander parses the remaining arguments.
  */
-export function readCommandLine(args: readonly string[], entries: readonly Entry[]): Request {
+export function readCommandLine(typed: readonly string[], entries: readonly Entry[]): Request {
   const commands = namedCommands(entries);
+  const args = inOwnSyntax(typed, commands);
   const { path, command, isHelp, nameIndexes, words, tokens } = splitCommandLine(args, commands);
   const title = `shoal ${path}`.trim();
   const options = tokens.filter((token) => token.kind === 'option');
@@ -93,6 +97,17 @@ export function readCommandLine(args: readonly string[], entries: readonly Entry
   return { kind: 'run', command, flags: valuesOf(parser, flags), rest };
 }
 
+/** Returns a command line without the flags of `docker compose`. Throws a UsageError for one that has no equivalent. */
+export function inOwnSyntax(
+  typed: readonly string[],
+  commands: readonly NamedCommand[],
+): readonly string[] {
+  const args = withLeadingFlags(typed, flagsOf(commands), commands);
+  const { path, command, nameIndexes } = splitCommandLine(args, commands);
+  if (command?.flags?.environment === undefined) return args;
+  return withoutComposeFlags(args, { path, command }, nameIndexes);
+}
+
 /** Finds the name in a command line, and splits the line into tokens according to the flags of that command. */
 export function splitCommandLine(args: readonly string[], commands: readonly NamedCommand[]) {
   const all = flagsOf(commands);
@@ -107,28 +122,14 @@ export function splitCommandLine(args: readonly string[], commands: readonly Nam
   return { path, command, isHelp, nameIndexes, words, tokens: tokensOf(args, known) };
 }
 
-/** Splits the arguments into flags and positional arguments. `known` determines which flags take a value. */
-function tokensOf(args: readonly string[], known: Flags) {
-  const options = Object.fromEntries(
-    Object.entries(known).map(([name, { short, value }]) => [
-      name,
-      {
-        type: value === undefined ? ('boolean' as const) : ('string' as const),
-        ...(short === undefined ? {} : { short }),
-      },
-    ]),
-  );
-  const config = { args: [...args], options, allowPositionals: true, strict: false, tokens: true };
-  return parseArgs(config as typeof config & { tokens: true }).tokens;
-}
-
 /**
  * Returns the flags of all commands except those with `passesAfter`. They distinguish the words of a name from the
  * values of the flags that precede those words.
  */
-function flagsOf(commands: readonly NamedCommand[]): Flags {
+function flagsOf(commands: readonly NamedCommand[]): FlagSyntax {
   const parsed = commands.filter(({ command }) => command.passesAfter === undefined);
-  return Object.assign({}, ...parsed.map(({ command }) => command.flags), GLOBAL_FLAGS);
+  const declared = parsed.map(({ command }) => command.flags);
+  return Object.assign({}, GLOBAL_FLAGS, ...declared, COMPOSE_GLOBAL_FLAGS, ...declared);
 }
 
 function fullHelp(entries: readonly Entry[]): string {
@@ -175,8 +176,10 @@ function withGlobalFlags(parser: Parser): Parser {
   const { help, version, ...others } = GLOBAL_FLAGS;
   parser.optionsGroup('Global flags:');
   for (const [name, flag] of Object.entries(others)) parser.addOption(optionOf(name, flag));
+  const isTaken = parser.options.some(({ short }) => short === `-${version.short}`);
+  const spelling = isTaken ? '--version' : `-${version.short}, --version`;
   return parser
-    .version(`shoal ${SHOAL_VERSION}`, `-${version.short}, --version`, version.about)
+    .version(`shoal ${SHOAL_VERSION}`, spelling, version.about)
     .helpOption(`-${help.short}, --help`, help.about);
 }
 
@@ -223,7 +226,8 @@ function valuesOf(parser: Parser, flags: Flags): Values<Flags & typeof GLOBAL_FL
       const value = values[option.attributeName()];
       if (!Object.hasOwn(flags, name) || value === undefined) return [];
       if (option.negate) return value === false ? [[name, true]] : [];
-      return [[name, value]];
+      // `--no-tty` also sets `tty` to false.
+      return value === false ? [] : [[name, value]];
     }),
   );
 }

@@ -1,7 +1,12 @@
 import type { Entry, Flags } from '../../command-line/command.ts';
 import { GLOBAL_FLAGS } from '../../command-line/command.ts';
-import { splitCommandLine } from '../../command-line/io/command-line.ts';
-import { commandsBelow, namedCommands, nextWords } from '../../command-line/lookup.ts';
+import { inOwnSyntax, splitCommandLine } from '../../command-line/io/command-line.ts';
+import {
+  commandsBelow,
+  type NamedCommand,
+  namedCommands,
+  nextWords,
+} from '../../command-line/lookup.ts';
 import { summaryOf } from '../../command-line/overview.ts';
 import { type Expected, expectedAt, isPlainName } from '../placeholders.ts';
 import type { NameQuery } from './object-names.ts';
@@ -10,6 +15,9 @@ type Candidate = readonly [word: string, about?: string];
 
 /** Maximum time for a completion that needs the cluster. The shell accepts no input meanwhile. */
 const TIMEOUT_MS = 3_000;
+
+/** Stands for the word that is being completed. No argument can contain this character. */
+const PENDING = '\0';
 
 /** Implements `shoal __complete WORD...`, which the completion scripts run. It prints nothing after a failure. */
 export async function runCompletion(
@@ -36,14 +44,15 @@ export async function completionText(
   const current = args.at(-1) ?? '';
   const commands = namedCommands(entries);
   const { path, command, isHelp, nameIndexes, tokens } = splitCommandLine(
-    args.slice(0, -1),
+    ownWords(args.slice(0, -1), commands),
     commands,
   );
   const flags: Flags = { ...command?.flags, ...GLOBAL_FLAGS };
   const options = tokens.filter((token) => token.kind === 'option');
-  const count = tokens.filter(
-    ({ kind, index }) => kind === 'positional' && !nameIndexes.includes(index),
-  ).length;
+  const rest = tokens.flatMap((token) =>
+    token.kind === 'positional' && !nameIndexes.includes(token.index) ? [token.value] : [],
+  );
+  const count = rest.length;
   const listed = (candidates: readonly Candidate[]) =>
     [
       'words',
@@ -58,8 +67,12 @@ export async function completionText(
       kind: expected.kind,
       prefix: current.slice(before.length),
       flags: Object.fromEntries(
-        options.map(({ name, value }) => [name, flags[name]?.many ? [value] : (value ?? true)]),
+        // The last flag can still lack its value.
+        options
+          .filter(({ name, value }) => value !== undefined || flags[name]?.value === undefined)
+          .map(({ name, value }) => [name, flags[name]?.many ? [value] : (value ?? true)]),
       ),
+      ...(expected.kind === 'release' && { rest }),
       usesProject: 'stack' in flags && 'compose-file' in flags,
     });
     return listed(
@@ -97,4 +110,12 @@ export async function completionText(
   });
   if (command === undefined || isHelp) return listed(words);
   return values(expectedAt(command.takes ?? '', count), '', words);
+}
+
+/** Translates Compose's flags. A flag at the end that needs a value gets a placeholder for the translation. */
+function ownWords(typed: readonly string[], commands: readonly NamedCommand[]): readonly string[] {
+  if (!['-f', '--file', '-p', '--project-name'].includes(typed.at(-1) ?? ''))
+    return inOwnSyntax(typed, commands);
+  const words = inOwnSyntax([...typed, PENDING], commands);
+  return words.filter((word) => word !== PENDING).map((word) => word.replace(`=${PENDING}`, ''));
 }

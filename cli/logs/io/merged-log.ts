@@ -2,6 +2,7 @@ import type { LogWarningJson } from '../../../shared/docker/api/merged-log.ts';
 import { parseSignedDuration } from '../../../shared/docker/duration.ts';
 import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { printable } from '../../../shared/text/text.ts';
+import { apiTime } from '../../command-line/time-flag.ts';
 import { ConnectionLostError } from '../../engine/io/connection.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { OVERLAP_MS, recordTime } from '../../follow/delivered.ts';
@@ -36,7 +37,11 @@ export async function printMergedLog<E extends Timed>(
   log: MergedLog<E>,
   range: RangeOptions,
 ): Promise<void> {
-  const printer = new Printer(log, range);
+  const printer = new Printer(log, {
+    ...range,
+    since: apiTime(range.since),
+    until: apiTime(range.until),
+  });
   const path = (startMs?: number) => printer.nextPath(startMs);
   const read = (response: AsyncIterable<Uint8Array>) => printer.print(response);
   try {

@@ -1,7 +1,8 @@
-import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { validServiceKey } from '../../../shared/project/compose/service-keys.ts';
+import { requireArguments } from '../../command-line/arguments.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { findStack, requireStack } from '../../project/io/project.ts';
+import { findStack, requireStack, resolveServices } from '../../project/io/project.ts';
 import { type ProjectFlags, selectsStack } from '../../project/project-flags.ts';
 import { memberNamed, shortName } from '../../project/service-names.ts';
 
@@ -37,4 +38,18 @@ export async function selectLogs(
   };
   const ofServices = names.map((name): [string, string] => ['service', fullName(name)]);
   return { parameters: [...ofServices, ...ofTasks], stack };
+}
+
+/** Returns the IDs of the tasks of one replica of each service, including the ended ones that the managers still list. */
+export async function replicaTasks(
+  engine: Pick<Engine, 'get'>,
+  flags: ProjectFlags,
+  names: readonly string[],
+  slot: number,
+): Promise<string[]> {
+  const services = await resolveServices(engine, flags, requireArguments(names, 'a service'));
+  const tasks = await engine.get<TaskJson[]>('/tasks', { service: services.map(({ ID }) => ID) });
+  const ids = tasks.filter(({ Slot }) => Slot === slot).map(({ ID }) => ID);
+  if (ids.length > 0) return ids;
+  throw new Error(`replica ${slot} of ${names.join(', ')} not found: see "shoal stack ps"`);
 }

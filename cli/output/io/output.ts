@@ -6,13 +6,25 @@ import type { Listing } from '../rows.ts';
 
 type Format = Readonly<{ format?: string }>;
 
+let completeHints = (message: string): string => message;
+
+/** Sets the function that adds flags to the commands that messages suggest. Logs and JSON are never changed. */
+export function completeHintsWith(complete: (message: string) => string): void {
+  completeHints = complete;
+}
+
 /** Prints a list as JSON or as a table, depending on `--format`. */
 export function printList(flags: Format, objects: unknown, listing: Listing): void {
   if (flags.format === 'json') print(objects);
-  else printOutput(flags, { json: objects, text: table(listing.headings, listing.rows) });
+  else printData(flags, { json: objects, text: table(listing.headings, listing.rows) });
 }
 
 export function printOutput(flags: Format, { json, text }: Output): void {
+  printData(flags, { json, text: completeHints(text) });
+}
+
+/** Like `printOutput`, for a text with the user's data, which is printed unchanged. */
+export function printData(flags: Format, { json, text }: Output): void {
   if (flags.format === 'json') print(json);
   else if (flags.format === undefined || flags.format === 'table') process.stdout.write(text);
   else throw new UsageError(`invalid --format "${flags.format}": expected table or json`);
@@ -20,7 +32,7 @@ export function printOutput(flags: Format, { json, text }: Output): void {
 
 export function printLine(line: string): void {
   clearStatus();
-  console.log(line);
+  console.log(completeHints(line));
 }
 
 /** Prints lines, and waits while the reader of stdout is behind. */
@@ -31,7 +43,7 @@ export async function printBatch(lines: readonly string[]): Promise<void> {
 
 export function warn(text: string): void {
   clearStatus();
-  process.stderr.write(`shoal: ${text.split('\n').map(printable).join('\n')}\n`);
+  process.stderr.write(`shoal: ${completeHints(text).split('\n').map(printable).join('\n')}\n`);
 }
 
 function print(value: unknown): void {
@@ -101,7 +113,7 @@ export function printText(text: string): void {
 /** Writes progress text to stderr without adding a newline. */
 export function printNote(text: string): void {
   clearStatus();
-  process.stderr.write(text);
+  process.stderr.write(completeHints(text));
 }
 
 /**

@@ -4,9 +4,9 @@ import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { clearsEntrypoint } from '../../../shared/project/compose/read-process.ts';
 import { Entry } from '../../../shared/project/compose/reader.ts';
 import { warn } from '../../output/io/output.ts';
-import { readProject, readProjectNames } from '../../stack/io/compose-files.ts';
 import type { ProjectFlags } from '../project-flags.ts';
 import { shortName } from '../service-names.ts';
+import { projectFiles, projectNames } from './selected-project.ts';
 
 /**
  * Reports whether the project's file gives a service an empty `entrypoint`. The service's spec then has the file's
@@ -19,11 +19,10 @@ export async function hasClearedEntrypoint(
   const { Command = [], Args = [] } = Spec.TaskTemplate.ContainerSpec ?? {};
   const stack = Spec.Labels?.[STACK_LABEL];
   if (stack === undefined || Command.length === 0 || Args.length > 0) return false;
-  const files = flags['compose-file'] ?? [];
   try {
-    const names = await readProjectNames(files);
+    const names = await projectNames(flags);
     if (names?.name !== stack && names?.fileName !== stack) return false;
-    const { tree } = (await readProject(files, ['*'])).load(undefined, stack);
+    const { tree } = (await projectFiles(flags, ['*'])).load(undefined, stack);
     const service = new Entry(tree, '').at('services').at(shortName(Spec.Name, stack));
     return service.isGiven && clearsEntrypoint(service);
   } catch (error) {

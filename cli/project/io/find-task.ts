@@ -1,9 +1,10 @@
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { positiveInteger } from '../../command-line/arguments.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { findTarget, UnknownTargetError } from '../../task/io/find-target.ts';
 import { parseTaskReference, type Target } from '../../task/task-reference.ts';
-import { type ProjectFlags, selectsStack } from '../project-flags.ts';
+import { selectsStack, type TaskFlags } from '../project-flags.ts';
 import { fullReference } from '../service-names.ts';
 import { findStack, requireStack, serviceNotFound } from './project.ts';
 
@@ -15,9 +16,11 @@ const NO_MANAGER = 503;
  */
 export async function findProjectTarget(
   engine: Engine,
-  flags: ProjectFlags,
-  text: string,
+  flags: TaskFlags,
+  name: string,
 ): Promise<Target> {
+  const index = positiveInteger('--index', flags.index);
+  const text = index === 0 ? name : `${name}.${index}`;
   // Like `findTarget`, this works without a leader.
   const reader: Pick<Engine, 'get'> = {
     get: <T>(path: string, filters?: Readonly<Record<string, readonly string[]>>) =>

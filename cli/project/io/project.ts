@@ -3,13 +3,14 @@
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
-import { UsageError } from '../../command-line/arguments.ts';
+import { oneArgument, UsageError } from '../../command-line/arguments.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { warn } from '../../output/io/output.ts';
-import { readProjectNames } from '../../stack/io/compose-files.ts';
+import { checkStackOf } from '../../stack/environment.ts';
 import { defaultStack, type ServicesOf, servicesIn } from '../../stack/stack-name.ts';
 import { type ProjectFlags, selectsStack } from '../project-flags.ts';
 import { memberNamed, membersOf, shortName } from '../service-names.ts';
+import { projectNames } from './selected-project.ts';
 
 type Reader = Pick<Engine, 'get'>;
 
@@ -25,8 +26,13 @@ export function findStack(engine: Reader, flags: ProjectFlags): Promise<string |
 
 async function stackOf(flags: ProjectFlags, servicesOf: ServicesOf): Promise<string | undefined> {
   if (flags.stack === '') throw new UsageError('--stack needs a value: --stack=STACK');
+  if (flags.environment !== undefined) {
+    const environment = (await projectNames(flags))?.environment;
+    if (environment && flags.stack !== undefined) checkStackOf(environment, flags.stack);
+    return flags.stack ?? environment?.stack;
+  }
   if (flags.stack !== undefined) return flags.stack;
-  const names = await readProjectNames(flags['compose-file'] ?? []).catch((error: unknown) => {
+  const names = await projectNames(flags).catch((error: unknown) => {
     const message = `cannot determine the project's stack: ${messageOf(error)}. Fix that, or pass --stack STACK`;
     throw new Error(message, { cause: error });
   });
@@ -40,6 +46,23 @@ export async function requireStack(engine: Reader, flags: ProjectFlags): Promise
   throw new UsageError(
     'there is no Compose file in the current directory: change to the directory of a project, or pass --stack STACK',
   );
+}
+
+/** Returns the stack that the command line names, either as an argument or with `--stack`. */
+export function namedStack({ stack }: ProjectFlags, rest: readonly string[]): string | undefined {
+  if (rest.length === 0) return stack;
+  if (stack !== undefined) throw new UsageError('--stack cannot be combined with an argument');
+  return oneArgument(rest, 'a stack name');
+}
+
+/** Like `requireStack`, for a command whose optional argument is the stack. */
+export function argumentStack(
+  engine: Reader,
+  flags: ProjectFlags,
+  rest: readonly string[],
+): Promise<string> {
+  const stack = namedStack(flags, rest);
+  return requireStack(engine, stack === undefined ? flags : { ...flags, stack });
 }
 
 /** Returns the services of a stack, with their task counts. Throws if it has none. */

@@ -1,5 +1,5 @@
-import { existsSync, readFileSync, statSync } from 'node:fs';
-import { basename, delimiter, dirname, resolve } from 'node:path';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { basename, delimiter, dirname, join, relative, resolve } from 'node:path';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Note } from '../../../shared/project/compose/check.ts';
 import { parseDotenv } from '../../../shared/project/compose/dotenv.ts';
@@ -12,18 +12,37 @@ import {
   type MeaningOf,
 } from '../../../shared/project/compose/meaning.ts';
 import { childOf, type Node } from '../../../shared/project/compose/node.ts';
+import { mountPathOf } from '../../../shared/project/compose/paths.ts';
 import { UNSET_IN_DOTENV, unsetText } from '../../../shared/project/compose/unset-variables.ts';
 import type { ProjectInputs } from '../../../shared/project/edit/capture.ts';
 import type { Project } from '../../../shared/project/stack/client.ts';
 import { fileReason } from '../../../shared/text/io/text-file.ts';
 import { decodeText } from '../../../shared/text/text.ts';
 import { inputFile } from '../../files/io/input-file.ts';
+import {
+  declaredEnvironments,
+  declaredNames,
+  type Environment,
+  environmentOf,
+  environmentOfFile,
+  environmentOfStack,
+  rejectDefaultVariables,
+  requireEnvironment,
+  variablesFileOf,
+} from '../environment.ts';
+
+/** The values of `--project-directory` and `--environment`. */
+export type ProjectOptions = Readonly<{
+  directory?: string | undefined;
+  environment?: string | undefined;
+}>;
 
 export type ProjectNames = Readonly<{
-  /** `COMPOSE_PROJECT_NAME`, or else `fileName`. */
+  /** The stack of the environment, or else `COMPOSE_PROJECT_NAME`, or else `fileName`. */
   name: string;
-  /** The project name from the file, or the directory name if the file has none. */
+  /** The stack of the environment, or else the project name from the file, or else the directory name. */
   fileName: string;
+  environment?: Environment;
 }>;
 
 /** The parsed Compose files of a project, before their variables are resolved. */
@@ -35,7 +54,27 @@ export type ProjectFiles = ProjectNames &
     load(meaningOf?: MeaningOf, stack?: string): Project;
     /** The files that have been read so far. Each call of `load` can add some. */
     inputs: ProjectInputs;
+    /**
+     * Returns the paths of all Compose files and env files that have been read so far, relative to the working directory.
+     * Call it after `load`, which reads the files of `include`, `extends` and `env_file`.
+     */
+    filesRead(): string[];
+    /** Returns the environment for which `x-environments` names a stack. */
+    environmentOfStack(stack: string): string | undefined;
   }>;
+
+/** Selects the env files that supply the variables of a project. */
+type VariableSources = Readonly<{ envFiles: readonly string[]; environment: string | undefined }>;
+
+type Located = Readonly<{
+  own: Parsed;
+  variables: Variables;
+  /** The warnings about the lines of the env files. */
+  dotenvNotes: readonly Note[];
+  names: ProjectNames;
+  /** The env files that have supplied `COMPOSE_FILE`. Undefined if that variable has not selected the files. */
+  listedBy: readonly string[] | undefined;
+}>;
 
 type Parsed = Readonly<{
   roots: readonly Node[];
@@ -46,6 +85,8 @@ type Parsed = Readonly<{
 
 /** Stands for a required variable that is not set. No variable of the environment can contain this character. */
 const MISSING = '\0';
+
+const STANDARD_INPUT = 'standard input';
 
 /** The default Compose file names, each paired with the name of its override file. */
 const DEFAULT_FILES = ['compose', 'docker-compose'].flatMap((name) =>
@@ -58,28 +99,26 @@ const DEFAULT_FILES = ['compose', 'docker-compose'].flatMap((name) =>
  * Reads the given Compose files. If none is given, reads those in `COMPOSE_FILE`, or else the default files of the
  * working directory. `-` means standard input. Relative paths are resolved against the directory of the first file.
  * `envFiles`, or else a `.env` file in that directory, supply variables that are not set in the environment.
+ *
+ * With an environment, `compose.NAME.yaml` replaces the override file, and `.env.NAME` replaces `.env`.
  */
 export async function readProject(
   given: readonly string[],
   profiles: readonly string[],
   envFiles: readonly string[] = [],
+  options: ProjectOptions = {},
 ): Promise<ProjectFiles> {
-  const listed =
-    given.length > 0 ? [] : listedFiles(variablesIn(process.cwd(), envFiles, 'compose'));
-  const paths = [given, listed].find((each) => each.length > 0) ?? defaultFiles();
-  if (paths.length === 0) {
-    throw new Error(
-      `no Compose file found in the current directory: specify one with -c, or create ${DEFAULT_FILES[0]?.[0]}`,
-    );
-  }
+  const { environment } = options;
+  const sources = { envFiles, environment };
+  const located = await locate(given, sources, options.directory);
+  if (located === undefined) throw noComposeFile(options.directory);
+  const { own, variables: project, names, listedBy, dotenvNotes } = located;
   const { parseYaml } = await yaml();
-  const own = await parsed(paths);
   // The Swarm meaning ignores COMPOSE_FILE.
-  const older = listed.length > 0 && defaultFiles().length > 0 ? await parsed(defaultFiles()) : own;
-  const swarm = { roots: older.roots, variables: variablesIn(older.directory, envFiles, 'swarm') };
-  const dotenvNotes: Note[] = [];
-  const project = variablesIn(own.directory, envFiles, 'compose', undefined, dotenvNotes);
-  const { name, fileName } = namesOf(own, project);
+  const defaults = listedBy && environment === undefined ? defaultFiles(options.directory) : [];
+  const older = defaults.length > 0 ? await parsed(defaults, options.directory) : own;
+  const swarm = { roots: older.roots, variables: variablesIn(older.directory, sources, 'swarm') };
+  let usesSwarm = false;
 
   const [composeFiles, otherFiles] = [new Map(own.texts), new Map<string, string>()];
   const inputs: ProjectInputs = {
@@ -87,20 +126,28 @@ export async function readProject(
     roots: own.texts.map(([path]) => path),
     composeFiles,
     otherFiles,
-    variablesFiles: variablesFiles(own.directory, envFiles, 'compose').map((path) => resolve(path)),
+    variablesFiles: variablesFiles(own.directory, sources, 'compose').map((path) => resolve(path)),
     profiles,
   };
-  const recorded = (files: Map<string, string>, path: string) => {
-    const text = readComposeText(path);
+  const referenced = new Set<string>();
+  const recorded = (files: Map<string, string>, path: string, actual = path) => {
+    const text = readComposeText(actual);
     files.set(path, text);
+    referenced.add(actual);
     return text;
   };
+  const otherText = (path: string) => {
+    const actual = inEnvironment(path, own.directory, environment);
+    return existsSync(actual) ? recorded(otherFiles, path, actual) : undefined;
+  };
+  const variablesFile = environment === undefined ? '.env' : variablesFileOf(environment);
 
-  const load = (meaningOf: MeaningOf = ALL_COMPOSE, stack = name): Project => {
+  const load = (meaningOf: MeaningOf = ALL_COMPOSE, stack = names.name): Project => {
     const variables: Variables = { ...project, COMPOSE_PROJECT_NAME: stack };
     const unset = new Map<string, Note>();
     const loaded = loadCompose(own.roots, {
       variables,
+      variablesFile,
       meaningOf,
       ...(meaningOf !== ALL_COMPOSE && { swarm }),
       profiles: [...profiles, ...(variables.COMPOSE_PROFILES ?? '').split(',')]
@@ -108,18 +155,21 @@ export async function readProject(
         .filter(Boolean),
       files: {
         parse: (path, base) => parseYaml(recorded(composeFiles, path), path, base),
-        text: (path) => (existsSync(path) ? recorded(otherFiles, path) : undefined),
+        text: otherText,
       },
       unset: (variable, location) => {
-        const text = unsetText(variable);
+        const text = unsetText(variable, variablesFile);
         if (!unset.has(variable)) unset.set(variable, { place: location, path: '', text });
         return '';
       },
     });
+    if (environment !== undefined)
+      rejectDefaultVariables(loaded, mountPathOf(join(own.directory, '.env')), environment);
     // Secrets take their content from these variables, and services of both meanings can share a secret.
     const isMixed = Object.keys(loaded.tree.services ?? {}).some(
       (key) => meaningOf(key) === 'swarm',
     );
+    usesSwarm ||= isMixed;
     const shared = isMixed ? { ...variables, ...swarm.variables } : variables;
     return {
       ...loaded,
@@ -127,7 +177,27 @@ export async function readProject(
       variables: shared,
     };
   };
-  return { name, fileName, directory: own.directory, load, inputs };
+  const filesRead = () => {
+    const ofSwarm = usesSwarm
+      ? [...older.texts.map(([path]) => path), ...variablesFiles(older.directory, sources, 'swarm')]
+      : [];
+    const all = [
+      ...inputs.roots,
+      ...inputs.variablesFiles,
+      ...(listedBy ?? []),
+      ...referenced,
+      ...ofSwarm,
+    ];
+    return [...new Set(all.map((path) => relative(process.cwd(), path)))];
+  };
+  return {
+    ...names,
+    directory: own.directory,
+    load,
+    inputs,
+    filesRead,
+    environmentOfStack: (stack) => environmentOfStack(own.roots, stack),
+  };
 }
 
 /**
@@ -136,38 +206,135 @@ export async function readProject(
  */
 export async function readProjectNames(
   given: readonly string[],
+  envFiles: readonly string[] = [],
+  { directory, environment }: ProjectOptions = {},
 ): Promise<ProjectNames | undefined> {
-  const variablesOf = (directory: string) => variablesIn(directory, [], 'compose', MISSING);
-  const listed = given.length > 0 ? given : listedFiles(variablesOf(process.cwd()));
-  const paths = listed.length > 0 ? listed : defaultFiles();
+  const located = await locate(given, { envFiles, environment }, directory, MISSING);
+  if (located === undefined) {
+    if (directory === undefined && environment === undefined) return undefined;
+    throw noComposeFile(directory);
+  }
+  const { name, fileName, environment: found } = located.names;
+  requireKnown([name, fileName, found?.context ?? '']);
+  return located.names;
+}
+
+/** Returns the environments of the project, or none if there is no Compose file. */
+export async function readEnvironments(
+  given: readonly string[],
+  directory: string | undefined,
+): Promise<string[]> {
+  const paths = given.length > 0 ? given : defaultFiles(directory).slice(0, 1);
+  return paths.length === 0 ? [] : environmentsOf(await parsed(paths, directory));
+}
+
+/** Finds and parses the Compose files. Returns undefined if there are none. `missing` replaces required variables. */
+async function locate(
+  given: readonly string[],
+  sources: VariableSources,
+  directory: string | undefined,
+  missing?: string,
+): Promise<Located | undefined> {
+  const { environment } = sources;
+  const start = resolve(directory ?? '');
+  const listed =
+    given.length > 0 ? [] : listedFiles(variablesIn(start, sources, 'compose', missing));
+  const paths =
+    [given, listed].find((each) => each.length > 0) ??
+    defaultFiles(directory).slice(0, environment === undefined ? undefined : 1);
   if (paths.length === 0) return undefined;
-  const requireKnown = (values: readonly string[]) => {
-    if (values.some((value) => value.includes(MISSING)))
-      throw new Error("the project's name depends on a required variable that is not set");
-  };
   requireKnown(paths);
-  const own = await parsed(paths);
-  const names = namesOf(own, variablesOf(own.directory));
-  requireKnown([names.name, names.fileName]);
-  return names;
+  const base = await parsed(paths, directory);
+  const listedBy = listed.length > 0 ? variablesFiles(start, sources, 'compose') : undefined;
+  const dotenvNotes: Note[] = [];
+  const variables = variablesIn(base.directory, sources, 'compose', missing, dotenvNotes);
+  if (environment === undefined)
+    return { own: base, variables, dotenvNotes, names: namesOf(base, variables), listedBy };
+
+  const known = environmentsOf(base);
+  requireEnvironment(environment, known);
+  const added = await parsed(environmentFiles(base, environment), base.directory);
+  const own = {
+    directory: base.directory,
+    roots: [...base.roots, ...added.roots],
+    texts: [...base.texts, ...added.texts],
+  };
+  const plain = { envFiles: [], environment: undefined };
+  const found = environmentOf(environment, {
+    known,
+    declared: declaredEnvironments(own.roots, variables),
+    projectName: namesOf(own, variables).name,
+    defaultName: () => namesOf(base, variablesIn(base.directory, plain, 'compose', MISSING)).name,
+  });
+  const names = { name: found.stack, fileName: found.stack, environment: found };
+  return { own, variables, dotenvNotes, names, listedBy };
+}
+
+function requireKnown(values: readonly string[]): void {
+  if (values.some((value) => value.includes(MISSING)))
+    throw new Error("the project's name depends on a required variable that is not set");
+}
+
+function noComposeFile(directory = 'the current directory'): Error {
+  return new Error(
+    `no Compose file found in ${directory}: specify one with -c, or create ${DEFAULT_FILES[0]?.[0]}`,
+  );
+}
+
+function environmentsOf({ roots, directory }: Parsed): string[] {
+  const ofFiles = readdirSync(directory).flatMap((file) => environmentOfFile(file) ?? []);
+  return [...new Set([...ofFiles, ...declaredNames(roots)])].sort();
+}
+
+/** Returns the Compose file of an environment, unless it has none or the command line already includes it. */
+function environmentFiles({ directory, texts }: Parsed, environment: string): string[] {
+  const files = readdirSync(directory).filter(
+    (file) => file !== variablesFileOf(environment) && environmentOfFile(file) === environment,
+  );
+  if (files.length > 1)
+    throw new Error(`environment ${environment} has the files ${files.join(' and ')}: keep one`);
+  return files
+    .map((file) => join(directory, file))
+    .filter((path) => !texts.some(([given]) => given === path))
+    .map((path) => relative(process.cwd(), path));
+}
+
+/** Returns the file that is read for `path`. An `env_file: .env` must not pass the default variables to an environment. */
+function inEnvironment(path: string, directory: string, environment: string | undefined): string {
+  if (environment === undefined || resolve(path) !== join(directory, '.env')) return path;
+  const own = join(directory, variablesFileOf(environment));
+  if (existsSync(own) || !existsSync(path)) return own;
+  throw new ShoalError(
+    'invalid-argument',
+    `the Compose files read .env, which ${variablesFileOf(environment)} replaces in environment ${environment}: create that file`,
+  );
 }
 
 // Imported lazily, because most commands do not read YAML.
 const yaml = () => import('../../../shared/project/compose/io/yaml.ts');
 
-async function parsed(paths: readonly string[]): Promise<Parsed> {
+async function parsed(paths: readonly string[], given: string | undefined): Promise<Parsed> {
   const { parseYamlDocuments } = await yaml();
   const [first = '-'] = paths;
-  const directory = first === '-' ? process.cwd() : dirname(resolve(first));
+  const directory = resolve(given ?? (first === '-' ? '' : dirname(first)));
   const roots: Node[] = [];
   const texts: [string, string][] = [];
   for (const path of paths) {
-    const { text } = await inputFile(path);
-    texts.push([resolve(path === '-' ? 'standard input' : path), text]);
+    const name = path === '-' ? STANDARD_INPUT : path;
+    const text = path === '-' ? await standardInput() : (await inputFile(path)).text;
+    texts.push([resolve(name), text]);
     // As in Compose, each document of a file overrides the previous one.
-    roots.push(...parseYamlDocuments(text, path === '-' ? 'standard input' : path, directory));
+    roots.push(...parseYamlDocuments(text, name, directory));
   }
   return { roots, directory, texts };
+}
+
+let input: Promise<string> | undefined;
+
+/** Returns the text of standard input. A command can read its project twice, first for the context of its environment. */
+function standardInput(): Promise<string> {
+  input ??= inputFile('-').then(({ text }) => text);
+  return input;
 }
 
 function namesOf({ roots, directory }: Parsed, variables: Variables): ProjectNames {
@@ -184,13 +351,13 @@ function listedFiles({ COMPOSE_FILE = '', COMPOSE_PATH_SEPARATOR }: Variables): 
 /** Returns the variables of a project. The environment overrides the files, and a later file overrides an earlier one. */
 function variablesIn(
   directory: string,
-  envFiles: readonly string[],
+  sources: VariableSources,
   meaning: Meaning,
   missing?: string,
   notes: Note[] = [],
 ): Variables {
   let found: Variables = {};
-  for (const path of variablesFiles(directory, envFiles, meaning)) {
+  for (const path of variablesFiles(directory, sources, meaning)) {
     const text = readComposeText(path);
     const earlier = found;
     const onUnset = (_: string, line: number) => {
@@ -208,17 +375,25 @@ function variablesIn(
 /** Returns the env files that supply the variables of a project. */
 function variablesFiles(
   directory: string,
-  envFiles: readonly string[],
+  { envFiles, environment }: VariableSources,
   meaning: Meaning,
 ): readonly string[] {
+  if (environment !== undefined) {
+    const own = [join(directory, variablesFileOf(environment))].filter(isFile);
+    return [...own, ...envFiles];
+  }
   const { COMPOSE_ENV_FILES = '', COMPOSE_DISABLE_ENV_FILE = '' } =
     meaning === 'swarm' ? {} : process.env;
   const named = envFiles.length > 0 ? envFiles : COMPOSE_ENV_FILES.split(',').filter(Boolean);
-  // A directory named `.env` is usually a Python environment.
-  const hasDefault =
-    !/^(1|t|true)$/i.test(COMPOSE_DISABLE_ENV_FILE) &&
-    statSync(`${directory}/.env`, { throwIfNoEntry: false })?.isDirectory() === false;
-  return named.length === 0 && hasDefault ? [`${directory}/.env`] : named;
+  if (named.length > 0) return named;
+  return /^(1|t|true)$/i.test(COMPOSE_DISABLE_ENV_FILE)
+    ? []
+    : [join(directory, '.env')].filter(isFile);
+}
+
+/** A directory named `.env` is usually a Python environment. */
+function isFile(path: string): boolean {
+  return statSync(path, { throwIfNoEntry: false })?.isDirectory() === false;
 }
 
 /** Derives a project name from a directory name, as Docker Compose does. */
@@ -228,9 +403,10 @@ function projectName(directory: string): string {
     .replace(/[^a-z0-9_-]|^[_-]+/g, '');
 }
 
-function defaultFiles(): readonly string[] {
-  const found = DEFAULT_FILES.find(([name]) => existsSync(name)) ?? [];
-  return found.filter((name) => existsSync(name));
+function defaultFiles(directory = ''): readonly string[] {
+  const pairs = DEFAULT_FILES.map((pair) => pair.map((name) => join(directory, name)));
+  const found = pairs.find(([path = '']) => existsSync(path)) ?? [];
+  return found.filter((path) => existsSync(path));
 }
 
 function readComposeText(path: string): string {

@@ -3,24 +3,29 @@ import { pipeline } from 'node:stream/promises';
 import { type Engine, EngineError, type HijackedConnection } from '../../engine/io/engine.ts';
 import { warn } from '../../output/io/output.ts';
 import type { Target } from '../task-reference.ts';
-import { findTarget } from './find-target.ts';
 
 /** HTTP status codes for a container that was removed or has stopped. */
 const CONTAINER_GONE_STATUSES = [404, 409];
 
-type ForwardOptions = Readonly<{ address: string; local: number; name: string; remote: number }>;
+type ForwardOptions = Readonly<{
+  address: string;
+  local: number;
+  remote: number;
+  /** Returns the current container of the task. */
+  find: () => Promise<Target>;
+}>;
 
 /** Listens on a local port until the process exits. Forwards each connection to the task, or to its replacement. */
 export async function forwardPort(
   engine: Engine,
-  { address, local, name, remote }: ForwardOptions,
+  { address, local, remote, find }: ForwardOptions,
 ): Promise<{ at: string; to: string }> {
-  let target = await findTarget(engine, name);
+  let target = await find();
   const link = ({ id }: Target) => engine.join('GET', `/containers/${id}/ports/${remote}`);
   const reconnect = async (error: unknown): Promise<HijackedConnection> => {
     if (!(error instanceof EngineError) || !CONTAINER_GONE_STATUSES.includes(error.status))
       throw error;
-    const next = await findTarget(engine, name);
+    const next = await find();
     if (next.id === target.id) throw error;
     target = next;
     return link(next);

@@ -1,3 +1,4 @@
+import { fstatSync } from 'node:fs';
 import { constants } from 'node:os';
 import { pipeline } from 'node:stream/promises';
 import { FrameReader } from '../../../shared/docker/stream-frames.ts';
@@ -29,6 +30,15 @@ export function requireTerminal(): void {
   if (!process.stdin.isTTY) {
     throw new Error('standard input is not a terminal: omit --tty');
   }
+}
+
+/**
+ * Reports whether standard input is a pipe or a file with content. The input is not read, because it can belong to a
+ * shell's loop. A socket does not count, because programs such as Node give one to every child process.
+ */
+export function hasRedirectedInput(): boolean {
+  const stats = fstatSync(0);
+  return stats.isFIFO() || (stats.isFile() && stats.size > 0);
 }
 
 /** Connects the standard streams of the CLI to a remote process until the connection closes. */

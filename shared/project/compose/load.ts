@@ -45,6 +45,8 @@ export interface ComposeFiles {
 
 export type LoadOptions = Readonly<{
   variables: Variables;
+  /** The name of the file in which the user sets variables, for messages. The default is `.env`. */
+  variablesFile?: string;
   profiles: readonly string[];
   files: ComposeFiles;
   /** By default, all services have the Compose meaning. */
@@ -109,7 +111,9 @@ export function loadCompose(roots: readonly Node[], given: LoadOptions): Loaded 
     const lines = [
       ...faults
         .slice(0, MAX_REPORTED_ERRORS)
-        .map((fault) => noteText(fault) + unsetHint(unset, merged, fault.path)),
+        .map(
+          (fault) => noteText(fault) + unsetHint(unset, merged, fault.path, options.variablesFile),
+        ),
       ...(more > 0 ? [`and ${more} more`] : []),
     ];
     throw new ShoalError('invalid-argument', lines.join('\n'));
@@ -133,7 +137,7 @@ export function loadCompose(roots: readonly Node[], given: LoadOptions): Loaded 
       const hint =
         profiles.length > 0
           ? `, but every service is in a profile (${profiles.join(', ')}): enable one with --profile ${profiles[0]} or COMPOSE_PROFILES`
-          : unsetHint(unset, merged, error.path);
+          : unsetHint(unset, merged, error.path, options.variablesFile);
       throw errorAt(placeOf(error.path), error.message + hint);
     }
   };

@@ -17,6 +17,10 @@ const NAMES = {
   stack: ['shop', 'shop', 'blog'],
   service: ['web', 'worker', 'db'],
   node: ['h2', 'h1', 'h 3', 'h$(reboot)', 'h4\nfiles', '--force'],
+  volume: ['data'],
+  release: ['1', '2'],
+  context: ['prod'],
+  environment: ['staging'],
 };
 
 async function complete(line: string, queries: NameQuery[] = []): Promise<string> {
@@ -44,6 +48,16 @@ for (const [line, expected] of [
   ['service scale d', 'words db='],
   ['volume move data --to ', 'words h1 h2'],
   ['volume move data --to=h', 'words --to=h1 --to=h2'],
+  ['volume move ', 'words data'],
+  ['volume move data --from ', 'words h1 h2'],
+  ['rollback --to ', 'words 1 2'],
+  ['backup restore --from ', 'files'],
+  ['context use ', 'words prod'],
+  ['--context ', 'words prod'],
+  ['logs --environment ', 'words staging'],
+  ['deploy -f ', 'files'],
+  ['deploy -p ', 'words blog shop'],
+  ['-f a.yaml logs -f d', 'words db'],
   ['stack deploy -c ', 'files'],
   ['cluster join-token ', 'words worker manager'],
   ['exec -it d', 'words db'],
@@ -77,6 +91,7 @@ test("names come from the cluster, and a project's services have their short nam
   t.deepEqual(await objectNames({ ...query, prefix: 'sh' }), ['shop_web']);
   t.deepEqual(await objectNames({ ...query, usesProject: false }), ['shop_web']);
   t.deepEqual(await objectNames({ ...query, kind: 'stack' }), ['shop']);
+  t.deepEqual(await objectNames({ ...query, kind: 'release' }), []);
   t.true((await objectNames({ ...query, kind: 'node' })).includes('h1'));
 });
 

@@ -77,6 +77,13 @@ test("logs merges a project's stack by time, including a removed service", async
   t.deepEqual(violations(TASK_LOGS.schemas.TaskLogLine ?? {}, JSON.parse(stdout)), []);
 });
 
+test('logs -v omits the matching lines, and --since accepts days', async (t) => {
+  const { shoal } = await twoNodes(t);
+  const days = Math.ceil((Date.now() - START_MS) / 86_400_000);
+  t.is((await shoal(`logs --no-log-prefix -v b --since ${days}d1h`)).stdout, 'a\nc\n');
+  t.is((await shoal(`logs --since ${days - 1.5}d`)).stdout, '');
+});
+
 test('logs fails for a name that has neither a service nor lines', async (t) => {
   const { shoal } = await twoNodes(t);
   await t.throwsAsync(shoal('logs wbe'), { code: 1, message: /service shop_wbe not found/ });
@@ -114,6 +121,11 @@ test('parameters select lines, and invalid ones are rejected', async (t) => {
     ['stack=shop&tail=1&grep=a|b', 'b'],
     ['stack=shop&since=2026-01-02T03:04:06Z', 'bc'],
     ['stack=shop&until=2026-01-02T03:04:06Z', 'ab'],
+    ['stack=shop&exclude=b', 'ac'],
+    ['stack=shop&tail=1&exclude=^C&ignoreCase=1', 'b'],
+    ['stack=shop&grep=a|b&exclude=a', 'b'],
+    ['stack=shop&exclude=[&fixed=1', 'ab'],
+    ['stack=shop&exclude=[', 400],
     ['stack=shop&node=h2', 'b'],
     ['stack=blog&service=shop_web', ''],
     ['service=shop_old&service=shop_web', 'abc'],

@@ -106,3 +106,52 @@ test.serial(
     t.regex(broken.stderr, /cannot determine the project's stack/);
   },
 );
+
+const MALL = {
+  'compose.yaml': `services:
+  web:
+    image: "web:$TAG"
+    secrets: [key]
+    deploy: {update_config: {monitor: 1ms}, rollback_config: {monitor: 1ms}}
+secrets: {key: {file: key.txt}}`,
+  '.env': 'TAG=8',
+  '.env.staging': 'TAG=9',
+  'key.txt': 'old',
+  'new.txt': 'new',
+};
+
+test.serial('an environment has its own stack, and hints keep the flag', async (t) => {
+  const { host } = t.context;
+  await mkdir(join(host.folder, 'mall'));
+  for (const [name, text] of Object.entries(MALL))
+    await writeFile(join(host.folder, 'mall', name), text);
+  const run = (line: string) => shoal(host, 'mall', line, { COMPOSE_PROJECT_NAME: 'mall' });
+  const container = (name: string) => host.store.byName('service', name)?.spec?.task?.container;
+  t.regex(
+    (await run('restart --environment staging')).stderr,
+    /stack "mall-staging" not found: run "shoal deploy --environment staging --host unix:/,
+  );
+  t.like(await run('deploy --environment stagign'), { code: 2, stdout: '' });
+  t.like(await run('deploy --resolve-image never'), { code: 0 });
+  t.like(await run('deploy --resolve-image never --environment staging'), { code: 0 });
+  t.like(
+    [container('mall_web'), container('mall-staging_web')],
+    [{ image: 'web:8' }, { image: 'web:9' }],
+  );
+
+  const before = container('mall_web');
+  t.regex(
+    (await run('secret rotate --environment staging key new.txt')).stdout,
+    /secret mall-staging_key is now \S+ in mall-staging_web\n$/,
+  );
+  t.deepEqual(container('mall_web'), before);
+  t.regex((await run('secret inspect key')).stdout, /\bmall_key\b/);
+  t.regex(
+    (await run('secret rm -y --environment staging mall_key')).stderr,
+    /stack mall-staging has no secret "mall_key"/,
+  );
+  t.like(JSON.parse((await run('stack history --format json')).stdout), [{ Stack: 'mall' }]);
+  t.like(await run('stack rm'), { code: 2 });
+  t.like(await run('stack rm --environment staging'), { code: 0 });
+  t.deepEqual([container('mall_web'), container('mall-staging_web')], [before, undefined]);
+});

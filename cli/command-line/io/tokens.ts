@@ -1,0 +1,20 @@
+import { parseArgs } from 'node:util';
+import type { FlagSyntax } from '../command.ts';
+
+/**
+ * Splits the arguments into flags and positional arguments. `known` determines which flags take a value. The first
+ * declaration of a short form applies.
+ */
+export function tokensOf(args: readonly string[], known: FlagSyntax) {
+  const options = Object.fromEntries(
+    Object.entries(known).map(([name, { short, value }]) => [
+      name,
+      {
+        type: value === undefined ? ('boolean' as const) : ('string' as const),
+        ...(short === undefined ? {} : { short }),
+      },
+    ]),
+  );
+  const config = { args: [...args], options, allowPositionals: true, strict: false, tokens: true };
+  return parseArgs(config as typeof config & { tokens: true }).tokens;
+}

@@ -1,0 +1,26 @@
+// Reads the project that the flags of a command select.
+
+import {
+  type ProjectFiles,
+  type ProjectNames,
+  type ProjectOptions,
+  readProject,
+  readProjectNames,
+} from '../../stack/io/compose-files.ts';
+import type { ProjectFlags } from '../project-flags.ts';
+
+export function projectFiles(
+  flags: ProjectFlags,
+  profiles: readonly string[] = [],
+): Promise<ProjectFiles> {
+  return readProject(flags['compose-file'] ?? [], profiles, flags['env-file'], optionsOf(flags));
+}
+
+/** Returns undefined outside a project. */
+export function projectNames(flags: ProjectFlags): Promise<ProjectNames | undefined> {
+  return readProjectNames(flags['compose-file'] ?? [], flags['env-file'], optionsOf(flags));
+}
+
+function optionsOf(flags: ProjectFlags): ProjectOptions {
+  return { directory: flags['project-directory'], environment: flags.environment };
+}
