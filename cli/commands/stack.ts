@@ -3,6 +3,7 @@ import { parseDuration } from '../../shared/docker/duration.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { completions } from '../../shared/model/jobs/completions.ts';
 import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
+import { findingsJson, refusalText } from '../../shared/project/changes/text.ts';
 import { MAX_EXPIRY_MS, noteOf } from '../../shared/project/deploy/limits.ts';
 import { removeStack } from '../../shared/project/plan/apply.ts';
 import { BUILD_ON_FLAG, parseBuildPlace } from '../build/build-options.ts';
@@ -19,7 +20,7 @@ import { parseTimeoutMs, TIMEOUT_FLAG } from '../command-line/timeout-flag.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { interruptible } from '../follow/io/interruptible.ts';
 import { registryLogins } from '../image/io/registry-logins.ts';
-import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
+import { printHint, printLine, printList, printOutput, warn } from '../output/io/output.ts';
 import { announceRemoval } from '../output/io/removal.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
 import { deployedStack } from '../project/io/deployed-stack.ts';
@@ -32,10 +33,10 @@ import { buildRefusals, builtImages } from '../stack/compose-build.ts';
 import { printRelease } from '../stack/deployment-result.ts';
 import { followRelease } from '../stack/follow-release.ts';
 import type { ProjectFiles } from '../stack/io/compose-files.ts';
-import { PLAN_FLAGS } from '../stack/io/review-plan.ts';
+import { PLAN_FLAGS, planText } from '../stack/io/review-plan.ts';
 import { type ChangeOptions, type StackChange, stackChange } from '../stack/stack-change.ts';
 import { changeText } from '../stack/stack-change-text.ts';
-import { deploy as deployChange, refusalsOf } from '../stack/stack-deploy.ts';
+import { checkChange, deploy as deployChange, refuseBeforeBuild } from '../stack/stack-deploy.ts';
 import {
   cancelRelease,
   cancelText,
@@ -88,9 +89,10 @@ async function changeOf(
   flags: Values<typeof FILES>,
   rest: readonly string[],
   {
-    build,
     checkName,
-  }: Pick<ChangeOptions, 'build'> & Readonly<{ checkName?: NameCheck | undefined }> = {},
+    ...building
+  }: Pick<ChangeOptions, 'build' | 'beforeBuild'> &
+    Readonly<{ checkName?: NameCheck | undefined }> = {},
 ): Promise<StackChange> {
   if (flags['with-registry-auth']) engine.useLogins(await registryLogins());
   const project = await projectFiles(flags, flags.profile);
@@ -101,7 +103,7 @@ async function changeOf(
     imageRules: parseImageRules(flags.pull, flags['resolve-image'], Date.now()),
     prune: flags.prune ?? false,
     acceptChanges: flags['accept-changes'] ?? false,
-    ...(build && { build }),
+    ...building,
   });
 }
 
@@ -145,6 +147,7 @@ function parseRelease(flag: string, text: string): number {
 export const DEPLOY_FLAGS = {
   ...FILES,
   ...BUILD_ON_FLAG,
+  ...PLAN_FLAGS,
   ...RELEASE_FLAGS,
   ...DETACH,
   atomic: { about: 'Roll back all services if one of them fails' },
@@ -168,12 +171,16 @@ export async function deployStack(
     allowSharedVolumes: flags['allow-shared-volumes'],
     note: flags.note && noteOf(flags.note),
     expiresInMs: parseExpiryMs(flags.expires),
+    consent: flags,
   };
   await interruptible(engine, async (signal) => {
     const place = parseBuildPlace(flags['build-on']);
     const builder = serviceBuilder(engine, place, { isDisposable: true });
     const change = await changeOf(engine, flags, rest, {
       build: (all) => builtImages(builder, all, place),
+      ...(!flags['allow-destructive'] && {
+        beforeBuild: (preview) => refuseBeforeBuild(engine, preview, options),
+      }),
       checkName,
     });
     for (const note of change.notes) warn(note);
@@ -204,6 +211,7 @@ const diff = command({
   flags: {
     ...FILES,
     ...BUILD_ON_FLAG,
+    'allow-destructive': { about: 'Do not count a destructive change as a reason for rejection' },
     release: {
       value: 'RELEASE',
       about: 'Show what a rollback to this release would change, instead of reading Compose files',
@@ -226,14 +234,20 @@ const diff = command({
     const place = parseBuildPlace(flags['build-on']);
     const change = await changeOf(engine, flags, rest);
     for (const note of change.notes) warn(note);
+    const { findings, ...checked } = await checkChange(engine, change, { consent: flags });
+    const destructive = flags['allow-destructive'] ? undefined : refusalText(findings);
     const refusals = [
       ...(await buildRefusals(change.builds, place)),
-      ...(await refusalsOf(engine, change)),
+      ...checked.refusals,
+      ...(destructive === undefined ? [] : [destructive]),
     ];
     for (const refusal of refusals) warn(`the deployment would fail: ${refusal}`);
     const steps = change.steps.map(({ kind, name }) => ({ kind, name }));
     const traefik = await traefikRoutes(engine, change.specs);
+    const { stack, plan } = change;
     const json = {
+      files: plan.files,
+      plan: findingsJson(findings),
       steps,
       difference: change.difference,
       notes: change.notes,
@@ -243,7 +257,11 @@ const diff = command({
       refusals,
       traefik,
     };
-    printOutput(flags, { json, text: changeText(change) + traefikText(traefik) });
+    const review = planText(engine, { stack, files: plan.files, findings });
+    // Scripts compare the whole output with "No changes.".
+    if (findings.length === 0 && flags.format !== 'json') printHint(review.trimEnd());
+    const heading = findings.length === 0 ? '' : `${review}\n`;
+    printOutput(flags, { json, text: heading + changeText(change) + traefikText(traefik) });
     if (refusals.length > 0) process.exitCode = 1;
   },
 });

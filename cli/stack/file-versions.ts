@@ -1,6 +1,7 @@
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import {
   EVENT_SINK_LABEL,
+  ROTATED_LABEL,
   SIGN_IN_LABEL,
   SUPERSEDED_LABEL,
   VERSION_LABEL,
@@ -20,6 +21,7 @@ export function ownLabels({ Spec }: Pick<FileJson, 'Spec'>): Readonly<Record<str
     [VERSION_LABEL]: _version,
     [VERSION_OF_LABEL]: _first,
     [SUPERSEDED_LABEL]: _superseded,
+    [ROTATED_LABEL]: _rotated,
     ...labels
   } = Spec.Labels ?? {};
   return labels;
@@ -75,6 +77,18 @@ async function hasContent(
     if (error instanceof EngineError && error.status === 400) return false;
     throw error;
   }
+}
+
+/** Gives an existing version the list of rotated versions that a new object would get with `body`. */
+export async function recordRotation(
+  engine: Engine,
+  { ID, Spec }: FileJson,
+  body: FileBody,
+): Promise<void> {
+  const rotated = body.Labels[ROTATED_LABEL];
+  if (rotated === undefined || rotated === Spec.Labels?.[ROTATED_LABEL]) return;
+  const Labels = { ...Spec.Labels, ...body.Labels };
+  await updateOnce(engine, `/secrets/${ID}`, { change: () => ({ ...Spec, Labels }) });
 }
 
 /**

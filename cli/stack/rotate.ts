@@ -13,6 +13,7 @@ import {
   matchingVersion,
   obsoleteVersions,
   ownLabels,
+  recordRotation,
   removeUnused,
 } from './file-versions.ts';
 import { contentVersion } from './io/content-version.ts';
@@ -46,7 +47,7 @@ export async function rotate(
   }
   const name = originalName(known);
   const template = known.Spec.Templating?.Name ?? '';
-  const wanted = { kind, name, labels: ownLabels(known), template, data };
+  const wanted = { kind, name, labels: ownLabels(known), template, data, isRotation: true };
   const version = await fileVersion(wanted, objects, contentVersion);
   const services = await engine.get<ServiceJson[]>('/services');
   const usedIds = (spec: ServiceSpecJson) => idsIn(spec, kind, objects);
@@ -60,6 +61,7 @@ export async function rotate(
   }
   const create = (as: string) =>
     createOnce(() => engine.post<{ ID: string }>(`/${kind}s/create`, version.body(as)));
+  if (found !== undefined) await recordRotation(engine, found, version.body(own));
   let id = found?.ID;
   if (id === undefined) {
     printLine(`Creating ${kind} ${own}`);

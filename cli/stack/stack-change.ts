@@ -3,13 +3,16 @@ import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts'
 import type { StackSourceJson } from '../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
-import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
+import { ROTATED_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { parseAutoscaleLabels } from '../../shared/model/autoscale/labels.ts';
 import { routeAddresses, routeErrors, routesOf } from '../../shared/model/http/routes.ts';
 import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
 import { availabilityGroupErrors } from '../../shared/model/service/availability-group.ts';
 import { rolloutErrors } from '../../shared/model/service/rollout-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
+import { mayBeDestructive } from '../../shared/project/changes/changes.ts';
+import { viewOfJson } from '../../shared/project/changes/json-view.ts';
+import { rotatedSecrets } from '../../shared/project/changes/rotated-secrets.ts';
 import { noteText } from '../../shared/project/compose/check.ts';
 import { loadCompose } from '../../shared/project/compose/load.ts';
 import {
@@ -45,7 +48,11 @@ import {
   withFileVersions,
 } from '../../shared/project/stack/desired-files.ts';
 import { existingNetworkNotes } from '../../shared/project/stack/existing-networks.ts';
-import { type DesiredFile, fileVersion } from '../../shared/project/stack/file-version.ts';
+import {
+  type DesiredFile,
+  fileVersion,
+  originalName,
+} from '../../shared/project/stack/file-version.ts';
 import type { ImageRules } from '../../shared/project/stack/image-choice.ts';
 import { withLiveSettings } from '../../shared/project/stack/live-settings.ts';
 import { publishedServices, withoutBuilds } from '../../shared/project/stack/published-images.ts';
@@ -62,6 +69,7 @@ import { rerunSteps } from './rerun-steps.ts';
 import { shipmentSteps } from './shipments.ts';
 import { imageExists, withLiveImages, withWantedImages } from './stack-images.ts';
 import { chooseMeanings, type HeldChange } from './stack-meanings.ts';
+import { filesOf, type PlanInput, transitionOf } from './stack-plan.ts';
 
 export type StackChange = Readonly<{
   stack: string;
@@ -73,6 +81,7 @@ export type StackChange = Readonly<{
   source: StackSourceJson | undefined;
   steps: readonly Step[];
   needs: readonly Need[];
+  plan: PlanInput;
   difference: readonly DifferenceLine[];
   notes: readonly string[];
   /** Names of all services in the Compose file. */
@@ -103,6 +112,8 @@ export type ChangeOptions = Readonly<{
    * Builds the images of services with `build:` and returns them by service. If absent, those images stay unchanged.
    */
   build?: (builds: readonly ComposeBuild[]) => Promise<ReadonlyMap<string, string>>;
+  /** Receives the change without its builds before they start, if that change could be destructive. It can throw. */
+  beforeBuild?: (preview: StackChange) => Promise<void>;
   imageRules: ImageRules;
   prune: boolean;
   /** Gives all services the newest meaning, including those that were deployed with an older one. */
@@ -113,8 +124,9 @@ export type ChangeOptions = Readonly<{
 export async function stackChange(
   engine: Engine,
   source: ProjectFiles,
-  { stack, build, imageRules, prune, acceptChanges }: ChangeOptions,
+  options: ChangeOptions,
 ): Promise<StackChange> {
+  const { stack, build, imageRules, prune, acceptChanges } = options;
   const liveSpecs = async () =>
     (await engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] })).map(
       ({ Spec }) => Spec,
@@ -155,6 +167,10 @@ export async function stackChange(
   let wanted = await convert(meaningOf);
   checkGroupSupport(wanted.services, features);
   const builds = buildsOf(project, stack, source.name);
+  if (options.beforeBuild && builds.length > 0 && (await isRisky(engine, specs, wanted))) {
+    const { build: _, beforeBuild, ...withoutBuild } = options;
+    await beforeBuild(await stackChange(engine, source, withoutBuild));
+  }
   const images = await build?.(builds);
   if (images !== undefined && images.size > 0) {
     specs = await liveSpecs();
@@ -183,6 +199,10 @@ export async function stackChange(
   const steps = planOf(kept, after, new Set(networkNames.values()));
   const liveVolumes = wanted.volumes.length > 0 ? await clusterVolumes(engine) : [];
   const volumes = planVolumes(after.volumes, liveVolumes);
+  const reruns = await rerunSteps(engine, after, steps, specs);
+  const serviceSteps = [...steps, ...reruns].map((step) =>
+    recordingMeaning(step, meaningOf(step.name.slice(stack.length + 1))),
+  );
   return {
     stack,
     isNew: specs.length === 0,
@@ -191,15 +211,18 @@ export async function stackChange(
       build && features.has('stack-sources')
         ? captureSource(source.inputs, project, { stack, meaningOf })
         : undefined,
-    steps: [
-      ...files.steps,
-      ...shipped.steps,
-      ...volumes.steps,
-      ...[...steps, ...(await rerunSteps(engine, after, steps, specs))].map((step) =>
-        recordingMeaning(step, meaningOf(step.name.slice(stack.length + 1))),
-      ),
-    ],
+    steps: [...files.steps, ...shipped.steps, ...volumes.steps, ...serviceSteps],
     needs: after.needs,
+    plan: {
+      transition: transitionOf(specs, serviceSteps, networkNames),
+      facts: {
+        rotatedSecrets: files.rotated,
+        leftOver: prune ? [] : others,
+        reruns: reruns.map(({ name }) => name),
+      },
+      networks: networkNames,
+      ...filesOf(source.inputs),
+    },
     difference: differenceOf(...withVolumes(kept, after, liveVolumes), stack),
     notes: [
       ...project.notes.map(noteText),
@@ -243,6 +266,21 @@ export async function stackChange(
     storage,
     outdated: [...files.outdated, { kind: 'secret', objects: shipped.outdated }],
   };
+}
+
+/** Reports whether the plan of a deployment can be destructive. Unlike the plan, this check hashes no secret. */
+async function isRisky(
+  engine: Engine,
+  live: readonly ServiceSpecJson[],
+  { services, files }: Stack,
+): Promise<boolean> {
+  if (live.length === 0) return false;
+  const views = (specs: readonly ServiceSpecJson[]) => specs.map((spec) => viewOfJson(spec));
+  if (mayBeDestructive({ before: views(live), after: views(services) })) return true;
+  const names = files.flatMap(({ kind, name }) => (kind === 'secret' ? name : []));
+  if (names.length === 0) return false;
+  const rotated = await engine.get<FileJson[]>('/secrets', { label: [ROTATED_LABEL] });
+  return rotated.some((secret) => names.includes(originalName(secret)));
 }
 
 async function clusterVolumes(engine: Engine): Promise<ClusterVolumeBody[]> {
@@ -338,6 +376,8 @@ type FileChange = Readonly<{
   names: ReadonlyMap<string, string>;
   notes: readonly string[];
   outdated: StackChange['outdated'];
+  /** The names of the versions that `secret rotate` has replaced. */
+  rotated: ReadonlySet<string>;
 }>;
 
 async function fileChange(
@@ -350,11 +390,16 @@ async function fileChange(
   const names = new Map<string, string>();
   const notes: string[] = [];
   const outdated: StackChange['outdated'][number][] = [];
+  let rotated = new Set<string>();
   const used = new Set(specs.flatMap(namesOfFiles));
   for (const kind of ['secret', 'config'] as const) {
     const own = files.filter((file) => file.kind === kind);
     if (own.length === 0) continue;
     const objects = await engine.get<FileJson[]>(`/${kind}s`);
+    if (kind === 'secret')
+      rotated = rotatedSecrets(
+        objects.map(({ Spec }) => ({ name: Spec.Name, labels: Spec.Labels ?? {} })),
+      );
     for (const file of own) {
       const version = await fileVersion(file, objects, contentVersion);
       const first = objects.find(({ Spec }) => Spec.Name === file.name);
@@ -368,7 +413,7 @@ async function fileChange(
           `${kind} ${file.name}: cannot determine before deployment whether its content changes`,
         );
       }
-      const name = existing?.Spec.Name ?? (first ? `${file.name}.${version.version}` : file.name);
+      const name = existing?.Spec.Name ?? version.newName;
       names.set(`${kind} ${file.name}`, name);
       if (existing === undefined)
         steps.push({ kind: `create-${kind}`, name, file: version.body(name) });
@@ -380,5 +425,5 @@ async function fileChange(
       outdated.push({ kind, objects: earlier, current: name });
     }
   }
-  return { steps, names, notes, outdated };
+  return { steps, names, notes, outdated, rotated };
 }

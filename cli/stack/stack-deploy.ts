@@ -1,5 +1,7 @@
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { isAnonymousVolumeName } from '../../shared/model/volume/derived-volumes.ts';
+import { type Finding, ofClass } from '../../shared/project/changes/findings.ts';
 import type { Need } from '../../shared/project/compose/stack.ts';
 import { foreignVolumeText } from '../../shared/project/deploy/limits.ts';
 import {
@@ -18,6 +20,8 @@ import type { Step } from '../../shared/project/plan/plan.ts';
 import {
   changesService,
   checkRelease,
+  type PlanFields,
+  type ReleaseCheck,
   type ReleaseRequest,
 } from '../../shared/project/plan/release.ts';
 import { changeLocation } from '../../shared/project/stack/volume-locations.ts';
@@ -32,9 +36,11 @@ import { replaceVolumeSecrets } from '../volume/io/volume-update.ts';
 import { printReadyStack, printRelease } from './deployment-result.ts';
 import { removeUnused } from './file-versions.ts';
 import { type FollowOptions, followRelease } from './follow-release.ts';
+import { type Consent, reviewPlan } from './io/review-plan.ts';
 import { uploadBlobs } from './shipments.ts';
 import type { StackChange } from './stack-change.ts';
 import { expiryText, releasesOf, withoutReleases } from './stack-history.ts';
+import { findingsOf } from './stack-plan.ts';
 import { startDeployment } from './start-release.ts';
 import { STEP_LABELS } from './step-labels.ts';
 
@@ -43,36 +49,77 @@ export type DeployOptions = FollowOptions &
   Pick<
     ReleaseRequest,
     'note' | 'atomic' | 'expiresInMs' | 'allowDowntime' | 'allowSharedVolumes' | 'timeoutMs'
-  >;
+  > &
+  Readonly<{ consent: Consent }>;
+
+type CheckOptions = Partial<
+  Pick<DeployOptions, 'expiresInMs' | 'allowDowntime' | 'allowSharedVolumes' | 'consent'>
+>;
+
+/** `refusals` has a message for each step that the managers would reject, whatever the plan's findings are. */
+export type CheckedChange = Readonly<{ refusals: readonly string[]; findings: readonly Finding[] }>;
 
 const isService = ({ kind }: Step) => kind === 'create' || kind === 'update';
 
-/** Returns a message for each step that the managers would reject. */
-export async function refusalsOf(
+/** Has the managers check a deployment, and computes its plan. Changes nothing. */
+export async function checkChange(
   engine: Engine,
   change: StackChange,
-  {
-    expiresInMs,
-    allowDowntime,
-    allowSharedVolumes,
-  }: Pick<DeployOptions, 'expiresInMs' | 'allowDowntime' | 'allowSharedVolumes'> = {},
-): Promise<readonly string[]> {
-  const { stack, steps, needs, services, hasReleases, foreignVolumes, ownVolumes } = change;
+  options: CheckOptions = {},
+): Promise<CheckedChange> {
+  const { refusals, facts } = await managersCheck(engine, change, options);
+  return { refusals, findings: await findingsOf(engine, change, facts) };
+}
+
+/**
+ * Throws if a change is destructive, whatever its builds produce. The volumes of an image that is yet to be built are
+ * unknown, so they do not count.
+ */
+export async function refuseBeforeBuild(
+  engine: Engine,
+  preview: StackChange,
+  options: CheckOptions,
+): Promise<void> {
+  const { stack, builds, plan } = preview;
+  const isBuilt = (service: string) => builds.some((one) => `${stack}_${one.service}` === service);
+  const findings = (await checkChange(engine, preview, options)).findings.filter(
+    (one) =>
+      (one.code !== 'data-replaced' && one.code !== 'data-deleted') ||
+      !(isBuilt(one.service) && isAnonymousVolumeName(one.to.name)),
+  );
+  if (ofClass(findings, 'destructive').length > 0)
+    await reviewPlan(engine, { stack, files: plan.files, findings }, {});
+}
+
+async function managersCheck(
+  engine: Engine,
+  change: StackChange,
+  { expiresInMs, allowDowntime, allowSharedVolumes, consent }: CheckOptions,
+): Promise<Pick<ReleaseCheck, 'refusals' | 'facts'>> {
+  const { stack, steps, needs, services, hasReleases, foreignVolumes } = change;
   const ordered = [
     ...steps.filter((step) => !isService(step)),
     ...inDependencyOrder(steps.filter(isService), needs),
   ];
-  const refusals = await checkSteps(engine, ordered);
-  if (refusals.length > 0 || !hasReleases)
-    return refusals.map(({ step, message }) =>
-      printable(`cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${withCreationHint(message)}`),
-    );
+  const refusals = (await checkSteps(engine, ordered)).map(({ step, message }) =>
+    printable(`cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${withCreationHint(message)}`),
+  );
+  if (refusals.length > 0 || !hasReleases) return { refusals };
   if (foreignVolumes.length > 0 && (expiresInMs ?? (await releasesOf(engine, stack))[0]?.ExpiresAt))
-    return foreignVolumes.map((volume) => foreignVolumeText(stack, volume));
-  const plan = ownVolumes && { ownVolumes, allowDestructive: false };
+    return { refusals: foreignVolumes.map((volume) => foreignVolumeText(stack, volume)) };
+  const plan = planFields(change, consent);
   const request = { steps, services, expiresInMs, allowSharedVolumes, allowDowntime, plan };
   const check = checkRelease(engine, stack, request);
-  return (await requiringSupport({ 'allow-shared-volumes': allowSharedVolumes }, check)).refusals;
+  return requiringSupport({ 'allow-shared-volumes': allowSharedVolumes }, check);
+}
+
+/** Returns undefined unless the managers check plans. */
+function planFields(
+  { ownVolumes, plan }: StackChange,
+  consent: Consent = {},
+): PlanFields | undefined {
+  const allowDestructive = consent['allow-destructive'] ?? false;
+  return ownVolumes && { ownVolumes, allowDestructive, envFiles: plan.envFiles };
 }
 
 /** Adds the remedy to the managers' error for a missing external object, whose wording is Docker's. */
@@ -82,7 +129,7 @@ function withCreationHint(message: string): string {
 }
 
 /**
- * Has the managers check all steps, and creates the objects that the services need. Then records a release and follows
+ * Has the managers check all steps, shows the plan, and creates the objects that the services need. Then records a release and follows
  * it. Finally removes outdated secrets and configs, unless the deployment has failed or is detached.
  */
 export async function deploy(
@@ -90,10 +137,11 @@ export async function deploy(
   change: StackChange,
   options: DeployOptions,
 ): Promise<void> {
-  const { steps, outdated, storage } = change;
+  const { stack, steps, plan, outdated, storage } = change;
   await checkReleaseOptions(engine, change, options);
-  const refusals = await refusalsOf(engine, change, options);
+  const { refusals, findings } = await checkChange(engine, change, options);
   if (refusals.length > 0) throw new Error([...refusals, 'Nothing was changed.'].join('\n'));
+  await reviewPlan(engine, { stack, files: plan.files, findings }, options.consent);
   if (steps.length > 0) for (const line of storage.summary) printLine(line);
   for (const step of steps.filter((each) => !changesService(each)))
     await run(engine, step, options.signal);
@@ -134,7 +182,7 @@ async function checkReleaseOptions(
 /** Returns undefined if the cluster has no releases, or if the stack already matches its newest release. */
 async function recordRelease(
   engine: Engine,
-  { stack, hasReleases, steps, services, needs, source, ownVolumes }: StackChange,
+  change: StackChange,
   {
     signal,
     timeoutMs,
@@ -143,14 +191,16 @@ async function recordRelease(
     expiresInMs,
     allowDowntime,
     allowSharedVolumes,
+    consent,
   }: DeployOptions,
 ): Promise<ReleaseJson | undefined> {
+  const { stack, hasReleases, steps, services, needs, source } = change;
   if (!hasReleases || (services.length === 0 && !steps.some(changesService))) return undefined;
   signal.throwIfAborted();
   const { Release, Warnings } = await startDeployment(engine, stack, {
     ...{ steps, services, needs, source, note, atomic, expiresInMs, allowDowntime, timeoutMs },
     allowSharedVolumes,
-    plan: ownVolumes && { ownVolumes, allowDestructive: false },
+    plan: planFields(change, consent),
     loginFor: (image) => engine.loginFor(image),
   });
   for (const warning of Warnings) warn(warning);

@@ -53,7 +53,7 @@ test.serial('an existing service keeps its settings until the change is accepted
   t.regex(stderr, /--accept-changes:\n {2}held_app: environment.PASSWORD gets another value\n/);
   t.regex(stderr, /held_app: networks.default.aliases: \(not set\) becomes \["application"\]/);
   t.regex(stderr, /held_app, held_plain: deploy.labels.shoal.lifecycle: \(not set\) becomes/);
-  t.notRegex(stderr, /hunter2|held_added(?!: cannot read its image)/);
+  t.notRegex(stderr, /hunter2|(?<!Create )held_added(?!: cannot read its image)/);
   t.deepEqual(
     ['held_app', 'held_plain'].map((name) => service(name)?.spec),
     before.map((each) => each?.spec),
@@ -175,5 +175,5 @@ test.serial('a new host name that resolves elsewhere causes a warning', async (t
   await write('compose.yaml', file);
   const { stderr } = await stack('deploy', '-d', 'named');
   t.regex(stderr, /host name elsewhere.test resolves to 192.0.2.99, which no node has/);
-  t.notRegex(stderr, /timeout.test/);
+  t.notRegex(stderr, /host name timeout.test/);
 });

@@ -100,7 +100,9 @@ test.serial('only a new stack can expire, and removing a stack removes its histo
     /Stack pr expires in 3 days/,
   );
   t.regex((await deploy('db:1', 'web:1', 'pr')).stderr, /deploy with --expires never/);
-  t.like(await deploy('db:1', 'web:1', '--expires', 'never', 'pr'), { code: 0, stderr: '' });
+  const permanent = await deploy('db:1', 'web:1', '--expires', 'never', 'pr');
+  t.is(permanent.code, 0);
+  t.regex(permanent.stderr, /^Plan for stack pr .*\n$/);
   t.like(await stack('rm', 'shop', 'pr'), { code: 0 });
   t.is(host.store.count('release'), 0);
 });

@@ -17,7 +17,11 @@ export const PLAN_FLAGS = {
 } as const satisfies Flags;
 
 type Review = Omit<PlanHeading, 'cluster'> & Readonly<{ findings: readonly Finding[] }>;
-type Consent = Readonly<{ yes?: boolean | undefined; 'allow-destructive'?: boolean | undefined }>;
+/** The values of `PLAN_FLAGS`. */
+export type Consent = Readonly<{
+  yes?: boolean | undefined;
+  'allow-destructive'?: boolean | undefined;
+}>;
 
 /** Returns the lines of a plan for the cluster of `engine`. */
 export function planText(engine: Pick<Engine, 'context' | 'url'>, review: Review): string {

@@ -1,7 +1,7 @@
 import { dataFindings, newVolumesOf } from './data.ts';
 import { differencesOf, summaryOf } from './differences.ts';
 import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
-import { byClass, type Finding, type Storage } from './findings.ts';
+import { byClass, type Finding, ofClass, type Storage } from './findings.ts';
 import { otherEnvFiles, overwrittenChanges } from './history.ts';
 import { settingFindings } from './settings.ts';
 import { writerFindings } from './writers.ts';
@@ -38,6 +38,12 @@ export function servicesWithNewVolumes(transition: Transition): string[] {
   return updatesOf(transition).flatMap((one) =>
     newVolumesOf(one).length > 0 ? one.after.name : [],
   );
+}
+
+/** Reports whether any facts about volumes and images could make the plan destructive. */
+export function mayBeDestructive(transition: Transition): boolean {
+  const isHiding = ofClass(dataFindings(transition, {}), 'destructive').length > 0;
+  return isHiding || servicesWithNewVolumes(transition).length > 0;
 }
 
 function serviceFindings(transition: Transition, { reruns = [] }: Facts): Finding[] {

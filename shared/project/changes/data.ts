@@ -3,7 +3,7 @@
 import { repositoryOf } from '../../docker/reference.ts';
 import { isWithin } from '../../model/volume/bind-paths.ts';
 import { REPLICATED_DRIVER } from '../../model/volume/cluster-mounts.ts';
-import { isAnonymousVolumeName } from '../../model/volume/derived-volumes.ts';
+import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { absolutePath } from '../compose/paths.ts';
 import { absentFrom, type Facts, type Transition, type Update, updatesOf } from './facts.ts';
 import type { Finding } from './findings.ts';
@@ -23,6 +23,9 @@ import { hasSeveralTasks, isJob, type MountView, type ServiceView } from './serv
 
 /** Reports whether any service mounts a place's data after the release. */
 type IsMounted = (place: Place) => boolean;
+
+/** Matches a path with a file extension. A spec does not show whether the source of a bind is a file. */
+const FILE_NAME = /[^/]\.[a-z]{2,5}$/;
 
 export function dataFindings(transition: Transition, facts: Facts): Finding[] {
   const remaining = transition.after.flatMap(placesOf);
@@ -79,8 +82,13 @@ function changeAt(now: Place, update: Update, facts: Facts): Finding[] {
     // The finding for the whole mount covers its directories.
     const around = placeAt(after, now.mount.target, slot);
     if (around === undefined || !isSame(placeOf(before, now.mount, slot), around)) return [];
-    // A read-only mount, a socket or a device inside a volume usually adds a file to it.
-    if (!isPersistent(next) && next.storage.kind !== 'temporary') return [];
+    // A single file or a read-only mount inside a volume usually adds to it, for example its configuration.
+    const { mount, storage: to } = next;
+    const isBind = to.kind === 'host-path' || isBindVolumeName(to.name);
+    if (to.kind !== 'temporary' && !isPersistent(next))
+      return isBind ? [] : [{ code: 'path-covered', service, path, to }];
+    if (isBind && FILE_NAME.test(mount.target))
+      return [{ code: 'path-covered', service, path, to }];
   }
   if (next !== undefined && takesPath(now, next, update)) {
     const isNew = next.storage.kind === 'temporary' || isMissing(next, facts);
@@ -129,7 +137,10 @@ function addedVolumes(update: Update, facts: Facts): Finding[] {
     ...before.mounts.filter(isAnonymous).map(({ target }) => target),
     ...(declared ?? []).filter((path) => !before.mounts.some(({ target }) => target === path)),
   ];
+  const isStopped = facts.stopped?.includes(before.name) ?? false;
   return newVolumesOf(update).flatMap(({ path, mount, storage: to }): Finding[] => {
+    // The managers do not check the tasks, so they would refuse the change of an anonymous volume in the spec.
+    if (isStopped && !before.mounts.some(({ target }) => target === path)) return [];
     const fields = { service: after.name, path, to };
     // The anonymous volumes of several replicas hold scratch data, which every update deletes.
     if (anonymous.includes(path) && !hasSeveralTasks(before))

@@ -17,6 +17,8 @@ export type Facts = Readonly<{
   storage?: ReadonlyMap<string, StorageState>;
   /** The `VOLUME` paths of the images that services run now, by service. `servicesWithNewVolumes` lists the services. */
   imageVolumes?: ReadonlyMap<string, readonly string[]>;
+  /** Those of the same services whose tasks have all stopped or failed to start. They have no files to lose. */
+  stopped?: readonly string[];
   /** The result of `rotatedSecrets`. */
   rotatedSecrets?: ReadonlySet<string>;
   earlierSpecs?: readonly EarlierSpec[];

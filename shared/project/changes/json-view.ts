@@ -97,7 +97,7 @@ export function viewOfJson(given: Spec, networks?: ReadonlyMap<string, string>):
     name: Name,
     labels: Labels ?? {},
     ...modeOf(Mode),
-    isAutoscaled: given.Autoscale !== undefined || hasAutoscaleLabels(Labels ?? {}),
+    isAutoscaled: Boolean(given.Autoscale) || hasAutoscaleLabels(Labels ?? {}),
     image: container.Image ?? '',
     env: container.Env ?? [],
     hasReadOnlyRoot: container.ReadOnly ?? false,

@@ -8,13 +8,14 @@ type Secret = Readonly<{ name: string; labels: StringMap }>;
 /** Maximum number of versions in the label. The oldest are dropped. */
 const MAX_VERSIONS = 50;
 
-const versionsIn = (labels: StringMap) => labels[ROTATED_LABEL]?.split(',') ?? [];
+export const rotatedVersions = (labels: StringMap): string[] =>
+  labels[ROTATED_LABEL]?.split(',') ?? [];
 
 /** Returns the names, with and without a version suffix, that the replaced contents of secrets have or would get. */
 export function rotatedSecrets(secrets: readonly Secret[]): Set<string> {
   const originalOf = ({ name, labels }: Secret) => labels[VERSION_OF_LABEL] ?? name;
   const names = new Set(
-    secrets.flatMap((one) => versionsIn(one.labels).map((old) => `${originalOf(one)}.${old}`)),
+    secrets.flatMap((one) => rotatedVersions(one.labels).map((old) => `${originalOf(one)}.${old}`)),
   );
   for (const one of secrets)
     if (names.has(`${originalOf(one)}.${one.labels[VERSION_LABEL]}`)) names.add(one.name);
@@ -30,7 +31,7 @@ export function rotationLabels(
   family: readonly StringMap[],
   replaced: readonly string[] = [],
 ): StringMap {
-  const all = [...new Set([...family.flatMap(versionsIn), ...replaced])];
+  const all = [...new Set([...family.flatMap(rotatedVersions), ...replaced])];
   const others = all.filter((one) => one !== version).slice(-MAX_VERSIONS);
   return others.length === 0 ? {} : { [ROTATED_LABEL]: others.join() };
 }

@@ -157,7 +157,7 @@ function differencesText(differences: readonly Difference[], showsKinds: boolean
       const items = group.map(itemText).filter(Boolean);
       if (items.length === 0) return prefix + setting;
       return (
-        prefix + (setting.endsWith(' at') ? `${setting} ${list(items)}` : counted(setting, items))
+        prefix + (/( at|s)$/.test(setting) ? `${setting} ${list(items)}` : counted(setting, items))
       );
     })
     .join('; ');

@@ -72,9 +72,8 @@ export async function editedFiles(
         missingFiles.push(fileNameOf(edited.source.Directory, file.source.text));
     } else if (desired !== undefined) {
       const { kind } = file;
-      const { found, version, body } = await fileVersion(desired, objects[kind], contentVersion);
-      const isTaken = objects[kind].some(({ Spec }) => Spec.Name === file.name);
-      const name = found[0]?.Spec.Name ?? (isTaken ? `${file.name}.${version}` : file.name);
+      const { found, newName, body } = await fileVersion(desired, objects[kind], contentVersion);
+      const name = found[0]?.Spec.Name ?? newName;
       after.set(keyOf(file), name);
       if (found.length === 0) steps.push({ kind: `create-${kind}`, name, file: body(name) });
       if (earlier && name !== before.get(keyOf(file)) && isOfVolume(edited.stack, file))

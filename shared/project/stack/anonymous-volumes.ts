@@ -38,11 +38,6 @@ export function withNamedVolumes(
       );
       return mount;
     }
-    if (deployed.some((each) => isAnonymous(each) && each.Target === Target)) {
-      notes.push(
-        `${Name}: the current data of the anonymous volume ${Target} is deleted with its task. To keep that data, save it with "shoal cp" before you deploy`,
-      );
-    }
     summary.push(`anonymous volume ${Target} of ${Name}: volume ${Source}`);
     const VolumeOptions = { ...mount.VolumeOptions, Labels: { [STACK_LABEL]: stack } };
     return { ...mount, Source, VolumeOptions };

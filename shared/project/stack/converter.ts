@@ -52,7 +52,7 @@ export class StackConverter {
     this.#binds = new StackBinds(api, stack, directory, files);
     this.#imageRules = imageRules;
     this.#lookups = new ImageLookups(api);
-    this.#imageVolumes = new ImageVolumes(api, this.#lookups, stack);
+    this.#imageVolumes = new ImageVolumes(this.#lookups, stack);
   }
 
   /** Every step that depends on a meaning belongs here. */

@@ -1,6 +1,7 @@
 import type { FileJson } from '../../docker/api/swarm.ts';
 import { VERSION_LABEL, VERSION_OF_LABEL } from '../../labels/names.ts';
 import { base64Of } from '../../text/base64.ts';
+import { rotatedVersions, rotationLabels } from '../changes/rotated-secrets.ts';
 import type { FileBody } from '../plan/plan.ts';
 
 /** Returns a short hash that identifies the content of a secret or config in its name and labels. */
@@ -16,6 +17,8 @@ export type DesiredFile = Readonly<{
   template: string;
   data: Uint8Array;
   driver?: FileBody['Driver'];
+  /** Set by `secret rotate`, after which a deployment must not restore the other versions. */
+  isRotation?: boolean;
 }>;
 
 /**
@@ -28,11 +31,13 @@ export type FileVersion = Readonly<{
   isUnknown: boolean;
   body: (name: string) => FileBody;
   version: string;
+  /** The name for a new object with the content. */
+  newName: string;
 }>;
 
 /** Compares the existing versions of a secret or config with the desired content. */
 export async function fileVersion(
-  { kind, name, labels, template, data, driver }: DesiredFile,
+  { kind, name, labels, template, data, driver, isRotation }: DesiredFile,
   objects: readonly FileJson[],
   contentVersion: ContentVersion,
 ): Promise<FileVersion> {
@@ -48,8 +53,15 @@ export async function fileVersion(
     if (known !== undefined) return known === version;
     return kind === 'config' && Spec.Data === Data && (Spec.Templating?.Name ?? '') === template;
   };
+  const labelsOfFamily = kind === 'secret' ? family.map(({ Spec }) => Spec.Labels ?? {}) : [];
+  const replaced = isRotation ? labelsOfFamily.flatMap((one) => one[VERSION_LABEL] ?? []) : [];
+  // The plan recognizes a rotated value by the version in its name.
+  const needsSuffix =
+    family.some(({ Spec }) => Spec.Name === name) ||
+    labelsOfFamily.some((one) => rotatedVersions(one).includes(version));
   return {
     version,
+    newName: needsSuffix ? `${name}.${version}` : name,
     found: family.filter(has),
     others: family.filter((each) => !has(each)),
     isUnknown:
@@ -58,6 +70,7 @@ export async function fileVersion(
       Name: own,
       Labels: {
         ...labels,
+        ...rotationLabels(version, labelsOfFamily, replaced),
         [VERSION_LABEL]: version,
         ...(own !== name && { [VERSION_OF_LABEL]: name }),
       },

@@ -1,7 +1,6 @@
 // Gives each `VOLUME` of a service's image a named volume, because Compose keeps its data when it recreates a container.
 
 import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
-import type { TaskJson } from '../../docker/api/swarm.ts';
 import { IMAGE_VOLUME_LABEL, STACK_LABEL } from '../../labels/names.ts';
 import { anonymousVolumeSource } from '../../model/volume/derived-volumes.ts';
 import type { MeaningOf } from '../compose/meaning.ts';
@@ -9,7 +8,6 @@ import { hasTmpfsOptions } from '../compose/mount-options.ts';
 import { hasOneTask } from '../compose/one-task.ts';
 import { absolutePath } from '../compose/paths.ts';
 import { mountsOf } from './bind-records.ts';
-import type { ClusterReader } from './client.ts';
 import { type ImageChoice, imageOf } from './image-choice.ts';
 import type { ImageLookups, Problem } from './image-lookups.ts';
 
@@ -39,12 +37,10 @@ export function imageVolumePaths(spec: ServiceSpecJson): string[] {
 
 /** Adds the volumes of images to a stack. */
 export class ImageVolumes {
-  readonly #api: ClusterReader;
   readonly #lookups: ImageLookups;
   readonly #stack: string;
 
-  constructor(api: ClusterReader, lookups: ImageLookups, stack: string) {
-    this.#api = api;
+  constructor(lookups: ImageLookups, stack: string) {
     this.#lookups = lookups;
     this.#stack = stack;
   }
@@ -64,9 +60,7 @@ export class ImageVolumes {
           unbuilt.has(key) && deployed === undefined
             ? { problem: '' }
             : await this.#declared(image, imageOf(deployed));
-        const result = withImageVolumes(spec, this.#stack, declared, deployed);
-        const losses = deployed ? await this.#losses(result.spec, deployed) : [];
-        return { ...result, notes: [...result.notes, ...losses] };
+        return withImageVolumes(spec, this.#stack, declared, deployed);
       }),
     );
     return {
@@ -80,31 +74,6 @@ export class ImageVolumes {
     const found = await this.#lookups.volumes(wanted);
     // The deployment that introduced the image has already reported the problem.
     return 'problem' in found && wanted === current ? { problem: '' } : found;
-  }
-
-  /** Finds the new volumes at whose paths the running tasks have anonymous volumes, which are deleted with them. */
-  async #losses(spec: ServiceSpecJson, live: ServiceSpecJson): Promise<string[]> {
-    const mountAt = (path: string) => mountsOf(live).find((mount) => targetOf(mount) === path);
-    const added = imageVolumePaths(spec).filter((path) => {
-      const mount = mountAt(path);
-      return mount === undefined || (mount.Type === 'volume' && !mount.Source);
-    });
-    if (added.length === 0 || !(await this.#mayBeRunning(live))) return [];
-    const running = await this.#lookups.volumes(imageOf(live));
-    const declared = 'paths' in running && running.paths.map((path) => absolutePath('/', path));
-    const paths = added.filter((path) => !declared || declared.includes(path) || mountAt(path));
-    return paths.map(
-      (path) =>
-        `${spec.Name}: any current data in the VOLUME ${path} of its image is deleted with its task. To keep that data, save it with "shoal cp" before you deploy`,
-    );
-  }
-
-  /** A service whose tasks have all stopped or failed to start, as after a failed pull, has no data to lose. */
-  async #mayBeRunning({ Name, Mode }: ServiceSpecJson): Promise<boolean> {
-    const filters = encodeURIComponent(JSON.stringify({ service: [Name] }));
-    const tasks = await this.#api.get<TaskJson[]>(`/tasks?filters=${filters}`);
-    if (tasks.length === 0) return Mode.Replicated?.Replicas !== 0;
-    return tasks.some(({ Status }) => ['starting', 'running'].includes(Status.State));
   }
 }
 
@@ -151,18 +120,6 @@ function withImageVolumes(
     const Labels = { [IMAGE_VOLUME_LABEL]: 'true', [STACK_LABEL]: stack };
     return [{ Type: 'volume', Source, Target, VolumeOptions: { Labels } }];
   });
-  for (const mount of earlier) {
-    // An anonymous volume at the same path has the same name.
-    const isKept = [...own, ...added].some(
-      (one) =>
-        one.Source === mount.Source ||
-        (one.Type === 'volume' && !one.Source && targetOf(one) === targetOf(mount)),
-    );
-    if (isKept) continue;
-    notes.push(
-      `${Name}: the volume ${mount.Source} is no longer mounted at ${mount.Target}. It keeps its data until you remove it`,
-    );
-  }
   if (added.length === 0) return { spec, summary, notes };
   // Order the mounts as `readMounts` does, so that a running service compares equal to its Compose file.
   const Mounts = [

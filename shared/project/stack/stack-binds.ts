@@ -229,7 +229,12 @@ function summaryOf(bind: BindSource, decision: BindDecision, facts: BindFacts): 
   const isDeployed = records.some(
     ({ source, kind }) => source === bind.source && kind === 'volume',
   );
-  if (isDeployed || hasVolume(facts, bind.source)) return `${volume}, which keeps its data`;
+  if (nodes?.some(({ Sources }) => Sources[name] === 'written'))
+    return `${volume}, which has written data`;
+  if (isDeployed || hasVolume(facts, bind.source))
+    return hasFiles
+      ? `${volume}, which gets the project's files until a service writes to it`
+      : volume;
   const start = `${volume}, which starts ${hasFiles ? "with the project's files" : 'empty'}`;
   // The volume can remain from a removed stack, on a node whose volumes are unknown.
   const isNew = nodes?.every(({ Sources }) => Sources[name] === 'missing') ?? false;

@@ -23,7 +23,6 @@ type Options = Readonly<{
   live?: ServiceSpecJson | undefined;
   meaningOf?: MeaningOf;
   isUnbuilt?: boolean;
-  state?: string;
 }>;
 
 const IMAGES: Readonly<Record<string, string[]>> = {
@@ -35,11 +34,10 @@ const SOURCE = anonymousVolumeSource('app', 'db', TARGET);
 
 async function resolve(
   service: object,
-  { live, meaningOf = ALL_COMPOSE, isUnbuilt, state = 'running' }: Options = {},
+  { live, meaningOf = ALL_COMPOSE, isUnbuilt }: Options = {},
 ) {
   const asked: string[] = [];
   const get = async (path: string) => {
-    if (path.startsWith('/tasks')) return [{ Status: { State: state } }];
     const image = path.split('/')[2] ?? '';
     asked.push(image);
     if (IMAGES[image] === undefined) throw new EngineError(500, 'the registry is unreachable');
@@ -47,7 +45,7 @@ async function resolve(
   };
   const file = { services: { db: { image: 'db:1', ...service } }, volumes: { rows: {} } };
   const api = { get: get as never };
-  const { services, notes } = await new ImageVolumes(api, new ImageLookups(api), 'app').resolve(
+  const { services, notes } = await new ImageVolumes(new ImageLookups(api), 'app').resolve(
     readStack(file, 'app', meaningOf).services,
     {
       meaningOf,
@@ -100,10 +98,10 @@ test('services with several tasks get a warning, unless they already have the vo
   t.like(await resolve({ deploy: { replicas: 2 } }, { live }), { sources: [SOURCE], notes: '' });
 });
 
-test('an existing service gets the volume only with the current meaning, and with a warning', async (t) => {
+test('an existing service gets the volume only with the current meaning', async (t) => {
   const held = await resolve({}, { meaningOf: () => 'compose-0.3' });
   t.deepEqual([held.sources, held.asked, held.notes], [[], [], '']);
-  t.regex((await resolve({}, { live: held.spec })).notes, /is deleted with its task/);
+  t.deepEqual((await resolve({}, { live: held.spec })).sources, [SOURCE]);
 });
 
 test('the held changes say that accepting them deletes the current data', async (t) => {
@@ -129,28 +127,6 @@ test('a service keeps its volumes if its image cannot be read, and a new one get
   t.is((await resolve({ image: 'db:3' }, { live: unreadable })).notes, '');
   const unbuilt = await resolve({ image: 'db:3' }, { isUnbuilt: true });
   t.deepEqual([unbuilt.asked, unbuilt.notes], [[], '']);
-});
-
-test('a volume that replaces the data of a running task is reported, and a new VOLUME is not', async (t) => {
-  const withoutVolume = (image: string) => {
-    const [spec] = readStack({ services: { db: { image } } }, 'app').services;
-    return withMeaning(spec as ServiceSpecJson, 'compose');
-  };
-  const live = withoutVolume('db:1');
-  t.regex((await resolve({}, { live })).notes, /is deleted with its task/);
-  for (const options of [{ live, state: 'rejected' }, { live: withoutVolume('db:2') }]) {
-    const { sources, notes } = await resolve({}, options);
-    t.deepEqual([sources, notes], [[SOURCE], '']);
-  }
-  const unknown = await resolve({}, { live: withoutVolume('db:3') });
-  t.regex(unknown.notes, /any current data in the VOLUME/);
-});
-
-test('a deployment reports a volume that is no longer mounted', async (t) => {
-  const live = (await resolve({})).spec;
-  for (const service of [{ image: 'db:2' }, { volumes: [`rows:${TARGET}`] }])
-    t.regex((await resolve(service, { live })).notes, /is no longer mounted.*keeps its data/);
-  t.is((await resolve({ volumes: [TARGET] }, { live })).notes, '');
 });
 
 test("two tasks never share an image's volume in an update or a rollback", async (t) => {

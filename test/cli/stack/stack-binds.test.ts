@@ -152,16 +152,16 @@ test('the summary says that a volume starts empty only if the volume is new', as
   const services = mounting('./data:/data');
   const { live } = await resolve(services);
   const cases: readonly (readonly [Cluster, string])[] = [
-    [{}, 'starts empty'],
-    [{ live }, 'keeps its data'],
-    [{ live, usesHosts: false }, 'keeps its data'],
-    [{ sources: { [DATA]: ['missing', 'written'] } }, 'keeps its data'],
-    [{ sources: { [DATA]: ['missing', 'unknown'] } }, 'starts empty if it is new'],
-    [{ usesHosts: false }, 'starts empty if it is new'],
+    [{}, ', which starts empty'],
+    [{ live }, ''],
+    [{ live, usesHosts: false }, ''],
+    [{ sources: { [DATA]: ['missing', 'written'] } }, ', which has written data'],
+    [{ sources: { [DATA]: ['missing', 'unknown'] } }, ', which starts empty if it is new'],
+    [{ usesHosts: false }, ', which starts empty if it is new'],
   ];
   for (const [cluster, expected] of cases) {
     const { summary } = await resolve(services, cluster);
-    t.deepEqual(summary, [`bind ./data: volume ${DATA}, which ${expected}`]);
+    t.deepEqual(summary, [`bind ./data: volume ${DATA}${expected}`]);
   }
 });
 
@@ -345,7 +345,6 @@ test('an anonymous volume of a single replica keeps its data, also after scaling
   t.regex(several.notes.join(), /starts empty in every new task/);
   const held = await resolve(mounting('/db'), { meaningOf: () => 'swarm' });
   t.deepEqual(held.mounts, ['/db']);
-  t.regex((await resolve(mounting('/db'), held)).notes.join(), /is deleted with its task/);
 });
 
 test('a new external volume must exist on a node or in the cluster', async (t) => {

@@ -1,5 +1,5 @@
 import { diffLines } from 'diff/lib/diff/line.js';
-import type { ServiceSpecJson } from '../../../docker/api/service-spec.ts';
+import type { ContainerSpecJson, ServiceSpecJson } from '../../../docker/api/service-spec.ts';
 import { yamlText } from '../../compose/io/yaml.ts';
 import { writableMeanings } from '../../compose/meaning.ts';
 import { isTree, type Tree } from '../../compose/reader.ts';
@@ -19,11 +19,10 @@ export function differenceOf(
   stack: string,
 ): readonly DifferenceLine[] {
   const meaningOf = writableMeanings([...(before?.services ?? []), ...after.services], stack);
-  const stackYaml = (side: Stack | undefined) =>
-    side === undefined
-      ? ''
-      : yamlText(sorted(writeStack(side.services, stack, (id) => id, side.volumes, meaningOf)));
-  return lineDifference(stackYaml(before), stackYaml(after));
+  const [old, next] = withoutValues(before?.services ?? [], after.services);
+  const stackYaml = (specs: readonly ServiceSpecJson[], { volumes }: Stack) =>
+    yamlText(sorted(writeStack(specs, stack, (id) => id, volumes, meaningOf)));
+  return lineDifference(before ? stackYaml(old, before) : '', stackYaml(next, after));
 }
 
 /** Like `differenceOf`, for specs that the cluster has stored. `networks` has the names of the networks by id. */
@@ -47,7 +46,38 @@ export function specDifference(
     );
     return yamlText(sorted({ ...file, services: Object.fromEntries(services) }));
   };
-  return lineDifference(stackYaml(before), stackYaml(after));
+  const [old, next] = withoutValues(before, after);
+  return lineDifference(stackYaml(old), stackYaml(next));
+}
+
+/** Replaces the values of variables, which are often passwords, with words that show whether they have changed. */
+function withoutValues(
+  before: readonly ServiceSpecJson[],
+  after: readonly ServiceSpecJson[],
+): [before: ServiceSpecJson[], after: ServiceSpecJson[]] {
+  const masked = (spec: ServiceSpecJson, others: readonly ServiceSpecJson[], word: string) => {
+    const other = others.find(({ Name }) => Name === spec.Name);
+    const hide = <T extends Pick<ContainerSpecJson, 'Env'>>(
+      owner: T,
+      counterpart: T | undefined,
+    ): T => {
+      const Env = owner.Env?.map((entry) =>
+        entry.replace(/=.+/s, `=(${counterpart?.Env?.includes(entry) ? 'unchanged' : word} value)`),
+      );
+      return Env ? { ...owner, Env } : owner;
+    };
+    const { TaskTemplate: task, PreStart } = spec;
+    const ContainerSpec = hide(task.ContainerSpec ?? {}, other?.TaskTemplate.ContainerSpec);
+    return {
+      ...spec,
+      TaskTemplate: { ...task, ContainerSpec },
+      ...(PreStart && { PreStart: PreStart.map((step, at) => hide(step, other?.PreStart?.[at])) }),
+    };
+  };
+  return [
+    before.map((spec) => masked(spec, after, 'old')),
+    after.map((spec) => masked(spec, before, 'new')),
+  ];
 }
 
 function lineDifference(before: string, after: string): readonly DifferenceLine[] {
@@ -61,7 +91,7 @@ function lineDifference(before: string, after: string): readonly DifferenceLine[
     const lines = part.value
       .replace(/\n$/, '')
       .split('\n')
-      // Variables often hold passwords, which must not reach a CI log as the context of another change.
+      // Without their values, the unchanged variables are no useful context.
       .map((text): DifferenceLine => (isVariable(text) && kind === 'same' ? GAP : { kind, text }));
     if (kind !== 'same') return lines;
     const head = at === 0 ? 0 : CONTEXT;

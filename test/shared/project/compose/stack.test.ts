@@ -406,7 +406,7 @@ volumes: {v: {driver: x, driver_opts: ${map}}}`);
   t.notDeepEqual(differenceOf(before, stackWith('{b: 1, a: 2}'), 'shop'), []);
 });
 
-test('differenceOf() shows no variable that is unchanged', (t) => {
+test('differenceOf() names the changed variables, and shows no value', (t) => {
   const stackWith = (image: string, version: number) =>
     stackOf(`services:
   a: {image: ${image}, environment: {KEY: "secret\\n\\nsecret", V: ${version}, Z: secret}, user: ann}`);
@@ -414,7 +414,7 @@ test('differenceOf() shows no variable that is unchanged', (t) => {
     differenceOf(stackWith('a', 1), stackWith(image, version), 'shop')
       .map((line) => line.text)
       .join('\n');
-  t.regex(text('a', 2), /V: "?1"?\n +V: "?2/);
+  t.regex(text('a', 2), /V: \(old value\)\n +V: \(new value\)/);
   t.notRegex(text('a', 2) + text('b', 1), /secret/);
 });
 

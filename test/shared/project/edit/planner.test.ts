@@ -5,7 +5,7 @@ import test from 'ava';
 import { Engine } from '../../../../cli/engine/io/engine.ts';
 import { readProject } from '../../../../cli/stack/io/compose-files.ts';
 import { type StackChange, stackChange } from '../../../../cli/stack/stack-change.ts';
-import { refusalsOf } from '../../../../cli/stack/stack-deploy.ts';
+import { checkChange } from '../../../../cli/stack/stack-deploy.ts';
 import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../../../shared/docker/api/swarm.ts';
 import { applyEdit } from '../../../../shared/project/edit/apply-edit.ts';
@@ -24,6 +24,9 @@ import {
 
 let host: EngineHost;
 let engine: Engine;
+const refusalsOf = async (...given: Parameters<typeof checkChange>) =>
+  (await checkChange(...given)).refusals;
+
 test.before(async () => {
   host = await EngineHost.start();
   engine = new Engine(`unix://${host.socketPath}`);

@@ -1,0 +1,94 @@
+// Supplies the plan of `shared/project/changes` with the services and the facts of a deployment.
+
+import type { PlanFactsJson } from '../../shared/docker/api/release.ts';
+import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
+import { planChanges } from '../../shared/project/changes/changes.ts';
+import type { Facts, Transition } from '../../shared/project/changes/facts.ts';
+import type { Finding } from '../../shared/project/changes/findings.ts';
+import { viewOfJson } from '../../shared/project/changes/json-view.ts';
+import type { ProjectInputs } from '../../shared/project/edit/capture.ts';
+import { fileNameOf } from '../../shared/project/edit/source.ts';
+import type { Step } from '../../shared/project/plan/plan.ts';
+import { factsOfJson } from '../../shared/project/plan/plan-facts.ts';
+import {
+  readContainerFacts,
+  readEarlierSpecs,
+  readStorageStates,
+} from '../../shared/project/stack/change-facts.ts';
+import type { Engine } from '../engine/io/engine.ts';
+
+/** The input of the plan that follows from the files and from the objects that a deployment reads anyway. */
+export type PlanInput = Readonly<{
+  transition: Transition;
+  facts: Facts;
+  /** The names of the networks by id. */
+  networks: ReadonlyMap<string, string>;
+  /** The Compose files and env files that were read. */
+  files: readonly string[];
+  /** The env files that have supplied the variables of the Compose files. */
+  envFiles: readonly string[];
+}>;
+
+type Deployment = Readonly<{
+  stack: string;
+  hasReleases: boolean;
+  steps: readonly Step[];
+  plan: PlanInput;
+}>;
+
+/** Returns the services before and after the steps. */
+export function transitionOf(
+  live: readonly ServiceSpecJson[],
+  steps: readonly Step[],
+  networks: ReadonlyMap<string, string>,
+): Transition {
+  const after = new Map(live.map((spec) => [spec.Name, spec]));
+  for (const step of steps) {
+    const spec = after.get(step.name);
+    if (step.kind === 'create') after.set(step.name, step.spec);
+    else if (step.kind === 'update' && spec) after.set(step.name, step.change(spec));
+    else if (step.kind === 'remove') after.delete(step.name);
+  }
+  const views = (specs: Iterable<ServiceSpecJson>) =>
+    [...specs].map((spec) => viewOfJson(spec, networks)).sort((a, b) => (a.name < b.name ? -1 : 1));
+  return { before: views(live), after: views(after.values()) };
+}
+
+export function filesOf(inputs: ProjectInputs): Pick<PlanInput, 'files' | 'envFiles'> {
+  const { directory, composeFiles, variablesFiles, otherFiles } = inputs;
+  const names = (paths: readonly string[]) => paths.map((path) => fileNameOf(directory, path));
+  return {
+    files: names([...new Set([...composeFiles.keys(), ...variablesFiles, ...otherFiles.keys()])]),
+    envFiles: names(variablesFiles),
+  };
+}
+
+/** Returns the findings of a deployment. Without the facts that the managers have `reported`, the client reads what it can. */
+export async function findingsOf(
+  engine: Engine,
+  deployment: Deployment,
+  reported: PlanFactsJson | undefined,
+): Promise<Finding[]> {
+  const { transition, networks, facts, envFiles } = deployment.plan;
+  const [ofContainers, ofCluster] = await Promise.all([
+    readContainerFacts(engine, transition),
+    reported ? factsOfJson(reported, networks) : readClusterFacts(engine, deployment),
+  ]);
+  return planChanges(transition, {
+    ...facts,
+    ...ofContainers,
+    ...ofCluster,
+    envFiles: { before: reported?.EnvFiles, after: envFiles },
+  });
+}
+
+async function readClusterFacts(
+  engine: Engine,
+  { stack, hasReleases, steps, plan }: Deployment,
+): Promise<Facts> {
+  const hasHistory = hasReleases && steps.some(({ kind }) => kind === 'update');
+  return {
+    storage: await readStorageStates(engine, plan.transition, plan.facts),
+    earlierSpecs: hasHistory ? await readEarlierSpecs(engine, stack, plan.networks) : [],
+  };
+}

@@ -1,0 +1,564 @@
+import test from 'ava';
+import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
+import { IMAGE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
+import {
+  mayBeDestructive,
+  planChanges,
+  servicesWithNewVolumes,
+  storageInQuestion,
+} from '../../../../shared/project/changes/changes.ts';
+import type { Facts, Transition } from '../../../../shared/project/changes/facts.ts';
+import { classOf, type FindingCode } from '../../../../shared/project/changes/findings.ts';
+import { viewOfJson } from '../../../../shared/project/changes/json-view.ts';
+import {
+  rotatedSecrets,
+  rotationLabels,
+} from '../../../../shared/project/changes/rotated-secrets.ts';
+import { planLines, refusalText } from '../../../../shared/project/changes/text.ts';
+import { stackOf } from '../../../support/compose.ts';
+
+type Services = Readonly<Record<string, object>>;
+
+const NFS = { driver_opts: { type: 'nfs', o: 'addr=10.0.0.1', device: ':/export' } };
+const VOLUMES = {
+  a: {},
+  b: {},
+  alias: { name: 'shop_a' },
+  renamed: { name: 'other' },
+  slots: { name: 'data-{{.Task.Slot}}' },
+  first: { name: 'data-1' },
+  scratch: { name: 'scratch-{{.Task.ID}}' },
+  shared: { 'x-shared': true },
+  nfs: NFS,
+  nfs2: NFS,
+  remote: { ...NFS, name: 'shop_a' },
+  bound: { driver_opts: { type: 'none', o: 'bind', device: '/srv/a' } },
+  image: {
+    name: 'shop_anon-db-data-0a1b2c3d-{{.Task.Slot}}',
+    labels: { [IMAGE_VOLUME_LABEL]: 'true' },
+  },
+  image2: {
+    name: 'shop_anon-pg-data-1a1b2c3d-{{.Task.Slot}}',
+    labels: { [IMAGE_VOLUME_LABEL]: 'true' },
+  },
+};
+const [OLD_KEY, NEW_KEY] = ['shop_key.0123456789', 'shop_key.abcdefabcd'];
+const SECRETS = { old: { external: true, name: OLD_KEY }, new: { external: true, name: NEW_KEY } };
+
+function specsOf(services: Services): readonly ServiceSpecJson[] {
+  const all = Object.entries(services).map(([key, one]) => [key, { image: 'db:1', ...one }]);
+  if (all.length === 0) return [];
+  return stackOf({ services: Object.fromEntries(all), volumes: VOLUMES, secrets: SECRETS })
+    .services;
+}
+
+const viewsOf = (services: Services) => specsOf(services).map((spec) => viewOfJson(spec));
+const transitionOf = (before: Services, after: Services): Transition => ({
+  before: viewsOf(before),
+  after: viewsOf(after),
+});
+const textOf = (before: Services, after: Services, facts?: Facts) =>
+  planLines({ cluster: 'prod' }, planChanges(transitionOf(before, after), facts)).join('\n');
+
+const db = (volumes: readonly unknown[], more: object = {}) => ({ db: { volumes, ...more } });
+const replicas = (count: number) => ({ deploy: { replicas: count } });
+const placed = (constraint: string, count = 1) => ({
+  deploy: { replicas: count, placement: { constraints: [constraint] } },
+});
+const GLOBAL = { deploy: { mode: 'global' } };
+const subpath = (path: string) => ({
+  type: 'volume',
+  source: 'a',
+  target: '/data',
+  volume: { subpath: path },
+});
+const web = (settings: object) => ({ web: settings });
+const route = (host: string) => ({ 'x-http': { host, port: 80 } });
+const storage = (name: string, state: 'unwritten' | 'missing'): Facts => ({
+  storage: new Map([[name, state]]),
+});
+const declaring = (...paths: string[]): Facts => ({ imageVolumes: new Map([['shop_db', paths]]) });
+const earlier = (services: Services, release?: number): Facts => ({
+  earlierSpecs: viewsOf(services).map((spec) => ({
+    spec,
+    ...(release && { changedBy: { release, user: 'ann' } }),
+  })),
+});
+const DATA = db(['a:/data']);
+const mode = (value: string) => web({ environment: { MODE: value } });
+const envFiles = (before: string[] | undefined, after: string[]): Facts => ({
+  envFiles: { before, after },
+});
+
+/** `expected` has the codes that are not ordinary. `named` must occur in their lines. */
+type Case = readonly [
+  title: string,
+  before: Services,
+  after: Services,
+  expected: readonly FindingCode[],
+  named?: RegExp | undefined,
+  facts?: Facts,
+];
+
+const DESTRUCTIVE: readonly Case[] = [
+  [
+    'a renamed volume key',
+    DATA,
+    db(['b:/data']),
+    ['data-replaced'],
+    /shop_b replaces volume shop_a/,
+  ],
+  ['another volume name', DATA, db(['renamed:/data/']), ['data-replaced']],
+  [
+    'a bind that becomes a volume',
+    db(['/srv/a:/data']),
+    DATA,
+    ['data-replaced'],
+    /host path \/srv\/a/,
+  ],
+  ['a volume that becomes a bind', DATA, db(['/srv/a:/data']), ['data-replaced']],
+  ['another bind source', db(['/srv/a:/data']), db(['/srv/b:/data']), ['data-replaced']],
+  ['another volume that is read-only', DATA, db(['b:/data:ro']), ['data-replaced']],
+  ['a tmpfs instead of a volume', DATA, db([], { tmpfs: '/data' }), ['data-replaced'], /a tmpfs/],
+  ['an anonymous volume instead of a named one', DATA, db(['/data']), ['data-replaced']],
+  ['a volume for each task', DATA, db(['scratch:/data']), ['data-replaced']],
+  ["the image's volume instead of a named one", DATA, db(['image:/data']), ['data-replaced']],
+  ['a subpath', DATA, db([subpath('x')]), ['data-replaced'], /subpath x/],
+  [
+    'a volume below a mount',
+    DATA,
+    db(['a:/data', 'b:/data/files']),
+    ['data-replaced'],
+    /at \/data\/files/,
+  ],
+  ['a tmpfs below a mount', DATA, db(['a:/data'], { tmpfs: '/data/files' }), ['data-replaced']],
+  [
+    'another volume around the path',
+    db(['a:/data/db']),
+    db(['b:/data']),
+    ['data-replaced', 'path-covered'],
+  ],
+  [
+    'swapped volumes',
+    db(['a:/x', 'b:/y']),
+    db(['b:/x', 'a:/y']),
+    ['data-replaced', 'data-replaced'],
+  ],
+  ['a volume for each slot', DATA, db(['slots:/data']), ['data-replaced'], /data-1/],
+  [
+    'one volume for all slots',
+    db(['slots:/data'], replicas(2)),
+    db(['first:/data'], replicas(2)),
+    ['data-replaced'],
+    /replaces volume data-2/,
+  ],
+  [
+    'a global mode for the volume of a slot',
+    db(['slots:/data']),
+    db(['slots:/data'], GLOBAL),
+    ['data-replaced'],
+  ],
+  [
+    'a renamed volume of a stopped service',
+    db(['a:/data'], replicas(0)),
+    db(['b:/data'], replicas(0)),
+    ['data-replaced'],
+  ],
+  ['a volume instead of an anonymous one', db(['/data']), DATA, ['data-deleted']],
+  [
+    'a volume for a VOLUME that had none',
+    db([]),
+    db(['image:/data']),
+    ['data-deleted'],
+    undefined,
+    declaring('/data/'),
+  ],
+  [
+    'a rotated secret',
+    web({ secrets: ['new'] }),
+    web({ secrets: ['old'] }),
+    ['secret-returns'],
+    /secret shop_key /,
+    { rotatedSecrets: new Set([OLD_KEY]) },
+  ],
+];
+
+const SURPRISING: readonly Case[] = [
+  [
+    'a writable file inside a volume',
+    DATA,
+    db(['a:/data', '/srv/app.conf:/data/app.conf']),
+    ['path-covered'],
+  ],
+  [
+    'a read-only volume inside a volume',
+    DATA,
+    db(['a:/data', 'b:/data/files:ro']),
+    ['path-covered'],
+  ],
+  ['an unmounted volume', DATA, db([]), ['data-unmounted'], /volume shop_a at \/data/],
+  ['an unmounted inner volume', db(['a:/data', 'b:/data/x']), DATA, ['data-unmounted'], /shop_b/],
+  [
+    'another target',
+    DATA,
+    db(['a:/var/data']),
+    ['data-unmounted'],
+    /at \/var\/data instead of \/data/,
+  ],
+  ['a target further up', db(['a:/data/db']), DATA, ['data-unmounted']],
+  ['a pruned service', { ...DATA, ...web({}) }, web({}), ['data-left'], /shop_a/],
+  [
+    'a pruned anonymous volume',
+    { ...db(['/data']), ...web({}) },
+    web({}),
+    ['anonymous-volume-dropped'],
+  ],
+  [
+    'a renamed service',
+    db(['image:/data']),
+    { pg: { volumes: ['image2:/data'] } },
+    ['service-renamed', 'data-left'],
+    /data of shop_db in volume shop_anon-db-data-0a1b2c3d-1/,
+  ],
+  [
+    'a renamed service without --prune',
+    db(['image:/data']),
+    { ...db(['image:/data']), pg: { volumes: ['image2:/data'] } },
+    ['service-renamed'],
+    undefined,
+    { leftOver: ['shop_db'] },
+  ],
+  ["a volume over the container's files", db([]), DATA, ['path-covered'], /shoal cp/],
+  [
+    "a volume instead of the replicas' anonymous ones",
+    db(['/data'], replicas(2)),
+    db(['a:/data'], replicas(2)),
+    ['path-covered'],
+  ],
+  ['a volume for the VOLUME of an unknown image', db([]), db(['image:/data']), ['path-covered']],
+  ['other options of a volume', DATA, db(['remote:/data']), ['driver-ignored']],
+  [
+    'a constraint for a host path',
+    db(['/srv/a:/data']),
+    db(['/srv/a:/data'], placed('node.hostname==h2')),
+    ['data-stays-behind'],
+  ],
+  [
+    'a constraint for the copies of several nodes',
+    db(['a:/data'], replicas(2)),
+    db(['a:/data'], placed('node.role==worker', 2)),
+    ['data-stays-behind'],
+  ],
+  [
+    'fewer replicas',
+    web(replicas(3)),
+    web(replicas(2)),
+    ['fewer-replicas'],
+    /from 3 to 2 replicas$/,
+  ],
+  [
+    'fewer replicas with a copy on each node',
+    db(['a:/data'], replicas(3)),
+    DATA,
+    ['fewer-replicas'],
+    /own copy of volume shop_a/,
+  ],
+  [
+    'fewer slots',
+    db(['slots:/data'], replicas(3)),
+    db(['slots:/data']),
+    ['fewer-replicas'],
+    /in volume data-2, volume data-3 is kept/,
+  ],
+  ['no replicas', DATA, db(['a:/data'], replicas(0)), ['fewer-replicas'], /shop_a is kept/],
+  [
+    'one replica instead of a global mode',
+    db(['a:/data'], GLOBAL),
+    DATA,
+    ['fewer-replicas'],
+    /shop_a/,
+  ],
+  ['a second replica with data', DATA, db(['a:/data'], replicas(3)), ['second-writer'], /shop_a/],
+  ['a global mode with data', DATA, db(['a:/data'], GLOBAL), ['second-writer']],
+  [
+    'a second service with the data',
+    DATA,
+    { ...DATA, ...web({ volumes: ['a:/x'] }) },
+    ['second-writer'],
+    /shop_db also writes/,
+  ],
+  [
+    'another image with data',
+    DATA,
+    db(['a:/data'], { image: 'db:2' }),
+    ['image-with-data'],
+    /db:1 to db:2/,
+  ],
+  [
+    'a moved tag with data',
+    db(['a:/data'], { image: `db:1@sha256:${'a'.repeat(64)}` }),
+    db(['a:/data'], { image: `db:1@sha256:${'b'.repeat(64)}` }),
+    ['image-with-data'],
+  ],
+  ['a new port', web({}), web({ ports: ['5432:5432'] }), ['port-published'], /5432:5432\/tcp/],
+  ['the port of a new stack', {}, web({ ports: ['80'] }), ['port-published']],
+  [
+    'a loopback port that becomes public',
+    web({ ports: ['127.0.0.1:80:80'] }),
+    web({ ports: ['80:80'] }),
+    ['port-published'],
+  ],
+  [
+    'a dropped host name',
+    web(route('a.example.com')),
+    web(route('b.example.com')),
+    ['host-dropped'],
+    /a\.example\.com/,
+  ],
+  ['a pruned host name', { ...DATA, ...web(route('a.example.com')) }, DATA, ['host-dropped']],
+  ['an emptied variable', mode('live'), mode(''), ['variable-emptied'], /MODE/],
+  [
+    'an overwritten manual change',
+    mode('manual'),
+    mode('new'),
+    ['change-overwritten'],
+    /variable MODE$/,
+    earlier(mode('old')),
+  ],
+  [
+    "a reverted change of another's release",
+    mode('theirs'),
+    mode('old'),
+    ['change-overwritten'],
+    /release 7 by ann/,
+    earlier(mode('old'), 7),
+  ],
+  [
+    'the env file of another environment',
+    mode('a'),
+    mode('b'),
+    ['other-env-files'],
+    /\.env\.staging, but .* used \.env\./,
+    envFiles(['.env'], ['.env.staging']),
+  ],
+  [
+    'a missing env file',
+    mode('a'),
+    web({}),
+    ['other-env-files'],
+    /no env file/,
+    envFiles(['.env'], []),
+  ],
+  [
+    'an env file after a release that has recorded none',
+    mode('a'),
+    mode('b'),
+    ['other-env-files'],
+    undefined,
+    envFiles(undefined, ['.env.staging']),
+  ],
+];
+
+const ORDINARY: readonly Case[] = [
+  [
+    'a volume for the VOLUME of a service that has never started',
+    db([]),
+    db(['image:/data']),
+    [],
+    undefined,
+    { ...declaring('/data'), stopped: ['shop_db'] },
+  ],
+  ['a renamed key that keeps its name', db(['a:/data', 'b:/x:ro']), db(['alias:/data']), []],
+  ['another read-only volume', db(['a:/data:ro']), db(['b:/data:ro']), []],
+  ['a volume that becomes read-only', DATA, db(['a:/data:ro']), []],
+  [
+    'a read-only file inside a volume',
+    DATA,
+    db(['a:/data', '/etc/app.conf:/data/app.conf:ro']),
+    [],
+  ],
+  ['another socket', db(['/run/a.sock:/s']), db(['/run/b.sock:/s']), []],
+  [
+    'a volume that was never created',
+    DATA,
+    db(['b:/data']),
+    [],
+    undefined,
+    storage('shop_a', 'missing'),
+  ],
+  [
+    'a volume that is unwritten',
+    DATA,
+    db(['b:/data'], replicas(2)),
+    [],
+    undefined,
+    storage('shop_a', 'unwritten'),
+  ],
+  ['a renamed volume of the same export', db(['nfs:/data']), db(['nfs2:/data']), []],
+  ['a volume of the same host directory', db(['/srv/a:/data']), db(['bound:/data']), []],
+  [
+    'a template that gives the first slot its volume',
+    db(['first:/data']),
+    db(['slots:/data'], replicas(3)),
+    [],
+  ],
+  [
+    'a new VOLUME of a new image',
+    db([]),
+    db(['image:/data'], { image: 'db:2' }),
+    [],
+    undefined,
+    declaring(),
+  ],
+  ['an update with an anonymous volume', db(['/data']), db(['/data'], { user: 'ann' }), []],
+  ['a renamed service that keeps its volume', DATA, { pg: DATA.db }, []],
+  ['more replicas on a shared volume', db(['shared:/data']), db(['shared:/data'], replicas(3)), []],
+  [
+    'a constraint for a volume that follows',
+    DATA,
+    db(['a:/data'], placed('node.hostname==h2')),
+    [],
+  ],
+  [
+    'another node for a host path',
+    db(['/srv/a:/data'], placed('node.id==a')),
+    db(['/srv/a:/data'], placed('node.id==a|b')),
+    [],
+  ],
+  [
+    'the first digest of an image',
+    DATA,
+    db(['a:/data'], { image: `db:1@sha256:${'a'.repeat(64)}` }),
+    [],
+  ],
+  ['another image without data', web({}), web({ image: 'db:2' }), []],
+  ['a loopback port', web({}), web({ ports: ['127.0.0.1:80:80'] }), []],
+  [
+    'a host name and a port that move',
+    web({ ...route('a.example.com'), ports: ['81:80'] }),
+    { site: { ...route('a.example.com'), ports: ['81:80'] } },
+    [],
+  ],
+  ['a removed variable', mode('live'), web({}), []],
+  [
+    'a secret that was not rotated',
+    web({ secrets: ['old'] }),
+    web({ secrets: ['new'] }),
+    [],
+    undefined,
+    { rotatedSecrets: new Set([OLD_KEY]) },
+  ],
+  [
+    'a manual change that the file has too',
+    mode('manual'),
+    web({ ...mode('manual').web, user: 'ann' }),
+    [],
+    undefined,
+    earlier(mode('old')),
+  ],
+  [
+    "a further edit after another's release",
+    mode('theirs'),
+    mode('new'),
+    [],
+    undefined,
+    earlier(mode('old'), 7),
+  ],
+  ['the first .env', mode('a'), mode('b'), [], undefined, envFiles([], ['.env'])],
+];
+
+for (const [wanted, cases] of [
+  ['destructive', DESTRUCTIVE],
+  ['surprising', SURPRISING],
+  ['ordinary', ORDINARY],
+] as const) {
+  for (const [title, before, after, expected, named, facts] of cases) {
+    test(`planChanges() finds that ${title} is ${wanted}`, (t) => {
+      const transition = transitionOf(before, after);
+      const findings = planChanges(transition, facts);
+      const notable = findings.filter((finding) => classOf(finding) !== 'ordinary');
+      t.deepEqual(
+        notable.map(({ code }) => code),
+        [...expected],
+      );
+      t.is(findings.map(classOf)[0], wanted);
+      t.is(refusalText(findings) !== undefined, wanted === 'destructive');
+      if (named) t.regex(planLines({ cluster: 'prod' }, notable).join('\n'), named);
+      if (expected[0]?.startsWith('data-') && wanted === 'destructive')
+        t.true(mayBeDestructive(transition));
+    });
+  }
+}
+
+test('the plan opens with its subject, and names each change without the values of variables', (t) => {
+  const before = {
+    ...DATA,
+    cache: {},
+    web: {
+      environment: { A: 'hunter2', B: 'x', C: 'x' },
+      secrets: ['old'],
+      ...route('a.example.com'),
+    },
+  };
+  const after = {
+    ...db(['b:/data']),
+    jobs: { environment: { A: 'hunter2' }, ...replicas(2) },
+    web: {
+      image: 'web:2',
+      environment: { A: 'hunter3', B: 'y', D: 'x' },
+      secrets: ['new'],
+      ports: ['81:80'],
+      user: 'ann',
+      ...route('a.example.com'),
+    },
+  };
+  const findings = planChanges(transitionOf(before, after), storage('shop_b', 'missing'));
+  t.deepEqual(
+    planLines({ cluster: 'prod', stack: 'shop', files: ['compose.yaml', '.env'] }, findings),
+    [
+      'Plan for stack shop on cluster prod, from compose.yaml, .env',
+      'Destructive: shop_db loses its data at /data, because volume shop_b, which is new, replaces volume shop_a',
+      'Warning: shop_web publishes the new port 81:80/tcp, which anyone who can reach a node can connect to',
+      'Create shop_jobs: image db:1; replicas 2; variable A',
+      'Update shop_db: mount /data = volume shop_a -> volume shop_b',
+      'Update shop_web: image db:1 -> web:2; variables A, B; no more variable C; secret shop_key; new port 81:80/tcp; new variable D; new user',
+      'Remove shop_cache: image db:1; replicas 1',
+    ],
+  );
+  t.regex(refusalText(findings) ?? '', /--keep-data.*\n.*--allow-destructive/);
+  t.notRegex(JSON.stringify(findings), /hunter/);
+});
+
+test('the plan escapes control characters', (t) => {
+  t.false(textOf(web({}), web({ environment: { 'A\x1b[2J': '1' } })).includes('\x1b'));
+});
+
+test('other env files are no finding if nothing changes', (t) => {
+  t.deepEqual(planChanges(transitionOf(DATA, DATA), envFiles(['.env'], [])), []);
+});
+
+test('only a change that concerns data needs facts from the nodes and registries', (t) => {
+  const asked = (after: Services) => {
+    const transition = transitionOf(DATA, after);
+    return [
+      storageInQuestion(transition),
+      servicesWithNewVolumes(transition),
+      mayBeDestructive(transition),
+    ];
+  };
+  t.deepEqual(asked(db(['a:/data'], { user: 'ann' })), [[], [], false]);
+  t.deepEqual(asked(db(['/srv/b:/data'])), [['shop_a', '/srv/b'], [], true]);
+  t.deepEqual(asked(db(['a:/data', 'b:/x'])), [['shop_b'], ['shop_db'], true]);
+});
+
+test('the versions that rotations have replaced are inherited, except for the current one', (t) => {
+  const second = {
+    'shoal.version': 'b',
+    'shoal.version-of': 'key',
+    ...rotationLabels('b', [], ['a', 'b']),
+  };
+  const first = { name: 'key', labels: { 'shoal.version': 'a' } };
+  t.deepEqual([...rotatedSecrets([first, { name: 'key.b', labels: second }])], ['key.a', 'key']);
+  t.deepEqual(Object.values(rotationLabels('c', [second], ['b'])), ['a,b']);
+  t.deepEqual(rotationLabels('a', [second]), {});
+});
