@@ -29,6 +29,7 @@ import {
   USAGE,
   VOLUME_ARCHIVES,
   VOLUME_BACKUPS,
+  VOLUME_CARRIER,
   VOLUME_CLAIMS,
   VOLUME_COPIES,
   VOLUMES,
@@ -91,6 +92,7 @@ import { taskRoutes } from './relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from './relay/volume-routes.ts';
 import { NodeSearch } from './task-logs/io/node-search.ts';
 import { nodeTaskLogRoutes, taskLogRoutes } from './task-logs/routes.ts';
+import { volumeCarryRoutes } from './volumes/carry-routes.ts';
 import { type VolumeCopyDeps, volumeCopyRoutes } from './volumes/copy-routes.ts';
 import { VolumeSender } from './volumes/io/volume-sender.ts';
 import { nodeVolumeRoutes } from './volumes/node-routes.ts';
@@ -270,6 +272,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
       ...nodeDiskUsageRoutes(diskUsage),
       ...replicas.nodeRoutes(),
       ...nodeVolumeRoutes({ ...deps, pausedUsers }),
+      ...volumeCarryRoutes(resolve(VOLUME_CARRIER), clock),
       ...volumeCopyRoutes({
         copies: resolve(VOLUME_COPIES),
         sender: resolve(VOLUME_SENDER),

@@ -68,6 +68,7 @@ import { PausedUsers } from './volume/io/paused-users.ts';
 import { UnwrittenVolumes } from './volume/io/unwritten-volumes.ts';
 import { VolumeArchives } from './volume/io/volume-archives.ts';
 import { VolumeBackups } from './volume/io/volume-backups.ts';
+import { VolumeCarrier } from './volume/io/volume-carrier.ts';
 import { VolumeCopies } from './volume/io/volume-copies.ts';
 import { VolumePlugins } from './volume/io/volume-plugins.ts';
 import { MountedVolumes } from './volume/mounted-volumes.ts';
@@ -90,6 +91,7 @@ export const VOLUME_ARCHIVES = token<VolumeArchives>('VolumeArchives');
 export const VOLUME_BACKUPS = token<VolumeBackups>('VolumeBackups');
 export const PAUSED_USERS = token<PausedUsers>('PausedUsers');
 export const VOLUME_CLAIMS = token<VolumeClaims>('VolumeClaims');
+export const VOLUME_CARRIER = token<VolumeCarrier>('VolumeCarrier');
 export const VOLUME_COPIES = token<VolumeCopies>('VolumeCopies');
 export const UNWRITTEN_VOLUMES = token<UnwrittenVolumes>('UnwrittenVolumes');
 const CONNECTIONS = token<HostConnections>('Connections');
@@ -517,6 +519,19 @@ function registerStorage({ flags, paths, log }: Context): void {
         space: () => resolve(FREE_SPACE).of(paths.volumes),
         clock,
         log,
+      }),
+  );
+  provide(
+    VOLUME_CARRIER,
+    () =>
+      new VolumeCarrier({
+        volumes: resolve(VOLUMES),
+        copies: resolve(VOLUME_COPIES),
+        tool: resolve(FILE_TOOL),
+        containers: () => resolve(RUNTIME).list(),
+        isUnwritten: (volume) => resolve(UNWRITTEN_VOLUMES).isUnwritten(volume),
+        space: () => resolve(VOLUME_COPIES).space(),
+        clock,
       }),
   );
   provide(

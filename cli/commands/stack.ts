@@ -309,6 +309,7 @@ export const rollback = command({
       Note: flags.note && noteOf(flags.note),
       TimeoutMs: releaseTimeoutMs(flags.timeout),
       AllowDowntime: flags['allow-downtime'],
+      KeepData: flags['keep-data'],
       AllowEmptyVolumes: flags['allow-empty-volumes'],
       AllowSharedVolumes: flags['allow-shared-volumes'],
     };

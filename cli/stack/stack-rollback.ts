@@ -8,6 +8,7 @@ import {
 } from '../../shared/project/plan/io/rollback-preview.ts';
 import { refusedFindings } from '../../shared/project/plan/plan-facts.ts';
 import type { Engine } from '../engine/io/engine.ts';
+import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';
 import { repeat } from '../follow/io/repeat.ts';
 import { printNote } from '../output/io/output.ts';
 import { planText, reviewPlan } from './io/review-plan.ts';
@@ -26,6 +27,7 @@ export async function rollBackStack(
   { yes, allowDestructive }: Options,
 ): Promise<CreatedReleaseJson> {
   const features = await requireReleases(engine, '"stack rollback"');
+  if (given.KeepData && !features.has('data-carries')) throw unsupportedFlag('--keep-data');
   const body = {
     ...given,
     ...(features.has('release-plans') && { AllowDestructive: allowDestructive }),

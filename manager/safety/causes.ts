@@ -18,6 +18,7 @@ import { runningReleases } from '../model/services/releases.ts';
 import { hostnameOf, losesVolume, type StorageView } from '../model/volumes/claims.ts';
 import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
+import { isHeldForCarry } from './carried-data.ts';
 import { tieOf } from './home.ts';
 
 export type StopCause =
@@ -110,6 +111,7 @@ export type Exemption =
   | 'data-elsewhere'
   | 'reboot-granted'
   | 'forced-volume-move'
+  | 'data-carry'
   | 'scale-down'
   | 'service-removed'
   | 'job'
@@ -175,6 +177,11 @@ export const EXEMPTIONS: Readonly<Record<Exemption, ExemptionRule>> = {
   'forced-volume-move': {
     applies: ({ service }, { nodeId }) =>
       service?.volumeMove?.allowDowntime === true && service.volumeMove.fromNodeId === nodeId,
+  },
+  /** The operator has asked a release to carry the service's data over, which needs all of its writers to stop. */
+  'data-carry': {
+    isOfService: true,
+    applies: ({ view, service }) => service !== undefined && isHeldForCarry(view, service),
   },
   /** The operator or the autoscaler has lowered the replica count, and that many slots remain. */
   'scale-down': {

@@ -24,6 +24,7 @@
  *   sync-index STAGE               Creates STAGE/index from the files in STAGE/volume/_data, unless it exists.
  *   sync-send ROOT final|live MS   Reads an index from stdin and prints the operations that make the copy equal to ROOT.
  *                                  The timestamps of files that changed in the last MS milliseconds are not relied on.
+ *                                  A further argument selects a directory in ROOT.
  *   sync-receive STAGE BYTES INODES  Applies the operations on stdin, keeps BYTES and INODES free, and syncs to disk.
  *                                  It prints lines with the number of bytes received so far. With the further argument
  *                                  `temporary`, nothing is synced.
@@ -106,8 +107,8 @@ int file_tool_main(int argc, char **argv) {
     print_usage(argv[2]);
   } else if (strcmp(what, "sync-index") == 0 && argc == 3) {
     sync_index(argv[2]);
-  } else if (strcmp(what, "sync-send") == 0 && argc == 5) {
-    sync_send(argv[2], strcmp(argv[3], "final") == 0, argv[4]);
+  } else if (strcmp(what, "sync-send") == 0 && (argc == 5 || argc == 6)) {
+    sync_send(argv[2], argc == 6 ? argv[5] : NULL, strcmp(argv[3], "final") == 0, argv[4]);
   } else if (strcmp(what, "sync-receive") == 0 && (argc == 5 || (argc == 6 && strcmp(argv[5], "temporary") == 0))) {
     sync_receive(argv[2], argv[3], argv[4], argc == 6);
   } else if (strcmp(what, "sync-discard") == 0 && argc == 4) {

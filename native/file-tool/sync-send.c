@@ -307,13 +307,16 @@ static void send_directory(int parent, const char *name) {
   close(directory);
 }
 
-void sync_send(const char *volume, bool is_final, const char *settle) {
+void sync_send(const char *volume, const char *subpath, bool is_final, const char *settle) {
   char boot_id[BOOT_ID_BYTES];
   struct statfs system;
   struct stat s;
   int boot = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
   if (boot < 0 || read(boot, boot_id, sizeof boot_id) != sizeof boot_id) fail(FAILED, "cannot read the boot ID: %s", strerror(errno));
   enter(volume);
+  /* The subpath is resolved inside the volume, because containers can replace it with a symlink. */
+  if (subpath != NULL && stat(subpath, &s) != 0 && errno == ENOENT) fail(NOT_FOUND, "%s: %s", subpath, strerror(errno));
+  if (subpath != NULL) enter(subpath);
   int root = open_subdirectory(AT_FDCWD, "/");
   if (root < 0 || fstat(root, &s) != 0 || fstatfs(root, &system) != 0) fail_sync("open");
   is_final_pass = is_final;

@@ -118,7 +118,7 @@ void restore_step(const char *volume, const char *step);
 
 /* sync-*.c */
 void sync_index(const char *stage);
-void sync_send(const char *volume, bool is_final, const char *settle_ms);
+void sync_send(const char *volume, const char *subpath, bool is_final, const char *settle_ms);
 void sync_receive(const char *stage, const char *min_free_bytes, const char *min_free_inodes, bool temporary);
 void sync_discard(const char *parent, const char *name);
 void print_usage(const char *volume);

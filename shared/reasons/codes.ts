@@ -79,6 +79,8 @@ export const FIELDS = {
   /** The task is bound to one node, as `home` describes, and `cause` keeps it from running there. */
   'home-unsuitable': { home: 'string', cause: 'reason', move: 'reason?' },
   'awaits-volumes': { text: 'string' },
+  /** The task would write to data that a release carries over to another volume. */
+  'held-for-carry': { isCarried: 'boolean' },
   'held-for-recovery': { hold: 'string?' },
   'rule-unmet': { rule: RULES, nodes: 'number', subject: 'string?' },
   'on-nodes': { nodes: 'number', cause: 'reason' },
@@ -105,6 +107,7 @@ export const FIELDS = {
 
   // Stop reasons.
   'volume-moving': { volume: 'string' },
+  'data-carried': {},
   'volume-replaced': { volume: 'string' },
   'volume-lost': {},
   'group-elsewhere': { node: 'string' },

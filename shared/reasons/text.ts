@@ -78,6 +78,10 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'home-unsuitable': ({ home, cause, move }) =>
     `no suitable node (${home}: ${reasonText(cause)})${move ? `; ${reasonText(move)}` : ''}`,
   'awaits-volumes': ({ text }) => text,
+  'held-for-carry': ({ isCarried }) =>
+    isCarried
+      ? 'waiting for the update, because the data was carried over to another volume'
+      : 'waiting while the data is carried over to another volume',
   'held-for-recovery': ({ hold }) =>
     hold === undefined
       ? 'held for recovery'
@@ -108,6 +112,7 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'for-member': ({ member, cause }) => `${reasonText(cause)} for ${member}`,
 
   'volume-moving': ({ volume }) => `its volume ${volume} moves to another node`,
+  'data-carried': () => 'its data is carried over to another volume',
   'volume-replaced': ({ volume }) => `another copy of its volume ${volume} is now in use`,
   'volume-lost': () => 'its node has lost a cluster volume',
   'group-elsewhere': ({ node }) => `its group runs on ${node}`,

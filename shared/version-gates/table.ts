@@ -641,6 +641,14 @@ const TABLE = {
     // Without its copy of a network, a release behaves like one that an older version has recorded.
     requiredInLog: false,
   },
+  'data-carries': {
+    title: 'the copy of data to a renamed volume',
+    usage:
+      '`shoal deploy --keep-data` and `shoal rollback --keep-data`. The node that has the data needs it too.',
+    since: '0.5.0',
+    detect: {},
+    requiredInLog: true,
+  },
 } satisfies Record<string, VersionGate>;
 
 export type Feature = keyof typeof TABLE;

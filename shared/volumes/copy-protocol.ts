@@ -1,5 +1,5 @@
 // The calls with which the leader moves a local volume between nodes. See agent/containers/volume/README.md.
-import { flag, int64, list, maybe, struct, text } from '../json/codec.ts';
+import { flag, int64, list, maybe, struct, text, textMap } from '../json/codec.ts';
 
 /** The routes that nodes serve to managers. Their arguments are query parameters. */
 export const COPY_PATHS = {
@@ -12,6 +12,45 @@ export const COPY_PATHS = {
   discard: '/volume-copy/discard',
   collect: '/volume-copy/collect',
 } as const;
+
+/** The routes with which the leader carries data over on one node. The parameter `carry` is a `NodeCarry` in JSON. */
+export const CARRY_PATHS = {
+  /** Returns whether the target has data, as a JSON boolean. */
+  occupied: '/volume-carry/occupied',
+  /** Runs the first pass, during which the source can change. */
+  copy: '/volume-carry/copy',
+  /** Runs the final pass, and puts the copy in place. */
+  finish: '/volume-carry/finish',
+  /** Removes what the passes have staged. */
+  discard: '/volume-carry/discard',
+} as const;
+
+/** A copy from a volume or a host directory to another one on the same node. Only a host path starts with `/`. */
+export type NodeCarry = {
+  /** Becomes the copy id of the new volume. */
+  id: string;
+  from: string;
+  fromSubpath: string;
+  /** If set, the source is the anonymous volume that this task's container mounts at the path `from`. */
+  fromTaskId: string;
+  to: string;
+  toSubpath: string;
+  /** The labels of the new volume. */
+  labels: Record<string, string>;
+  /** If true, a target that has data is renamed. Otherwise, it fails the copy. */
+  setsAside: boolean;
+};
+
+export const nodeCarryJson = struct<NodeCarry>({
+  id: ['ID', text],
+  from: ['From', text],
+  fromSubpath: ['FromSubpath', text],
+  fromTaskId: ['FromTaskID', text],
+  to: ['To', text],
+  toSubpath: ['ToSubpath', text],
+  labels: ['Labels', textMap],
+  setsAside: ['SetsAside', flag],
+});
 
 /** The ALPN protocol with which a node reads a volume from another node. It shares a port with image transfers. */
 export const VOLUME_COPY_PROTOCOL = 'shoal-volume-copy';

@@ -1,6 +1,7 @@
 // Moves a volume between real hosts from a manager that has neither copy, and checks that its tasks follow it.
 import { spawn } from 'node:child_process';
-import { readdir } from 'node:fs/promises';
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
@@ -106,6 +107,41 @@ test.serial(
     t.false((await readdir(join(dirname(old?.socket ?? ''), 'state/volumes'))).includes('data'));
   },
 );
+
+test.serial('--keep-data carries every logged write to a renamed volume and back', async (t) => {
+  const manager = cluster.host(1);
+  const directory = await mkdtemp(join(tmpdir(), 'shoal-carry-'));
+  t.teardown(() => rm(directory, { recursive: true }));
+  // The task numbers its writes, and logs each one afterwards. It writes once more when it stops.
+  const script =
+    'w() { n=$$(($$(cat /data/n || echo 0) + 1)); echo $$n >/data/n; echo wrote $$n; }; trap "w; exit" TERM; while :; do w; sleep 0.1; done';
+  const deploy = async (volume: string, ...flags: string[]) => {
+    const monitor = { monitor: '100ms' };
+    const writer = {
+      image: IMAGE,
+      command: ['sh', '-c', script],
+      volumes: [`${volume}:/data`],
+      deploy: { update_config: monitor, rollback_config: monitor },
+    };
+    const file = join(directory, 'compose.yaml');
+    await writeFile(file, JSON.stringify({ services: { writer }, volumes: { [volume]: {} } }));
+    const given = ['-c', file, '--resolve-image', 'never', ...flags];
+    return cluster.shoal(manager, 'stack', 'deploy', ...given, 'keep');
+  };
+  await deploy('old');
+  await t.throwsAsync(deploy('new'), { message: /add --keep-data/ });
+  await deploy('new', '--keep-data');
+  t.regex(await deploy('new'), /unchanged since release 2/);
+  await cluster.shoal(manager, 'stack', 'rollback', '--keep-data', 'keep');
+
+  const log = await cluster.ok(manager, 'service logs keep_writer');
+  const writes = [...log.matchAll(/^(\S+) .* wrote (\d+)$/gm)];
+  const numbers = writes.map(([, , number]) => Number(number)).sort((a, b) => a - b);
+  t.is(new Set(writes.map(([, task]) => task)).size, 3);
+  t.deepEqual(numbers, numbers.map((_, index) => index + 1));
+  t.regex(await cluster.shoal(manager, 'volume', 'ls'), /keep_new.*keep_old-outdated-/s);
+  await cluster.shoal(manager, 'stack', 'rm', 'keep');
+});
 
 test.serial('the last ready replica moves only with --allow-downtime', async (t) => {
   const [h1, h2] = [cluster.host(1), cluster.host(2)];

@@ -11,6 +11,10 @@ export const YES_TO_PLAN = {
 
 export const PLAN_FLAGS = {
   ...YES_TO_PLAN,
+  'keep-data': {
+    about:
+      'Copy the data of a renamed or converted volume to the new one. Its services stop for the last changes',
+  },
   'allow-destructive': {
     about: 'Apply a plan that hides or deletes written data, or restores a rotated secret',
   },

@@ -14,6 +14,9 @@ const COMMON = {
   'AllowDestructive?': boolean(
     'If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused. Older daemons reject the field, so send it only if the cluster has the feature `release-plans`.',
   ),
+  'KeepData?': boolean(
+    'Copies written data to the volume or host path that takes its path. Send it only if the cluster has the feature `data-carries`.',
+  ),
 };
 const ALLOW_SHARED_VOLUMES = boolean(
   'Lets a service start to write a volume that another stack writes, although it is not external.',
@@ -43,6 +46,7 @@ const DEPLOYMENT = object({
   'Source?': ref('StackSource'),
   'Atomic?': boolean('Rolls back all services if one fails.'),
   'AllowSharedVolumes?': ALLOW_SHARED_VOLUMES,
+  'AnonymousVolumes?': array(object({ Service: string(), Path: string() }), "With `KeepData`, the anonymous volumes to copy. The specs do not show those of an image's `VOLUME`."),
   'OwnVolumes?': array(string(), 'The cluster volumes that the files declare without `external`.'),
   'EnvFiles?': array(string(), 'The env files that have supplied the variables.'),
   'Edit?': boolean(

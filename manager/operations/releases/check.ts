@@ -8,6 +8,8 @@ import {
 import type { ControlDeps } from '../../api/control/deps.ts';
 import { checkPermission } from '../../api/control/permissions/method-permissions.ts';
 import { toStoreObject } from '../../store/tables.ts';
+import { requestedCarries } from './carries.ts';
+import { carryRefusals } from './carry-client.ts';
 import { isAuthorized, subjectOfSpec } from './changes.ts';
 import { foreignVolumeWarnings, startFirstWarnings } from './data-checks.ts';
 import { dataRefusals, entriesOf } from './deployment.ts';
@@ -15,7 +17,7 @@ import { beforeOtherReleases, beforeOutsideChanges } from './earlier-specs.ts';
 import { protectsGroups } from './group-renames.ts';
 import { historyOf } from './history.ts';
 import { type Entry, refusalText } from './plan.ts';
-import { factsFor, readableEntries, sourcesInQuestion } from './plan-facts.ts';
+import { factsFor, leftOverAmong, readableEntries, sourcesInQuestion } from './plan-facts.ts';
 import { localSources, type SourceDeps, storageStates } from './sources.ts';
 
 /**
@@ -62,11 +64,15 @@ export async function checkDeployment(
       .flatMap((one) => [one.live?.spec, allowed.includes(one) ? one.spec : undefined])
       .flatMap((spec) => (spec ? localSources(spec) : [])),
   );
-  const leftOver = readable.flatMap(({ name, action }) =>
-    action === 'keep' && !watched.includes(name) ? name : [],
-  );
+  const leftOver = leftOverAmong(readable, watched);
   const sources = sourcesInQuestion(readable, { leftOver }).filter((one) => known.has(one));
   const storage = await storageStates(deps, sources, signal);
+  // Other refusals come first, so that no node is asked about a volume that the caller cannot mount.
+  if (request.keepData && refusals.length === 0 && allowed.length === entries.length) {
+    const carried = requestedCarries(store, readable, { storage, leftOver }, request);
+    for (const { entry, error } of await carryRefusals(deps, carried, storage, signal))
+      refusals.push(refusalText(entry, error.message));
+  }
   const earlier = [
     ...beforeOutsideChanges(store, history),
     // An edit starts from the files of the newest release.

@@ -17,6 +17,7 @@ import {
 import type { Handover } from '../../safety/writers.ts';
 import { createAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
+import { REQUIRE_CARRIES } from './carries.ts';
 import { applyChange, callerOfAuthor, draftOf } from './changes.ts';
 import { declaredSpec, specOf, storedReleases } from './history.ts';
 import { incompleteDataWarnings } from './initializing.ts';
@@ -72,9 +73,27 @@ export async function applyEntry(
   await audit.follow(
     caller,
     () => subject,
-    () => recorder.write(writer, [], [...draft.actions, progress]),
+    () => recorder.write(writer, [], [...withCarryMark(release, entry, draft.actions), progress]),
   );
   return undefined;
+}
+
+/** Adds `carriedSpecVersion` to the update of a service whose data was carried over, so that its earlier spec never runs again. */
+function withCarryMark(
+  { carries }: Release,
+  { name, serviceId }: ReleaseService,
+  actions: readonly StoreAction[],
+): readonly StoreAction[] {
+  if (!carries.some(({ writers }) => writers.includes(name))) return actions;
+  const marked = actions.map((one) => {
+    const object = one.action?.$case === 'update' ? one.action.value.kind : undefined;
+    if (object?.$case !== 'service' || object.value.id !== serviceId) return one;
+    return updateAction('service', {
+      ...object.value,
+      carriedSpecVersion: object.value.specVersion,
+    });
+  });
+  return [REQUIRE_CARRIES, ...marked];
 }
 
 /**

@@ -2,7 +2,7 @@
 import type { Caller } from '../../../shared/access/caller.ts';
 import { can } from '../../../shared/access/can.ts';
 import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { EarlierSpec, PlanFacts } from '../../../shared/gen/shoal/v1/releases.ts';
+import type { Deployment, EarlierSpec, PlanFacts } from '../../../shared/gen/shoal/v1/releases.ts';
 import { VERSION_OF_LABEL } from '../../../shared/labels/names.ts';
 import { secretNamesOf, withoutVersion } from '../../../shared/model/secret/versions.ts';
 import { planChanges, storageInQuestion } from '../../../shared/project/changes/changes.ts';
@@ -18,16 +18,40 @@ import type { Entry } from './plan.ts';
 import { versionsOf } from './restored-spec.ts';
 import { localSources, type StorageStates } from './sources.ts';
 
-type Rules = Readonly<{ storage: StorageStates; allowsEmpty: boolean }>;
+type Rules = Readonly<{ storage: StorageStates; allowsEmpty: boolean; keepsData: boolean }>;
 
 /** Returns the changes for which a release needs `allowDestructive`. */
 export function destructiveFindings(
   view: ReadView,
   entries: readonly Entry[],
-  { storage, allowsEmpty }: Rules,
+  { storage, allowsEmpty, keepsData }: Rules,
 ): Finding[] {
-  const facts = { storage, rotatedSecrets: rotatedAmong(view, entries) };
+  const facts = { storage, keepsData, rotatedSecrets: rotatedAmong(view, entries) };
   return refusedFindings(planChanges(transitionOf(entries), facts), facts, allowsEmpty);
+}
+
+/** Returns the plan of a release with `keepData`. */
+export function keptDataFindings(entries: readonly Entry[], facts: Facts): Finding[] {
+  return planChanges(transitionOf(entries), { ...facts, keepsData: true });
+}
+
+/** Returns the facts that only the client of a deployment knows. */
+export function factsOfDeployment(
+  entries: readonly Entry[],
+  { watched, anonymousVolumes }: Deployment,
+): Facts {
+  const byService = Map.groupBy(anonymousVolumes, ({ service }) => service);
+  return {
+    leftOver: leftOverAmong(entries, watched),
+    imageVolumes: new Map([...byService].map(([name, all]) => [name, all.map(({ path }) => path)])),
+  };
+}
+
+/** Returns the services that stay, although the files no longer have them. */
+export function leftOverAmong(entries: readonly Entry[], watched: readonly string[]): string[] {
+  return entries.flatMap(({ name, action }) =>
+    action === 'keep' && !watched.includes(name) ? name : [],
+  );
 }
 
 /**

@@ -56,6 +56,7 @@ export type Plan = Readonly<{
       | 'ownVolumes'
       | 'isEdit'
       | 'envFiles'
+      | 'carries'
     >
   >;
 

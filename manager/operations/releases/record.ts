@@ -59,7 +59,16 @@ export class Recorder {
       }),
     );
     const id = releaseId(stack, fields.number);
-    return Release.fromPartial({ id, stack, state: 'deploying', ...plan, ...fields, services });
+    const carries = (plan.carries ?? []).map((one) => ({ ...one, id: newId(this.#random) }));
+    return Release.fromPartial({
+      id,
+      stack,
+      state: 'deploying',
+      ...plan,
+      ...fields,
+      services,
+      carries,
+    });
   }
 
   /**

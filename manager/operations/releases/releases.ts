@@ -20,6 +20,7 @@ import {
 } from '../../../shared/gen/shoal/v1/releases.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { preStartSteps, stepTimeoutMs } from '../../../shared/model/service/pre-start.ts';
+import type { Facts } from '../../../shared/project/changes/facts.ts';
 import {
   refusalText as destructiveText,
   findingText,
@@ -36,6 +37,8 @@ import { invalid, precondition } from '../../model/errors.ts';
 import { isRunning, kindOf, stateOf } from '../../model/services/releases.ts';
 import { createAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
+import { REQUIRE_CARRIES, requestedCarries } from './carries.ts';
+import { carryRefusals } from './carry-client.ts';
 import { type Actor, authorOf, canChange, type Draft, draftOf, subjectOfSpec } from './changes.ts';
 import { checkDeployment } from './check.ts';
 import { checkSource, storeSource } from './compose-files.ts';
@@ -52,8 +55,14 @@ import {
   specOf,
   specsOf,
 } from './history.ts';
-import { type Entry, keptEntry, type Plan, refusalText } from './plan.ts';
-import { destructiveFindings, factsFor, readableEntries, sourcesInQuestion } from './plan-facts.ts';
+import { checkRefusals, type Entry, keptEntry, type Plan, refusalText } from './plan.ts';
+import {
+  destructiveFindings,
+  factsFor,
+  factsOfDeployment,
+  readableEntries,
+  sourcesInQuestion,
+} from './plan-facts.ts';
 import { Recorder } from './record.ts';
 import { collect, historyRemoval } from './retention.ts';
 import { planRollback, type RollbackRequest } from './rollback.ts';
@@ -114,7 +123,7 @@ export class Releases {
     if (rollback?.dryRun)
       return this.#dryRun(
         request,
-        { ...rollback, found, protectsGroups: protectsGroups(request) },
+        { ...rollback, found, keepData: request.keepData, protectsGroups: protectsGroups(request) },
         signal,
       );
     const listeners = caller.role === 'operator' ? await readListeners?.() : undefined;
@@ -237,6 +246,12 @@ export class Releases {
     if (request.allowDestructive === undefined) return { release, refusals, facts: undefined };
     const storage = await storageStates(this.#deps, sourcesInQuestion(readable), signal);
     const earlier = beforeOutsideChanges(store, historyOf(store, request.stack));
+    const isOwner = entries.every(({ spec, live }) => canChange(this.#caller, spec ?? live?.spec));
+    if (request.keepData && isOwner) {
+      const carried = requestedCarries(store, entries, { storage }, request);
+      for (const { entry, error } of await carryRefusals(this.#deps, carried, storage, signal))
+        refusals.push(refusalText(entry, error.message));
+    }
     return { release, refusals, facts: factsFor(store, readable, storage, earlier) };
   }
 
@@ -279,7 +294,7 @@ function withNewNetworksNamed(entry: Entry, view: ReadView, draft: ReadView): En
 /** What the nodes have reported. `storage` is undefined until they have been asked for it. */
 type NodeReports = Readonly<{ found: FoundSources; storage: StorageStates | undefined }>;
 
-/** With `inQuestion`, nothing was recorded, because the release is destructive unless those sources hold no data. */
+/** With `inQuestion`, nothing was recorded, because the result depends on whether those sources hold data. */
 type Outcome = Readonly<{ release?: ReleaseStatus | undefined; inQuestion?: readonly string[] }>;
 
 async function create(
@@ -288,11 +303,12 @@ async function create(
   request: CreateReleaseRequest,
   { found, storage }: NodeReports,
 ): Promise<Outcome> {
-  const { stack, note, allowDowntime, plan: wanted } = request;
+  const { stack, note, allowDowntime, keepData, plan: wanted } = request;
   const { store, writer, clock, random } = deps;
   const { caller } = actor;
   checkGate(store, 'stack-releases');
   if (request.source) checkGate(store, 'stack-sources');
+  if (keepData) checkGate(store, 'data-carries');
   const history =
     wanted?.$case === 'rollback' ? readableHistory(store, caller, stack) : historyOf(store, stack);
   const [newest] = history;
@@ -310,10 +326,21 @@ async function create(
   };
   const planned = deployment
     ? await planDeployment(draftOf(files), actor, deployment, facts)
-    : await planRollback(files, draftOf(files), actor, history, { ...rollback, ...facts, found });
+    : await planRollback(files, draftOf(files), actor, history, {
+        ...rollback,
+        ...facts,
+        found,
+        keepData,
+      });
+  const known = deployment ? factsOfDeployment(planned.entries, deployment) : {};
+  if (keepData && !storage) return { inQuestion: sourcesInQuestion(planned.entries, known) };
+  const carried =
+    keepData && storage
+      ? withCarries(store, caller, planned, { ...known, storage }, request)
+      : planned;
   const recorder = new Recorder(files.store, random, stack);
   const plan = {
-    ...(allowDowntime ? watchingUpdates(planned) : planned),
+    ...(allowDowntime ? watchingUpdates(carried) : carried),
     ...(deployment && (await sourceFields(files, actor, recorder, request, planned))),
   };
   const timeoutMs = request.timeoutMs + (request.addsStepTimeouts ? stepsTimeoutMs(plan) : 0);
@@ -324,7 +351,7 @@ async function create(
   if (request.allowDestructive === false) {
     // Only the nodes can tell whether a volume is empty.
     const allowsEmpty = rollback.allowEmptyVolumes && storage !== undefined;
-    const rules = { storage: storage ?? new Map(), allowsEmpty };
+    const rules = { storage: storage ?? new Map(), allowsEmpty, keepsData: keepData };
     const destructive = destructiveFindings(store, plan.entries, rules);
     if (destructive.length > 0 && !storage) return { inQuestion: sourcesInQuestion(plan.entries) };
     const refusal = destructiveText(destructive);
@@ -351,6 +378,7 @@ async function create(
   const number = (newest?.number ?? (baseline ? 1 : 0)) + 1;
   const release = recorder.release(plan, { ...fields, number });
   const actions = [createAction('release', release)];
+  if (release.carries.length > 0) actions.unshift(REQUIRE_CARRIES);
   if (baseline) {
     const first = { number: 1, author: undefined, note: '', timeoutMs, expiresAtMs: 0 };
     actions.unshift(createAction('release', recorder.release(baseline, first)));
@@ -365,6 +393,21 @@ async function create(
   }
   await recorder.write(writer, files.actions, actions);
   return { release: statusFor(release.id) };
+}
+
+/** Adds the copies for `keepData` to a plan. Throws if one of them is refused. */
+function withCarries(
+  view: ReadView,
+  caller: Caller,
+  plan: Plan,
+  facts: Facts,
+  request: CreateReleaseRequest,
+): Plan {
+  const { entries, carries, refusals } = requestedCarries(view, plan.entries, facts, request);
+  for (const name of carries.flatMap(({ sharers }) => sharers))
+    checkPermission(caller, 'change', subjectOfSpec(view.byName('service', name)?.spec));
+  checkRefusals(refusals);
+  return { ...plan, entries, carries };
 }
 
 /** Stores the source of a deployment. If that is refused, the deployment continues with a warning. */

@@ -20,6 +20,8 @@ export type ReturnRules = Readonly<{
   /** Returns a service's spec in the state to which the stack returns. */
   earlierOf: (name: string) => ServiceSpec | undefined;
   allowsEmpty: boolean;
+  /** The sources to which the rollback copies the current data, so that they need not exist. */
+  filled?: readonly string[];
   /** An undo cannot be repeated, so it waits for a node that is down, and assumes that a silent node has its data. */
   isUndo: boolean;
 }>;
@@ -55,9 +57,9 @@ export function returnRefusals(
       stopsTasks && nodes.length === 0
         ? 'no node that meets its placement constraints is up and active: see "shoal node ls"'
         : undefined,
-      ...regainedSources(live?.spec, spec).map((source) =>
-        sourceProblem(view, spec, source, nodes, rules),
-      ),
+      ...regainedSources(live?.spec, spec)
+        .filter((source) => !rules.filled?.includes(source))
+        .map((source) => sourceProblem(view, spec, source, nodes, rules)),
     ];
     const reason = reasons.find((one) => one !== undefined);
     return reason === undefined ? [] : [refusalOf(entry, reason)];

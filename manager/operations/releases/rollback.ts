@@ -6,6 +6,7 @@ import { secretNamesOf } from '../../../shared/model/secret/versions.ts';
 import { precondition } from '../../model/errors.ts';
 import { isRecreation, isRunning, kindOf, stateOf } from '../../model/services/releases.ts';
 import type { ReadView } from '../../store/types.ts';
+import { planCarries, reversedReplacements } from './carries.ts';
 import { type Actor, callerOfAuthor, type Draft, draftOf } from './changes.ts';
 import { secondStackRefusals, startFirstWarnings } from './data-checks.ts';
 import type { StackFacts } from './deployment.ts';
@@ -23,6 +24,7 @@ import {
   rehearse,
   withDeferredRemovals,
 } from './plan.ts';
+import { keptDataFindings } from './plan-facts.ts';
 import { restoredSpec } from './restored-spec.ts';
 import { type ReturnRules, returnRefusals } from './rollback-checks.ts';
 import type { FoundSources } from './sources.ts';
@@ -41,7 +43,7 @@ type Return = Readonly<{
 
 export type RollbackRequest = Pick<Rollback, 'to' | 'allowEmptyVolumes' | 'allowSharedVolumes'> &
   Pick<StackFacts, 'protectsGroups'> &
-  Readonly<{ found: FoundSources }>;
+  Readonly<{ found: FoundSources; keepData: boolean }>;
 
 /**
  * Plans a rollback to the release with the number `to`, or with 0 to the previous successful one. `history` is newest
@@ -53,7 +55,7 @@ export async function planRollback(
   rehearsal: Draft | undefined,
   actor: Actor,
   history: readonly Release[],
-  { to, allowEmptyVolumes, allowSharedVolumes, protectsGroups, found }: RollbackRequest,
+  { to, allowEmptyVolumes, allowSharedVolumes, protectsGroups, found, keepData }: RollbackRequest,
 ): Promise<Plan & Readonly<{ refusals?: readonly Refusal[] }>> {
   const { store } = files;
   const target = to === 0 ? await defaultTarget(files, actor, history) : numbered(history, to);
@@ -68,8 +70,12 @@ export async function planRollback(
   ]);
   const planned = await planReturn(files, actor, history[0] ?? target, { target, specs });
   checkSteps(target, planned.entries);
+  const filled = (keepData ? keptDataFindings(planned.entries, {}) : []).flatMap((finding) =>
+    finding.code === 'data-carried' ? finding.to.name : [],
+  );
   const obstacles = returnRefusals(store, planned.entries, {
     found,
+    filled,
     earlierOf: (name) => earlier.get(name),
     allowsEmpty: allowEmptyVolumes,
     isUndo: false,
@@ -137,9 +143,15 @@ export async function planUndo(
     left: new Map(changed.map((entry) => [entry.name, specLeftBy(store, entry)])),
     undone: suspectSecrets(store, failed),
   });
+  const replacements = reversedReplacements(store, failed);
   const rules = { found, earlierOf, allowsEmpty: false, isUndo: true };
   const { possible, omitted } = withoutRefused(store, planned.entries, rules);
-  const { entries, refusals } = await rehearse(rehearsal, actor, possible, true, earlierOf);
+  const carried = planCarries(store, possible, replacements, {
+    history,
+    allowsDestructive: false,
+    allowsDowntime: true,
+  });
+  const { entries, refusals } = await rehearse(rehearsal, actor, carried.entries, true, earlierOf);
   // A change that will be refused comes last, so that the other services still return.
   const refused = new Set(refusals.map(({ entry }) => entry.name));
   entries.sort((a, b) => Number(refused.has(a.name)) - Number(refused.has(b.name)));
@@ -147,6 +159,7 @@ export async function planUndo(
   return {
     kind: 'undo',
     entries,
+    carries: carried.carries,
     rollbackTo: restored?.number ?? 0,
     sourceId: restored?.sourceId ?? '',
     ownVolumes: restored?.ownVolumes ?? [],
@@ -154,6 +167,10 @@ export async function planUndo(
     failedService: omitted[0]?.entry.name ?? '',
     warnings: [
       ...planned.warnings,
+      ...carried.refusals.map(
+        ({ entry, error }) =>
+          `${entry.name} returns to its earlier volume, because ${error.message}`,
+      ),
       ...omitted.map(({ entry, error }) => `${entry.name} is not rolled back: ${error.message}`),
     ],
   };

@@ -8,6 +8,7 @@ import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import { isRecreation, isRunning, runningReleases } from '../../model/services/releases.ts';
 import type { ChangeBatch } from '../../store/types.ts';
+import { CarryRunner } from './carry-runner.ts';
 import { callerOfAuthor, draftOf } from './changes.ts';
 import {
   applyEntry,
@@ -73,6 +74,7 @@ export async function runReleases(deps: RunnerDeps, signal: AbortSignal): Promis
 class Runner {
   readonly #deps: RunnerDeps;
   readonly #signal: AbortSignal;
+  readonly #carries: CarryRunner;
   readonly #progress = new Map<string, Progress>();
   /** The stacks whose history may have something to collect. */
   readonly #changed = new Set<string>();
@@ -80,6 +82,7 @@ class Runner {
   constructor(deps: RunnerDeps, signal: AbortSignal) {
     this.#deps = deps;
     this.#signal = signal;
+    this.#carries = new CarryRunner({ ...deps, locked: (work) => this.#locked(work) }, signal);
     for (const table of ['release', 'releaseSpec'] as const)
       for (const { stack } of deps.store.all(table)) this.#changed.add(stack);
   }
@@ -107,6 +110,7 @@ class Runner {
     const expired = expiring.filter(({ expiresAtMs }) => expiresAtMs <= clock.now());
     for (const id of this.#progress.keys())
       if (!running.some((release) => release.id === id)) this.#progress.delete(id);
+    this.#carries.keepOnly(running);
     let hasFailed = false;
     const stacks = [...this.#changed, ...[...running, ...expired].map(({ stack }) => stack)];
     for (const stack of new Set(stacks)) {
@@ -145,6 +149,7 @@ class Runner {
     if (release.expiresAtMs > 0 && release.expiresAtMs <= clock.now())
       return this.#locked((deps) => this.#expire(deps, release));
     if (!isRunning(release)) return;
+    if (await this.#awaitsCarries(release)) return;
     const progress = this.#progressOf(release);
     const { memory, effect } = step(
       withRepairsFirst(store, release),
@@ -155,11 +160,22 @@ class Runner {
     );
     progress.memory = memory;
     if (effect === undefined) return;
+    if ('entry' in effect && (await this.#awaitsCarries(release, effect.entry.name))) return;
     const failure =
       effect.kind === 'fail'
         ? effect
         : await this.#locked((deps) => this.#carryOut(deps, release, effect, progress));
     if (failure !== undefined) await this.#fail(release, failure);
+  }
+
+  /** Reports whether data has to be copied before the release can continue, or before it can change the service `next`. */
+  async #awaitsCarries(release: Release, next?: string): Promise<boolean> {
+    const state = this.#carries.advance(release, next);
+    if (state === 'clear') return false;
+    // The duration of a copy does not count towards the timeout of a wait.
+    this.#progress.delete(release.id);
+    if (state !== 'busy') await this.#fail(release, state);
+    return true;
   }
 
   async #fail(release: Release, failure: Failure): Promise<void> {

@@ -1,6 +1,6 @@
 import type { Caller } from '../../../shared/access/caller.ts';
 import { can } from '../../../shared/access/can.ts';
-import { type Release, ReleaseAuthor } from '../../../shared/gen/shoal/v1/objects.ts';
+import { CarryPhase, type Release, ReleaseAuthor } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { ReleaseStatus } from '../../../shared/gen/shoal/v1/releases.ts';
 import { isOpen } from '../../../shared/project/deploy/service-state.ts';
 import { subjectOf } from '../../api/control/permissions/method-permissions.ts';
@@ -8,6 +8,7 @@ import { redactServiceSpec } from '../../api/control/reads/redact.ts';
 import { declaredNeeds, isRunning, stateOf } from '../../model/services/releases.ts';
 import { toStoreObject } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
+import { carryText } from './carries.ts';
 import { subjectOfSpec } from './changes.ts';
 import { canReadSource, sourceOf } from './compose-files.ts';
 import { withRepairsFirst } from './group-repairs.ts';
@@ -45,6 +46,12 @@ export function statusOf(
   ];
   // Only the leader's loop has the monitor periods. If no service is open, the release waits for those of its changes.
   const changed = new Set(services.filter(({ applied }) => applied).map(({ name }) => name));
+  const copying = (isRunning(release) ? release.carries : [])
+    .filter(({ phase }) => phase === CarryPhase.PENDING || phase === CarryPhase.STOPPING)
+    .map((carry) => {
+      const text = `copying ${carry.phase === CarryPhase.PENDING ? '' : 'the last changes from '}${carryText(view, carry)}`;
+      return { name: carry.to?.service ?? '', text, notice: '' };
+    });
   const waiting = states.some(isOpen)
     ? states.filter(isOpen)
     : states
@@ -65,6 +72,7 @@ export function statusOf(
     release: {
       ...release,
       services,
+      carries: [],
       author: ReleaseAuthor.fromPartial({ name: release.author?.name ?? '' }),
       needs: withSource && isComplete ? declaredNeeds(view, release) : [],
       warnings: release.warnings.filter(
@@ -80,7 +88,7 @@ export function statusOf(
       ? modifiedServices(view, release).filter((name) => visible.has(name) || isReadable(name))
       : [],
     specs: Object.fromEntries(specs),
-    waiting: waiting
+    waiting: (copying.length > 0 ? copying : waiting)
       .filter(({ name }) => visible.has(name))
       .map(({ name, text, notice = '' }) => ({ name, text, notice })),
   };

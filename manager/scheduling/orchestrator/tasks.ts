@@ -8,6 +8,7 @@ import {
 import { jobIterationOf } from '../../../shared/model/jobs/jobs.ts';
 import { hasOtherTargets, withRouteLabels } from '../../model/routes/route-targets.ts';
 import { hasLocalVolume } from '../../model/volumes/local-volume.ts';
+import { hasDataBind } from '../../model/volumes/task-data.ts';
 import type { ClusterContext } from './context.ts';
 import { outdatedSpecOf } from './dirty.ts';
 import type { Slot } from './draft.ts';
@@ -58,7 +59,7 @@ export function newTask(
     startNotBeforeMs,
     jobIteration: jobIterationOf(service),
     assignedResources: [],
-    volumeNodeId: volumeNodeOf(slot, spec),
+    volumeNodeId: volumeNodeOf(service, slot, spec),
     ...(volumes && { volumes }),
   };
 }
@@ -71,9 +72,13 @@ function labelsOf(service: Service, like: Task | undefined): Task['serviceLabels
     : labels;
 }
 
-/** Returns the node where the slot last ran, which holds its local volumes. This does not apply to global services. */
-function volumeNodeOf(slot: Slot, spec: TaskSpec | undefined): string | undefined {
-  if (slot.number === 0 || !hasLocalVolume(spec)) return undefined;
+/**
+ * Returns the node where the slot last ran, which holds its local volumes, and the host directories to which its data was
+ * carried over. This does not apply to global services.
+ */
+function volumeNodeOf(service: Service, slot: Slot, spec: TaskSpec | undefined) {
+  const hasCarriedBind = service.carriedSpecVersion !== undefined && hasDataBind(spec);
+  if (slot.number === 0 || !(hasLocalVolume(spec) || hasCarriedBind)) return undefined;
   for (const { task } of slot.entries) {
     const state = task.status?.state ?? TaskState.NEW;
     if (state >= TaskState.STARTING && state !== TaskState.REJECTED) return task.nodeId;

@@ -9,6 +9,7 @@ import { hostnameOf, needsPlugin } from '../../model/volumes/claims.ts';
 import { drillObstacle, drillTask, isDrill } from '../../model/volumes/drill.ts';
 import { placementGroupOf } from '../../model/volumes/locations/slot-volumes.ts';
 import { isActive, setOfTask, type VolumeSet } from '../../model/volumes/locations/volume-set.ts';
+import { carryHoldOf } from '../../safety/carried-data.ts';
 import { type Home, homeOf } from '../../safety/home.ts';
 import type { ReadView } from '../../store/types.ts';
 import { affinityRulesOf } from './affinity.ts';
@@ -87,6 +88,7 @@ export function separateGroupOf(
     rules: cluster.rulesOf(first.serviceId),
     volumeMove: store.get('service', first.serviceId)?.volumeMove,
     hold: store.get('service', first.serviceId)?.hold?.reason,
+    carryHold: service && carryHoldOf(store, service, first),
     heldAtVolume: new Set(tasks.filter((task) => isHeld(store, task)).map(({ id }) => id)),
     relievedNodeIds: relievedNodes(store, tasks),
     ...(clusterMounts(first.spec).length > 0 && {

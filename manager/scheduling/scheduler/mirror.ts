@@ -84,6 +84,8 @@ export class Mirror implements ClusterView {
       case 'claim':
       case 'location':
         return { roomMayHaveGrown: true };
+      case 'release':
+        return { roomMayHaveGrown: change.object.carries.length > 0 };
       case 'cluster':
         // A changed image policy can make tasks schedulable, because a policy excludes the nodes that cannot enforce
         // it.
@@ -175,7 +177,8 @@ export class Mirror implements ClusterView {
     const hadRules = this.#rules.has(object.id);
     this.#trackRules(object);
     // The placement rules of other services can refer to this service.
-    return hasVolumeArrived || hadRules || this.#rules.size > 0;
+    const hasRules = hadRules || this.#rules.size > 0;
+    return hasVolumeArrived || hasRules || object.carriedSpecVersion !== undefined;
   }
 
   #trackRules({ id, spec }: Service): void {

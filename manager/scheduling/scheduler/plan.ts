@@ -44,6 +44,8 @@ export type Group = Readonly<{
   relievedNodeIds?: readonly string[];
   /** The volume move in progress. Tasks whose volumes are on its source node wait until the copy has finished. */
   volumeMove?: VolumeMove | undefined;
+  /** Set if the tasks would write to data that is carried over to another volume. */
+  carryHold?: Reason | undefined;
   /** The cluster volumes and their claims. Set only if the tasks mount a cluster volume. */
   storage?: StorageView | undefined;
   /** The volumes that earlier placements have taken. By default, the planner tracks them until the round ends. */
@@ -152,8 +154,10 @@ export class Planner {
   place(group: Group): Decision[] {
     const [first] = group.tasks;
     if (first === undefined) return [];
-    if (group.hold !== undefined) {
-      const refusal = refusalFor({ code: 'held-for-recovery', hold: group.hold });
+    const hold: Reason | undefined =
+      group.hold === undefined ? group.carryHold : { code: 'held-for-recovery', hold: group.hold };
+    if (hold !== undefined) {
+      const refusal = refusalFor(hold);
       return group.tasks.map((task) => ({ kind: 'wait', task, group, ...refusal }));
     }
     const ledger = this.#ledgerOf(group);

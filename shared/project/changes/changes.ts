@@ -1,3 +1,4 @@
+import { withCarries } from './carries.ts';
 import { dataFindings, newVolumesOf } from './data.ts';
 import { differencesOf, summaryOf } from './differences.ts';
 import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
@@ -15,7 +16,7 @@ export function planChanges(transition: Transition, facts: Facts = {}): Finding[
   const isChanged = ordinary.some(({ code }) => code !== 'service-rerun');
   return byClass([
     ...(isChanged ? otherEnvFiles(transition, facts) : []),
-    ...dataFindings(transition, facts),
+    ...withCarries(dataFindings(transition, facts), transition, facts),
     ...writerFindings(transition, facts),
     ...settingFindings(transition, facts),
     ...overwrittenChanges(transition, facts),

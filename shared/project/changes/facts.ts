@@ -26,6 +26,8 @@ export type Facts = Readonly<{
   envFiles?: Readonly<{ before: readonly string[] | undefined; after: readonly string[] }>;
   /** The services that stay, although they are no longer in the files. */
   leftOver?: readonly string[];
+  /** Whether the user has passed `--keep-data`. */
+  keepsData?: boolean | undefined;
   /** The unchanged services that the release runs again, such as jobs. */
   reruns?: readonly string[];
 }>;

@@ -24,22 +24,32 @@ export type Difference = Readonly<{
   to?: string;
 }>;
 
+export type CarryObstacle =
+  | 'not-writable'
+  | 'driver'
+  | 'node-template'
+  | 'in-use'
+  | 'merge'
+  | 'left-over';
+
 type OfService = Readonly<{ service: string }>;
 type AtPath = OfService & Readonly<{ path: string }>;
+/** `obstacle` is set if `--keep-data` cannot copy the data. `stopsReplicas` is set if the copy needs `--allow-downtime`. */
+type Replaced = AtPath & Readonly<{ to: Storage; obstacle?: CarryObstacle; stopsReplicas?: true }>;
 type Differing = OfService & Readonly<{ differences: readonly Difference[] }>;
 
 type Fields = {
   /** `to` takes the path of the written data in `from`. There is one finding for each slot with its own volume. */
-  'data-replaced': AtPath & { from: Storage; to: Storage; isNew: boolean };
+  'data-replaced': Replaced & { from: Storage; isNew: boolean };
   /** `to` takes the path of an anonymous volume, which is deleted with its task. */
-  'data-deleted': AtPath & { to: Storage };
+  'data-deleted': Replaced;
   'secret-returns': OfService & { secret: string };
 
   /** `movedTo` is the path at which the service mounts the data instead. */
   'data-unmounted': AtPath & { from: Storage; movedTo?: string };
   'data-left': OfService & { kept: readonly Storage[] };
   /** A new service has an empty volume where a similar service, which is no longer in the files, has data. */
-  'service-renamed': AtPath & { former: string; from: Storage; to: Storage };
+  'service-renamed': Replaced & { former: string; from: Storage };
   /** A volume is added at a path where the tasks have written to their containers or to anonymous volumes, if at all. */
   'path-covered': AtPath & { to: Storage };
   'anonymous-volume-dropped': AtPath;
@@ -62,6 +72,8 @@ type Fields = {
   'change-overwritten': Differing & { changedBy?: Readonly<{ release: number; user: string }> };
   'other-env-files': { before: readonly string[] | undefined; after: readonly string[] };
 
+  /** The release copies the data that the service `former` has in `from`. That service differs only after a rename. */
+  'data-carried': AtPath & { former: string; from: Storage; to: Storage };
   'service-created': Differing;
   'service-updated': Differing;
   'service-removed': Differing;
@@ -93,6 +105,7 @@ const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
   'variable-emptied': 'surprising',
   'change-overwritten': 'surprising',
   'other-env-files': 'surprising',
+  'data-carried': 'ordinary',
   'service-created': 'ordinary',
   'service-updated': 'ordinary',
   'service-removed': 'ordinary',

@@ -3,6 +3,7 @@
 import { printable } from '../../text/text.ts';
 import {
   byClass,
+  type CarryObstacle,
   type ChangeClass,
   classOf,
   type Difference,
@@ -48,8 +49,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
       : `${service} mounts ${storageText(from)} at ${movedTo} instead of ${path}`,
   'data-left': ({ service, kept }) =>
     `${service} is removed. Its data stays in ${storages(kept)}, which no service of the stack mounts`,
-  'service-renamed': ({ service, former, path, from, to }) =>
-    `${service} starts with ${storageText(to)} at ${path}, and not with the data of ${former} in ${storageText(from)}. If you have renamed the service, add --keep-data`,
+  'service-renamed': ({ service, former, path, from, to, obstacle }) =>
+    `${service} starts with ${storageText(to)} at ${path}, and not with the data of ${former} in ${storageText(from)}. ${renameAdvice(obstacle)}`,
   'path-covered': ({ service, path, to }) =>
     `${service} gets ${storageText(to)} at ${path}, without any files that its current tasks have written there. To keep such files, save them with "shoal cp" first`,
   'anonymous-volume-dropped': ({ service, path }) =>
@@ -83,6 +84,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     `this overwrites a change of ${service} ${changedBy ? `from release ${changedBy.release} by ${changedBy.user}` : 'that was made after the last release'}: ${differencesText(differences, true)}`,
   'other-env-files': ({ before, after }) =>
     `the variables come from ${envFiles(after)}, but ${before ? `the last deployment used ${envFiles(before)}` : 'the last release has other values, and no record of its env files'}. Check that this is the right stack and directory`,
+  'data-carried': ({ service, former, path, from, to }) =>
+    `Copy the data of ${service} at ${path} from ${storageText(from)} to ${storageText(to)}. All tasks of ${former} stop for the last changes${from.kind === 'temporary' ? '' : ', and the original stays until you remove it'}`,
   'service-created': ({ service, differences }) =>
     withDetails(`Create ${service}`, differencesText(differences, false)),
   'service-updated': ({ service, differences }) =>
@@ -135,16 +138,34 @@ export function remedyText(finding: Finding): string | undefined {
 function remedyOf(finding: Finding): string | undefined {
   if (finding.code === 'secret-returns')
     return `To keep the new value of secret ${finding.secret}, put it in the secret's file or variable, or declare the secret with "external: true" and "name: ${finding.secret}".`;
-  if (finding.code === 'data-deleted') {
-    const { service, path } = finding;
-    return `To keep the data of ${service} at ${path}, save it with "shoal cp ${service}:${path} DIRECTORY", and copy it back after the deployment.`;
-  }
-  if (finding.code !== 'data-replaced') return undefined;
-  const { service, path, from, to } = finding;
-  const restore = `mount ${storageText(from)} there again`;
-  return to.kind === 'temporary'
-    ? `To keep the data of ${service} at ${path}, ${restore}.`
-    : `To keep the data of ${service} at ${path}, add --keep-data, which copies it to ${storageText(to)}, or ${restore}.`;
+  if (finding.code !== 'data-replaced' && finding.code !== 'data-deleted') return undefined;
+  const { service, path, to, obstacle, stopsReplicas } = finding;
+  const keep = `To keep the data of ${service} at ${path}`;
+  const copy = `save it with "shoal cp ${service}:${path} DIRECTORY", and copy it back after a deployment with --allow-destructive`;
+  const other =
+    finding.code === 'data-deleted' ? copy : `mount ${storageText(finding.from)} there again`;
+  if (obstacle === undefined)
+    return stopsReplicas
+      ? `${keep}, add --keep-data --allow-downtime, which stops all of its tasks and copies it to ${storageText(to)}, or ${other}.`
+      : `${keep}, add --keep-data, which copies it to ${storageText(to)}, or ${other}.`;
+  if (obstacle === 'not-writable') return `${keep}, ${other}.`;
+  const ways = other === copy ? copy : `${other}, or stop its writes, ${copy}`;
+  return `${keep}, ${ways}. Shoal cannot copy it, because ${OBSTACLES[obstacle]}.`;
+}
+
+const OBSTACLES: Readonly<Record<CarryObstacle, string>> = {
+  'not-writable': 'the new mount keeps no data',
+  driver: 'one of the volumes has a driver or driver options',
+  'node-template': 'the name of one of the volumes depends on the node',
+  'in-use': 'the stack already mounts the new location',
+  merge: 'the new location would get data from several places',
+  'left-over': 'the old service keeps running',
+};
+
+function renameAdvice(obstacle: CarryObstacle | undefined): string {
+  if (obstacle !== undefined && obstacle !== 'left-over')
+    return `Shoal cannot copy that data, because ${OBSTACLES[obstacle]}`;
+  return `If you have renamed the service, add --keep-data${obstacle ? ' and --prune' : ''}`;
 }
 
 /** Formats differences such as `image nginx:1 -> nginx:2; new variables A, B; healthcheck`. */

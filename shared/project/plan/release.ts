@@ -8,6 +8,7 @@ import type {
 } from '../../docker/api/release.ts';
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import type { ServiceJson } from '../../docker/api/swarm.ts';
+import type { Finding } from '../changes/findings.ts';
 import type { Need } from '../compose/stack.ts';
 import type { ClusterApi } from './apply.ts';
 import type { Step } from './plan.ts';
@@ -37,6 +38,10 @@ export type ReleaseRequest = Readonly<{
 /** The fields with which the managers check a release as the client has. */
 export type PlanFields = Readonly<{
   allowDestructive: boolean;
+  /** Set only if the cluster has the feature `data-carries`. */
+  keepData?: boolean | undefined;
+  /** The plan that the user has seen. With `keepData`, it names the anonymous volumes that the managers cannot see. */
+  findings?: readonly Finding[] | undefined;
   /** The cluster volumes that the files declare without `external`. */
   ownVolumes: readonly string[];
   /** The env files that have supplied the variables. `PlanFactsJson.EnvFiles` returns them to the next deployment. */
@@ -130,11 +135,20 @@ async function bodyOf(
     ...(options.allowSharedVolumes && { AllowSharedVolumes: true }),
     ...(options.plan && {
       AllowDestructive: options.plan.allowDestructive,
+      ...(options.plan.keepData && { KeepData: true, AnonymousVolumes: anonymousVolumes(options.plan.findings) }),
       OwnVolumes: options.plan.ownVolumes,
       EnvFiles: options.plan.envFiles,
       Edit: options.plan.isEdit,
     }),
   };
+}
+
+function anonymousVolumes(findings: readonly Finding[] = []) {
+  return findings.flatMap((one) =>
+    one.code === 'data-carried' && one.from.kind === 'temporary'
+      ? { Service: one.service, Path: one.path }
+      : [],
+  );
 }
 
 async function specAfter(

@@ -14,7 +14,7 @@ const MANAGER = { role: NodeRole.MANAGER };
 const CURRENT = { features: [...FEATURES], shoalVersion: '0.2.0' };
 
 test('every name that was ever announced is still announced', (t) => {
-  const unreleased: readonly string[] = ['availability-groups', 'release-plans', 'log-exclusion'];
+  const unreleased: readonly string[] = ['availability-groups', 'release-plans', 'log-exclusion', 'data-carries'];
   t.deepEqual([...FEATURES].sort(), [...FEATURES_OF_7149FA48, ...unreleased].sort());
 });
 
@@ -67,6 +67,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'address-ranges',
       'availability-groups',
       'release-plans',
+      'data-carries',
     ],
   );
   t.false(FEATURES.some((feature) => supports([], feature)));

@@ -14,6 +14,7 @@ import type {
   PlanFacts,
   ReleaseStatus,
   ServiceChange,
+  ServicePath,
   StackSource,
 } from '../../../../shared/gen/shoal/v1/releases.ts';
 import {
@@ -86,6 +87,7 @@ export type CommonBody = {
   timeoutMs: number | undefined;
   allowDowntime: boolean;
   allowDestructive: boolean | undefined;
+  keepData: boolean;
 };
 
 /** The body of `POST /stacks/{name}/releases` and of `POST /stacks/{name}/check`. */
@@ -97,6 +99,7 @@ export const deploymentBody = exact<
     atomic: boolean;
     allowSharedVolumes: boolean;
     ownVolumes: string[];
+    anonymousVolumes: ServicePath[];
     isEdit: boolean;
     envFiles: EnvFileNames | undefined;
     expiresInMs: number | undefined;
@@ -109,6 +112,7 @@ export const deploymentBody = exact<
   atomic: ['Atomic', flag],
   allowSharedVolumes: ['AllowSharedVolumes', flag],
   ownVolumes: ['OwnVolumes', texts],
+  anonymousVolumes: ['AnonymousVolumes', list(exact<ServicePath>({ service: ['Service', text], path: ['Path', text] }))],
   isEdit: ['Edit', flag],
   envFiles: [
     'EnvFiles',
@@ -121,6 +125,7 @@ export const deploymentBody = exact<
     ),
   ],
   allowDestructive: ['AllowDestructive', maybe(flag)],
+  keepData: ['KeepData', flag],
   source: ['Source', maybe(sourceBody)],
   expiresInMs: ['ExpiresInMs', maybe(uint64)],
   allowDowntime: ['AllowDowntime', flag],
@@ -140,6 +145,7 @@ export const rollbackBody = exact<
   to: ['To', uint64],
   dryRun: ['DryRun', flag],
   allowDestructive: ['AllowDestructive', maybe(flag)],
+  keepData: ['KeepData', flag],
   allowEmptyVolumes: ['AllowEmptyVolumes', flag],
   allowSharedVolumes: ['AllowSharedVolumes', flag],
   allowDowntime: ['AllowDowntime', flag],

@@ -136,13 +136,14 @@ async function rollBack({ access }: Deps, call: Call): Promise<Reply> {
 
 function commonOf(
   { params }: Call,
-  { note, timeoutMs, allowDowntime, allowDestructive }: CommonBody,
+  { note, timeoutMs, allowDowntime, allowDestructive, keepData }: CommonBody,
 ) {
   return {
     stack: params.name ?? '',
     note,
     allowDowntime,
     allowDestructive,
+    keepData,
     timeoutMs: timeoutMs ?? DEFAULT_RELEASE_TIMEOUT_MS,
     addsStepTimeouts: timeoutMs === undefined,
   };

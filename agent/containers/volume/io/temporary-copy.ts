@@ -1,23 +1,18 @@
 import { createReadStream } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { Readable } from 'node:stream';
-import type { Clock } from '../../../../shared/clock.ts';
-import type { FileTool, OnWarning, ToolRun } from '../../../host/file-tool/io/file-tool.ts';
-import { failIfStalled } from '../stalled.ts';
-import { type CopySpace, SETTLE_MS } from './volume-copies.ts';
-
-export type TemporaryCopyDeps = Readonly<{ tool: FileTool; space(): CopySpace; clock: Clock }>;
+import type { OnWarning, ToolRun } from '../../../host/file-tool/io/file-tool.ts';
+import { type LocalPassDeps, runLocalPass } from './local-pass.ts';
 
 /** A copy of a volume on this host's disk. It is filled by the same passes as the copy that a drain sends to another node. */
 export class TemporaryCopy {
-  readonly #deps: TemporaryCopyDeps;
+  readonly #deps: LocalPassDeps;
   readonly #volume: string;
   readonly #directory: string;
   #removal: Promise<unknown> | undefined;
 
   /** `volume` is the path of the volume's files. `directory` must not exist. */
-  constructor(deps: TemporaryCopyDeps, volume: string, directory: string) {
+  constructor(deps: LocalPassDeps, volume: string, directory: string) {
     this.#deps = deps;
     this.#volume = volume;
     this.#directory = directory;
@@ -51,22 +46,14 @@ export class TemporaryCopy {
   }
 
   /** Returns the finished run of the sending process. */
-  async #runPass(kind: 'live' | 'final', cancelled: AbortSignal): Promise<ToolRun> {
-    const { tool, space, clock } = this.#deps;
-    cancelled.throwIfAborted();
-    const done = new AbortController();
-    const signal = AbortSignal.any([cancelled, done.signal]);
-    const { keptBytes, keptInodes } = space();
-    const index = createReadStream(join(this.#directory, 'index'));
-    try {
-      const sender = tool.start(['sync-send', this.#volume, kind, `${SETTLE_MS}`], signal, index);
-      const args = ['sync-receive', this.#directory, `${keptBytes}`, `${keptInodes}`, 'temporary'];
-      const receiver = tool.start(args, signal, Readable.from(sender.output));
-      for await (const _progress of failIfStalled(clock, receiver.output, signal));
-      return sender;
-    } finally {
-      done.abort();
-      index.destroy();
-    }
+  #runPass(kind: 'live' | 'final', signal: AbortSignal): Promise<ToolRun> {
+    const pass = {
+      source: this.#volume,
+      stage: this.#directory,
+      openIndex: () => createReadStream(join(this.#directory, 'index')),
+      isFinal: kind === 'final',
+      isTemporary: true,
+    };
+    return runLocalPass(this.#deps, pass, signal);
   }
 }

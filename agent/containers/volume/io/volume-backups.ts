@@ -8,12 +8,13 @@ import type { Random } from '../../../../shared/random.ts';
 import type { Container } from '../../runtime/types.ts';
 import type { BackupReceiver } from '../backup-receiver.ts';
 import { failIfStalled } from '../stalled.ts';
+import type { LocalPassDeps } from './local-pass.ts';
 import type { PausedUsers } from './paused-users.ts';
-import { TemporaryCopy, type TemporaryCopyDeps } from './temporary-copy.ts';
+import { TemporaryCopy } from './temporary-copy.ts';
 import type { VolumeArchives } from './volume-archives.ts';
 import { isRunning, mountsLocalVolume } from './volume-copies.ts';
 
-export type VolumeBackupsDeps = TemporaryCopyDeps &
+export type VolumeBackupsDeps = LocalPassDeps &
   Readonly<{
     /** The directory that contains this host's local volumes. */
     directory: string;

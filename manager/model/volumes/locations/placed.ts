@@ -36,9 +36,10 @@ export function leavesForReboot(set: VolumeSet, node: Node | undefined): boolean
   return activeTasks(set).some((task) => !restartsInPlace(member.service, task, node, pinnedIds));
 }
 
-/** Reports whether a task was stopped for the final pass of a move. */
+/** Reports whether a task was stopped for the final pass of a move, or of a carry to another volume. */
 export function wasStoppedForMove(task: Task): boolean {
-  return stopReasonOf(task)?.code === 'volume-moving';
+  const code = stopReasonOf(task)?.code;
+  return code === 'volume-moving' || code === 'data-carried';
 }
 
 /** Returns the records of a set that bind it to a node. */

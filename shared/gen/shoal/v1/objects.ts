@@ -165,6 +165,25 @@ export namespace MovePhase {
   export type STOPPING = typeof MovePhase.STOPPING;
 }
 
+export const CarryPhase = {
+  PENDING: 0,
+  /** STAGED - The first pass has run beside the tasks. */
+  STAGED: 1,
+  /** STOPPING - The writers stop, no writer starts, and the changes are copied. */
+  STOPPING: 2,
+  /** DONE - The copy is in place. */
+  DONE: 3,
+} as const;
+
+export type CarryPhase = typeof CarryPhase[keyof typeof CarryPhase];
+
+export namespace CarryPhase {
+  export type PENDING = typeof CarryPhase.PENDING;
+  export type STAGED = typeof CarryPhase.STAGED;
+  export type STOPPING = typeof CarryPhase.STOPPING;
+  export type DONE = typeof CarryPhase.DONE;
+}
+
 export interface Meta {
   /** Raft index of the entry that last wrote the object. An update must specify this version. */
   version: number;
@@ -796,6 +815,13 @@ export interface Service {
   /** Why a task that has to move to another node keeps running, and how to override that. */
   moveProblem?:
     | string
+    | undefined;
+  /**
+   * The `spec_version` with which a release last carried the service's data over. Outdated tasks of earlier versions are
+   * not scheduled, because they would write to the old volume.
+   */
+  carriedSpecVersion?:
+    | number
     | undefined;
   /** Set from the start of a disaster recovery until the service can run. */
   hold?:
@@ -1812,6 +1838,8 @@ export interface Release {
   allowDowntime: boolean;
   /** The ReleaseSpec record with the release's Compose files. A rollback has those of its target. Empty if there are none. */
   sourceId: string;
+  /** The data that is copied before the services that mount it are changed. */
+  carries: DataCarry[];
   /** The cluster volumes that the Compose files declare without `external`. A rollback has those of its target. */
   ownVolumes: string[];
   /** True for a deployment that edits the stored files, as the dashboard does. The users' own files lack such an edit. */
@@ -1822,6 +1850,46 @@ export interface Release {
 
 export interface EnvFileNames {
   names: string[];
+}
+
+/** The copy of a volume or a host directory to the one that takes its path, on one node. */
+export interface DataCarry {
+  /** Also the copy id of the new volume. */
+  id: string;
+  nodeId: string;
+  from: DataPlace | undefined;
+  to:
+    | DataPlace
+    | undefined;
+  /** The path in the containers of `from.service` and `to.service`. */
+  path: string;
+  phase: CarryPhase;
+  /** The services that give up the source. They stop for the final pass, and do not start again before their change. */
+  writers: string[];
+  /** The services that continue to write to the source. They stop only for the final pass. */
+  sharers: string[];
+  /** The services that mount the target after their change. */
+  takers: string[];
+  /** The services of the target's VolumeLocation. Empty if the target has no such record. */
+  owners: string[];
+  /** The labels of the new volume. */
+  labels: { [key: string]: string };
+  /** If true, a target that has data is renamed. Otherwise, it fails the release. */
+  setsAside: boolean;
+}
+
+export interface DataCarry_LabelsEntry {
+  key: string;
+  value: string;
+}
+
+export interface DataPlace {
+  /** The name of a volume, or an absolute path. Empty for the anonymous volume of the slot's last task. */
+  source: string;
+  subpath: string;
+  service: string;
+  /** 0 for a global service. */
+  slot: number;
 }
 
 /** The caller that created a release, with the permissions at that time. The leader authorizes each change for it. */
@@ -7962,6 +8030,7 @@ function createBaseService(): Service {
     preStart: undefined,
     downtimeSpecVersion: undefined,
     moveProblem: undefined,
+    carriedSpecVersion: undefined,
     hold: undefined,
     warnings: undefined,
   };
@@ -8022,6 +8091,9 @@ export const Service: MessageFns<Service> = {
     }
     if (message.moveProblem !== undefined) {
       writer.uint32(146).string(message.moveProblem);
+    }
+    if (message.carriedSpecVersion !== undefined) {
+      writer.uint32(240).int64(message.carriedSpecVersion);
     }
     if (message.hold !== undefined) {
       RecoveryHold.encode(message.hold, writer.uint32(402).fork()).join();
@@ -8189,6 +8261,14 @@ export const Service: MessageFns<Service> = {
             message.moveProblem = reader.string();
             continue;
           }
+          case 30: {
+            if (tag !== 240) {
+              break;
+            }
+
+            message.carriedSpecVersion = longToNumber(reader.int64());
+            continue;
+          }
           case 50: {
             if (tag !== 402) {
               break;
@@ -8256,6 +8336,7 @@ export const Service: MessageFns<Service> = {
       : undefined;
     message.downtimeSpecVersion = object.downtimeSpecVersion ?? undefined;
     message.moveProblem = object.moveProblem ?? undefined;
+    message.carriedSpecVersion = object.carriedSpecVersion ?? undefined;
     message.hold = (object.hold !== undefined && object.hold !== null)
       ? RecoveryHold.fromPartial(object.hold)
       : undefined;
@@ -16370,6 +16451,7 @@ function createBaseRelease(): Release {
     warnings: [],
     allowDowntime: false,
     sourceId: "",
+    carries: [],
     ownVolumes: [],
     isEdit: false,
     envFiles: undefined,
@@ -16440,6 +16522,9 @@ export const Release: MessageFns<Release> = {
     }
     if (message.sourceId !== "") {
       writer.uint32(170).string(message.sourceId);
+    }
+    for (const v of message.carries) {
+      DataCarry.encode(v!, writer.uint32(242).fork()).join();
     }
     for (const v of message.ownVolumes) {
       writer.uint32(178).string(v!);
@@ -16634,6 +16719,14 @@ export const Release: MessageFns<Release> = {
             message.sourceId = reader.string();
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.carries.push(DataCarry.decode(reader, reader.uint32()));
+            continue;
+          }
           case 22: {
             if (tag !== 178) {
               break;
@@ -16698,6 +16791,7 @@ export const Release: MessageFns<Release> = {
     message.warnings = object.warnings?.map((e) => e) || [];
     message.allowDowntime = object.allowDowntime ?? false;
     message.sourceId = object.sourceId ?? "";
+    message.carries = object.carries?.map((e) => DataCarry.fromPartial(e)) || [];
     message.ownVolumes = object.ownVolumes?.map((e) => e) || [];
     message.isEdit = object.isEdit ?? false;
     message.envFiles = (object.envFiles !== undefined && object.envFiles !== null)
@@ -16758,6 +16852,375 @@ export const EnvFileNames: MessageFns<EnvFileNames> = {
   fromPartial(object: DeepPartial<EnvFileNames>): EnvFileNames {
     const message = createBaseEnvFileNames();
     message.names = object.names?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseDataCarry(): DataCarry {
+  return {
+    id: "",
+    nodeId: "",
+    from: undefined,
+    to: undefined,
+    path: "",
+    phase: 0,
+    writers: [],
+    sharers: [],
+    takers: [],
+    owners: [],
+    labels: {},
+    setsAside: false,
+  };
+}
+
+export const DataCarry: MessageFns<DataCarry> = {
+  encode(message: DataCarry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(18).string(message.nodeId);
+    }
+    if (message.from !== undefined) {
+      DataPlace.encode(message.from, writer.uint32(26).fork()).join();
+    }
+    if (message.to !== undefined) {
+      DataPlace.encode(message.to, writer.uint32(34).fork()).join();
+    }
+    if (message.path !== "") {
+      writer.uint32(42).string(message.path);
+    }
+    if (message.phase !== 0) {
+      writer.uint32(48).int32(message.phase);
+    }
+    for (const v of message.writers) {
+      writer.uint32(58).string(v!);
+    }
+    for (const v of message.sharers) {
+      writer.uint32(66).string(v!);
+    }
+    for (const v of message.takers) {
+      writer.uint32(74).string(v!);
+    }
+    for (const v of message.owners) {
+      writer.uint32(82).string(v!);
+    }
+    globalThis.Object.entries(message.labels).forEach(([key, value]: [string, string]) => {
+      DataCarry_LabelsEntry.encode({ key: key as any, value }, writer.uint32(90).fork()).join();
+    });
+    if (message.setsAside !== false) {
+      writer.uint32(96).bool(message.setsAside);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DataCarry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDataCarry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.from = DataPlace.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.to = DataPlace.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.path = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.phase = reader.int32() as any;
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.writers.push(reader.string());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.sharers.push(reader.string());
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.takers.push(reader.string());
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.owners.push(reader.string());
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            const entry11 = DataCarry_LabelsEntry.decode(reader, reader.uint32());
+            if (entry11.value !== undefined) {
+              message.labels[entry11.key] = entry11.value;
+            }
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.setsAside = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DataCarry>): DataCarry {
+    return DataCarry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DataCarry>): DataCarry {
+    const message = createBaseDataCarry();
+    message.id = object.id ?? "";
+    message.nodeId = object.nodeId ?? "";
+    message.from = (object.from !== undefined && object.from !== null) ? DataPlace.fromPartial(object.from) : undefined;
+    message.to = (object.to !== undefined && object.to !== null) ? DataPlace.fromPartial(object.to) : undefined;
+    message.path = object.path ?? "";
+    message.phase = object.phase ?? 0;
+    message.writers = object.writers?.map((e) => e) || [];
+    message.sharers = object.sharers?.map((e) => e) || [];
+    message.takers = object.takers?.map((e) => e) || [];
+    message.owners = object.owners?.map((e) => e) || [];
+    message.labels = (globalThis.Object.entries(object.labels ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.setsAside = object.setsAside ?? false;
+    return message;
+  },
+};
+
+function createBaseDataCarry_LabelsEntry(): DataCarry_LabelsEntry {
+  return { key: "", value: "" };
+}
+
+export const DataCarry_LabelsEntry: MessageFns<DataCarry_LabelsEntry> = {
+  encode(message: DataCarry_LabelsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DataCarry_LabelsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDataCarry_LabelsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DataCarry_LabelsEntry>): DataCarry_LabelsEntry {
+    return DataCarry_LabelsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DataCarry_LabelsEntry>): DataCarry_LabelsEntry {
+    const message = createBaseDataCarry_LabelsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseDataPlace(): DataPlace {
+  return { source: "", subpath: "", service: "", slot: 0 };
+}
+
+export const DataPlace: MessageFns<DataPlace> = {
+  encode(message: DataPlace, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.source !== "") {
+      writer.uint32(10).string(message.source);
+    }
+    if (message.subpath !== "") {
+      writer.uint32(18).string(message.subpath);
+    }
+    if (message.service !== "") {
+      writer.uint32(26).string(message.service);
+    }
+    if (message.slot !== 0) {
+      writer.uint32(32).int64(message.slot);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DataPlace {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDataPlace();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.source = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.subpath = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.service = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.slot = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DataPlace>): DataPlace {
+    return DataPlace.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DataPlace>): DataPlace {
+    const message = createBaseDataPlace();
+    message.source = object.source ?? "";
+    message.subpath = object.subpath ?? "";
+    message.service = object.service ?? "";
+    message.slot = object.slot ?? 0;
     return message;
   },
 };

@@ -22,6 +22,8 @@ export interface CreateReleaseRequest {
   source:
     | StackSource
     | undefined;
+  /** If true, written data is copied to the volume that takes its path. */
+  keepData: boolean;
   /**
    * If false, a destructive change is refused. It is absent in the requests of clients that show no plan, which are
    * refused neither for such a change nor for replacing several members of an availability group.
@@ -66,7 +68,16 @@ export interface Deployment {
   /** As in `Release`. */
   ownVolumes: string[];
   isEdit: boolean;
-  envFiles: EnvFileNames | undefined;
+  envFiles:
+    | EnvFileNames
+    | undefined;
+  /** With `keep_data`, the anonymous volumes to copy. The specs do not show those of an image's `VOLUME`. */
+  anonymousVolumes: ServicePath[];
+}
+
+export interface ServicePath {
+  service: string;
+  path: string;
 }
 
 export interface ServiceChange {
@@ -174,6 +185,8 @@ export interface CheckDeploymentRequest {
     | Deployment
     | undefined;
   /** As in `CreateReleaseRequest`. */
+  keepData: boolean;
+  /** As in `CreateReleaseRequest`. */
   allowDowntime: boolean;
   allowDestructive?: boolean | undefined;
 }
@@ -218,6 +231,7 @@ function createBaseCreateReleaseRequest(): CreateReleaseRequest {
     allowDowntime: false,
     addsStepTimeouts: false,
     source: undefined,
+    keepData: false,
     allowDestructive: undefined,
   };
 }
@@ -249,6 +263,9 @@ export const CreateReleaseRequest: MessageFns<CreateReleaseRequest> = {
     }
     if (message.source !== undefined) {
       StackSource.encode(message.source, writer.uint32(66).fork()).join();
+    }
+    if (message.keepData !== false) {
+      writer.uint32(160).bool(message.keepData);
     }
     if (message.allowDestructive !== undefined) {
       writer.uint32(72).bool(message.allowDestructive);
@@ -333,6 +350,14 @@ export const CreateReleaseRequest: MessageFns<CreateReleaseRequest> = {
             message.source = StackSource.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.keepData = reader.bool();
+            continue;
+          }
           case 9: {
             if (tag !== 72) {
               break;
@@ -380,6 +405,7 @@ export const CreateReleaseRequest: MessageFns<CreateReleaseRequest> = {
     message.source = (object.source !== undefined && object.source !== null)
       ? StackSource.fromPartial(object.source)
       : undefined;
+    message.keepData = object.keepData ?? false;
     message.allowDestructive = object.allowDestructive ?? undefined;
     return message;
   },
@@ -633,6 +659,7 @@ function createBaseDeployment(): Deployment {
     ownVolumes: [],
     isEdit: false,
     envFiles: undefined,
+    anonymousVolumes: [],
   };
 }
 
@@ -664,6 +691,9 @@ export const Deployment: MessageFns<Deployment> = {
     }
     if (message.envFiles !== undefined) {
       EnvFileNames.encode(message.envFiles, writer.uint32(74).fork()).join();
+    }
+    for (const v of message.anonymousVolumes) {
+      ServicePath.encode(v!, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -753,6 +783,14 @@ export const Deployment: MessageFns<Deployment> = {
             message.envFiles = EnvFileNames.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.anonymousVolumes.push(ServicePath.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -781,6 +819,74 @@ export const Deployment: MessageFns<Deployment> = {
     message.envFiles = (object.envFiles !== undefined && object.envFiles !== null)
       ? EnvFileNames.fromPartial(object.envFiles)
       : undefined;
+    message.anonymousVolumes = object.anonymousVolumes?.map((e) => ServicePath.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseServicePath(): ServicePath {
+  return { service: "", path: "" };
+}
+
+export const ServicePath: MessageFns<ServicePath> = {
+  encode(message: ServicePath, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.service !== "") {
+      writer.uint32(10).string(message.service);
+    }
+    if (message.path !== "") {
+      writer.uint32(18).string(message.path);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ServicePath {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseServicePath();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.service = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.path = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ServicePath>): ServicePath {
+    return ServicePath.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ServicePath>): ServicePath {
+    const message = createBaseServicePath();
+    message.service = object.service ?? "";
+    message.path = object.path ?? "";
     return message;
   },
 };
@@ -1705,7 +1811,7 @@ export const ServiceProgress: MessageFns<ServiceProgress> = {
 };
 
 function createBaseCheckDeploymentRequest(): CheckDeploymentRequest {
-  return { stack: "", deployment: undefined, allowDowntime: false, allowDestructive: undefined };
+  return { stack: "", deployment: undefined, keepData: false, allowDowntime: false, allowDestructive: undefined };
 }
 
 export const CheckDeploymentRequest: MessageFns<CheckDeploymentRequest> = {
@@ -1715,6 +1821,9 @@ export const CheckDeploymentRequest: MessageFns<CheckDeploymentRequest> = {
     }
     if (message.deployment !== undefined) {
       Deployment.encode(message.deployment, writer.uint32(18).fork()).join();
+    }
+    if (message.keepData !== false) {
+      writer.uint32(160).bool(message.keepData);
     }
     if (message.allowDowntime !== false) {
       writer.uint32(24).bool(message.allowDowntime);
@@ -1754,6 +1863,14 @@ export const CheckDeploymentRequest: MessageFns<CheckDeploymentRequest> = {
             message.deployment = Deployment.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.keepData = reader.bool();
+            continue;
+          }
           case 3: {
             if (tag !== 24) {
               break;
@@ -1791,6 +1908,7 @@ export const CheckDeploymentRequest: MessageFns<CheckDeploymentRequest> = {
     message.deployment = (object.deployment !== undefined && object.deployment !== null)
       ? Deployment.fromPartial(object.deployment)
       : undefined;
+    message.keepData = object.keepData ?? false;
     message.allowDowntime = object.allowDowntime ?? false;
     message.allowDestructive = object.allowDestructive ?? undefined;
     return message;

@@ -28,6 +28,8 @@ export type RollbackBody = Readonly<{
   AllowEmptyVolumes?: boolean | undefined;
   /** Send it only if the cluster has the feature `release-plans`. Without it, the plan has no facts. */
   AllowDestructive?: boolean | undefined;
+  /** Send it only if the cluster has the feature `data-carries`. */
+  KeepData?: boolean | undefined;
 }>;
 
 /** Returns what a rollback to a release would change. The changes are neither validated nor authorized. */
@@ -48,7 +50,7 @@ export async function previewRollback(
     ({ Name, Action, Spec }) =>
       (Action === 'keep' ? live.find((spec) => spec.Name === Name) : Spec) ?? [],
   );
-  const facts = factsOfJson(Facts, networks);
+  const facts = { ...factsOfJson(Facts, networks), keepsData: body.KeepData };
   return {
     release: Release,
     steps: Release.Services.flatMap(({ Action, Name }) =>

@@ -1,0 +1,306 @@
+// Plans the copies with which a release carries data over to the volumes that take its paths.
+import {
+  CarryPhase,
+  DataCarry,
+  type DataPlace,
+  type Release,
+  type ServiceSpec,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import type { CreateReleaseRequest } from '../../../shared/gen/shoal/v1/releases.ts';
+import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
+import { PLACE_VOLUME_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
+import { isWithin } from '../../../shared/model/volume/bind-paths.ts';
+import { isWholeVolume } from '../../../shared/project/changes/carries.ts';
+import type { Facts } from '../../../shared/project/changes/facts.ts';
+import type { Finding } from '../../../shared/project/changes/findings.ts';
+import { findingText } from '../../../shared/project/changes/text.ts';
+import { absolutePath } from '../../../shared/project/compose/paths.ts';
+import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';
+import { isDown, meets } from '../../model/nodes/node-state.ts';
+import { replicaTasks } from '../../model/services/replica-tasks.ts';
+import { isActive } from '../../model/volumes/locations/volume-set.ts';
+import { grantStop } from '../../safety/grant.ts';
+import { isAvailabilityRefusal } from '../../../shared/reasons/read.ts';
+import { hostnameOf } from '../../model/volumes/claims.ts';
+import { slotCount } from '../../model/volumes/locations/slot-volumes.ts';
+import { type Data, dataOf, overlap, sourcesOf } from '../../safety/written-data.ts';
+import { requireAction } from '../../store/tables.ts';
+import type { ReadView } from '../../store/types.ts';
+import { hasRecord, lastStarted, type Site, sitesOf, storageAt } from './carry-sites.ts';
+import { historyOf, specsOf } from './history.ts';
+import { type Entry, type Refusal, refusalOf } from './plan.ts';
+import { keptDataFindings } from './plan-facts.ts';
+import { usableNodes } from './rollback-checks.ts';
+
+/** The data that the service `former` has at a path goes to the storage that `service` gets there. */
+type Replacement = Pick<Finding<'data-carried'>, 'service' | 'former' | 'path'>;
+
+type CarryRequest = Pick<CreateReleaseRequest, 'stack' | 'allowDestructive' | 'allowDowntime'>;
+
+type CarryRules = Readonly<{
+  /** The stack's releases, newest first. */
+  history: readonly Release[];
+  /** If true, a target is renamed even if its data is not known to be outdated. */
+  allowsDestructive: boolean;
+  allowsDowntime: boolean;
+}>;
+
+export type Carried = Readonly<{ entries: Entry[]; carries: DataCarry[]; refusals: Refusal[] }>;
+
+/** The action that is part of every Raft entry that starts or advances a carry. */
+export const REQUIRE_CARRIES: StoreAction = requireAction('data-carries');
+
+/** Plans the carries of a request with `keepData`. A renamed service whose data cannot be copied is refused too. */
+export function requestedCarries(
+  view: ReadView,
+  entries: readonly Entry[],
+  facts: Facts,
+  { stack, allowDestructive, allowDowntime }: CarryRequest,
+): Carried {
+  const findings = keptDataFindings(entries, facts);
+  const replacements = findings.filter((finding) => finding.code === 'data-carried');
+  const carried = planCarries(view, entries, replacements, {
+    history: historyOf(view, stack),
+    allowsDestructive: allowDestructive === true,
+    allowsDowntime: allowDowntime,
+  });
+  const renamed = (allowDestructive ? [] : findings).flatMap((finding) => {
+    if (finding.code !== 'service-renamed') return [];
+    const entry = entries.find(({ name }) => name === finding.service);
+    return entry ? refusalOf(entry, findingText(finding)) : [];
+  });
+  return { ...carried, refusals: [...renamed, ...carried.refusals] };
+}
+
+/**
+ * Returns one carry for each node and volume. They get their ids when the release is recorded. A service that gives up its data is removed without delay, because it must
+ * not run again.
+ */
+export function planCarries(
+  store: ReadView,
+  entries: readonly Entry[],
+  replacements: readonly Replacement[],
+  rules: CarryRules,
+): Carried {
+  const carries: DataCarry[] = [];
+  const refusals: Refusal[] = [];
+  const keyOf = ({ service, former, path }: Replacement) => JSON.stringify([service, former, path]);
+  for (const replacement of new Map(replacements.map((one) => [keyOf(one), one])).values()) {
+    const [former, taker] = [replacement.former, replacement.service].map((name) =>
+      entries.find((entry) => entry.name === name),
+    );
+    if (former === undefined || taker === undefined) continue;
+    const own = carriesOf(store, entries, { former, taker, path: replacement.path });
+    const problem = typeof own === 'string' ? own : conflictOf(store, entries, own, carries, rules);
+    if (problem !== undefined)
+      refusals.push(
+        refusalOf(taker, `its data at ${replacement.path} cannot be copied: ${problem}`),
+      );
+    for (const carry of typeof own === 'string' || problem ? [] : own) {
+      const setsAside = rules.allowsDestructive || isOutdated(store, rules.history, carry.to);
+      add(carries, { ...carry, setsAside });
+    }
+  }
+  const writers = new Set(carries.flatMap((one) => one.writers));
+  return {
+    entries: entries.map((one) => (writers.has(one.name) ? { ...one, isDeferred: false } : one)),
+    carries,
+    refusals,
+  };
+}
+
+/** Returns the replacements with which an undo keeps the writes that the failed release's tasks have accepted. */
+export function reversedReplacements(view: ReadView, failed: Release): Replacement[] {
+  return failed.carries.flatMap(({ phase, from, to, path, nodeId }) => {
+    const service = view.byName('service', to?.service ?? '');
+    if (phase !== CarryPhase.DONE || !from?.source || !to || !service) return [];
+    const task = lastStarted(view, service.id, to.slot, nodeId);
+    const spec = service.spec && task && { ...service.spec, task: task.spec };
+    const hasUsedTarget = spec && storageAt(spec, path, to.slot).name === to.source;
+    return hasUsedTarget ? { service: from.service, former: to.service, path } : [];
+  });
+}
+
+/** Returns a text such as `volume shop_db to volume shop_data on h2`. */
+export function carryText(view: ReadView, { from, to, nodeId }: DataCarry): string {
+  return `${placeText(from)} to ${placeText(to)} on ${hostnameOf(view, nodeId)}`;
+}
+
+export function setAsideText(view: ReadView, { to, nodeId }: DataCarry): string {
+  return `${to?.service}: the earlier content of ${placeText(to)} on ${hostnameOf(view, nodeId)} is kept as ${to?.source}-outdated-DATE until you remove it`;
+}
+
+export function placeText(place: DataPlace | undefined): string {
+  const { source = '' } = place ?? {};
+  if (source === '') return 'the anonymous volume';
+  return `${isHostPath(source) ? 'host path' : 'volume'} ${source}`;
+}
+
+type Parties = Readonly<{ former: Entry; taker: Entry; path: string }>;
+
+/** Returns the carries of one replacement, or why there can be none. */
+function carriesOf(
+  view: ReadView,
+  entries: readonly Entry[],
+  { former, taker, path }: Parties,
+): DataCarry[] | string {
+  const [live, before, after] = [former.live, former.live?.spec, taker.spec];
+  if (live === undefined || before === undefined || after === undefined) return [];
+  const count = Math.max(1, slotCount(after) ?? 1);
+  const differs = (spec: ServiceSpec, slot: number) =>
+    storageAt(spec, path, slot).name !== storageAt(spec, path, 1).name;
+  // The volumes of removed slots stay as they are, unless each slot has its own target.
+  const sites = sitesOf(view, live, path, count).filter(
+    ({ slot }) => slot <= count || !differs(before, slot) || differs(after, slot),
+  );
+  if (sites.length === 0)
+    return `no task shows which node has it. Start ${former.name} with its current mounts first, or add --allow-destructive instead of --keep-data`;
+  const problem = sites.map((site) => siteProblem(view, site, taker, path)).find(Boolean);
+  if (problem !== undefined) return problem;
+  return sites.map(({ slot, nodeId }) => {
+    const [old, next] = [storageAt(before, path, slot), storageAt(after, path, slot)];
+    const isWhole = isWholeVolume(old, next);
+    const from = {
+      source: old.name,
+      subpath: isWhole ? '' : old.subpath,
+      service: former.name,
+      slot,
+    };
+    const to = {
+      source: next.name,
+      subpath: isWhole ? '' : next.subpath,
+      service: taker.name,
+      slot,
+    };
+    const writes = (spec: ServiceSpec | undefined) => writesTo(spec, from);
+    const writing = entries.filter((one) => one === former || writes(one.live?.spec));
+    const isSharer = (one: Entry) => one !== former && writes(one.spec);
+    const takers = entries.filter(({ spec }) => mountOf(spec, to.source) !== undefined);
+    return DataCarry.fromPartial({
+      ...{ nodeId, from, to, path },
+      writers: namesOf(writing.filter((one) => !isSharer(one))),
+      sharers: namesOf(writing.filter(isSharer)),
+      takers: namesOf([...new Set([taker, ...takers])]),
+      owners: hasRecord(after, to.source, slot) ? [taker.name] : [],
+      labels: mountOf(after, to.source)?.volume?.labels ?? {},
+    });
+  });
+}
+
+/** Returns why the data cannot be copied on its node, or why the next task would not start there. */
+function siteProblem(view: ReadView, site: Site, { live, spec }: Entry, path: string) {
+  const { slot, nodeId, source, isMoving } = site;
+  const [node, name] = [view.get('node', nodeId), hostnameOf(view, nodeId)];
+  if (node === undefined || isDown(node)) return `${name} has it, and is down. Wait for that node`;
+  if (!supports(node.description?.features, 'data-carries'))
+    return unsupportedMessage(node, 'data-carries');
+  if (isMoving) return `volume ${source} is being moved. Try again when the move has ended`;
+  const limit = view.cluster()?.spec?.taskHistoryLimit;
+  if (source === '' && (limit === 0 || limit === 1))
+    return 'the anonymous volume would be deleted when its task stops. Run "docker swarm update --task-history-limit 5" first';
+  if (spec === undefined || hasRecord(spec, storageAt(spec, path, slot).name, slot))
+    return undefined;
+  const constraints = spec.task?.placement?.constraints ?? [];
+  if (!meets(constraints, node))
+    return `it is on ${name}, which does not meet the new constraints or lacks the new bind source. Change the mount and the placement in separate deployments, and create a host path on ${name} first`;
+  const usable = usableNodes(view, constraints);
+  if (!usable.includes(node)) return `it is on ${name}, which accepts no tasks. Activate that node`;
+  // Without a record, only the history of its slot returns a task to the node.
+  const returns = live !== undefined && spec.labels[PLACE_VOLUME_LABEL] !== 'ignore';
+  return slot === 0 || returns || usable.length === 1
+    ? undefined
+    : `the new tasks could start on another node than ${name}. Add the constraint node.hostname==${name}`;
+}
+
+/** Returns why the carries of one replacement conflict with each other, with earlier ones, or with other services. */
+function conflictOf(
+  view: ReadView,
+  entries: readonly Entry[],
+  own: readonly DataCarry[],
+  earlier: readonly DataCarry[],
+  { allowsDowntime }: CarryRules,
+): string | undefined {
+  const stack = entries.map(({ spec }) => spec?.labels[STACK_LABEL]).find(Boolean);
+  const others = [...view.all('service')].flatMap(({ spec }) => spec ?? []);
+  for (const { from, to, nodeId, owners } of own) {
+    const rivals = [...earlier, ...own].filter((one) => one.to?.source === to?.source);
+    if (rivals.some((one) => one.nodeId === nodeId && one.from?.source !== from?.source))
+      return `${placeText(to)} would get the data of several volumes. Give each its own volume`;
+    if (
+      own.some((one) => owners.length > 0 && one.to?.source === to?.source && one.nodeId !== nodeId)
+    )
+      return 'several nodes have their own copy, and only one would remain. Change the volume and the number of replicas in separate deployments';
+    const user = others.find((spec) => mountOf(spec, to?.source ?? '') !== undefined);
+    if (user !== undefined) return `${user.name} already mounts ${placeText(to)}. Use another name`;
+    const foreign = others.find(
+      (spec) => spec.labels[STACK_LABEL] !== stack && writesTo(spec, from),
+    );
+    if (foreign !== undefined)
+      return `${foreign.name}, which is not part of the stack, writes to it. Remove that service or its mount first`;
+  }
+  const stopped = new Set([...earlier, ...own].flatMap((one) => [...one.writers, ...one.sharers]));
+  const tasks = entries
+    .flatMap(({ name, live }) => (live && stopped.has(name) ? replicaTasks(view, live.id) : []))
+    .filter(isActive);
+  const refusal = allowsDowntime ? undefined : grantStop(view, 'update', tasks).refusal;
+  return refusal && isAvailabilityRefusal(refusal)
+    ? `all tasks of ${[...stopped].join(', ')} have to stop together, which leaves too few ready replicas. To accept that, add --allow-downtime`
+    : undefined;
+}
+
+/** Adds a carry, or merges it with the one that makes the same copy. */
+function add(carries: DataCarry[], carry: DataCarry): void {
+  const index = carries.findIndex(
+    ({ nodeId, to }) => nodeId === carry.nodeId && to?.source === carry.to?.source,
+  );
+  const same = carries[index];
+  if (same === undefined) {
+    carries.push(carry);
+    return;
+  }
+  const union = (key: 'writers' | 'owners') => [...new Set([...same[key], ...carry[key]])];
+  const writers = union('writers');
+  const sharers = same.sharers.filter((name) => !writers.includes(name));
+  carries[index] = { ...same, writers, sharers, owners: union('owners') };
+}
+
+/**
+ * Reports whether the history shows that a target has only data that its source also has. That is the case for the source
+ * of an earlier carry, and for the target of one that was interrupted, unless a service has mounted it since.
+ */
+function isOutdated(view: ReadView, history: readonly Release[], target: DataPlace | undefined) {
+  const { source = '' } = target ?? {};
+  for (const release of history) {
+    const { carries, services } = release;
+    const applied = namesOf(services.filter(({ action, applied }) => applied || action === 'keep'));
+    const specs = specsOf(view, release);
+    if (applied.some((name) => writesTo(specs.get(name), { source, subpath: '' }))) return false;
+    const isCopied = ({ phase, from, to, writers }: DataCarry) =>
+      (from?.source === source && writers.every((name) => applied.includes(name))) ||
+      (phase >= CarryPhase.STOPPING && to?.source === source);
+    if (carries.some(isCopied)) return true;
+  }
+  return false;
+}
+
+function writesTo(
+  spec: ServiceSpec | undefined,
+  { source, subpath }: Pick<DataPlace, 'source' | 'subpath'> = { source: '', subpath: '' },
+): boolean {
+  const data: Data = isHostPath(source)
+    ? `path ${source}`
+    : `volume ${[source, subpath].filter(Boolean).join('/')}`;
+  return source !== '' && overlap(dataOf(spec), [data]) !== undefined;
+}
+
+/** Returns a mount of a volume, or of a host path or a directory in it. */
+function mountOf(spec: ServiceSpec | undefined, source: string) {
+  return spec?.task?.container?.mounts.find((mount) =>
+    sourcesOf(spec, mount).some((one) =>
+      mount.type === 'bind' ? isWithin(source, absolutePath('/', one)) : one === source,
+    ),
+  );
+}
+
+const isHostPath = (source: string) => source.startsWith('/');
+const namesOf = (all: readonly Readonly<{ name: string }>[]) => all.map(({ name }) => name);

@@ -1,0 +1,66 @@
+// Finds the nodes that have the data of a service's path, and the names that its volume has there.
+import { Service, type ServiceSpec, type Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { newestFirst } from '../../../shared/model/service/task-order.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
+import type { Storage } from '../../../shared/project/changes/findings.ts';
+import { placeAt } from '../../../shared/project/changes/places.ts';
+import { viewOfStored } from '../../../shared/project/changes/stored-view.ts';
+import { absolutePath } from '../../../shared/project/compose/paths.ts';
+import { replicaTasks } from '../../model/services/replica-tasks.ts';
+import { slotCount, slotVolumes } from '../../model/volumes/locations/slot-volumes.ts';
+import { hasStarted } from '../../model/volumes/locations/volume-set.ts';
+import type { ReadView } from '../../store/types.ts';
+
+/** The data of one slot. `source` is empty for an anonymous volume. */
+export type Site = Readonly<{ slot: number; nodeId: string; source: string; isMoving: boolean }>;
+
+/** Returns the sites of the slots that a service has now, and of the first `minSlots` slots. */
+export function sitesOf(view: ReadView, service: Service, path: string, minSlots = 1): Site[] {
+  const { spec } = service;
+  if (spec === undefined) return [];
+  const tasks = replicaTasks(view, service.id).filter(({ desiredState }) => isWanted(desiredState));
+  if (slotCount(spec) === undefined) {
+    const source = storageAt(spec, path, 0).name;
+    return [...new Set(tasks.map(({ nodeId }) => nodeId))]
+      .filter((nodeId) => lastStarted(view, service.id, 0, nodeId))
+      .map((nodeId) => ({ slot: 0, nodeId, source, isMoving: false }));
+  }
+  const used = new Set(tasks.map(({ slot }) => slot));
+  const count = Math.max(minSlots, slotCount(spec) ?? 0);
+  const slots = new Set([...used, ...Array.from({ length: count }, (_, index) => index + 1)]);
+  return [...slots].flatMap((slot) => {
+    const source = storageAt(spec, path, slot).name;
+    const record = hasRecord(spec, source, slot)
+      ? view.byKey('location', 'volume', source).find((one) => one.services.includes(spec.name))
+      : undefined;
+    const nodeId = record?.nodeId ?? lastStarted(view, service.id, slot)?.nodeId;
+    return nodeId ? { slot, nodeId, source, isMoving: record?.move !== undefined } : [];
+  });
+}
+
+/** Returns the newest task of a slot that has had a container. A global service has the slot 0 on each node. */
+export function lastStarted(
+  view: ReadView,
+  serviceId: string,
+  slot: number,
+  nodeId?: string,
+): Task | undefined {
+  return replicaTasks(view, serviceId)
+    .filter((task) => task.slot === slot && hasStarted(task))
+    .filter((task) => slot > 0 || task.nodeId === nodeId)
+    .sort(newestFirst)[0];
+}
+
+/** Returns the directory that a slot sees at a path. The name is empty for an anonymous volume. */
+export function storageAt(spec: ServiceSpec, path: string, slot: number): Storage {
+  const storage = placeAt(viewOfStored(spec), path, slot)?.storage;
+  if (storage === undefined || storage.kind === 'temporary')
+    return { kind: 'temporary', name: '', subpath: '' };
+  if (storage.kind !== 'host-path') return storage;
+  return { ...storage, name: absolutePath(storage.name, storage.subpath || '.'), subpath: '' };
+}
+
+/** Reports whether the managers record the node of a slot's volume. */
+export function hasRecord(spec: ServiceSpec, volume: string, slot: number): boolean {
+  return slotVolumes({ ...Service.create(), spec }, spec.task, slot).includes(volume);
+}

@@ -1,0 +1,28 @@
+// Keeps tasks from writing to data that a release carries over to another volume, because those writes would be lost.
+import { CarryPhase, type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
+import type { Reason } from '../../shared/reasons/codes.ts';
+import { runningReleases } from '../model/services/releases.ts';
+import { isUpToDate } from '../model/services/spec-change.ts';
+import type { ReadView } from '../store/types.ts';
+
+/** Reports whether a release in progress keeps all tasks of a service stopped. The hold ends with the release. */
+export function isHeldForCarry(view: ReadView, { id }: Service): boolean {
+  return runningReleases(view).some(({ carries, services }) => {
+    const entry = carries.length > 0 && services.find(({ serviceId }) => serviceId === id);
+    if (!entry) return false;
+    return carries.some(({ phase, writers, sharers }) =>
+      phase === CarryPhase.STOPPING
+        ? writers.includes(entry.name) || sharers.includes(entry.name)
+        : phase === CarryPhase.DONE && writers.includes(entry.name) && entry.applied === 0,
+    );
+  });
+}
+
+/** Returns why a task must not be scheduled. An outdated task stays pending after the release, until it is replaced. */
+export function carryHoldOf(view: ReadView, service: Service, task: Task): Reason | undefined {
+  if (isHeldForCarry(view, service)) return { code: 'held-for-carry', isCarried: false };
+  const isEarlier = task.specVersion < (service.carriedSpecVersion ?? 0);
+  return isEarlier && !isUpToDate(task, service)
+    ? { code: 'held-for-carry', isCarried: true }
+    : undefined;
+}

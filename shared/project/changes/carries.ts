@@ -1,0 +1,85 @@
+// Decides which data `--keep-data` can copy to the storage that takes its path.
+
+import { isWithin } from '../../model/volume/bind-paths.ts';
+import type { Facts, Transition } from './facts.ts';
+import type { CarryObstacle, Finding, Storage } from './findings.ts';
+import { contains, isPerNode, isPersistent, type Place, placeAt, placesOf } from './places.ts';
+import { hasSeveralTasks, type ServiceView } from './service-view.ts';
+
+type Replacement = Finding<'data-replaced' | 'data-deleted' | 'service-renamed'>;
+
+/**
+ * Adds the obstacle to each finding whose data cannot be copied. With `keepsData`, the other findings about replaced data
+ * become `data-carried`.
+ */
+export function withCarries(
+  findings: readonly Finding[],
+  transition: Transition,
+  facts: Facts,
+): Finding[] {
+  const replacements = findings.filter(isReplacement);
+  return findings.map((finding): Finding => {
+    if (!isReplacement(finding)) return finding;
+    const obstacle = obstacleTo(finding, replacements, transition, facts);
+    if (obstacle !== undefined) return { ...finding, obstacle };
+    if (!facts.keepsData) {
+      const former = transition.before.find(({ name }) => name === formerOf(finding));
+      return former && hasSeveralTasks(former) ? { ...finding, stopsReplicas: true } : finding;
+    }
+    const { service, path, to } = finding;
+    const from = sourceOf(finding);
+    return { code: 'data-carried', service, former: formerOf(finding), path, from, to };
+  });
+}
+
+function obstacleTo(
+  finding: Replacement,
+  all: readonly Replacement[],
+  { before, after }: Transition,
+  { leftOver = [] }: Facts,
+): CarryObstacle | undefined {
+  const { service, path, to } = finding;
+  const from = sourceOf(finding);
+  const placeIn = (services: readonly ServiceView[], name: string) => {
+    const found = services.find((one) => one.name === name);
+    return found && placeAt(found, path, 1);
+  };
+  const [now, next] = [placeIn(before, formerOf(finding)), placeIn(after, service)];
+  if (next === undefined || !isPersistent(next)) return 'not-writable';
+  const hasDriver = now !== undefined && (now.mount.driver !== '' || !isLocal(now));
+  if (hasDriver || !isPerNode(next)) return 'driver';
+  if (`${from.name}${to.name}`.includes('{{')) return 'node-template';
+  const target = { ...next, storage: { ...to, subpath: to.kind === 'volume' ? '' : to.subpath } };
+  const isInSource = from.kind === 'host-path' && isWithin(from.name, to.name);
+  if (isInSource || before.flatMap(placesOf).some((place) => contains(target, place)))
+    return 'in-use';
+  if (all.some((other) => other.to.name === to.name && mappingOf(other) !== mappingOf(finding)))
+    return 'merge';
+  return leftOver.includes(formerOf(finding)) ? 'left-over' : undefined;
+}
+
+/** Reports whether both paths are the same directory of their volumes, in which case the whole volume is copied. */
+export function isWholeVolume(from: Storage, to: Storage): boolean {
+  return from.kind === 'volume' && to.kind === 'volume' && from.subpath === to.subpath;
+}
+
+/** Returns a key that is equal for the findings that one copy resolves. */
+function mappingOf(finding: Replacement): string {
+  const [from, { to }] = [sourceOf(finding), finding];
+  if (from.kind === 'temporary') return JSON.stringify([finding.service, finding.path]);
+  return JSON.stringify(isWholeVolume(from, to) ? from.name : [from, to.subpath]);
+}
+
+function isReplacement(finding: Finding): finding is Replacement {
+  return ['data-replaced', 'data-deleted', 'service-renamed'].includes(finding.code);
+}
+
+const isLocal = (place: Place) => place.storage.kind === 'temporary' || isPerNode(place);
+
+const formerOf = (finding: Replacement) =>
+  finding.code === 'service-renamed' ? finding.former : finding.service;
+
+const sourceOf = (finding: Replacement): Storage =>
+  finding.code === 'data-deleted'
+    ? { kind: 'temporary', name: 'anonymous volume', subpath: '' }
+    : finding.from;

@@ -1,0 +1,277 @@
+// Tests `--keep-data`. Every running task writes after each commit, and must find the previous write of its slot.
+import { Readable } from 'node:stream';
+import anyTest, { type TestFn } from 'ava';
+import { updateAction } from '../../../../manager/store/tables.ts';
+import { sleep } from '../../../../shared/clock.ts';
+import { CarryPhase, type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { CheckDeploymentRequest } from '../../../../shared/gen/shoal/v1/releases.ts';
+import { PLACE_VOLUME_LABEL, STACK_LABEL } from '../../../../shared/labels/names.ts';
+import { framedArchive } from '../../../../shared/volumes/backup-stream.ts';
+import { CARRY_PATHS, nodeCarryJson } from '../../../../shared/volumes/copy-protocol.ts';
+import type { NodeGet } from '../../../../shared/volumes/node-report.ts';
+import { STACK } from '../../../sim/operations/client.ts';
+import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
+
+const PASS_MS = 300;
+const KEEP = { keepData: true, allowDestructive: false };
+const SLOT = '{{.Task.Slot}}';
+
+/** A model of the nodes' files and carry routes. */
+class Files {
+  /** The last write in each volume or path, by `NODE SOURCE`. */
+  readonly writes = new Map<string, number>();
+  readonly lost: string[] = [];
+  /** The node's error for each route. */
+  readonly errors = new Map<string, string>();
+  readonly #acknowledged = new Map<number, number>();
+  readonly #placed = new Set<string>();
+  readonly #world: StackFixture;
+  #count = 0;
+
+  constructor(world: StackFixture) {
+    this.#world = world;
+    const { cluster } = world;
+    const { getFromNode: other } = cluster.backups.ports;
+    const getFromNode: NodeGet = (node, target, ...rest) =>
+      target.startsWith('/volume-carry/')
+        ? this.#serve(node, target, ...rest)
+        : other(node, target, ...rest);
+    Object.assign(cluster.backups.ports, { getFromNode });
+    cluster.changeLeader();
+    cluster.observers.push({ starting: (_, task) => this.#write(task) });
+    world.store.onCommit(() => {
+      for (const task of cluster.hosts.flatMap(({ tasks }) => tasks.running)) this.#write(task);
+    });
+  }
+
+  #write({ spec: task, slot, nodeId, serviceName }: Task): void {
+    for (const { source } of task?.container?.mounts ?? []) {
+      const key = `${nodeId} ${source.replace(SLOT, `${slot}`)}`;
+      const problem = `${serviceName}.${slot} lacks writes in ${key}`;
+      const isComplete = this.writes.get(key) === this.#acknowledged.get(slot);
+      if (!isComplete && !this.lost.includes(problem)) this.lost.push(problem);
+      this.writes.set(key, ++this.#count);
+      this.#acknowledged.set(slot, this.#count);
+    }
+  }
+
+  readonly #serve: NodeGet = async ({ nodeId }, target, signal) => {
+    const { cluster } = this.#world;
+    const { pathname, searchParams } = new URL(target, 'http://node');
+    const { id, from, to, setsAside } = nodeCarryJson.decode(
+      JSON.parse(searchParams.get('carry') ?? ''),
+      '',
+    );
+    const isOccupied = this.writes.has(`${nodeId} ${to}`);
+    cluster.reach(nodeId);
+    if (pathname === CARRY_PATHS.occupied)
+      return { status: 200, chunks: Readable.from([Buffer.from(`${isOccupied}`)]) };
+    // The copy has the content from the start of the pass.
+    const copied = this.writes.get(`${nodeId} ${from}`) ?? 0;
+    await sleep(cluster.clock, PASS_MS, signal);
+    const isNew = !this.#placed.has(id);
+    const error =
+      this.errors.get(pathname) ?? (isNew && isOccupied && !setsAside ? 'has other data' : '');
+    if (pathname === CARRY_PATHS.finish && isNew && error === '') {
+      this.#placed.add(id);
+      this.writes.set(`${nodeId} ${to}`, copied);
+    }
+    async function* messages() {
+      yield Buffer.from(error);
+    }
+    return { status: 200, chunks: framedArchive(messages()) };
+  };
+}
+
+const test = anyTest as TestFn<{ world: StackFixture; files: Files }>;
+
+test.beforeEach(async (t) => {
+  const world = await StackFixture.start();
+  const { behaviorOf } = world.cluster;
+  world.cluster.behaviorOf = (task) => ({ ...behaviorOf(task), stopMs: 500 });
+  for (const name of [
+    'old',
+    'new',
+    'other',
+    ...[1, 2, 3].flatMap((slot) => [`old-${slot}`, `new-${slot}`]),
+  ])
+    world.cluster.ledger.untracked.add(name);
+  t.context = { world, files: new Files(world) };
+});
+test.afterEach.always((t) => {
+  t.deepEqual([...t.context.files.lost, ...t.context.world.cluster.violations], []);
+});
+
+/** Returns a service that updates start-first, so that only the carry keeps its old task from running on. */
+function writer(key: string, source: string, more: Parameters<typeof spec>[2] = {}, image = 'db') {
+  const mount = source.startsWith('/')
+    ? { type: 'bind', source, target: '/data' }
+    : { type: 'volume', source, target: '/data', volume: { labels: { [STACK_LABEL]: STACK } } };
+  return spec(key, image, {
+    ...more,
+    labels: { [PLACE_VOLUME_LABEL]: 'follow', ...more.labels },
+    task: { ...more.task, container: { mounts: [mount] } },
+  });
+}
+const sourcesOf = (world: StackFixture, key = 'db') =>
+  world.ready(key).map((task) => task.spec?.container?.mounts[0]?.source);
+const untilPhase = (world: StackFixture, phase: CarryPhase) =>
+  world.cluster.until(
+    'the phase',
+    () => world.history()[0]?.carries[0]?.phase === phase,
+    20_000,
+    1,
+  );
+const untilReady = (world: StackFixture, key = 'db') =>
+  world.cluster.until(key, () => world.ready(key).length > 0);
+
+async function refusalsOf(world: StackFixture, next: ReturnType<typeof writer>) {
+  const deployment = {
+    changes: [{ action: 'update', name: next.name, spec: next }],
+    watched: [next.name],
+  };
+  const request = CheckDeploymentRequest.fromPartial({ stack: STACK, deployment, ...KEEP });
+  return (await world.api().check(request)).refusals.join('\n');
+}
+
+for (const [from, to] of [
+  ['old', 'new'],
+  ['/srv/old', 'new'],
+  ['old', '/srv/new'],
+] as const) {
+  test(`the data goes from ${from} to ${to} and back, and a repeated deployment replaces no task`, async (t) => {
+    const { world } = t.context;
+    await world.deploy([writer('db', from)]);
+    t.like(await world.deploy([writer('db', to)], KEEP), { state: 'deployed' });
+    const [task] = world.ready('db');
+    await world.deploy([writer('db', to)], { allowDestructive: false });
+    t.deepEqual([world.ready('db')[0]?.id, sourcesOf(world)], [task?.id, [to]]);
+
+    await world.client.rollBack({ to: 1, ...KEEP });
+    const { state, warnings } = await world.untilEnded();
+    t.deepEqual([state, sourcesOf(world)], ['deployed', [from]]);
+    t.regex(warnings.join(), /is kept as .*old-outdated-DATE/);
+  });
+}
+
+test('each slot keeps its own data, although the update replaces one task at a time', async (t) => {
+  const { world } = t.context;
+  await world.deploy([writer('db', `old-${SLOT}`, { replicas: 3 })]);
+  const next = [writer('db', `new-${SLOT}`, { replicas: 3 })];
+  await t.throwsAsync(world.submit(next, KEEP), { message: /add --allow-downtime/ });
+  const { state, carries } = await world.deploy(next, { ...KEEP, allowDowntime: true });
+  t.deepEqual([state, carries.length, world.ready('db').length], ['deployed', 3, 3]);
+});
+
+test('services that share a volume get one copy, also if one waits for the other', async (t) => {
+  const { world } = t.context;
+  const labels = { 'shoal.place-group': 'app' };
+  const both = (source: string) => ['db', 'web'].map((key) => writer(key, source, { labels }));
+  const needs = [{ service: 'shop_web', on: 'shop_db', until: 'healthy' }];
+  await world.deploy(both('old'), { needs });
+  const { state, carries } = await world.deploy(both('new'), { needs, ...KEEP });
+  t.deepEqual([state, carries.length, sourcesOf(world, 'web')], ['deployed', 1, ['new']]);
+});
+
+test('a renamed service gets the data, and an undo carries its writes back', async (t) => {
+  const { world } = t.context;
+  await world.deploy([writer('db', 'old'), spec('web', 'web')]);
+  const needs = [{ service: 'shop_web', on: 'shop_store', until: 'healthy' }];
+  await world.deploy([writer('store', 'new'), spec('web', 'bad')], {
+    needs,
+    atomic: true,
+    ...KEEP,
+  });
+  t.deepEqual(world.summary().slice(1), ['2 deploy failed', '3 undo deployed']);
+  t.deepEqual(sourcesOf(world), ['old']);
+  t.like(await world.deploy([writer('store', 'new')], KEEP), { state: 'deployed' });
+});
+
+test('after a failed pre_start step, no task returns to the old volume', async (t) => {
+  const { world } = t.context;
+  const { behaviorOf } = world.cluster;
+  const end = { state: TaskState.FAILED, afterMs: 100 };
+  world.cluster.behaviorOf = (task) => ({ ...behaviorOf(task), ...(task.preStart && { end }) });
+  await world.deploy([writer('db', 'old')]);
+  const preStart = { steps: [{ command: ['migrate'] }] };
+  t.like(await world.deploy([writer('db', 'new', { preStart })], KEEP), { state: 'failed' });
+  await world.cluster.run(60_000);
+  t.deepEqual(sourcesOf(world), []);
+  await world.deploy([writer('db', 'new')], { allowDestructive: false });
+  t.deepEqual(sourcesOf(world), ['new']);
+});
+
+for (const phase of [CarryPhase.PENDING, CarryPhase.STOPPING, CarryPhase.DONE]) {
+  for (const delayMs of [0, 700]) {
+    const when = `${delayMs} ms after the phase ${phase}`;
+    const begin = async (world: StackFixture) => {
+      await world.deploy([writer('db', 'old')]);
+      await world.submit([writer('db', 'new')], KEEP);
+      await untilPhase(world, phase);
+      await world.cluster.run(delayMs);
+    };
+
+    test(`a new leader continues ${when}`, async (t) => {
+      const { world } = t.context;
+      await begin(world);
+      world.cluster.changeLeader();
+      t.deepEqual([(await world.untilEnded()).state, sourcesOf(world)], ['deployed', ['new']]);
+    });
+
+    test(`a release that is cancelled ${when} can be repeated`, async (t) => {
+      const { world } = t.context;
+      await begin(world);
+      if (world.client.isReleasing) await world.api().cancel({ stack: STACK });
+      await world.cluster.run(2_000);
+      await untilReady(world);
+      await world.deploy([writer('db', 'new')], KEEP);
+      t.deepEqual(sourcesOf(world), ['new']);
+    });
+  }
+}
+
+for (const route of [CARRY_PATHS.copy, CARRY_PATHS.finish]) {
+  test(`after a full disk in ${route}, the service continues with the old volume`, async (t) => {
+    const { world, files } = t.context;
+    await world.deploy([writer('db', 'old')]);
+    const [before] = world.ready('db');
+    files.errors.set(route, 'not enough free disk space');
+    const { state, message } = await world.deploy([writer('db', 'new')], KEEP);
+    t.is(state, 'failed');
+    t.regex(message, /cannot copy volume old to volume new on .*: not enough free disk space/);
+    await untilReady(world);
+    t.deepEqual(sourcesOf(world), ['old']);
+    t.is(world.ready('db')[0]?.id === before?.id, route === CARRY_PATHS.copy);
+  });
+}
+
+test('a target with other data is renamed only with both flags', async (t) => {
+  const { world, files } = t.context;
+  await world.deploy([writer('db', 'old')]);
+  files.writes.set(`${world.ready('db')[0]?.nodeId} other`, -1);
+  t.regex(await refusalsOf(world, writer('db', 'other')), /already has other data.*both flags/);
+  t.like(await world.deploy([writer('db', 'other')], KEEP), { state: 'failed' });
+  const { warnings } = await world.deploy([writer('db', 'other')], {
+    ...KEEP,
+    allowDestructive: true,
+  });
+  t.regex(warnings.join(), /kept as other-outdated-DATE/);
+  t.deepEqual(sourcesOf(world), ['other']);
+});
+
+test('a node that is down or too old refuses the release before anything stops', async (t) => {
+  const { world } = t.context;
+  await world.deploy([writer('db', 'old')]);
+  const nodeId = world.ready('db')[0]?.nodeId ?? '';
+  const node = world.store.get('node', nodeId);
+  const description = node?.description && {
+    ...node.description,
+    features: node.description.features.filter((name) => name !== 'data-carries'),
+  };
+  if (node) world.cluster.commit('test', [updateAction('node', { ...node, description })]);
+  await t.throwsAsync(world.submit([writer('db', 'new')], KEEP), { message: /requires 0\.5\.0/ });
+  await world.cluster.cutOff(nodeId);
+  await t.throwsAsync(world.submit([writer('db', 'new')], KEEP), {
+    message: /has it, and is down/,
+  });
+});
