@@ -11,6 +11,7 @@ import { context } from './context.ts';
 import { cp } from './cp.ts';
 import { dashboard } from './dashboard.ts';
 import { doctor } from './doctor.ts';
+import { env } from './env.ts';
 import { events } from './events.ts';
 import { exec } from './exec.ts';
 import { local } from './host.ts';
@@ -46,6 +47,7 @@ export const COMMANDS: readonly (Command | Group)[] = [
   restart,
   scale,
   run,
+  env,
   cluster,
   node,
   service,

@@ -9,6 +9,7 @@ export const LOADERS: Readonly<Record<string, () => Promise<Entry>>> = {
   restart: async () => (await import('./restart.ts')).restart,
   scale: async () => (await import('./project.ts')).scale,
   run: async () => (await import('./run.ts')).run,
+  env: async () => (await import('./env.ts')).env,
   cluster: async () => (await import('./cluster.ts')).cluster,
   node: async () => (await import('./node.ts')).node,
   service: async () => (await import('./service.ts')).service,

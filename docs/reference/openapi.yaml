@@ -703,6 +703,19 @@ paths:
                 AllowSharedVolumes:
                   description: Lets a service start to write a volume that another stack writes, although it is not external.
                   type: boolean
+                AnonymousVolumes:
+                  description: With `KeepData`, the anonymous volumes to copy. The specs do not show those of an image's `VOLUME`.
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      Service:
+                        type: string
+                      Path:
+                        type: string
+                    required:
+                      - Service
+                      - Path
                 OwnVolumes:
                   description: The cluster volumes that the files declare without `external`.
                   type: array
@@ -732,6 +745,9 @@ paths:
                   type: boolean
                 AllowDestructive:
                   description: If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused. Older daemons reject the field, so send it only if the cluster has the feature `release-plans`.
+                  type: boolean
+                KeepData:
+                  description: Copies written data to the volume or host path that takes its path. Send it only if the cluster has the feature `data-carries`.
                   type: boolean
       responses:
         '200':
@@ -917,6 +933,19 @@ paths:
                 AllowSharedVolumes:
                   description: Lets a service start to write a volume that another stack writes, although it is not external.
                   type: boolean
+                AnonymousVolumes:
+                  description: With `KeepData`, the anonymous volumes to copy. The specs do not show those of an image's `VOLUME`.
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      Service:
+                        type: string
+                      Path:
+                        type: string
+                    required:
+                      - Service
+                      - Path
                 OwnVolumes:
                   description: The cluster volumes that the files declare without `external`.
                   type: array
@@ -946,6 +975,9 @@ paths:
                   type: boolean
                 AllowDestructive:
                   description: If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused. Older daemons reject the field, so send it only if the cluster has the feature `release-plans`.
+                  type: boolean
+                KeepData:
+                  description: Copies written data to the volume or host path that takes its path. Send it only if the cluster has the feature `data-carries`.
                   type: boolean
       responses:
         '200':
@@ -1020,6 +1052,9 @@ paths:
                   type: boolean
                 AllowDestructive:
                   description: If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused. Older daemons reject the field, so send it only if the cluster has the feature `release-plans`.
+                  type: boolean
+                KeepData:
+                  description: Copies written data to the volume or host path that takes its path. Send it only if the cluster has the feature `data-carries`.
                   type: boolean
       responses:
         '200':
@@ -6874,6 +6909,14 @@ components:
               - Optional
         Source:
           $ref: '#/components/schemas/StackSource'
+        VariablesFiles:
+          description: The env files that have supplied the variables of `Source`.
+          type: array
+          items:
+            type: string
+        SourceWithheld:
+          description: Set if `source` is set, but you are not allowed to read the source.
+          type: boolean
       required:
         - Stack
         - Number

@@ -138,6 +138,10 @@ export const RELEASES: Section = {
         'The dependencies between the services, if `source` is set.',
       ),
       'Source?': ref('StackSource'),
+      'VariablesFiles?': array(string(), 'The env files that have supplied the variables of `Source`.'),
+      'SourceWithheld?': boolean(
+        'Set if `source` is set, but you are not allowed to read the source.',
+      ),
     }),
   },
   operations: {

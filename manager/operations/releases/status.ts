@@ -69,6 +69,7 @@ export function statusOf(
   const showsSource = withSource === true && canReadSource(view, caller, release);
   return {
     source: showsSource ? sourceOf(view, release) : undefined,
+    isSourceWithheld: withSource === true && !showsSource && release.sourceId !== '',
     release: {
       ...release,
       services,

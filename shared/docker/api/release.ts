@@ -45,6 +45,10 @@ export type ReleaseJson = Readonly<{
   Needs?: readonly Readonly<{ Service: string; On: string; Until: string; Optional: boolean }>[];
   /** Present if it was requested, the release has one, and the caller can change the whole stack. */
   Source?: StackSourceJson;
+  /** The env files that have supplied the variables of `Source`, if the release has recorded them. */
+  VariablesFiles?: readonly string[];
+  /** Set if the source was requested and exists, but the caller is not allowed to read it. */
+  SourceWithheld?: true;
 }>;
 
 /** The files and variables from which a deployment was computed. File names are relative to `Directory` if possible. */

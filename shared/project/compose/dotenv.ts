@@ -99,3 +99,11 @@ export function parseDotenv(
   }
   return found;
 }
+
+const LINE_BREAKS: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r' };
+
+/** Returns the line, without its line break, from which `parseDotenv` reads exactly this value. */
+export function dotenvLine(name: string, value: string): string {
+  if (/^[\w.,:/@%+=-]*$/.test(value)) return `${name}=${value}`;
+  return `${name}="${value.replace(/[\\"$\n\r]/g, (found) => LINE_BREAKS[found] ?? `\\${found}`)}"`;
+}

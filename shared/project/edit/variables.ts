@@ -1,6 +1,8 @@
 // Reads and changes the variables of a source, for the editor's form.
 
 import { isShoalError } from '../../errors.ts';
+import { dotenvLine, parseDotenv } from '../compose/dotenv.ts';
+import { atFile } from '../compose/environment.ts';
 import type { Variables } from '../compose/interpolate.ts';
 import { DEFINITION, definitionsIn } from './definitions.ts';
 import { envFileReferences } from './references.ts';
@@ -19,13 +21,9 @@ const IMPLICIT = ['COMPOSE_PROJECT_NAME', 'PWD', 'USERPROFILE'];
 /** Returns the variables that a source sets or refers to, sorted by name. */
 export function variableRows(source: Source): VariableRow[] {
   const { interpolated, contents, contentFiles } = referencesOf({ ...source, EnvFiles: {} });
-  // A password in the file of a secret would look like the name of a variable.
-  const inEnvFiles = Object.entries(source.EnvFiles)
-    .filter(
-      ([name]) =>
-        name === source.VariablesFile || !contentFiles.map(baseName).includes(baseName(name)),
-    )
-    .flatMap(([, text]) => envFileReferences(text));
+  const inEnvFiles = envFilesOf(source, contentFiles).flatMap(([, text]) =>
+    envFileReferences(text),
+  );
   const values = validVariables(source) ?? source.Variables;
   const referenced = [...interpolated, ...inEnvFiles, ...contents].filter(
     (name) => !IMPLICIT.includes(name),
@@ -35,6 +33,50 @@ export function variableRows(source: Source): VariableRow[] {
     value: Object.hasOwn(values, name) ? values[name] : undefined,
     isContent: contents.has(name),
   }));
+}
+
+/** Returns the stored files, except for those of secrets and configs. A password there would look like the name of a variable. */
+function envFilesOf(
+  source: Source,
+  contentFiles: readonly string[],
+): [name: string, text: string][] {
+  return Object.entries(source.EnvFiles).filter(
+    ([name]) =>
+      name === source.VariablesFile || !contentFiles.map(baseName).includes(baseName(name)),
+  );
+}
+
+export type StoredVariable = Readonly<{
+  name: string;
+  value: string;
+  /** The stored file that defines the variable. Absent if only its value is stored. */
+  file?: string;
+  /** False for a variable of a service's `env_file`, which the Compose files cannot refer to. */
+  isOfProject: boolean;
+}>;
+
+/** Returns the variables that have a value in a source. Those of the project come first. */
+export function storedVariables(source: Source): StoredVariable[] {
+  const { VariablesFile, Variables } = source;
+  const project = validVariables(source) ?? Variables;
+  const sorted = (values: Variables) =>
+    Object.entries(values)
+      .flatMap(([name, value]) => (value === undefined ? [] : { name, value }))
+      .sort((a, b) => (a.name < b.name ? -1 : 1));
+  const ofProject = sorted(project).map((one) => ({
+    ...one,
+    ...(!Object.hasOwn(Variables, one.name) && { file: VariablesFile }),
+    isOfProject: true,
+  }));
+  const ofServices = envFilesOf(source, referencesOf(source).contentFiles)
+    .filter(([file]) => file !== VariablesFile)
+    .flatMap(([file, text]) => {
+      const values = unlessInvalid(() =>
+        atFile(file, () => parseDotenv(text, project, { missing: '' })),
+      );
+      return sorted(values ?? {}).map((one) => ({ ...one, file, isOfProject: false }));
+    });
+  return [...ofProject, ...ofServices];
 }
 
 const baseName = (path: string) => path.split(/[/\\]/).at(-1);
@@ -51,7 +93,7 @@ export function withVariable(source: Source, name: string, value: string | undef
     ...source,
     EnvFiles: { ...EnvFiles, [VariablesFile]: next },
   });
-  const line = value === undefined ? '' : `${name}=${quoted(value)}`;
+  const line = value === undefined ? '' : dotenvLine(name, value);
   const replaced = withText(
     text.replace(DEFINITION, (all, prefix: string, found: string, _value, end: string) => {
       if (found !== name) return all;
@@ -76,16 +118,13 @@ export function withoutOverrides(source: Source, before: Source, after: Source):
   return { ...source, Variables: Object.fromEntries(kept) };
 }
 
-const ESCAPES: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r' };
-
-function quoted(value: string): string {
-  if (/^[\w.,:/@%+=-]*$/.test(value)) return value;
-  return `"${value.replace(/[\\"$\n\r]/g, (found) => ESCAPES[found] ?? `\\${found}`)}"`;
+function validVariables(source: Source): Variables | undefined {
+  return unlessInvalid(() => variablesOf(source, ''));
 }
 
-function validVariables(source: Source): Variables | undefined {
+function unlessInvalid(parse: () => Variables): Variables | undefined {
   try {
-    return variablesOf(source, '');
+    return parse();
   } catch (error) {
     if (!isShoalError(error)) throw error;
     return undefined;

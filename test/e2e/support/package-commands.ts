@@ -144,6 +144,7 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['stack services shop', /shop_app/],
     ['stack ps shop', /shop_app\.1/],
     ['stack history shop', /^1 .* deployed/m],
+    ['env --stack shop', /^NAME +SOURCE/],
     ['stack rollback shop', /no earlier successful release/, 'is rejected'],
     ['rollback --stack shop', /no earlier successful release/, 'is rejected'],
     ['scale --stack shop app=1 --detach', /^shop_app scaled to 1/],

@@ -193,6 +193,8 @@ export function releaseJson(status: ReleaseStatus): ReleaseJson {
       })),
     }),
     ...(source && { Source: sourceJson(source) }),
+    ...(source && release.envFiles && { VariablesFiles: release.envFiles.names }),
+    ...(status.isSourceWithheld && { SourceWithheld: true }),
   };
 }
 

@@ -163,7 +163,11 @@ export interface ReleaseStatus {
   specs: { [key: string]: ServiceSpec };
   /** The services that a release in progress waits for. */
   waiting: ServiceProgress[];
-  source: StackSource | undefined;
+  source:
+    | StackSource
+    | undefined;
+  /** True if the source was requested and exists, but the caller is not allowed to read it. */
+  isSourceWithheld: boolean;
 }
 
 export interface ReleaseStatus_SpecsEntry {
@@ -1545,7 +1549,7 @@ export const ListReleasesResponse: MessageFns<ListReleasesResponse> = {
 };
 
 function createBaseReleaseStatus(): ReleaseStatus {
-  return { release: undefined, modified: [], specs: {}, waiting: [], source: undefined };
+  return { release: undefined, modified: [], specs: {}, waiting: [], source: undefined, isSourceWithheld: false };
 }
 
 export const ReleaseStatus: MessageFns<ReleaseStatus> = {
@@ -1564,6 +1568,9 @@ export const ReleaseStatus: MessageFns<ReleaseStatus> = {
     }
     if (message.source !== undefined) {
       StackSource.encode(message.source, writer.uint32(42).fork()).join();
+    }
+    if (message.isSourceWithheld !== false) {
+      writer.uint32(160).bool(message.isSourceWithheld);
     }
     return writer;
   },
@@ -1624,6 +1631,14 @@ export const ReleaseStatus: MessageFns<ReleaseStatus> = {
             message.source = StackSource.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.isSourceWithheld = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1658,6 +1673,7 @@ export const ReleaseStatus: MessageFns<ReleaseStatus> = {
     message.source = (object.source !== undefined && object.source !== null)
       ? StackSource.fromPartial(object.source)
       : undefined;
+    message.isSourceWithheld = object.isSourceWithheld ?? false;
     return message;
   },
 };

@@ -41,6 +41,9 @@ test('only a user who can change the whole stack stores or reads its files and v
   t.is(await stored(world, team), 'one hunter2');
   for (const caller of [user('viewer', 'shop_'), partial, user('operator', 'blog_')])
     t.is(await stored(world, caller), undefined);
+  const request = { stack: STACK, number: 0, withSpecs: false, withSource: true };
+  t.true((await world.api(partial).list(request)).releases[0]?.isSourceWithheld);
+  t.false((await world.api(team).list(request)).releases[0]?.isSourceWithheld);
   const records = [...world.store.all('releaseSpec')];
   t.notRegex(JSON.stringify(records), /hunter2/);
   t.notRegex(
