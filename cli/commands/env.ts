@@ -88,7 +88,10 @@ function list(
 }
 
 /** `origin` names what has supplied the variables that no stored file defines. */
-async function newestSource(engine: Engine, stack: string): Promise<Readonly<{ source: StackSourceJson; origin: string }>> {
+async function newestSource(
+  engine: Engine,
+  stack: string,
+): Promise<Readonly<{ source: StackSourceJson; origin: string }>> {
   await requireReleases(engine, '"shoal env"');
   const [newest] = await releasesOf(engine, stack);
   if (newest === undefined)

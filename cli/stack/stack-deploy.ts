@@ -15,7 +15,7 @@ import {
 } from '../../shared/project/deploy/order.ts';
 import type { ServiceStates } from '../../shared/project/deploy/service-state.ts';
 import { applyStep } from '../../shared/project/plan/apply.ts';
-import { checkSteps } from '../../shared/project/plan/check-steps.ts';
+import { checkSteps, clusterFeatures } from '../../shared/project/plan/check-steps.ts';
 import type { Step } from '../../shared/project/plan/plan.ts';
 import {
   changesService,
@@ -28,7 +28,7 @@ import { changeLocation } from '../../shared/project/stack/volume-locations.ts';
 import { missingFile } from '../../shared/reasons/outside.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import { requiringSupport } from '../engine/io/unsupported-flag.ts';
+import { requiringSupport, unsupportedFlag } from '../engine/io/unsupported-flag.ts';
 import { createOnce, repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
@@ -67,8 +67,12 @@ export async function checkChange(
   change: StackChange,
   options: CheckOptions = {},
 ): Promise<CheckedChange> {
+  const keepsData = options.consent?.['keep-data'];
+  // An older leader would ignore the field, and start the services without their data.
+  if (keepsData && !(await clusterFeatures(engine)).has('data-carries'))
+    throw unsupportedFlag('--keep-data');
   const { refusals, facts } = await managersCheck(engine, change, options);
-  return { refusals, findings: await findingsOf(engine, change, facts) };
+  return { refusals, findings: await findingsOf(engine, change, facts, keepsData) };
 }
 
 /**
@@ -117,9 +121,11 @@ async function managersCheck(
 function planFields(
   { ownVolumes, plan }: StackChange,
   consent: Consent = {},
+  findings: readonly Finding[] = [],
 ): PlanFields | undefined {
   const allowDestructive = consent['allow-destructive'] ?? false;
-  return ownVolumes && { ownVolumes, allowDestructive, envFiles: plan.envFiles };
+  const kept = { keepData: consent['keep-data'], findings };
+  return ownVolumes && { ownVolumes, allowDestructive, envFiles: plan.envFiles, ...kept };
 }
 
 /** Adds the remedy to the managers' error for a missing external object, whose wording is Docker's. */
@@ -153,7 +159,7 @@ export async function deploy(
   for (const { volume, nodeId } of storage.adoptions)
     await repeat(() => changeLocation(engine, volume, { Action: 'restored', Node: nodeId }));
 
-  const release = await recordRelease(engine, change, options);
+  const release = await recordRelease(engine, change, findings, options);
   const ended = release && (await followRelease(engine, release, options));
   if (ended === undefined) await changeServices(engine, change, options);
   for (const { kind, objects } of options.detach ? [] : outdated)
@@ -183,6 +189,7 @@ async function checkReleaseOptions(
 async function recordRelease(
   engine: Engine,
   change: StackChange,
+  findings: readonly Finding[],
   {
     signal,
     timeoutMs,
@@ -200,7 +207,7 @@ async function recordRelease(
   const { Release, Warnings } = await startDeployment(engine, stack, {
     ...{ steps, services, needs, source, note, atomic, expiresInMs, allowDowntime, timeoutMs },
     allowSharedVolumes,
-    plan: planFields(change, consent),
+    plan: planFields(change, consent, findings),
     loginFor: (image) => engine.loginFor(image),
   });
   for (const warning of Warnings) warn(warning);

@@ -68,6 +68,7 @@ export async function findingsOf(
   engine: Engine,
   deployment: Deployment,
   reported: PlanFactsJson | undefined,
+  keepsData = false,
 ): Promise<Finding[]> {
   const { transition, networks, facts, envFiles } = deployment.plan;
   const [ofContainers, ofCluster] = await Promise.all([
@@ -78,6 +79,7 @@ export async function findingsOf(
     ...facts,
     ...ofContainers,
     ...ofCluster,
+    keepsData,
     envFiles: { before: reported?.EnvFiles, after: envFiles },
   });
 }

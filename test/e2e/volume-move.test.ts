@@ -138,7 +138,10 @@ test.serial('--keep-data carries every logged write to a renamed volume and back
   const writes = [...log.matchAll(/^(\S+) .* wrote (\d+)$/gm)];
   const numbers = writes.map(([, , number]) => Number(number)).sort((a, b) => a - b);
   t.is(new Set(writes.map(([, task]) => task)).size, 3);
-  t.deepEqual(numbers, numbers.map((_, index) => index + 1));
+  t.deepEqual(
+    numbers,
+    numbers.map((_, index) => index + 1),
+  );
   t.regex(await cluster.shoal(manager, 'volume', 'ls'), /keep_new.*keep_old-outdated-/s);
   await cluster.shoal(manager, 'stack', 'rm', 'keep');
 });

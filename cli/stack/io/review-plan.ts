@@ -25,6 +25,7 @@ type Review = Omit<PlanHeading, 'cluster'> & Readonly<{ findings: readonly Findi
 export type Consent = Readonly<{
   yes?: boolean | undefined;
   'allow-destructive'?: boolean | undefined;
+  'keep-data'?: boolean | undefined;
 }>;
 
 /** Returns the lines of a plan for the cluster of `engine`. */

@@ -46,7 +46,10 @@ const DEPLOYMENT = object({
   'Source?': ref('StackSource'),
   'Atomic?': boolean('Rolls back all services if one fails.'),
   'AllowSharedVolumes?': ALLOW_SHARED_VOLUMES,
-  'AnonymousVolumes?': array(object({ Service: string(), Path: string() }), "With `KeepData`, the anonymous volumes to copy. The specs do not show those of an image's `VOLUME`."),
+  'AnonymousVolumes?': array(
+    object({ Service: string(), Path: string() }),
+    "With `KeepData`, the anonymous volumes to copy. The specs do not show those of an image's `VOLUME`.",
+  ),
   'OwnVolumes?': array(string(), 'The cluster volumes that the files declare without `external`.'),
   'EnvFiles?': array(string(), 'The env files that have supplied the variables.'),
   'Edit?': boolean(
@@ -138,7 +141,10 @@ export const RELEASES: Section = {
         'The dependencies between the services, if `source` is set.',
       ),
       'Source?': ref('StackSource'),
-      'VariablesFiles?': array(string(), 'The env files that have supplied the variables of `Source`.'),
+      'VariablesFiles?': array(
+        string(),
+        'The env files that have supplied the variables of `Source`.',
+      ),
       'SourceWithheld?': boolean(
         'Set if `source` is set, but you are not allowed to read the source.',
       ),

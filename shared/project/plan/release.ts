@@ -135,7 +135,10 @@ async function bodyOf(
     ...(options.allowSharedVolumes && { AllowSharedVolumes: true }),
     ...(options.plan && {
       AllowDestructive: options.plan.allowDestructive,
-      ...(options.plan.keepData && { KeepData: true, AnonymousVolumes: anonymousVolumes(options.plan.findings) }),
+      ...(options.plan.keepData && {
+        KeepData: true,
+        AnonymousVolumes: anonymousVolumes(options.plan.findings),
+      }),
       OwnVolumes: options.plan.ownVolumes,
       EnvFiles: options.plan.envFiles,
       Edit: options.plan.isEdit,

@@ -14,7 +14,12 @@ const MANAGER = { role: NodeRole.MANAGER };
 const CURRENT = { features: [...FEATURES], shoalVersion: '0.2.0' };
 
 test('every name that was ever announced is still announced', (t) => {
-  const unreleased: readonly string[] = ['availability-groups', 'release-plans', 'log-exclusion', 'data-carries'];
+  const unreleased: readonly string[] = [
+    'availability-groups',
+    'release-plans',
+    'log-exclusion',
+    'data-carries',
+  ];
   t.deepEqual([...FEATURES].sort(), [...FEATURES_OF_7149FA48, ...unreleased].sort());
 });
 

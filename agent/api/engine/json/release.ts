@@ -112,7 +112,10 @@ export const deploymentBody = exact<
   atomic: ['Atomic', flag],
   allowSharedVolumes: ['AllowSharedVolumes', flag],
   ownVolumes: ['OwnVolumes', texts],
-  anonymousVolumes: ['AnonymousVolumes', list(exact<ServicePath>({ service: ['Service', text], path: ['Path', text] }))],
+  anonymousVolumes: [
+    'AnonymousVolumes',
+    list(exact<ServicePath>({ service: ['Service', text], path: ['Path', text] })),
+  ],
   isEdit: ['Edit', flag],
   envFiles: [
     'EnvFiles',
