@@ -42,7 +42,7 @@ static void emit(const char *when, int stream, const char *text, size_t len, cha
 static int drain(int stream) { /* Returns 0 at the end of the stream. */
   char when[TIME + 1], *line = held[stream], *end, *stop;
   ssize_t n = read(3 + stream, line + held_len[stream], LINE - held_len[stream]);
-  if (n > 0 && !has_output) n = (ssize_t)plain_exec_error(line, (size_t)n), has_output = 1;
+  if (n > 0 && !has_output) n = (ssize_t)plain_exec_error(3 + stream, line, (size_t)n, LINE), has_output = 1;
   if (n > 0) attach_send(1 + stream, line + held_len[stream], (size_t)n);
   if (max_files == 0) return n > 0;
   now_text(when);

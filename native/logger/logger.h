@@ -25,4 +25,4 @@ void attach_send(int stream, const char *data, size_t length);
 void attach_finish(void);
 
 /* exec-error.c */
-size_t plain_exec_error(char *text, size_t length);
+size_t plain_exec_error(int fd, char *text, size_t length, size_t capacity);

@@ -87,6 +87,12 @@ test.serial('a script without its interpreter fails with a plain message', async
   t.deepEqual(await host.output(id), ['2exec /entry: no such file or directory']);
 });
 
+test.serial("crun's error is also recognized if it arrives in pieces", async (t) => {
+  const record = '{"msg":"exec container process `/a`: Exec format error","level":"error"}';
+  const script = `printf %s '${record}' >&2; usleep 20000; echo >&2`;
+  t.deepEqual(await host.outputOf(script), ['2exec /a: exec format error']);
+});
+
 test.serial(
   'pausing a container as it exits succeeds or reports that it is not running',
   async (t) => {
