@@ -221,7 +221,7 @@ export async function stackChange(
         reruns: reruns.map(({ name }) => name),
       },
       networks: networkNames,
-      ...filesOf(source.inputs),
+      ...filesOf(source),
     },
     difference: differenceOf(...withVolumes(kept, after, liveVolumes), stack),
     notes: [

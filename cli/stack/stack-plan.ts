@@ -6,7 +6,6 @@ import { planChanges } from '../../shared/project/changes/changes.ts';
 import type { Facts, Transition } from '../../shared/project/changes/facts.ts';
 import type { Finding } from '../../shared/project/changes/findings.ts';
 import { viewOfJson } from '../../shared/project/changes/json-view.ts';
-import type { ProjectInputs } from '../../shared/project/edit/capture.ts';
 import { fileNameOf } from '../../shared/project/edit/source.ts';
 import type { Step } from '../../shared/project/plan/plan.ts';
 import { factsOfJson } from '../../shared/project/plan/plan-facts.ts';
@@ -16,6 +15,7 @@ import {
   readStorageStates,
 } from '../../shared/project/stack/change-facts.ts';
 import type { Engine } from '../engine/io/engine.ts';
+import type { ProjectFiles } from './io/compose-files.ts';
 
 /** The input of the plan that follows from the files and from the objects that a deployment reads anyway. */
 export type PlanInput = Readonly<{
@@ -54,11 +54,11 @@ export function transitionOf(
   return { before: views(live), after: views(after.values()) };
 }
 
-export function filesOf(inputs: ProjectInputs): Pick<PlanInput, 'files' | 'envFiles'> {
-  const { directory, composeFiles, variablesFiles, otherFiles } = inputs;
+export function filesOf(project: ProjectFiles): Pick<PlanInput, 'files' | 'envFiles'> {
+  const { directory, variablesFiles } = project.inputs;
   const names = (paths: readonly string[]) => paths.map((path) => fileNameOf(directory, path));
   return {
-    files: names([...new Set([...composeFiles.keys(), ...variablesFiles, ...otherFiles.keys()])]),
+    files: names(project.filesRead()),
     envFiles: names(variablesFiles),
   };
 }

@@ -55,7 +55,7 @@ export type ProjectFiles = ProjectNames &
     /** The files that have been read so far. Each call of `load` can add some. */
     inputs: ProjectInputs;
     /**
-     * Returns the paths of all Compose files and env files that have been read so far, relative to the working directory.
+     * Returns the absolute paths of all Compose files and env files that have been read so far.
      * Call it after `load`, which reads the files of `include`, `extends` and `env_file`.
      */
     filesRead(): string[];
@@ -121,11 +121,13 @@ export async function readProject(
   let usesSwarm = false;
 
   const [composeFiles, otherFiles] = [new Map(own.texts), new Map<string, string>()];
+  const substitutes = new Map<string, string>();
   const inputs: ProjectInputs = {
     directory: own.directory,
     roots: own.texts.map(([path]) => path),
     composeFiles,
     otherFiles,
+    substitutes,
     variablesFiles: variablesFiles(own.directory, sources, 'compose').map((path) => resolve(path)),
     profiles,
   };
@@ -134,6 +136,7 @@ export async function readProject(
     const text = readComposeText(actual);
     files.set(path, text);
     referenced.add(actual);
+    if (actual !== path) substitutes.set(actual, path);
     return text;
   };
   const otherText = (path: string) => {
@@ -188,7 +191,7 @@ export async function readProject(
       ...referenced,
       ...ofSwarm,
     ];
-    return [...new Set(all.map((path) => relative(process.cwd(), path)))];
+    return [...new Set(all.map((path) => resolve(path)))];
   };
   return {
     ...names,

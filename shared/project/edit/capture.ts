@@ -23,6 +23,8 @@ export type ProjectInputs = Readonly<{
   otherFiles: ReadonlyMap<string, string>;
   /** The env files that have supplied variables for interpolation. */
   variablesFiles: readonly string[];
+  /** Maps a file of an environment to the path in `otherFiles` in whose place it was read. */
+  substitutes?: ReadonlyMap<string, string>;
   profiles: readonly string[];
 }>;
 
@@ -39,7 +41,7 @@ export function captureSource(
   const named = (files: ReadonlyMap<string, string>) =>
     Object.fromEntries([...files].map(([path, text]) => [nameOf(path), text]));
   const [Files, EnvFiles] = [named(inputs.composeFiles), named(inputs.otherFiles)];
-  const used = inputs.variablesFiles.map(nameOf);
+  const used = inputs.variablesFiles.map((path) => nameOf(inputs.substitutes?.get(path) ?? path));
   const stored = used.length === 1 ? used.find((name) => Object.hasOwn(EnvFiles, name)) : undefined;
   const names = [...referencesOf({ Files, EnvFiles }).interpolated, 'COMPOSE_PROFILES'];
   const bare: Source = {

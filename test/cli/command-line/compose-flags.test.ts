@@ -22,6 +22,7 @@ const UP: readonly Row[] = [
   ['--build,--wait,--no-color,--quiet-pull,--wait-timeout 0', {}],
   ['-d,--detach', { detach: true }],
   ['-d --wait,--wait --detach', {}],
+  ['-y,--yes', { yes: true }],
   ['--remove-orphans', { prune: true }],
   ['--pull always', { pull: 'always' }],
   ['--wait-timeout 90,--wait-timeout=90', { timeout: '90s' }],

@@ -12,6 +12,8 @@ import { withEnvironmentContext } from '../../../cli/project/io/enter-environmen
 import { findStack } from '../../../cli/project/io/project.ts';
 import { projectFiles } from '../../../cli/project/io/selected-project.ts';
 import type { ProjectFlags } from '../../../cli/project/project-flags.ts';
+import { ALL_COMPOSE } from '../../../shared/project/compose/meaning.ts';
+import { captureSource } from '../../../shared/project/edit/capture.ts';
 
 const NAMED = namedCommands(COMMANDS);
 const noServices: Pick<Engine, 'get'> = { get: async <T>() => [] as T };
@@ -56,6 +58,16 @@ test('an environment replaces the override file and .env, also in env_file', asy
   t.deepEqual(read, ['compose.yaml', 'compose.staging.yaml', '.env.staging', 'shared.env']);
   t.deepEqual(tree.services, {
     web: { image: 'web:2', user: 'tester', environment: { TAG: '2', LANG: 'C' } },
+  });
+});
+
+test("the stored source has the environment's variables as its variables file", async (t) => {
+  const files = await projectFiles(project(t).staging);
+  const context = { stack: 'shop-staging', meaningOf: ALL_COMPOSE };
+  t.like(captureSource(files.inputs, files.load(), context), {
+    Roots: ['compose.yaml', 'compose.staging.yaml'],
+    VariablesFile: '.env',
+    EnvFiles: { '.env': FILES['.env.staging'] },
   });
 });
 

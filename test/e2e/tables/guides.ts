@@ -277,6 +277,7 @@ export const LANES: readonly (readonly Guide[])[] = [
 export const NOT_RUN: Readonly<Record<string, readonly string[]>> = {
   'Another test runs the page': ['ci', 'recovery'],
   'The page shows a refusal, which test/cli/stack-plan.test.ts provokes': ['plan'],
+  'The page needs a second cluster, and test/cli/project runs its commands': ['environments'],
   'The page drains nodes that the lanes use': ['availability-groups', 'local-volumes', 'nodes'],
   'The page changes the hosts or needs new ones': [
     'firewalls',
