@@ -53,7 +53,7 @@ import {
   fileVersion,
   originalName,
 } from '../../shared/project/stack/file-version.ts';
-import type { ImageRules } from '../../shared/project/stack/image-choice.ts';
+import { heldImagesOf, type ImageRules } from '../../shared/project/stack/image-choice.ts';
 import { withLiveSettings } from '../../shared/project/stack/live-settings.ts';
 import { publishedServices, withoutBuilds } from '../../shared/project/stack/published-images.ts';
 import { socketNotes } from '../../shared/project/stack/socket-notes.ts';
@@ -217,6 +217,7 @@ export async function stackChange(
       transition: transitionOf(specs, serviceSteps, networkNames),
       facts: {
         rotatedSecrets: files.rotated,
+        heldImages: heldImagesOf(wanted.images),
         leftOver: prune ? [] : others,
         reruns: reruns.map(({ name }) => name),
       },

@@ -6,7 +6,15 @@ import { randomBytes } from 'node:crypto';
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import test from 'ava';
+import { busyboxRootfs } from '../support/containerd.ts';
+import {
+  startCountingProxy,
+  startDockerRegistry,
+  uploadImages,
+} from '../support/docker-registry.ts';
+import { FakeRegistry } from '../support/fake-registry.ts';
 import { testProgram } from '../support/programs.ts';
 import { type Host, TestCluster, until } from './support/cluster.ts';
 
@@ -16,7 +24,13 @@ const IMAGE = '127.0.0.1:9/own/web:1';
 const IMAGE_BYTES = 24_000_000;
 const folder = mkdtempSync(join(tmpdir(), 'shoal-image-'));
 
-test.before(() => cluster.up(3, 1));
+test.before(() => {
+  const state = `${process.env.SHOAL_LOCAL_STATE ?? '/var/lib/shoal-local'}/${cluster.name}`;
+  mkdirSync(state, { recursive: true });
+  writeFileSync(`${state}/daemon.json`, JSON.stringify({ 'insecure-registries': ['10.0.0.0/8'] }));
+  writeFileSync(`${state}/shoald.args`, `--config-file\n${state}/daemon.json\n`);
+  return cluster.up(3, 1);
+});
 test.after.always(async () => {
   rmSync(folder, { recursive: true, force: true });
   await cluster.down();
@@ -38,6 +52,51 @@ function archive(): string {
   execFileSync('tar', ['-C', root, '-cf', tar, '.']);
   return tar;
 }
+
+test.serial('a deployment downloads a manifest only for a digest that it introduces', async (t) => {
+  const [manager, worker] = [cluster.host(1), cluster.host(2)];
+  const registry = await startDockerRegistry();
+  t.teardown(registry.stop);
+  // Listen on the test machine's address in the hosts' network.
+  const proxy = await startCountingProxy(registry.host, manager.address.replace(/\d+$/, '254'));
+  t.teardown(proxy.stop);
+  const tar = Buffer.concat(await Array.fromAsync(busyboxRootfs()));
+  const layers = [{ tar, gzip: gzipSync(tar, { level: 1 }) }];
+  const push = async (seconds: string) => {
+    const source = new FakeRegistry();
+    const config = { Cmd: ['sleep', seconds], Volumes: { '/data': {} } };
+    const platform = { os: 'linux', architecture: 'amd64' };
+    const { digest } = source.index('1', [{ ...source.image('one', layers, config), platform }]);
+    await uploadImages(source, `http://${registry.host}/v2/team/db`);
+    return digest;
+  };
+  const image = `${proxy.host}/team/db:1`;
+  const placement = { constraints: [`node.hostname==${worker.name}`] };
+  const db = { image, stop_signal: 'SIGKILL', deploy: { placement } };
+  const file = join(folder, 'pulls.yaml');
+  writeFileSync(file, JSON.stringify({ services: { db } }));
+  const run = async (...words: string[]) => {
+    proxy.log.length = 0;
+    const output = await cluster.shoal(manager, 'stack', ...words, '-c', file, 'pulls');
+    return { output, gets: proxy.log.filter((line) => line.startsWith('GET /v2/team/')) };
+  };
+
+  const first = await push('600');
+  await cluster.ok(worker, 'pull', image);
+  const created = await run('deploy');
+  t.regex(created.output, /VOLUME \/data of the image of pulls_db/);
+  t.deepEqual(created.gets, ['GET /v2/team/db/manifests/1'], 'the worker reports the VOLUME');
+  t.deepEqual((await run('deploy')).gets, []);
+  t.deepEqual(proxy.log, ['HEAD /v2/team/db/manifests/1']);
+
+  const second = await push('601');
+  const held = await run('diff', '--pull', 'missing');
+  t.deepEqual(held.gets, []);
+  t.regex(held.output, /pulls_db keeps its image.*newer/);
+  const [from, to] = [first, second].map((digest) => `${image}@${digest.slice(0, 19)}`);
+  t.true((await run('diff')).output.includes(`${from} -> ${to}`));
+  await cluster.shoal(manager, 'stack', 'rm', 'pulls');
+});
 
 test.serial(
   'an image from one worker runs on all hosts, even if that worker restarts during the transfer',

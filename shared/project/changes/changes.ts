@@ -1,5 +1,6 @@
 import { withCarries } from './carries.ts';
 import { dataFindings, newVolumesOf } from './data.ts';
+import { databaseFindings } from './databases.ts';
 import { differencesOf, summaryOf } from './differences.ts';
 import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
 import { byClass, type Finding, ofClass, type Storage } from './findings.ts';
@@ -21,6 +22,9 @@ export function planChanges(transition: Transition, facts: Facts = {}): Finding[
     ...settingFindings(transition, facts),
     ...overwrittenChanges(transition, facts),
     ...ordinary,
+    ...databaseFindings(transition),
+    ...(facts.heldImages ?? []).map((held): Finding => ({ code: 'image-held', ...held })),
+    ...(facts.leftOver ?? []).map((service): Finding => ({ code: 'service-left-over', service })),
   ]);
 }
 

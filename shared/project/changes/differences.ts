@@ -3,6 +3,7 @@
 import {
   BINDS_LABEL,
   HTTP_PREFIX,
+  IMAGE_PULLED_AT_LABEL,
   STACK_IMAGE_LABEL,
   STACK_MEANING_LABEL,
 } from '../../labels/names.ts';
@@ -29,7 +30,7 @@ export type Parts = ReadonlyMap<string, Part>;
 /** The settings that `partsOf` divides into parts. */
 const GROUPS = ['image', 'mode', 'environment', 'ports', 'volumes', 'secrets', 'configs', 'labels'];
 /** A deployment derives these labels from other settings. */
-const DERIVED_LABELS = [BINDS_LABEL, STACK_IMAGE_LABEL, STACK_MEANING_LABEL];
+const DERIVED_LABELS = [BINDS_LABEL, IMAGE_PULLED_AT_LABEL, STACK_IMAGE_LABEL, STACK_MEANING_LABEL];
 
 /** Returns the differences between two versions of a service. The result is empty only if they are equal. */
 export function differencesOf(before: ServiceView, after: ServiceView): Difference[] {

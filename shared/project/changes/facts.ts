@@ -12,6 +12,9 @@ export type EarlierSpec = Readonly<{
   changedBy?: Readonly<{ release: number; user: string }>;
 }>;
 
+/** A service that stays on its digest although its tag has moved, because of data or because of its pull policy. */
+export type HeldImage = Readonly<{ service: string; image: string; heldBy: 'data' | 'policy' }>;
+
 export type Facts = Readonly<{
   /** The states of the volumes and host paths that `storageInQuestion` lists. One without a state counts as written. */
   storage?: ReadonlyMap<string, StorageState>;
@@ -28,6 +31,7 @@ export type Facts = Readonly<{
   leftOver?: readonly string[];
   /** Whether the user has passed `--keep-data`. */
   keepsData?: boolean | undefined;
+  heldImages?: readonly HeldImage[];
   /** The unchanged services that the release runs again, such as jobs. */
   reruns?: readonly string[];
 }>;

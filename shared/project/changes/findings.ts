@@ -1,5 +1,7 @@
 // The result of the plan. A finding is a code with fields. `text.ts` renders it, and it never holds the value of a variable.
 
+import type { HeldImage } from './facts.ts';
+
 export type ChangeClass = 'destructive' | 'surprising' | 'ordinary';
 
 /** A directory in a volume or on a host. */
@@ -66,6 +68,7 @@ type Fields = {
   /** `other` is the service that already writes. It is absent if the service's own replicas are the writers. */
   'second-writer': OfService & { data: Storage; isPerNode: boolean; other?: string };
   'image-with-data': OfService & { from: string; to: string; data: readonly Storage[] };
+  'database-emptied': OfService & { image: string };
   'port-published': OfService & { ports: readonly string[] };
   'host-dropped': OfService & { hosts: readonly string[] };
   'variable-emptied': OfService & { variables: readonly string[] };
@@ -78,6 +81,10 @@ type Fields = {
   'service-updated': Differing;
   'service-removed': Differing;
   'service-rerun': OfService;
+  /** The service stays, although it is no longer in the files. */
+  'service-left-over': OfService;
+  'image-held': HeldImage;
+  'database-without-volume': OfService & { image: string };
 };
 
 export type FindingCode = keyof Fields;
@@ -100,6 +107,7 @@ const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
   'fewer-replicas': 'surprising',
   'second-writer': 'surprising',
   'image-with-data': 'surprising',
+  'database-emptied': 'surprising',
   'port-published': 'surprising',
   'host-dropped': 'surprising',
   'variable-emptied': 'surprising',
@@ -110,6 +118,9 @@ const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
   'service-updated': 'ordinary',
   'service-removed': 'ordinary',
   'service-rerun': 'ordinary',
+  'service-left-over': 'ordinary',
+  'image-held': 'ordinary',
+  'database-without-volume': 'ordinary',
 };
 
 export const classOf = ({ code }: Finding): ChangeClass => CLASSES[code];

@@ -99,6 +99,7 @@ export function viewOfJson(given: Spec, networks?: ReadonlyMap<string, string>):
     ...modeOf(Mode),
     isAutoscaled: Boolean(given.Autoscale) || hasAutoscaleLabels(Labels ?? {}),
     image: container.Image ?? '',
+    args: container.Args ?? [],
     env: container.Env ?? [],
     hasReadOnlyRoot: container.ReadOnly ?? false,
     mounts,

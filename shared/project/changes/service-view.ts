@@ -42,6 +42,8 @@ export type ServiceView = Readonly<{
   replicas: number | undefined;
   isAutoscaled: boolean;
   image: string;
+  /** The arguments of the entrypoint, which a Compose file calls `command`. */
+  args: readonly string[];
   /** Entries of the form `NAME=value`. */
   env: readonly string[];
   hasReadOnlyRoot: boolean;

@@ -81,6 +81,7 @@ export function viewOfStored(spec: ServiceSpec): ServiceView {
     ...modeOf(spec),
     isAutoscaled: spec.autoscale !== undefined || hasAutoscaleLabels(spec.labels),
     image: container?.image ?? '',
+    args: container?.args ?? [],
     env: container?.env ?? [],
     hasReadOnlyRoot: container?.readOnly ?? false,
     mounts: (container?.mounts ?? []).map(mountOf),

@@ -1,5 +1,6 @@
 // Renders the plan. No other file has the text of a finding.
 
+import { withoutDigest } from '../../docker/reference.ts';
 import { printable } from '../../text/text.ts';
 import {
   byClass,
@@ -74,6 +75,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
       : `${service} starts to write to ${storageText(data)}, which ${other} also writes to`,
   'image-with-data': ({ service, from, to, data }) =>
     `${service} changes its image from ${imageText(from)} to ${imageText(to)}. A rollback does not undo what that image does to the data in ${storages(data)}`,
+  'database-emptied': ({ service, image }) =>
+    `${service} runs the database ${withoutDigest(image)} without a volume, so its data is deleted with its task. To keep the data, save it with "shoal cp" first, and mount a named volume`,
   'port-published': ({ service, ports }) =>
     `${service} publishes the new ${counted('port', ports)}, which anyone who can reach a node can connect to`,
   'host-dropped': ({ service, hosts }) =>
@@ -93,6 +96,12 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
   'service-removed': ({ service, differences }) =>
     withDetails(`Remove ${service}`, differencesText(differences, false)),
   'service-rerun': ({ service }) => `Run ${service} again, because it is a job or is not running`,
+  'service-left-over': ({ service }) =>
+    `Keep ${service}, which is no longer in the Compose files. To remove it, add --prune`,
+  'image-held': ({ service, image, heldBy }) =>
+    `${service} keeps its image, although a newer ${image} exists, because ${heldBy === 'data' ? 'an upgrade can convert data' : 'of the pull policy'}. To update it, deploy with --pull always`,
+  'database-without-volume': ({ service, image }) =>
+    `${service} runs the database ${withoutDigest(image)} without a volume, so every new task starts empty. To keep its data, mount a named volume. For a cache, mount a tmpfs`,
 };
 
 /** Returns the text of a finding, without the prefix of its class. */

@@ -10,11 +10,12 @@ import {
 import { ShoalError } from '../../errors.ts';
 import { IMAGE_PULLED_AT_LABEL, PLACE_VOLUME_LABEL } from '../../labels/names.ts';
 import { isDataPath } from '../../model/volume/bind-paths.ts';
+import { isDatabaseImage } from '../changes/databases.ts';
+import type { HeldImage } from '../changes/facts.ts';
 import { absolutePath } from '../compose/paths.ts';
 import type { PullPolicy } from '../compose/pull-policy.ts';
 import { type FoundImage, withFoundImage } from '../plan/apply.ts';
 import { mountsOf } from './bind-records.ts';
-import { isDatabaseImage } from './databases.ts';
 import type { ImageLookups } from './image-lookups.ts';
 
 export type ImageRules = Readonly<{
@@ -30,7 +31,7 @@ export type ImageChoice = Readonly<{
   /** The image that the service gets. Without platforms, the service keeps those that it has. */
   image: FoundImage;
   /** Set if the tag has moved in its registry, and the service stays on its digest because of its data or its policy. */
-  heldBy?: 'data' | 'policy';
+  heldBy?: HeldImage['heldBy'];
   /** Why the registry could not be asked about a tag that the service already runs. */
   problem?: string;
   /** The time to record with a new digest, for a policy that has an interval. */
@@ -178,6 +179,13 @@ function foundImageOf(spec: ServiceSpecJson): FoundImage {
     ({ Architecture = '', OS = '' }) => ({ architecture: Architecture, os: OS }),
   );
   return { name: imageOf(spec), platforms };
+}
+
+/** Returns the services that stay on their digests although their tags have moved. */
+export function heldImagesOf(choices: ReadonlyMap<string, ImageChoice>): HeldImage[] {
+  return [...choices].flatMap(([service, { image, heldBy }]) =>
+    heldBy ? { service, image: withoutDigest(image.name), heldBy } : [],
+  );
 }
 
 export function withChosenImage(

@@ -1,10 +1,9 @@
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import { hasAutoscaleLabels } from '../compose/one-task.ts';
 import type { Stack } from '../compose/stack.ts';
 
-const hasAutoscaleLabels = ({ Labels = {} }: ServiceSpecJson) =>
-  Object.keys(Labels).some((key) => /^(swarm\.)?autoscale/.test(key));
-
-const isAutoscaled = (spec: ServiceSpecJson) => 'Autoscale' in spec || hasAutoscaleLabels(spec);
+const isAutoscaled = (spec: ServiceSpecJson) =>
+  'Autoscale' in spec || hasAutoscaleLabels(spec.Labels ?? {});
 
 const countOf = ({ Mode }: ServiceSpecJson) =>
   Mode.Replicated?.Replicas ?? Mode.ReplicatedJob?.TotalCompletions;
@@ -35,6 +34,9 @@ function keptMode(wanted: ServiceSpecJson, live: ServiceSpecJson): ServiceSpecJs
   if (wanted.Mode.ReplicatedJob && live.Mode.ReplicatedJob)
     return { ReplicatedJob: { MaxConcurrent: count, TotalCompletions: count } };
   // Without its autoscaler, nothing would wake an idle service.
-  const isStranded = count === 0 && hasAutoscaleLabels(live) && !hasAutoscaleLabels(wanted);
+  const isStranded =
+    count === 0 &&
+    hasAutoscaleLabels(live.Labels ?? {}) &&
+    !hasAutoscaleLabels(wanted.Labels ?? {});
   return wanted.Mode.Replicated && live.Mode.Replicated && !isStranded ? live.Mode : wanted.Mode;
 }

@@ -10,7 +10,7 @@ import type { ImageProgress } from '../../../agent/image/types.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { soon } from '../../support/container-host.ts';
 import { TestContainerd } from '../../support/containerd.ts';
-import { startDockerRegistry } from '../../support/docker-registry.ts';
+import { startDockerRegistry, uploadImages } from '../../support/docker-registry.ts';
 import { FakeRegistry, layer, refuse, sha256 } from '../../support/fake-registry.ts';
 
 const test = anyTest as TestFn;
@@ -391,16 +391,8 @@ test.serial(
 test.serial("a pull works against Docker's registry server", async (t) => {
   const { host, stop } = await startDockerRegistry();
   t.teardown(stop);
-  const base = `http://${host}/v2`;
-  const { digest } = registry.image('1', [await layer('l', 'real')]);
-  for (const [blob, data] of registry.blobs) {
-    const upload = await fetch(`${base}/a/b/blobs/uploads/`, { method: 'POST' });
-    const url = `${upload.headers.get('location')}&digest=${blob}`;
-    t.is((await fetch(url, { method: 'PUT', body: new Uint8Array(data) })).status, 201);
-  }
-  const { type, body } = registry.manifests.get('1') ?? { type: '', body: Buffer.alloc(0) };
-  const put = { method: 'PUT', headers: { 'content-type': type }, body: new Uint8Array(body) };
-  t.is((await fetch(`${base}/a/b/manifests/v1`, put)).status, 201);
+  const { digest } = registry.image('v1', [await layer('l', 'real')]);
+  await uploadImages(registry, `http://${host}/v2/a/b`);
   const name = `${host}/a/b`;
   t.is((await images.resolve(`${name}:v1`, undefined, soon())).digest, digest);
   const image = await images.ensure(`${name}:v1`, undefined, soon());

@@ -1,0 +1,36 @@
+import test from 'ava';
+import { planChanges } from '../../../../shared/project/changes/changes.ts';
+import { classOf } from '../../../../shared/project/changes/findings.ts';
+import { viewOfJson } from '../../../../shared/project/changes/json-view.ts';
+import { readStack } from '../../../../shared/project/compose/stack.ts';
+
+function viewsOf(service: object | undefined) {
+  const file = { services: { db: { image: 'redis:8', ...service } }, volumes: { rows: {} } };
+  return service ? readStack(file, 'app').services.map((spec) => viewOfJson(spec)) : [];
+}
+
+const NAMED = ['ordinary database-without-volume'];
+
+for (const [title, before, after, expected] of [
+  ['a new Redis', undefined, {}, NAMED],
+  ['a new Valkey', undefined, { image: 'valkey/valkey:8' }, NAMED],
+  ['options of the server', undefined, { command: '--appendonly yes' }, NAMED],
+  ['only a configuration', undefined, { volumes: ['/srv/redis.conf:/redis.conf:ro'] }, NAMED],
+  ['a volume', undefined, { volumes: ['rows:/data'] }, []],
+  ['a tmpfs', undefined, { tmpfs: '/data' }, []],
+  ['a cache', undefined, { command: 'redis-server --save ""' }, []],
+  ['a client', undefined, { command: 'redis-cli -h db monitor' }, []],
+  ['a job', undefined, { deploy: { mode: 'replicated-job' } }, []],
+  ['another repository', undefined, { image: 'acme/redis' }, []],
+  ['an update', {}, { environment: { A: '1' } }, ['surprising database-emptied']],
+  ['an update that drops the volume', { volumes: ['rows:/data'] }, {}, NAMED],
+  ['scaling', {}, { scale: 2 }, []],
+  ['no change', {}, {}, []],
+] satisfies [string, object | undefined, object, string[]][]) {
+  test(`the plan checks the volumes of a database for ${title}`, (t) => {
+    const findings = planChanges({ before: viewsOf(before), after: viewsOf(after) })
+      .filter(({ code }) => code.startsWith('database-'))
+      .map((finding) => `${classOf(finding)} ${finding.code}`);
+    t.deepEqual(findings, expected);
+  });
+}
