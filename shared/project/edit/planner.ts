@@ -2,6 +2,7 @@ import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { isShoalError, messageOf } from '../../errors.ts';
 import { SHIPPED_LABEL } from '../../labels/names.ts';
 import { emptyDirectory } from '../../shipped/archive.ts';
+import { printable } from '../../text/text.ts';
 import { noteText } from '../compose/check.ts';
 import {
   LIFECYCLE_GATE,
@@ -17,7 +18,7 @@ import type { ClusterApi } from '../plan/apply.ts';
 import { type DifferenceLine, specDifference } from '../plan/io/difference.ts';
 import type { Step } from '../plan/plan.ts';
 import { planVolumes } from '../plan/plan-volumes.ts';
-import { recordsOf } from '../stack/bind-records.ts';
+import { mountsOf, recordsOf } from '../stack/bind-records.ts';
 import type { BindFiles, Project } from '../stack/client.ts';
 import { type ConvertedStack, StackConverter } from '../stack/converter.ts';
 import { namesOfFiles, withFileVersions } from '../stack/desired-files.ts';
@@ -25,6 +26,7 @@ import type { Adoption } from '../stack/existing-volumes.ts';
 import type { ContentVersion } from '../stack/file-version.ts';
 import { imageOf, withChosenImage } from '../stack/image-choice.ts';
 import { ImageLookups } from '../stack/image-lookups.ts';
+import { imageVolumePaths } from '../stack/image-volumes.ts';
 import { withLiveSettings } from '../stack/live-settings.ts';
 import { publishedServices, withoutBuilds } from '../stack/published-images.ts';
 import { shipmentCreations } from '../stack/shipments.ts';
@@ -32,7 +34,7 @@ import { socketNotes } from '../stack/socket-notes.ts';
 import type { Deployed } from './deployed.ts';
 import { buildErrors, keptBuilds } from './edit-builds.ts';
 import { editedFiles, type Version } from './edit-files.ts';
-import { pendingSpecs, serviceSteps } from './edit-steps.ts';
+import { pendingSpecs, type ServiceSteps, serviceSteps } from './edit-steps.ts';
 import { readSource } from './read-source.ts';
 import type { Source } from './source.ts';
 
@@ -191,6 +193,7 @@ export class EditPlanner {
         ...isNew((one) => socketNotes(one.services)),
         ...volumes.notes,
         ...services.notes,
+        ...missingVolumeNotes(after, services),
         ...this.#clusterNotes(edited.project, needs),
       ],
     };
@@ -301,6 +304,23 @@ export class EditPlanner {
     });
     return { ...after, services };
   }
+}
+
+/** Warns if an edit replaces a task that lacks the volume of its image, because the image could not be read earlier. */
+function missingVolumeNotes(wanted: Stack, { steps, specs }: ServiceSteps): string[] {
+  return wanted.services.flatMap((spec) => {
+    const isReplaced = steps.some(
+      (step) => step.kind === 'update' && step.name === spec.Name && step.replaces,
+    );
+    const mounts = specs.filter(({ Name }) => Name === spec.Name).flatMap(mountsOf);
+    return (isReplaced ? imageVolumePaths(spec) : [])
+      .filter((path) => !mounts.some(({ Target }) => Target === path))
+      .map((path) =>
+        printable(
+          `${spec.Name} has no volume for the VOLUME ${path} of its image, so this edit deletes the data there. Save it with "shoal cp" first`,
+        ),
+      );
+  });
 }
 
 /** Warns about the read-only sources that the dashboard has no files for. */
