@@ -1,6 +1,6 @@
 // Runs the everyday commands in the directory of a project, against the API with the real control plane.
 import { execFile } from 'node:child_process';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import anyTest, { type TestFn } from 'ava';
 import { Engine } from '../../../cli/engine/io/engine.ts';
@@ -138,6 +138,9 @@ test.serial('an environment has its own stack, and hints keep the flag', async (
     [container('mall_web'), container('mall-staging_web')],
     [{ image: 'web:8' }, { image: 'web:9' }],
   );
+
+  t.like(await run('env --environment staging --output copy.env'), { code: 0 });
+  t.regex(await readFile(join(host.folder, 'mall/copy.env'), 'utf8'), /^TAG='?9'?\n$/);
 
   const before = container('mall_web');
   t.regex(
