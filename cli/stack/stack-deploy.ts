@@ -25,7 +25,7 @@ import {
   type ReleaseRequest,
 } from '../../shared/project/plan/release.ts';
 import { changeLocation } from '../../shared/project/stack/volume-locations.ts';
-import { missingFile } from '../../shared/reasons/outside.ts';
+import { isOutsideError, missingFile } from '../../shared/reasons/outside.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { requiringSupport, unsupportedFlag } from '../engine/io/unsupported-flag.ts';
@@ -106,7 +106,7 @@ async function managersCheck(
     ...inDependencyOrder(steps.filter(isService), needs),
   ];
   const refusals = (await checkSteps(engine, ordered)).map(({ step, message }) =>
-    printable(`cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${withCreationHint(message)}`),
+    printable(`cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${withRemedy(step, message)}`),
   );
   if (refusals.length > 0 || !hasReleases) return { refusals };
   if (foreignVolumes.length > 0 && (expiresInMs ?? (await releasesOf(engine, stack))[0]?.ExpiresAt))
@@ -128,8 +128,10 @@ function planFields(
   return ownVolumes && { ownVolumes, allowDestructive, envFiles: plan.envFiles, ...kept };
 }
 
-/** Adds the remedy to the managers' error for a missing external object, whose wording is Docker's. */
-function withCreationHint(message: string): string {
+/** Adds the remedy to the managers' errors that have Docker's wording. */
+function withRemedy(step: Step, message: string): string {
+  if (isOutsideError('mode-change', message))
+    return `${message}: deploy.mode, x-cron and service_completed_successfully decide the mode. To change it, run "shoal service rm ${step.name}", which keeps its named volumes, and deploy again`;
   const { kind, name } = missingFile(message) ?? {};
   return kind ? `${message}: create it with "shoal ${kind} create ${name} FILE"` : message;
 }

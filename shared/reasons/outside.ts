@@ -4,6 +4,7 @@ const ERRORS = {
   // Docker's API and BuildKit. Shoal uses the same words, because Docker's clients match them.
   'no-route': /^page not found$/,
   'not-a-manager': /^This node is not a swarm manager/,
+  'mode-change': /^service mode change is not allowed$/,
   'out-of-sequence': /out of sequence/,
   'copy-source-missing': /^".*": not found\b/m,
   'caused-by-cancel': /context canceled/,

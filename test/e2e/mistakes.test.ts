@@ -159,6 +159,12 @@ for (const [index, mistake] of MISTAKES.entries()) {
       if (mistake.notice) t.regex(output, mistake.notice);
       if (mistake.status) t.regex(await problemOf(t, stack), mistake.status);
       if (corrected !== undefined) {
+        if (mistake.removed) {
+          const removal = ['service', 'rm', `${stack}_${mistake.removed}`];
+          const { output: refusal } = await deploy(stack, corrected, mistake);
+          t.true(refusal.includes(`run "shoal ${removal.join(' ')}"`), refusal);
+          t.like(await shoal(projects, ...removal), { code: 0 });
+        }
         const again = await deploy(stack, corrected, mistake);
         t.is(again.code, 0, again.output);
       }

@@ -120,7 +120,7 @@ const CRASHES = { min: 3, max: 10 };
 const IMMEDIATE_EXIT_MS = 60_000;
 const REMEDIES = {
   step: 'A step must exit: give it a command such as a migration, and not the one that starts the server. If the step needs the port for longer, set its "x-timeout".',
-  job: 'Wait for a server with "condition: service_healthy" or "service_started". If this is a job that needs the port for longer, set "healthcheck: {disable: true}".',
+  job: 'Wait for a server with "condition: service_healthy" or "service_started", and remove this job with "shoal service rm". If it is a job that needs the port for longer, set "healthcheck: {disable: true}".',
   restarted:
     'Wait for a server with "condition: service_healthy" or "service_started". For a job, remove "deploy.mode".',
 };

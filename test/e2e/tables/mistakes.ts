@@ -18,6 +18,8 @@ export type Mistake = Readonly<{
   earlier?: Source;
   /** A version of `web` that follows the fix, and must deploy afterwards. */
   corrected?: Source;
+  /** The service that the fix removes first, because its mode changes. */
+  removed?: string;
   code: 0 | 1;
   cause: RegExp;
   fix: RegExp;
@@ -86,10 +88,11 @@ export const MISTAKES: readonly Mistake[] = [
     service: awaiting('service_completed_successfully'),
     others: { api: {} },
     corrected: awaiting('service_started'),
+    removed: 'api',
     code: 1,
     notice: /_api: a task is waiting: it listens on port 80 like a server/,
     cause: /_web waits for it to complete, but it listens on port 80 like a server/,
-    fix: /\nWait for a server with "condition: service_healthy"/,
+    fix: /\nWait for a server with "condition: service_healthy".*"shoal service rm"/,
   },
   {
     title: 'a health check on the wrong port, with a volume',
