@@ -79,7 +79,7 @@ test('exec -T passes its input on, and returns the exit code', async (t) => {
 
 test('exec reports redirected input that it ignores, and leaves that input unread', async (t) => {
   const { host, far } = t.context;
-  const exec = `"$0" "$1" --host unix://${host.socketPath} exec ${far} cat`;
+  const exec = `"$0" "$1" --host unix://${host.socketPath} exec ${far} true`;
   const script = `echo piped | { ${exec}; cat; }; ${exec} <"$1"; ${exec} </dev/null`;
   const { stdout, stderr } = await promisify(execFile)('sh', ['-c', script, process.execPath, CLI]);
   t.is(stdout, 'piped\n');
