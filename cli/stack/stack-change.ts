@@ -11,7 +11,6 @@ import { availabilityGroupErrors } from '../../shared/model/service/availability
 import { rolloutErrors } from '../../shared/model/service/rollout-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
 import { mayBeDestructive } from '../../shared/project/changes/changes.ts';
-import { viewOfJson } from '../../shared/project/changes/json-view.ts';
 import { rotatedSecrets } from '../../shared/project/changes/rotated-secrets.ts';
 import { noteText } from '../../shared/project/compose/check.ts';
 import { loadCompose } from '../../shared/project/compose/load.ts';
@@ -28,6 +27,7 @@ import { captureSource } from '../../shared/project/edit/capture.ts';
 import { clusterFeatures } from '../../shared/project/plan/check-steps.ts';
 import { type DifferenceLine, differenceOf } from '../../shared/project/plan/io/difference.ts';
 import { planOf, recordingMeaning, type Step } from '../../shared/project/plan/plan.ts';
+import { specTransition } from '../../shared/project/plan/plan-facts.ts';
 import {
   clusterVolumesIn,
   planVolumes,
@@ -276,8 +276,7 @@ async function isRisky(
   { services, files }: Stack,
 ): Promise<boolean> {
   if (live.length === 0) return false;
-  const views = (specs: readonly ServiceSpecJson[]) => specs.map((spec) => viewOfJson(spec));
-  if (mayBeDestructive({ before: views(live), after: views(services) })) return true;
+  if (mayBeDestructive(specTransition(live, services))) return true;
   const names = files.flatMap(({ kind, name }) => (kind === 'secret' ? name : []));
   if (names.length === 0) return false;
   const rotated = await engine.get<FileJson[]>('/secrets', { label: [ROTATED_LABEL] });

@@ -5,10 +5,9 @@ import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import { planChanges } from '../../shared/project/changes/changes.ts';
 import type { Facts, Transition } from '../../shared/project/changes/facts.ts';
 import type { Finding } from '../../shared/project/changes/findings.ts';
-import { viewOfJson } from '../../shared/project/changes/json-view.ts';
 import { fileNameOf } from '../../shared/project/edit/source.ts';
 import type { Step } from '../../shared/project/plan/plan.ts';
-import { factsOfJson } from '../../shared/project/plan/plan-facts.ts';
+import { factsOfJson, specTransition } from '../../shared/project/plan/plan-facts.ts';
 import {
   readContainerFacts,
   readEarlierSpecs,
@@ -49,9 +48,7 @@ export function transitionOf(
     else if (step.kind === 'update' && spec) after.set(step.name, step.change(spec));
     else if (step.kind === 'remove') after.delete(step.name);
   }
-  const views = (specs: Iterable<ServiceSpecJson>) =>
-    [...specs].map((spec) => viewOfJson(spec, networks)).sort((a, b) => (a.name < b.name ? -1 : 1));
-  return { before: views(live), after: views(after.values()) };
+  return specTransition(live, [...after.values()], networks);
 }
 
 export function filesOf(project: ProjectFiles): Pick<PlanInput, 'files' | 'envFiles'> {

@@ -1,11 +1,12 @@
 import type { ReleaseJson } from '../../docker/api/release.ts';
 import { ShoalError } from '../../errors.ts';
+import { planChanges } from '../changes/changes.ts';
 import type { Finding } from '../changes/findings.ts';
 import { inDependencyOrder } from '../deploy/order.ts';
 import { applyStep, type ClusterApi } from '../plan/apply.ts';
 import { checkSteps } from '../plan/check-steps.ts';
 import type { Step } from '../plan/plan.ts';
-import { factsOfJson, specFindings } from '../plan/plan-facts.ts';
+import { factsOfJson, specTransition } from '../plan/plan-facts.ts';
 import {
   changesService,
   checkRelease,
@@ -13,6 +14,7 @@ import {
   type ReleaseCheck,
   submitRelease,
 } from '../plan/release.ts';
+import { readContainerFacts } from '../stack/change-facts.ts';
 import { changeLocation } from '../stack/volume-locations.ts';
 import type { EditPlan } from './planner.ts';
 
@@ -44,7 +46,9 @@ type ApplyOptions = Readonly<{
 export async function reviewEdit(api: ClusterApi, plan: EditPlan): Promise<EditReview> {
   const { specs, networks } = plan;
   const { refusals, warnings, facts } = await checkEdit(api, plan);
-  const findings = specFindings(specs.before, specs.after, networks, factsOfJson(facts, networks));
+  const transition = specTransition(specs.before, specs.after, networks);
+  const ofContainers = await readContainerFacts(api, transition);
+  const findings = planChanges(transition, { ...factsOfJson(facts, networks), ...ofContainers });
   return { refusals, warnings, findings };
 }
 

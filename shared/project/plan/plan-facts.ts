@@ -2,7 +2,7 @@
 import type { PlanFactsJson } from '../../docker/api/release.ts';
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { planChanges } from '../changes/changes.ts';
-import type { Facts } from '../changes/facts.ts';
+import type { Facts, Transition } from '../changes/facts.ts';
 import { type Finding, ofClass } from '../changes/findings.ts';
 import { viewOfJson } from '../changes/json-view.ts';
 
@@ -29,9 +29,18 @@ export function specFindings(
   networks: ReadonlyMap<string, string>,
   facts: Facts = {},
 ): Finding[] {
+  return planChanges(specTransition(before, after, networks), facts);
+}
+
+/** Returns the plan's views of two versions of a stack's services, sorted by name. */
+export function specTransition(
+  before: readonly ServiceSpecJson[],
+  after: readonly ServiceSpecJson[],
+  networks?: ReadonlyMap<string, string>,
+): Transition {
   const views = (specs: readonly ServiceSpecJson[]) =>
-    specs.map((one) => viewOfJson(one, networks));
-  return planChanges({ before: views(before), after: views(after) }, facts);
+    specs.map((one) => viewOfJson(one, networks)).sort((a, b) => (a.name < b.name ? -1 : 1));
+  return { before: views(before), after: views(after) };
 }
 
 /**
