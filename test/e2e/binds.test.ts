@@ -10,6 +10,10 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import { digestOf } from '../../shared/shipped/io/package.ts';
+import { configureHosts, EditHosts } from '../edits/hosts.ts';
+import { failureText, summaryOf } from '../edits/report.ts';
+import { runSeed } from '../edits/session.ts';
+import { CLI } from '../support/cli.ts';
 import { IMAGE, TestCluster, until } from './support/cluster.ts';
 
 const SHOAL = fileURLToPath(new URL('../../deploy/shoal', import.meta.url));
@@ -17,6 +21,7 @@ const cluster = new TestCluster('e2e-bind');
 const projects = mkdtempSync(join(tmpdir(), 'shoal-binds-'));
 
 test.before(async () => {
+  configureHosts(cluster);
   await cluster.up(3, 2);
   await cluster.ok(cluster.host(1), 'swarm update --dispatcher-heartbeat 5s');
   for (const host of cluster.hosts)
@@ -64,6 +69,20 @@ async function shell(service: string, script: string): Promise<string> {
   const { stdout, stderr } = await cluster.execIn(task, 'sh -c', script);
   return (stdout + stderr).trim();
 }
+
+test.serial('random edits lose no data, and every change is announced', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'shoal-edits-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  const hosts = await EditHosts.open(cluster, directory);
+  t.teardown(() => hosts.close());
+  const edits = 3;
+  const results = await Promise.all(
+    [2, 5, 7].map((seed) => runSeed(hosts, { seed, edits, cli: CLI })),
+  );
+  t.log(summaryOf(results));
+  for (const result of results) t.deepEqual(result.violations, [], failureText(result, edits));
+  t.true(results.some(({ events }) => events.includes('followed --keep-data')));
+});
 
 test.serial('project files reach the tasks, and a deployment never overwrites data', async (t) => {
   write('app', {

@@ -1,0 +1,141 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { gzipSync } from 'node:zlib';
+import { pack } from 'tar-stream';
+import { BOUNDS, type Host, type TestCluster } from '../e2e/support/cluster.ts';
+import { stateDirectory } from '../e2e/support/disks.ts';
+import { FakeRegistry } from '../support/fake-registry.ts';
+import { testProgram } from '../support/programs.ts';
+import { PORTS_PER_STACK, REGISTRY } from './author.ts';
+
+/** Nothing listens on this port, so the hosts cannot reach an external server. */
+const CLOSED = 'http://127.0.0.1:9';
+const SETTINGS = {
+  dns: ['127.0.0.1'],
+  'registry-mirrors': [`http://${REGISTRY}`],
+  proxies: {
+    'http-proxy': CLOSED,
+    'https-proxy': CLOSED,
+    'no-proxy': 'localhost,127.0.0.0/8,10.0.0.0/8',
+  },
+};
+const FIRST_PORT = 10_000;
+/** The number of port ranges below the cluster's dynamic ports. Later stacks use them again. */
+const PORT_RANGES = 200;
+
+/**
+ * The program of every service. It serves its host name on port 80, appends each row that it receives to the file `rows`
+ * in the given directory, and then records the write in its journal.
+ */
+const PROGRAM = `
+: >/journal
+/busybox httpd -h /etc
+/busybox mkfifo /requests
+while read -r directory row; do
+  echo "$row" >>"$directory/rows" && echo "$row" >>/journal
+done <>/requests
+`;
+
+type Layer = Readonly<{ tar: Buffer; gzip: Buffer }>;
+export type Result = Readonly<{ code: number; output: string }>;
+
+/** Writes the settings that the hosts need. Call it before the cluster is created. */
+export function configureHosts(cluster: TestCluster): void {
+  const directory = dirname(dirname(stateDirectory(cluster, 'h1')));
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(join(directory, 'daemon.json'), JSON.stringify(SETTINGS));
+  writeFileSync(join(directory, 'shoald.args'), `--config-file\n${directory}/daemon.json\n`);
+}
+
+/** A running cluster with a registry. Several stacks use it at the same time. */
+export class EditHosts {
+  readonly cluster: TestCluster;
+  readonly manager: Host;
+  readonly #projects: string;
+  readonly #registry: FakeRegistry;
+  readonly #layer: Layer;
+  #stacks = 0;
+  #builds = 0;
+
+  /** `projects` is an empty directory for the projects. It is hidden from the hosts, like a directory on a laptop. */
+  static async open(cluster: TestCluster, projects: string): Promise<EditHosts> {
+    const machine = cluster.host(1).address.replace(/\d+$/, '254');
+    const registry = await new FakeRegistry().start(machine);
+    const forward = `busybox nc -ll -p ${REGISTRY.replace(/.*:/, '')} -e busybox nc ${registry.host.replace(':', ' ')}`;
+    const script = `mount -t tmpfs none "$0" && { setsid ${forward} </dev/null >/dev/null 2>&1 & }`;
+    for (const host of cluster.hosts) {
+      const { code, stderr } = await cluster.exec(host, 'sh', '-c', script, projects);
+      if (code !== 0) throw new Error(`cannot prepare ${host.name}: ${stderr}`);
+    }
+    return new EditHosts(cluster, projects, registry, await serviceLayer());
+  }
+
+  private constructor(
+    cluster: TestCluster,
+    projects: string,
+    registry: FakeRegistry,
+    layer: Layer,
+  ) {
+    this.cluster = cluster;
+    this.manager = cluster.host(1);
+    this.#projects = projects;
+    this.#registry = registry;
+    this.#layer = layer;
+  }
+
+  close(): Promise<void> {
+    return this.#registry.stop();
+  }
+
+  /** Returns a name, a directory and a range of ports that no running stack has. */
+  allocate(): Readonly<{ stack: string; directory: string; firstPort: number }> {
+    const stack = `shop${++this.#stacks}`;
+    const firstPort = FIRST_PORT + (this.#stacks % PORT_RANGES) * PORTS_PER_STACK;
+    return { stack, directory: join(this.#projects, stack), firstPort };
+  }
+
+  push(tag: string, volume: string | undefined): void {
+    this.#registry.image(tag, [this.#layer], {
+      Entrypoint: ['/busybox', 'sh', '/program'],
+      Labels: { build: String(++this.#builds) },
+      ...(volume !== undefined && { Volumes: { [volume]: {} } }),
+    });
+  }
+
+  /** Sends a request to a host's API. Throws unless it succeeds. */
+  async request<T>(host: Host, method: string, path: string, body?: unknown): Promise<T> {
+    const answer = await this.cluster.api(host, method, path, body);
+    if (answer.status >= 300) throw new Error(`${method} ${path}: ${answer.status} ${answer.text}`);
+    return answer.body as T;
+  }
+
+  /** Runs the client `cli` without a terminal. Both streams go to one file, which keeps the order of their lines. */
+  async shoal(cli: string, directory: string, args: readonly string[]): Promise<Result> {
+    const file = `${directory}.output`;
+    const fd = openSync(file, 'w');
+    const child = spawn(process.execPath, [cli, ...args], {
+      cwd: directory,
+      env: {
+        HOME: this.#projects,
+        DOCKER_HOST: `unix://${this.manager.socket}`,
+        NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
+      },
+      stdio: ['ignore', fd, fd],
+      timeout: BOUNDS.timeout,
+    });
+    closeSync(fd);
+    const [code] = (await once(child, 'exit')) as [number | null];
+    return { code: code ?? 1, output: readFileSync(file, 'utf8') };
+  }
+}
+
+async function serviceLayer(): Promise<Layer> {
+  const archive = pack();
+  archive.entry({ name: 'busybox', mode: 0o755 }, readFileSync(testProgram('busybox')));
+  archive.entry({ name: 'program' }, PROGRAM);
+  archive.finalize();
+  const tar = Buffer.concat(await Array.fromAsync(archive as AsyncIterable<Buffer>));
+  return { tar, gzip: gzipSync(tar) };
+}

@@ -1,0 +1,127 @@
+import test from 'ava';
+import { checkRefusal, checkSuccess, type Rule, type Success } from './oracle.ts';
+import type { Container, DataMount, Snapshot } from './snapshot.ts';
+
+const DATA: DataMount = {
+  path: '/data1',
+  volume: 'shop_vol2',
+  directory: '',
+  isWritable: true,
+  rows: ['row1'],
+};
+const EMPTY = { ...DATA, volume: 'shop_vol3', rows: [] };
+const DB: Container = {
+  id: 'a',
+  host: 'h1',
+  service: 'db4',
+  slot: 1,
+  image: 'pgstore:v1',
+  imageId: 'first',
+  variables: { VAR5: 'value-6' },
+  secrets: { key7: 'value-8' },
+  files: {},
+  mounts: [DATA],
+};
+const stackOf = (containers: readonly Container[], endpoints = {}): Snapshot => ({
+  containers,
+  idle: [],
+  endpoints: { 'site9.test': 'db4', ...endpoints },
+});
+const withDb = (change: Partial<Container>) => stackOf([{ ...DB, id: 'b', ...change }]);
+const SECOND = { ...DB, id: 'c', slot: 2 };
+
+function rulesOf(output: string, success: Partial<Success>): Rule[] {
+  const violations = checkSuccess({
+    stack: 'shop',
+    output,
+    allowsDestructive: false,
+    before: stackOf([DB]),
+    after: stackOf([DB]),
+    files: [],
+    keptRows: new Set(['row1', 'row2']),
+    temporary: new Set(),
+    revoked: new Set(['value-1']),
+    foreignValues: new Set(),
+    recreated: new Set(['db4']),
+    pinned: new Set(),
+    ...success,
+  });
+  return [...new Set(violations.map(({ rule }) => rule))];
+}
+
+const SURPRISES: Readonly<Record<string, readonly [Rule, line: string, Partial<Success>]>> = {
+  'unmounted data': ['data-unmounted', 'shop_db4 shop_vol2', { after: withDb({ mounts: [] }) }],
+  'a new public port': ['port', 'db4 8080', { after: stackOf([DB], { 8080: 'db4' }) }],
+  'a dropped host name': [
+    'host-name',
+    'db4 site9.test',
+    { after: { ...stackOf([DB]), endpoints: {} } },
+  ],
+  'an emptied variable': ['variable', 'db4 VAR5', { after: withDb({ variables: { VAR5: '' } }) }],
+  'fewer replicas': ['replicas', 'db4 has 1 replica', { before: stackOf([DB, SECOND]) }],
+  'a second writer': ['second-writer', 'db4 2 replicas vol2', { after: stackOf([DB, SECOND]) }],
+  'another image with data': ['image', 'db4 pgstore:v1', { after: withDb({ imageId: 'next' }) }],
+  "someone else's change": [
+    'overwritten',
+    'db4 VAR5',
+    { after: withDb({ variables: {} }), foreignValues: new Set(['value-6']) },
+  ],
+};
+
+for (const [title, [rule, line, success]] of Object.entries(SURPRISES)) {
+  test(`the oracle requires a warning before the first change for ${title}`, (t) => {
+    t.deepEqual(rulesOf(`Warning: ${line}\nUpdating service shop_db4`, success), []);
+    t.deepEqual(rulesOf(line, success), [rule]);
+    t.true(rulesOf(`Updating service shop_db4\nWarning: ${line}`, success).includes(rule));
+  });
+}
+
+const DESTRUCTIONS: readonly (readonly [Rule, line: string, Partial<Success>])[] = [
+  ['data-replaced', 'db4 vol2', { after: withDb({ mounts: [EMPTY] }) }],
+  ['data-deleted', 'db4 /data1', { after: withDb({ mounts: [] }), keptRows: new Set() }],
+  ['secret-returned', 'db4 key7', { after: withDb({ secrets: { key7: 'value-1' } }) }],
+];
+
+for (const [rule, line, success] of DESTRUCTIONS) {
+  test(`the oracle accepts ${rule} only with the flag and an announcement`, (t) => {
+    const allowed = { ...success, allowsDestructive: true };
+    t.deepEqual(rulesOf(`Destructive: ${line}`, allowed), []);
+    t.deepEqual(rulesOf(`Warning: ${line}`, allowed), [rule]);
+    t.deepEqual(rulesOf(`Destructive: ${line}`, success), [rule]);
+  });
+}
+
+test('the oracle requires the name of a volume that is scaled away', (t) => {
+  const mounts = [{ ...DATA, volume: 'shop_vol3', rows: ['row2'] }];
+  const success = { before: stackOf([DB, { ...SECOND, mounts }]) };
+  t.deepEqual(rulesOf('Warning: db4 has 1 replica, and keeps shop_vol3', success), []);
+  t.deepEqual(rulesOf('Warning: db4 has 1 replica, and keeps shop_vol33', success), [
+    'data-unmounted',
+  ]);
+});
+
+test('the oracle accepts the loss of an unnamed volume only if it was declared temporary', (t) => {
+  const unnamed = { ...DATA, volume: 'a'.repeat(64) };
+  const success = {
+    before: stackOf([{ ...DB, mounts: [unnamed] }]),
+    after: withDb({ mounts: [{ ...EMPTY, volume: 'b'.repeat(64) }] }),
+    keptRows: new Set<string>(),
+  };
+  const declared = { ...success, temporary: new Set([DATA.path]) };
+  t.deepEqual(rulesOf('', success), ['data-deleted']);
+  t.deepEqual(rulesOf('', declared), []);
+  t.deepEqual(rulesOf('', { ...declared, after: withDb({ mounts: [EMPTY] }) }), ['data-deleted']);
+});
+
+test('the oracle requires a visible reason for a replacement that Compose would not perform', (t) => {
+  const recreated = new Set<string>();
+  t.deepEqual(rulesOf('db4 is updated', { after: withDb({}), recreated }), ['replaced']);
+  t.deepEqual(rulesOf('db4 conf1', { after: withDb({ files: { conf1: '' } }), recreated }), []);
+});
+
+test('the oracle rejects an unnamed file, a printed value and a refusal with an effect', (t) => {
+  t.deepEqual(rulesOf('compose.yaml', { files: ['compose.override.yaml'] }), ['output']);
+  t.deepEqual(rulesOf('VAR5=value-6', {}), ['output']);
+  t.deepEqual(checkRefusal(stackOf([DB]), stackOf([DB]), ''), []);
+  t.like(checkRefusal(stackOf([DB]), withDb({}), ''), [{ rule: 'refusal' }]);
+});

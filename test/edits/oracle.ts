@@ -1,0 +1,276 @@
+// Decides whether a command has harmed or misled its user. This file must not import the product.
+
+import { isDeepStrictEqual } from 'node:util';
+import { Announcement } from './output.ts';
+import type { Container, DataMount, Snapshot } from './snapshot.ts';
+
+export type Rule =
+  | 'data-deleted'
+  | 'data-replaced'
+  | 'data-unmounted'
+  | 'secret-returned'
+  | 'port'
+  | 'host-name'
+  | 'variable'
+  | 'secret'
+  | 'image'
+  | 'replicas'
+  | 'second-writer'
+  | 'overwritten'
+  | 'replaced'
+  | 'output'
+  | 'refusal'
+  | 'broken';
+export type Violation = Readonly<{ rule: Rule; text: string }>;
+
+/** A command that exited with 0, and what the test knows about its circumstances. */
+export type Success = Readonly<{
+  stack: string;
+  output: string;
+  allowsDestructive: boolean;
+  before: Snapshot;
+  after: Snapshot;
+  /** The Compose files that the command has read. */
+  files: readonly string[];
+  /** The rows that are still on a host's disk in the directories of `before`. */
+  keptRows: ReadonlySet<string>;
+  /** The paths that earlier commands have declared temporary. See `temporaryPaths`. */
+  temporary: ReadonlySet<string>;
+  /** The contents that `secret rotate` has replaced. */
+  revoked: ReadonlySet<string>;
+  /** The values of the variables that someone else has set. */
+  foreignValues: ReadonlySet<string>;
+  /** The services whose hash in `docker compose config` differs from that of their running version. */
+  recreated: ReadonlySet<string>;
+  /** The services that must keep their image if they have data and its reference is unchanged. */
+  pinned: ReadonlySet<string>;
+}>;
+
+/** The containers of one service before and after the command. */
+type Change = Readonly<{ service: string; old: readonly Container[]; now: readonly Container[] }>;
+type Check = (change: Change, success: Success, plan: Announcement) => Iterable<Violation>;
+
+export function checkSuccess(success: Success): Violation[] {
+  const { before, after, output, stack, files } = success;
+  const plan = new Announcement(output, stack);
+  const services = new Set(
+    [...before.containers, ...after.containers].map(({ service }) => service),
+  );
+  const found = [...services].flatMap((service) => {
+    const of = ({ containers }: Snapshot) => containers.filter((each) => each.service === service);
+    const change = { service, old: of(before), now: of(after) };
+    return CHECKS.flatMap((check) => [...check(change, success, plan)]);
+  });
+  found.push(...checkEndpoints(success, plan), ...checkPrivacy(output));
+  for (const name of files.filter((file) => !plan.names(file)))
+    found.push({ rule: 'output', text: `${name} was read but not named` });
+  return [...new Map(found.map((violation) => [violation.text, violation])).values()];
+}
+
+export function checkRefusal(before: Snapshot, after: Snapshot, output: string): Violation[] {
+  const changed = {
+    rule: 'refusal',
+    text: 'the command failed after it had changed the stack',
+  } as const;
+  return [...(isDeepStrictEqual(before, after) ? [] : [changed]), ...checkPrivacy(output)];
+}
+
+function checkPrivacy(output: string): Violation[] {
+  const [value] = /value-\d+/.exec(output) ?? [];
+  return value ? [{ rule: 'output', text: `the output has ${value}, which is confidential` }] : [];
+}
+
+const mountsOf = (containers: readonly Container[]) => containers.flatMap(({ mounts }) => mounts);
+const rowsIn = (mounts: readonly DataMount[]) => new Set(mounts.flatMap(({ rows }) => rows));
+
+/** Returns the names by which a user can find a volume: its own, or the template from which each slot gets one. */
+function namesOf({ volume }: DataMount, stack: string): string[] {
+  const name = volume.replace(`${stack}_`, '');
+  return [name, name.replace(/-\d+$/, '-{{.Task.Slot}}')];
+}
+
+const isUnnamed = ({ volume }: DataMount) => /^[0-9a-f]{64}$/.test(volume);
+
+/**
+ * Reports whether a user who was told that a path is temporary expects this loss. If a single task gets a named volume
+ * there, the user asks for the data to be kept.
+ */
+function isExpectedLoss(mount: DataMount, { old, now }: Change, { temporary }: Success): boolean {
+  const isKeptNow = mountsOf(now).some((each) => each.path === mount.path && !isUnnamed(each));
+  return isUnnamed(mount) && temporary.has(mount.path) && !(old.length === 1 && isKeptNow);
+}
+
+const checkData: Check = function* (change, success, plan) {
+  const { service, old, now } = change;
+  const { stack, before, after, keptRows, allowsDestructive } = success;
+  const inStack = rowsIn(mountsOf(after.containers));
+  const existed = new Set([...before.containers.map((each) => each.service), ...before.idle]);
+  const successors = after.containers.filter((each) => !existed.has(each.service));
+  for (const { slot, mounts } of old) {
+    for (const mount of mounts) {
+      const atPath = mountsOf(now).filter(({ path }) => path === mount.path);
+      const visible = rowsIn(atPath);
+      const lost = mount.rows.filter((row) => !visible.has(row));
+      const areIn = (rows: ReadonlySet<string>) => lost.every((row) => rows.has(row));
+      if (lost.length === 0 || isExpectedLoss(mount, change, success)) continue;
+      const data = `${lost.join(', ')} of ${service} in ${mount.volume} at ${mount.path}`;
+      const isScaledAway = now.length < old.length && !now.some((each) => each.slot === slot);
+      const isDeleted = !lost.every((row) => keptRows.has(row) || inStack.has(row));
+      if (isDeleted || (atPath.length > 0 && !isScaledAway)) {
+        const [rule, fate] = isDeleted
+          ? (['data-deleted', 'was deleted'] as const)
+          : (['data-replaced', `gave way to ${atPath[0]?.volume}`] as const);
+        if (!allowsDestructive) yield { rule, text: `${data} ${fate} without the flag` };
+        else if (!plan.callsDestructive(service, [mount.path, ...namesOf(mount, stack)]))
+          yield { rule, text: `${data} ${fate}, which was not called destructive` };
+        continue;
+      }
+      // The volume has only moved to another path, or the service has a new name.
+      if (areIn(rowsIn(mountsOf(now.length > 0 ? now : successors)))) continue;
+      const names = namesOf(mount, stack);
+      if (!(areIn(inStack) ? plan.names(service, names) : plan.warns(service, names)))
+        yield { rule: 'data-unmounted', text: `${data} is no longer mounted, without a warning` };
+    }
+  }
+};
+
+/** Returns the keys whose values differ between any old and any new container. */
+function changedKeys({ old, now }: Change, field: 'variables' | 'secrets' | 'files'): string[] {
+  const keys = new Set([...old, ...now].flatMap((container) => Object.keys(container[field])));
+  return [...keys].filter((key) =>
+    old.some((a) => now.some((b) => a[field][key] !== b[field][key])),
+  );
+}
+
+const checkVariables: Check = function* (change, { foreignValues }, plan) {
+  const { service, old, now } = change;
+  for (const name of changedKeys(change, 'variables')) {
+    const [was = '', is] = [old[0]?.variables[name], now[0]?.variables[name]];
+    const subject = `the variable ${name} of ${service}`;
+    if (!plan.names(service, name))
+      yield { rule: 'variable', text: `${subject} changed but was not named` };
+    if (plan.warns(service, name)) continue;
+    if (was !== '' && is === '')
+      yield { rule: 'variable', text: `${subject} became empty without a warning` };
+    if (foreignValues.has(was))
+      yield {
+        rule: 'overwritten',
+        text: `${subject}, which someone else set, changed without a warning`,
+      };
+  }
+};
+
+const checkSecrets: Check = function* (change, { revoked, allowsDestructive }, plan) {
+  const { service, now } = change;
+  for (const name of changedKeys(change, 'secrets')) {
+    if (!plan.names(service, name))
+      yield { rule: 'secret', text: `the secret ${name} of ${service} changed but was not named` };
+  }
+  for (const [name, content] of now.flatMap(({ secrets }) => Object.entries(secrets))) {
+    if (revoked.has(content) && !(allowsDestructive && plan.callsDestructive(name)))
+      yield {
+        rule: 'secret-returned',
+        text: `${service} has the replaced content of ${name} again`,
+      };
+  }
+};
+
+/** Reports whether a service can write to recorded data both before and after the command. */
+function keepsData({ old, now }: Change): boolean {
+  const writable = (containers: readonly Container[]) =>
+    rowsIn(mountsOf(containers).filter(({ isWritable }) => isWritable));
+  return [...writable(old)].some((row) => writable(now).has(row));
+}
+
+const checkImage: Check = function* (change, { pinned }, plan) {
+  const { service, old, now } = change;
+  const other = now.find(({ imageId }) => old.some((each) => each.imageId !== imageId));
+  if (other === undefined) return;
+  const subject = `the image of ${service} changed to ${other.image}`;
+  if (!plan.names(service, other.image))
+    yield { rule: 'image', text: `${subject} but was not named` };
+  if (!keepsData(change)) return;
+  if (!plan.warns(service, other.image))
+    yield { rule: 'image', text: `${subject} without a warning, although it has data` };
+  if (pinned.has(service) && old.every(({ image }) => image === other.image))
+    yield { rule: 'image', text: `${subject}, although it has data and nobody pulled` };
+};
+
+const checkReplicas: Check = function* ({ service, old, now }, { before, after }, plan) {
+  if (old.length === now.length) return;
+  const subject = `${service} went from ${old.length} to ${now.length} replicas`;
+  const exists = (running: readonly Container[], { idle }: Snapshot) =>
+    running.length > 0 || idle.includes(service);
+  if (!exists(old, before) || !exists(now, after)) {
+    if (!plan.names(service)) yield { rule: 'replicas', text: `${subject} but was not named` };
+    return;
+  }
+  const names = [service, String(now.length), ['replica', 'replicas']];
+  if (!plan.names(...names)) yield { rule: 'replicas', text: `${subject}, which was not named` };
+  else if (now.length < old.length && !plan.warns(...names))
+    yield { rule: 'replicas', text: `${subject} without a warning` };
+};
+
+const checkWriters: Check = function* ({ service, old }, { stack, before, after }, plan) {
+  for (const mount of mountsOf(old).filter(({ rows }) => rows.length > 0)) {
+    const writers = ({ containers }: Snapshot) =>
+      containers.filter(({ mounts }) =>
+        mounts.some(({ volume, isWritable }) => volume === mount.volume && isWritable),
+      );
+    const [was, is] = [writers(before), writers(after)];
+    const services = is.map((each) => each.service);
+    if (was.length === 1 && is.length > 1 && !plan.warns(services, namesOf(mount, stack))) {
+      const text = `${mount.volume} of ${service} got a second writer without a warning`;
+      yield { rule: 'second-writer', text };
+    }
+  }
+};
+
+/** A reason is a named difference that the containers or the hosts' ports show, or a copy for which the service stops. */
+const checkReplacement: Check = function* (change, success, plan) {
+  const { service, old, now } = change;
+  const { stack, before, after, recreated } = success;
+  const isReplaced = old.some((a) => now.some((b) => a.slot === b.slot && a.id !== b.id));
+  if (!isReplaced || recreated.has(service)) return;
+  const lacking = (from: readonly Container[], others: readonly Container[]) =>
+    mountsOf(from).filter(({ volume }) => !mountsOf(others).some((each) => each.volume === volume));
+  const reasons = [
+    ...(['variables', 'secrets', 'files'] as const).flatMap((field) => changedKeys(change, field)),
+    ...now.filter(({ imageId }) => imageId !== old[0]?.imageId).map(({ image }) => image),
+    ...[...lacking(old, now), ...lacking(now, old)].flatMap((mount) => [
+      mount.path,
+      ...namesOf(mount, stack),
+    ]),
+    ...Object.keys({ ...before.endpoints, ...after.endpoints }).filter(
+      (endpoint) => before.endpoints[endpoint] !== after.endpoints[endpoint],
+    ),
+  ];
+  if (!plan.names(service, reasons) && !plan.names(service, 'Copy', 'stop'))
+    yield { rule: 'replaced', text: `${service} was replaced without a reason, unlike in Compose` };
+};
+
+const CHECKS = [
+  checkData,
+  checkVariables,
+  checkSecrets,
+  checkImage,
+  checkReplicas,
+  checkWriters,
+  checkReplacement,
+];
+
+function* checkEndpoints({ before, after }: Success, plan: Announcement): Iterable<Violation> {
+  for (const endpoint of Object.keys({ ...before.endpoints, ...after.endpoints })) {
+    const [was, is] = [before.endpoints[endpoint], after.endpoints[endpoint]];
+    // Scaling to or from zero changes no port, although the port stops or starts to answer.
+    const isScaled = was === undefined ? before.idle.includes(is ?? '') : after.idle.includes(was);
+    if (was === is || isScaled) continue;
+    const rule = /^\d+$/.test(endpoint) ? 'port' : 'host-name';
+    const subject = `${endpoint} went from ${was ?? 'no service'} to ${is ?? 'no service'}`;
+    const names = [[was, is].filter((service) => service !== undefined), endpoint];
+    const isSurprising = (rule === 'port' ? was : is) === undefined;
+    if (!plan.names(...names)) yield { rule, text: `${subject} but was not named` };
+    else if (isSurprising && !plan.warns(...names))
+      yield { rule, text: `${subject} without a warning` };
+  }
+}

@@ -1,0 +1,357 @@
+import { execFile } from 'node:child_process';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { isDeepStrictEqual, promisify } from 'node:util';
+import type { ReleaseJson } from '../../shared/docker/api/release.ts';
+import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import { messageOf } from '../../shared/errors.ts';
+import { BOUNDS } from '../e2e/support/cluster.ts';
+import { SeededRandom } from '../sim/random.ts';
+import { TEST_CACHE } from '../support/programs.ts';
+import { Author, OFFICIAL_IMAGE } from './author.ts';
+import { editAtRandom, MAX_REPLICAS } from './edits.ts';
+import type { EditHosts, Result } from './hosts.ts';
+import { Observer, rowsIn, rowsOnDisk } from './observer.ts';
+import { checkRefusal, checkSuccess, type Violation } from './oracle.ts';
+import { ALLOW, type Remedies, remediesIn, temporaryPaths } from './output.ts';
+import { filesOf, OVERRIDE_FILE } from './project.ts';
+import type { Snapshot } from './snapshot.ts';
+
+const COMPOSE = `${TEST_CACHE}/docker-clients/current/plugins/docker-compose`;
+const TIMEOUT = '--timeout=2m';
+
+export type SeedOptions = Readonly<{
+  seed: number;
+  edits: number;
+  /** The entry file of the client. */
+  cli: string;
+  signal?: AbortSignal;
+}>;
+
+export type SeedResult = Readonly<{
+  seed: number;
+  /** The kind of each edit that the oracle has accepted. */
+  edits: readonly string[];
+  /** The kind of each other event, such as `rollback` or `refused`. */
+  events: readonly string[];
+  violations: readonly Violation[];
+  /** Every edit, write and command, with the command's output. */
+  transcript: readonly string[];
+}>;
+
+/** The hash of each service in `docker compose config`. */
+type Hashes = Readonly<Record<string, string>>;
+
+class Failure extends Error {
+  readonly violations: readonly Violation[];
+
+  constructor(violations: readonly Violation[]) {
+    super('the oracle rejected a command');
+    this.violations = violations;
+  }
+}
+
+/** Runs one seed as a stack of its own, until its first violation. Removes the stack afterwards. */
+export function runSeed(hosts: EditHosts, options: SeedOptions): Promise<SeedResult> {
+  return new Session(hosts, options).run();
+}
+
+class Session {
+  readonly #hosts: EditHosts;
+  readonly #options: SeedOptions;
+  readonly #directory: string;
+  readonly #author: Author;
+  readonly #observer: Observer;
+  readonly #random: SeededRandom;
+  readonly #edits: string[] = [];
+  readonly #events: string[] = [];
+  readonly #transcript: string[] = [];
+  readonly #temporary = new Set<string>();
+  readonly #revoked = new Set<string>();
+  readonly #foreignValues = new Set<string>();
+  /** The contents that `secret rotate` has stored and that the project's files may lack, by secret. */
+  readonly #rotated = new Map<string, string>();
+  readonly #hashesByRelease = new Map<number, Hashes>();
+  #hashes: Hashes = {};
+  #state: Snapshot = { containers: [], idle: [], endpoints: {} };
+  #rows = 0;
+
+  constructor(hosts: EditHosts, options: SeedOptions) {
+    const { stack, directory, firstPort } = hosts.allocate();
+    this.#hosts = hosts;
+    this.#options = options;
+    this.#directory = directory;
+    this.#random = new SeededRandom(options.seed);
+    const push = (tag: string, volume: string | undefined) => hosts.push(tag, volume);
+    this.#author = new Author(this.#random.fork(), stack, firstPort, push);
+    this.#observer = new Observer(hosts, this.#author);
+  }
+
+  async run(): Promise<SeedResult> {
+    const { seed, edits, signal } = this.#options;
+    let violations: readonly Violation[] = [];
+    try {
+      await this.#deploy();
+      while (this.#edits.length < edits && !signal?.aborted) await this.#step(edits);
+    } catch (error) {
+      const other = [{ rule: 'broken', text: `the run broke: ${messageOf(error)}` }] as const;
+      violations = error instanceof Failure ? error.violations : other;
+    }
+    const result = { seed, edits: this.#edits, events: this.#events, violations };
+    const transcript = [...this.#transcript];
+    await this.#shoal(['stack', 'rm', this.#author.stack]);
+    return { ...result, transcript };
+  }
+
+  async #step(maxEdits: number): Promise<void> {
+    await this.#writeRows();
+    const draw = this.#random.next();
+    if (draw < 0.1) return this.#scale();
+    if (draw < 0.2) return this.#rollBack();
+    if (draw < 0.25) return this.#rotate();
+    if (draw < 0.3) return this.#changeAsColleague();
+    const count = this.#edits.length + 1 < maxEdits && this.#random.chance(0.3) ? 2 : 1;
+    const edits = Array.from({ length: count }, () => editAtRandom(this.#author));
+    this.#transcript.push(...edits.map(({ text }) => `# ${text}`));
+    await this.#deploy();
+    this.#edits.push(...edits.map(({ kind }) => kind));
+  }
+
+  /** Writes to most mounts. The others may stay unwritten, and the plan must not rely on a periodic report. */
+  async #writeRows(): Promise<void> {
+    // The number of containers must not shift the sequence of edits.
+    const random = this.#random.fork();
+    const containers = this.#state.containers.toSorted(
+      (a, b) => a.service.localeCompare(b.service) || a.slot - b.slot,
+    );
+    const writes = containers.flatMap((container) =>
+      container.mounts
+        .filter(({ isWritable }) => random.chance(0.6) && isWritable)
+        .map((mount) => ({ container, mount, row: `row${++this.#rows}` })),
+    );
+    if (writes.length === 0) return;
+    for (const { container, mount, row } of writes) {
+      const { service, slot, host } = container;
+      this.#transcript.push(`  (${service}.${slot} on ${host} writes ${row} to ${mount.volume})`);
+    }
+    await Promise.all(
+      writes.map((each) => this.#observer.write(each.container, each.mount, each.row)),
+    );
+    this.#state = await this.#observer.settled();
+  }
+
+  async #deploy(): Promise<void> {
+    const author = this.#author;
+    const random = this.#random.fork();
+    const flags = [
+      ...(random.chance(0.6) ? ['--prune'] : []),
+      ...(random.chance(0.1) ? ['--pull=always'] : []),
+      ...(random.chance(0.1) ? ['--atomic'] : []),
+      ...(random.chance(0.1) ? ['--keep-data'] : []),
+    ];
+    if (await this.#attempt(['deploy', TIMEOUT, ...flags], random)) {
+      author.versions.push(structuredClone(author.project));
+    } else {
+      this.#transcript.push('# return to the version that was deployed last');
+      author.project = structuredClone(author.versions.at(-1) ?? author.project);
+    }
+  }
+
+  async #scale(): Promise<void> {
+    const random = this.#random.fork();
+    const { containers, idle } = this.#state;
+    const service = random.pick(
+      [...new Set(containers.map((each) => each.service)), ...idle].sort(),
+    );
+    const replicas = random.chance(0.1) ? 0 : random.between(1, MAX_REPLICAS);
+    await this.#attempt(['scale', `${service}=${replicas}`], random);
+    const entry = this.#author.project.services.find(({ name }) => name === service);
+    if (random.chance(0.5) && entry?.replicas !== undefined) {
+      this.#transcript.push(`# copy the new count to the file`);
+      entry.replicas = replicas;
+    }
+  }
+
+  async #rollBack(): Promise<void> {
+    const random = this.#random.fork();
+    const earlier = (await this.#releases()).slice(1, 6);
+    if (earlier.length === 0) return;
+    const to = random.chance(0.5) ? [`--to=${random.pick(earlier).Number}`] : [];
+    await this.#attempt(['rollback', TIMEOUT, ...to], random);
+  }
+
+  async #rotate(): Promise<void> {
+    const random = this.#random.fork();
+    const secrets = this.#state.containers.flatMap((each) => Object.entries(each.secrets)).sort();
+    if (secrets.length === 0) return;
+    const [name, replaced] = random.pick(secrets);
+    const { stack, project } = this.#author;
+    const [content, file] = [this.#author.value(), `${this.#directory}.secret`];
+    writeFileSync(file, content);
+    const { code } = await this.#shoal(['secret', 'rotate', TIMEOUT, `${stack}_${name}`, file]);
+    if (code !== 0) throw new Error(`cannot rotate ${name}`);
+    this.#revoked.add(replaced);
+    this.#rotated.set(name, content);
+    if (random.chance(0.3)) project.files[name] = content;
+    this.#events.push('secret rotate');
+    this.#state = await this.#observer.settled();
+  }
+
+  /** Sets a variable as `docker service update --env-add` does. */
+  async #changeAsColleague(): Promise<void> {
+    const random = this.#random.fork();
+    const services = await this.#observer.list<ServiceJson[]>('services');
+    services.sort((a, b) => a.Spec.Name.localeCompare(b.Spec.Name));
+    const { ID, Version, Spec } = random.pick(services);
+    const container = Spec.TaskTemplate.ContainerSpec;
+    const earlier = container?.Env ?? [];
+    const name = random.pick([this.#author.name('HOTFIX'), ...earlier]).replace(/=.*/, '');
+    const value = this.#author.value();
+    const Env = [...earlier.filter((entry) => !entry.startsWith(`${name}=`)), `${name}=${value}`];
+    const TaskTemplate = { ...Spec.TaskTemplate, ContainerSpec: { ...container, Env } };
+    this.#transcript.push(`$ docker service update --env-add ${name}=${value} ${Spec.Name}`);
+    const path = `/services/${ID}/update?version=${Version.Index}`;
+    await this.#hosts.request(this.#hosts.manager, 'POST', path, { ...Spec, TaskTemplate });
+    this.#foreignValues.add(value);
+    this.#events.push("someone else's change");
+    this.#state = await this.#observer.settledWith(Spec.Name, name, value);
+  }
+
+  /** Runs a command, and usually follows its refusal. Returns false if the user gives up instead. */
+  async #attempt(command: readonly string[], random: SeededRandom): Promise<boolean> {
+    const [givesUp, insists] = [random.chance(0.15), random.chance(0.3)];
+    const args = random.chance(0.05) && command[0] !== 'scale' ? [...command, ALLOW] : command;
+    const { code, output } = await this.#checked(args);
+    if (code === 0) return true;
+    if (givesUp) return false;
+    const flags = await this.#follow(remediesIn(output, insists));
+    const second = await this.#checked([...new Set([...args, ...flags])]);
+    if (second.code === 0) return true;
+    throw new Failure([{ rule: 'refusal', text: 'following the refusal does not succeed' }]);
+  }
+
+  /** Does what a refusal suggests, and returns the flags to add to the command. */
+  async #follow({ flags, copies, secrets }: Remedies): Promise<readonly string[]> {
+    for (const command of copies) await this.#save(command);
+    for (const secret of secrets) {
+      const name = secret.replace(`${this.#author.stack}_`, '');
+      this.#transcript.push(`# copy the rotated content to ./${name}`);
+      this.#events.push("followed the secret's remedy");
+      this.#author.project.files[name] = this.#rotated.get(name) ?? '';
+    }
+    this.#events.push(...flags.map((flag) => `followed ${flag}`));
+    return flags;
+  }
+
+  /** Runs a suggested `shoal cp SERVICE:PATH DIRECTORY`. Throws unless the copy has the rows of that path. */
+  async #save([verb = '', source = '']: readonly string[]): Promise<void> {
+    const directory = join(this.#directory, 'saved');
+    rmSync(directory, { recursive: true, force: true });
+    const { code } = await this.#shoal([verb, source, directory]);
+    const isSaved = this.#state.containers.some(({ service, mounts }) =>
+      mounts.some(
+        ({ path, rows }) =>
+          source === `${this.#author.stack}_${service}:${path}` &&
+          isDeepStrictEqual(rowsIn(directory), rows),
+      ),
+    );
+    if (code !== 0 || !isSaved)
+      throw new Failure([
+        { rule: 'refusal', text: `the suggested command does not save ${source}` },
+      ]);
+    this.#events.push('followed shoal cp');
+  }
+
+  /** Runs `deploy`, `scale` or `rollback`. Throws if the oracle rejects the result. */
+  async #checked(args: readonly string[]): Promise<Result> {
+    this.#writeProject();
+    const objects = await this.#objects();
+    const result = await this.#shoal(args);
+    const before = this.#state;
+    this.#state = await this.#observer.settled();
+    const violations =
+      result.code === 0
+        ? await this.#checkSuccess(args, result.output, before)
+        : checkRefusal(before, this.#state, result.output);
+    if (result.code !== 0) {
+      for (const object of (await this.#objects()).filter((each) => !objects.includes(each)))
+        violations.push({ rule: 'refusal', text: `the refused command left ${object}` });
+    }
+    if (violations.length > 0) throw new Failure(violations);
+    this.#events.push(result.code === 0 ? (args[0] ?? '') : 'refused');
+    return result;
+  }
+
+  async #checkSuccess(args: readonly string[], output: string, before: Snapshot) {
+    const { stack, project } = this.#author;
+    const [isDeployment, after] = [args[0] === 'deploy', this.#state];
+    const [newest] = await this.#releases();
+    const earlier = this.#hashes;
+    if (isDeployment) this.#hashes = { ...earlier, ...(await this.#composeHashes()) };
+    if (args[0] === 'rollback')
+      this.#hashes = { ...earlier, ...this.#hashesByRelease.get(newest?.RollbackTo ?? 0) };
+    if (newest && !this.#hashesByRelease.has(newest.Number))
+      this.#hashesByRelease.set(newest.Number, this.#hashes);
+    const pinned = project.services.filter(
+      ({ image, alwaysPulls }) => image.startsWith(OFFICIAL_IMAGE) && !alwaysPulls,
+    );
+    const violations = checkSuccess({
+      ...{ stack, output, before, after },
+      allowsDestructive: args.includes(ALLOW),
+      files: isDeployment
+        ? ['compose.yaml', ...(project.hasOverrideFile ? [OVERRIDE_FILE] : [])]
+        : [],
+      keptRows: rowsOnDisk(before),
+      temporary: this.#temporary,
+      revoked: this.#revoked,
+      foreignValues: this.#foreignValues,
+      recreated: new Set(
+        Object.keys(earlier).filter((name) => earlier[name] !== this.#hashes[name]),
+      ),
+      pinned: new Set(
+        isDeployment && !args.includes('--pull=always') ? pinned.map(({ name }) => name) : [],
+      ),
+    });
+    for (const path of temporaryPaths(output)) this.#temporary.add(path);
+    // A content that the user has knowingly brought back is the current one again.
+    for (const content of after.containers.flatMap(({ secrets }) => Object.values(secrets)))
+      this.#revoked.delete(content);
+    return violations;
+  }
+
+  async #shoal(args: readonly string[]): Promise<Result> {
+    const result = await this.#hosts.shoal(this.#options.cli, this.#directory, args);
+    const status = result.code === 0 ? '' : `[exit code ${result.code}]`;
+    this.#transcript.push(`$ shoal ${args.join(' ')}`, `${result.output}${status}`.trimEnd());
+    return result;
+  }
+
+  #writeProject(): void {
+    rmSync(this.#directory, { recursive: true, force: true });
+    for (const [name, text] of Object.entries(filesOf(this.#author.project, this.#author.stack))) {
+      mkdirSync(dirname(join(this.#directory, name)), { recursive: true });
+      writeFileSync(join(this.#directory, name), text);
+    }
+  }
+
+  async #composeHashes(): Promise<Hashes> {
+    const options = { ...BOUNDS, cwd: this.#directory, env: { HOME: this.#directory } };
+    const { stdout } = await promisify(execFile)(COMPOSE, ['config', '--hash', '*'], options);
+    const lines = stdout.trim().split('\n');
+    return Object.fromEntries(lines.map((line) => line.split(' ')));
+  }
+
+  /** Returns the releases, newest first. */
+  #releases(): Promise<ReleaseJson[]> {
+    const path = `/stacks/${this.#author.stack}/releases`;
+    return this.#hosts.request<ReleaseJson[]>(this.#hosts.manager, 'GET', path);
+  }
+
+  /** Describes the stack's objects, in order to notice what a refused command has created or changed. */
+  async #objects(): Promise<string[]> {
+    type Named = Readonly<{ Name?: string; Spec?: object }>;
+    const kinds = ['services', 'secrets', 'configs', 'networks'];
+    const lists = await Promise.all(kinds.map((kind) => this.#observer.list<Named[]>(kind)));
+    return lists.flat().map(({ Name, Spec }) => Name ?? JSON.stringify(Spec));
+  }
+}
