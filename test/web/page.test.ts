@@ -9,10 +9,12 @@ import { Engine } from '../../cli/engine/io/engine.ts';
 import { createAction, taskStatusAction } from '../../manager/store/tables.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { RouteCertificate, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
-import { changeObject } from '../../shared/project/plan/apply.ts';
+import { sourceWith } from '../../shared/project/edit/source.ts';
+import { changeObject, removeStack } from '../../shared/project/plan/apply.ts';
 import { until } from '../e2e/support/cluster.ts';
 import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
 import { EngineHost } from '../support/engine-host.ts';
+import { editStack, FAST } from '../support/stack-edit.ts';
 import { measuredTraffic, routeSample } from '../support/traffic.ts';
 import { provision, publishOn } from '../support/volumes.ts';
 import { createService, MARKUP, opened, row, runJob } from './jobs/job.ts';
@@ -103,11 +105,13 @@ test.serial('a service is usable by keyboard, and changes require confirmation',
   const scale = await ask('Scale…');
   await scale.getByLabel('Tasks').fill('0');
   await scale.getByText('Stops all tasks').waitFor();
+  await scale.getByText('Warning: web goes from 2 to 0 replicas').waitFor();
   await page.keyboard.press('Escape');
   await scale.waitFor({ state: 'detached' });
   t.is(replicas(host), 2);
 
   await (await ask('Scale…')).getByLabel('Tasks').fill('3');
+  await scale.getByText('Update web: replicas 2 -> 3').waitFor();
   await page.keyboard.press('Enter');
   await dialog.getByText('3 of 3 running').waitFor();
   t.is(replicas(host), 3);
@@ -198,6 +202,59 @@ test.serial(
     await row(page, 'stacks', 'shop').waitFor({ state: 'detached' });
     t.deepEqual([...host.store.all('release')], []);
     t.deepEqual(complaints, []);
+  },
+);
+
+test.serial(
+  'surprising changes need a confirmation, and destructive ones a checkbox',
+  async (t) => {
+    const { host, engine, page, complaints } = t.context;
+    const file = (volume: string, ports = '') => `services:
+  db:
+    image: db:1
+    ports: [${ports}]
+    volumes: ["${volume}:/data"]
+    ${FAST}
+volumes: {${volume}: {}}
+`;
+    const source = () =>
+      host.store.byName('service', 'vault_db')?.spec?.task?.container?.mounts[0]?.source;
+    await editStack(engine, 'vault', () => sourceWith(file('old')));
+    await page.getByRole('link', { name: 'Stacks' }).click();
+    await row(page, 'stacks', 'vault').click();
+    const stack = opened(page, 'Stack vault');
+    await stack.getByRole('button', { name: 'Edit…' }).click();
+    const edit = opened(page, 'Edit vault');
+    await edit.getByText('No changes.').waitFor();
+    await edit.getByLabel('Compose file').fill(file('new', '"5432:5432"'));
+    await edit.getByText('Destructive: vault_db loses its data at /data').waitFor();
+    t.is(await edit.locator('.line-numbers').innerText(), '1\n2\n3\n4\n5\n6\n7\n8');
+    const apply = edit.getByRole('button', { name: 'Apply' });
+    t.true(await apply.isDisabled());
+    await edit.getByLabel('Allow the destructive changes').check();
+    const [question] = await Promise.all([
+      page.waitForEvent('dialog').then((one) => one.dismiss().then(() => one.message())),
+      apply.click(),
+    ]);
+    t.regex(question, /^Warning: vault_db publishes the new port 5432/);
+    t.is(source(), 'vault_old');
+    page.once('dialog', (one) => one.accept());
+    await apply.click();
+    await stack.getByText('release 2 (deployed)').waitFor();
+    t.is(source(), 'vault_new');
+
+    await stack.getByRole('button', { name: 'Roll back…' }).click();
+    const preview = opened(page, 'Roll back vault to release 1');
+    await preview.getByText('Destructive: vault_db loses its data at /data').waitFor();
+    t.true(await preview.getByRole('button', { name: 'Roll back' }).isDisabled());
+    await preview.getByLabel('Allow the destructive changes').check();
+    await preview.getByRole('button', { name: 'Roll back' }).click();
+    await stack.getByText('release 3 (deployed)').waitFor();
+    t.is(source(), 'vault_old');
+    await stack.getByRole('button', { name: 'Close' }).click();
+    await removeStack(engine, 'vault');
+    await row(page, 'stacks', 'vault').waitFor({ state: 'detached' });
+    complaints.length = 0; // Ignore the errors about images that no registry has.
   },
 );
 

@@ -28,14 +28,15 @@ export const EDITOR_JOBS: readonly Job[] = [
       t.is(await editor.getByLabel('Compose file').inputValue(), FILE);
       await page.keyboard.press('End');
       await page.keyboard.type(' $you');
-      await editor.getByLabel('Difference').getByText('you').waitFor();
+      await editor.getByLabel('Plan').getByText('Update blog_app: variable GREETING').waitFor();
       await editor.getByLabel('MODE').selectText();
       await page.evaluate(`{
         const clipboardData = new DataTransfer();
         clipboardData.setData('text', 'two\\r\\nlines');
         document.activeElement.dispatchEvent(new ClipboardEvent('paste', { clipboardData }));
       }`);
-      await editor.getByLabel('Difference').getByText('lines').waitFor();
+      await editor.getByLabel('Plan').getByText('variables GREETING, MODE').waitFor();
+      t.notRegex(await editor.getByLabel('Difference').innerText(), /hello|lines/);
       await editor.getByRole('button', { name: 'Apply' }).click();
       await opened(page, 'Stack blog').getByText('release 2 (deployed)').waitFor();
       const { env } = host.store.byName('service', 'blog_app')?.spec?.task?.container ?? {};
