@@ -241,6 +241,7 @@ const diff = command({
       ...checked.refusals,
       ...(destructive === undefined ? [] : [destructive]),
     ];
+    for (const warning of checked.warnings) warn(warning);
     for (const refusal of refusals) warn(`the deployment would fail: ${refusal}`);
     const steps = change.steps.map(({ kind, name }) => ({ kind, name }));
     const traefik = await traefikRoutes(engine, change.specs);
@@ -250,7 +251,7 @@ const diff = command({
       plan: findingsJson(findings),
       steps,
       difference: change.difference,
-      notes: change.notes,
+      notes: [...change.notes, ...checked.warnings],
       others: change.others,
       storage: change.storage.summary,
       held: change.held,

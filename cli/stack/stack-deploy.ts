@@ -57,7 +57,8 @@ type CheckOptions = Partial<
 >;
 
 /** `refusals` has a message for each step that the managers would reject, whatever the plan's findings are. */
-export type CheckedChange = Readonly<{ refusals: readonly string[]; findings: readonly Finding[] }>;
+export type CheckedChange = Pick<ReleaseCheck, 'refusals' | 'warnings'> &
+  Readonly<{ findings: readonly Finding[] }>;
 
 const isService = ({ kind }: Step) => kind === 'create' || kind === 'update';
 
@@ -71,8 +72,8 @@ export async function checkChange(
   // An older leader would ignore the field, and start the services without their data.
   if (keepsData && !(await clusterFeatures(engine)).has('data-carries'))
     throw unsupportedFlag('--keep-data');
-  const { refusals, facts } = await managersCheck(engine, change, options);
-  return { refusals, findings: await findingsOf(engine, change, facts, keepsData) };
+  const { refusals, warnings = [], facts } = await managersCheck(engine, change, options);
+  return { refusals, warnings, findings: await findingsOf(engine, change, facts, keepsData) };
 }
 
 /**
@@ -99,7 +100,7 @@ async function managersCheck(
   engine: Engine,
   change: StackChange,
   { expiresInMs, allowDowntime, allowSharedVolumes, consent }: CheckOptions,
-): Promise<Pick<ReleaseCheck, 'refusals' | 'facts'>> {
+): Promise<Pick<ReleaseCheck, 'refusals'> & Partial<ReleaseCheck>> {
   const { stack, steps, needs, services, hasReleases, foreignVolumes } = change;
   const ordered = [
     ...steps.filter((step) => !isService(step)),

@@ -7,6 +7,7 @@ import {
   type RollbackBody,
 } from '../../shared/project/plan/io/rollback-preview.ts';
 import { refusedFindings } from '../../shared/project/plan/plan-facts.ts';
+import { readPlan } from '../../shared/project/stack/read-plan.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';
 import { repeat } from '../follow/io/repeat.ts';
@@ -32,10 +33,10 @@ export async function rollBackStack(
     ...given,
     ...(features.has('release-plans') && { AllowDestructive: allowDestructive }),
   };
-  const { release, findings, facts, refusals } = await repeat(
-    () => previewRollback(engine, stack, body),
-    { signal: engine.signal },
-  );
+  const { release, change, refusals } = await repeat(() => previewRollback(engine, stack, body), {
+    signal: engine.signal,
+  });
+  const { findings, facts } = await readPlan(engine, change);
   const review = { stack, findings };
   if (refusals.length > 0) {
     printNote(planText(engine, review));
@@ -56,7 +57,8 @@ export async function rollbackDifference(
 ): Promise<Readonly<{ json: object; text: string; notes: readonly string[] }>> {
   const features = await requireReleases(engine, '--release');
   const body = { To: to, ...(features.has('release-plans') && { AllowDestructive: false }) };
-  const { release, steps, difference, findings } = await previewRollback(engine, stack, body);
+  const { release, steps, difference, change } = await previewRollback(engine, stack, body);
+  const { findings } = await readPlan(engine, change);
   const notes = release.Warnings;
   const lines = [
     planText(engine, { stack, findings }),

@@ -13,8 +13,8 @@ import {
   previewRollback,
   type RollbackPreview,
 } from '../../shared/project/plan/io/rollback-preview.ts';
-import { specFindings } from '../../shared/project/plan/plan-facts.ts';
 import { stackPath } from '../../shared/project/plan/release.ts';
+import { readPlan } from '../../shared/project/stack/read-plan.ts';
 import { change, cluster } from './api.ts';
 
 type Difference = readonly DifferenceLine[];
@@ -69,7 +69,7 @@ export async function previewStackRollback(
       bodyOf(preview.release.RollbackTo ?? to, allowDestructive),
     );
   };
-  return { ...preview, start };
+  return { ...preview, ...(await readPlan(cluster, preview.change)), start };
 }
 
 export async function previewServiceRollback(
@@ -91,7 +91,7 @@ export async function previewServiceRollback(
   };
   const [before, after, networks] = [plain(Spec), plain(PreviousSpec), await networkNames(cluster)];
   return {
-    findings: specFindings(before, after, networks),
+    findings: (await readPlan(cluster, { before, after, networks })).findings,
     difference: specDifference(before, after, stack, networks),
     start: () => change<ServiceJson>(`services/${id}`, ifUnchanged, '&rollback=previous'),
   };

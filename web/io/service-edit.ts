@@ -2,6 +2,7 @@
 
 import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import { planChanges } from '../../shared/project/changes/changes.ts';
 import type { Finding } from '../../shared/project/changes/findings.ts';
 import { type Note, noteText } from '../../shared/project/compose/check.ts';
 import { parseYaml, yamlText } from '../../shared/project/compose/io/yaml.ts';
@@ -16,7 +17,7 @@ import { applyStep } from '../../shared/project/plan/apply.ts';
 import { checkSteps, clusterFeatures } from '../../shared/project/plan/check-steps.ts';
 import { type DifferenceLine, differenceOf } from '../../shared/project/plan/io/difference.ts';
 import { planOf, type Step } from '../../shared/project/plan/plan.ts';
-import { specFindings } from '../../shared/project/plan/plan-facts.ts';
+import { specTransition } from '../../shared/project/plan/plan-facts.ts';
 import { clusterVolumesIn } from '../../shared/project/plan/plan-volumes.ts';
 import { withVolumePolicy } from '../../shared/project/plan/volume-policy.ts';
 import { cluster, get } from './api.ts';
@@ -64,7 +65,7 @@ function planOver({ text, networks }: Original, file: Node): Plan {
   const { stack, notes } = read(file);
   return {
     steps: planOf(before, stack, networks, mergedEdit),
-    findings: specFindings(before?.services ?? [], stack.services, new Map()),
+    findings: planChanges(specTransition(before?.services ?? [], stack.services)),
     notes: notes.map(noteText),
     difference: differenceOf(before, stack, ''),
   };

@@ -1,12 +1,10 @@
 import type { ReleaseJson } from '../../docker/api/release.ts';
 import { ShoalError } from '../../errors.ts';
-import { planChanges } from '../changes/changes.ts';
 import type { Finding } from '../changes/findings.ts';
 import { inDependencyOrder } from '../deploy/order.ts';
 import { applyStep, type ClusterApi } from '../plan/apply.ts';
 import { checkSteps } from '../plan/check-steps.ts';
 import type { Step } from '../plan/plan.ts';
-import { factsOfJson, specTransition } from '../plan/plan-facts.ts';
 import {
   changesService,
   checkRelease,
@@ -14,7 +12,7 @@ import {
   type ReleaseCheck,
   submitRelease,
 } from '../plan/release.ts';
-import { readContainerFacts } from '../stack/change-facts.ts';
+import { readPlan } from '../stack/read-plan.ts';
 import { changeLocation } from '../stack/volume-locations.ts';
 import type { EditPlan } from './planner.ts';
 
@@ -46,9 +44,7 @@ type ApplyOptions = Readonly<{
 export async function reviewEdit(api: ClusterApi, plan: EditPlan): Promise<EditReview> {
   const { specs, networks } = plan;
   const { refusals, warnings, facts } = await checkEdit(api, plan);
-  const transition = specTransition(specs.before, specs.after, networks);
-  const ofContainers = await readContainerFacts(api, transition);
-  const findings = planChanges(transition, { ...factsOfJson(facts, networks), ...ofContainers });
+  const { findings } = await readPlan(api, { ...specs, networks, reported: facts });
   return { refusals, warnings, findings };
 }
 

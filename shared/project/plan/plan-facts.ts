@@ -1,7 +1,6 @@
 // Connects the plan of `../changes` with what the managers report about a release.
 import type { PlanFactsJson } from '../../docker/api/release.ts';
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
-import { planChanges } from '../changes/changes.ts';
 import type { Facts, Transition } from '../changes/facts.ts';
 import { type Finding, ofClass } from '../changes/findings.ts';
 import { viewOfJson } from '../changes/json-view.ts';
@@ -22,15 +21,14 @@ export function factsOfJson(
   };
 }
 
-/** Returns the plan for two versions of a stack's services. */
-export function specFindings(
-  before: readonly ServiceSpecJson[],
-  after: readonly ServiceSpecJson[],
-  networks: ReadonlyMap<string, string>,
-  facts: Facts = {},
-): Finding[] {
-  return planChanges(specTransition(before, after, networks), facts);
-}
+/** Two versions of a stack's services, with the names of the networks by id and the managers' facts about them. */
+export type SpecChange = Readonly<{
+  before: readonly ServiceSpecJson[];
+  after: readonly ServiceSpecJson[];
+  networks: ReadonlyMap<string, string>;
+  reported?: PlanFactsJson | undefined;
+  keepsData?: Facts['keepsData'];
+}>;
 
 /** Returns the plan's views of two versions of a stack's services, sorted by name. */
 export function specTransition(

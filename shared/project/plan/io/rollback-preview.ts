@@ -3,10 +3,8 @@ import type { NetworkJson } from '../../../docker/api/engine.ts';
 import type { CreatedReleaseJson, ReleaseJson } from '../../../docker/api/release.ts';
 import type { ServiceSpecJson } from '../../../docker/api/service-spec.ts';
 import type { ServiceJson } from '../../../docker/api/swarm.ts';
-import type { Facts } from '../../changes/facts.ts';
-import type { Finding } from '../../changes/findings.ts';
 import { type ClusterApi, ofStack } from '../apply.ts';
-import { factsOfJson, specFindings } from '../plan-facts.ts';
+import type { SpecChange } from '../plan-facts.ts';
 import { stackPath } from '../release.ts';
 import { type DifferenceLine, specDifference } from './difference.ts';
 
@@ -15,8 +13,8 @@ export type RollbackPreview = Readonly<{
   release: ReleaseJson;
   steps: readonly Readonly<{ kind: 'create' | 'update' | 'remove'; name: string }>[];
   difference: readonly DifferenceLine[];
-  findings: readonly Finding[];
-  facts: Facts;
+  /** The input of the plan. */
+  change: SpecChange;
   /** Why the nodes or the data would prevent the rollback. Older managers report that only in the release's warnings. */
   refusals: readonly string[];
 }>;
@@ -50,15 +48,13 @@ export async function previewRollback(
     ({ Name, Action, Spec }) =>
       (Action === 'keep' ? live.find((spec) => spec.Name === Name) : Spec) ?? [],
   );
-  const facts = { ...factsOfJson(Facts, networks), keepsData: body.KeepData };
   return {
     release: Release,
     steps: Release.Services.flatMap(({ Action, Name }) =>
       Action === 'keep' ? [] : [{ kind: Action, name: Name }],
     ),
     difference: specDifference(live, after, stack, networks),
-    findings: specFindings(live, after, networks, facts),
-    facts,
+    change: { before: live, after, networks, reported: Facts, keepsData: body.KeepData },
     refusals: Refusals,
   };
 }

@@ -8,7 +8,7 @@ import { type StackChange, stackChange } from '../../../../cli/stack/stack-chang
 import { checkChange } from '../../../../cli/stack/stack-deploy.ts';
 import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../../../shared/docker/api/swarm.ts';
-import { applyEdit } from '../../../../shared/project/edit/apply-edit.ts';
+import { applyEdit, reviewEdit } from '../../../../shared/project/edit/apply-edit.ts';
 import { generatedSource, readDeployed } from '../../../../shared/project/edit/deployed.ts';
 import { type Source, sourceWith } from '../../../../shared/project/edit/source.ts';
 import { withVariable } from '../../../../shared/project/edit/variables.ts';
@@ -297,6 +297,19 @@ volumes: {data: ${volume}}`;
 
 const warningsOf = async (stack: string) =>
   (await readDeployed(engine, stack)).release?.Warnings.join() ?? '';
+
+test.serial("the editor's preview and a comparison have the managers' warnings", async (t) => {
+  const { plan } = await planEdit(engine, 'warned', () => sourceWith(database('{}')));
+  const change = await cliChange('warned', { 'compose.yaml': database('{}') });
+  for (const review of [
+    plan && (await reviewEdit(engine, plan)),
+    await checkChange(engine, change),
+  ])
+    t.regex(
+      review?.warnings.join() ?? '',
+      /^warned_db: updates use stop-first instead of start-first/,
+    );
+});
 
 test.serial(
   'an edit that marks a volume as shared replaces no task, and ends the warning',
