@@ -151,7 +151,10 @@ export async function deploy(
   const { refusals, findings } = await checkChange(engine, change, options);
   if (refusals.length > 0) throw new Error([...refusals, 'Nothing was changed.'].join('\n'));
   await reviewPlan(engine, { stack, files: plan.files, findings }, options.consent);
-  if (steps.length > 0) for (const line of storage.summary) printLine(line);
+  // The summary describes what a volume starts with unless it gets carried data.
+  const filled = findings.flatMap((one) => (one.code === 'data-carried' ? one.to.name : []));
+  const summary = storage.summary.filter((line) => !filled.some((name) => line.includes(name)));
+  if (steps.length > 0) for (const line of summary) printLine(line);
   for (const step of steps.filter((each) => !changesService(each)))
     await run(engine, step, options.signal);
   for (const { kind, objects, current } of outdated) {
@@ -159,7 +162,7 @@ export async function deploy(
       await replaceVolumeSecrets(engine, new Set(objects.map(({ ID }) => ID)), current);
   }
   await uploadBlobs(engine, storage.shipments);
-  for (const { volume, nodeId } of storage.adoptions)
+  for (const { volume, nodeId } of storage.adoptions.filter((one) => !filled.includes(one.volume)))
     await repeat(() => changeLocation(engine, volume, { Action: 'restored', Node: nodeId }));
 
   const release = await recordRelease(engine, change, findings, options);
