@@ -112,9 +112,10 @@ test.serial('--keep-data carries every logged write to a renamed volume and back
   const manager = cluster.host(1);
   const directory = await mkdtemp(join(tmpdir(), 'shoal-carry-'));
   t.teardown(() => rm(directory, { recursive: true }));
-  // The task numbers its writes, and logs each one afterwards. It writes once more when it stops.
+  // The task numbers its writes, and logs each one afterwards. It writes once more when it stops. It listens on the
+  // image's port, because its stop would otherwise wait for the end of an import.
   const script =
-    'w() { n=$$(($$(cat /data/n || echo 0) + 1)); echo $$n >/data/n; echo wrote $$n; }; trap "w; exit" TERM; while :; do w; sleep 0.1; done';
+    'httpd; w() { n=$$(($$(cat /data/n || echo 0) + 1)); echo $$n >/data/n; echo wrote $$n; }; trap "w; exit" TERM; while :; do w; sleep 0.1; done';
   const deploy = async (volume: string, ...flags: string[]) => {
     const monitor = { monitor: '100ms' };
     const writer = {

@@ -2,6 +2,7 @@ import type { Caller } from '../../../shared/access/caller.ts';
 import { can } from '../../../shared/access/can.ts';
 import { CarryPhase, type Release, ReleaseAuthor } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { ReleaseStatus } from '../../../shared/gen/shoal/v1/releases.ts';
+import { isOnNode, isWanted } from '../../../shared/model/service/task-state.ts';
 import { isOpen } from '../../../shared/project/deploy/service-state.ts';
 import { subjectOf } from '../../api/control/permissions/method-permissions.ts';
 import { redactServiceSpec } from '../../api/control/reads/redact.ts';
@@ -50,7 +51,11 @@ export function statusOf(
     .filter(({ phase }) => phase === CarryPhase.PENDING || phase === CarryPhase.STOPPING)
     .map((carry) => {
       const text = `copying ${carry.phase === CarryPhase.PENDING ? '' : 'the last changes from '}${carryText(view, carry)}`;
-      return { name: carry.to?.service ?? '', text, notice: '' };
+      const tasks = view.tasksOfService(
+        view.byName('service', carry.from?.service ?? '')?.id ?? '',
+      );
+      const stopping = [...tasks].find((task) => isOnNode(task) && !isWanted(task.desiredState));
+      return { name: carry.to?.service ?? '', text, notice: stopping?.status?.err ?? '' };
     });
   const waiting = states.some(isOpen)
     ? states.filter(isOpen)
