@@ -75,7 +75,10 @@ networks: {other: {}}`;
       refused.stderr,
       /^Plan for stack shop on cluster \S+, from compose.yaml\nDestructive: shop_db .*shop_old\n/m,
     );
-    t.regex(refused.stderr, /--keep-data.*\n.*--allow-destructive.*\nNothing was changed/);
+    t.regex(
+      refused.stderr,
+      /mount volume shop_old there again.*driver.*\n.*--allow-destructive.*\nNothing was changed/,
+    );
     const preview = await diff('--format', 'json');
     t.is(preview.code, 1);
     t.like(JSON.parse(preview.stdout).plan[0], { class: 'destructive', code: 'data-replaced' });
