@@ -6782,6 +6782,19 @@ components:
           type: array
           items:
             type: string
+        FormerVolumes:
+          description: The local volumes that the services to be created have used before they were removed.
+          type: array
+          items:
+            type: object
+            properties:
+              Service:
+                type: string
+              Volume:
+                type: string
+            required:
+              - Service
+              - Volume
       required:
         - Storage
         - RotatedSecrets

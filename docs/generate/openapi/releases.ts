@@ -101,6 +101,10 @@ export const RELEASES: Section = {
         string(),
         'The env files of the last deployment, if it has recorded them.',
       ),
+      'FormerVolumes?': array(
+        object({ Service: string(), Volume: string() }),
+        'The local volumes that the services to be created have used before they were removed.',
+      ),
     }),
     Release: object({
       Stack: string(),

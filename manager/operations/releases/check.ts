@@ -17,7 +17,13 @@ import { beforeOtherReleases, beforeOutsideChanges } from './earlier-specs.ts';
 import { protectsGroups } from './group-renames.ts';
 import { historyOf } from './history.ts';
 import { type Entry, refusalText } from './plan.ts';
-import { factsFor, leftOverAmong, readableEntries, sourcesInQuestion } from './plan-facts.ts';
+import {
+  factsFor,
+  formerVolumesOf,
+  leftOverAmong,
+  readableEntries,
+  sourcesInQuestion,
+} from './plan-facts.ts';
 import { localSources, type SourceDeps, storageStates } from './sources.ts';
 
 /**
@@ -79,9 +85,10 @@ export async function checkDeployment(
     ...(isEdit ? [] : beforeOtherReleases(store, history, caller.name)),
   ];
   const envFiles = readable.some(({ live }) => live) ? newest?.envFiles : undefined;
+  const formerVolumes = formerVolumesOf(store, allowed);
   return {
     refusals,
     warnings,
-    facts: { ...factsFor(store, readable, storage, earlier), envFiles },
+    facts: { ...factsFor(store, readable, storage, earlier), envFiles, formerVolumes },
   };
 }

@@ -2,7 +2,12 @@
 import type { Caller } from '../../../shared/access/caller.ts';
 import { can } from '../../../shared/access/can.ts';
 import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { Deployment, EarlierSpec, PlanFacts } from '../../../shared/gen/shoal/v1/releases.ts';
+import type {
+  Deployment,
+  EarlierSpec,
+  FormerVolume,
+  PlanFacts,
+} from '../../../shared/gen/shoal/v1/releases.ts';
 import { VERSION_OF_LABEL } from '../../../shared/labels/names.ts';
 import { secretNamesOf, withoutVersion } from '../../../shared/model/secret/versions.ts';
 import { planChanges, storageInQuestion } from '../../../shared/project/changes/changes.ts';
@@ -85,7 +90,19 @@ export function factsFor(
       .filter(({ spec }) => updated.has(spec?.name ?? ''))
       .map((one) => ({ ...one, spec: redactServiceSpec(one.spec) })),
     envFiles: undefined,
+    formerVolumes: [],
   };
+}
+
+/** Returns the local volumes that the services which `entries` create have used before they were removed. */
+export function formerVolumesOf(view: ReadView, entries: readonly Entry[]): FormerVolume[] {
+  const created = new Set(entries.flatMap(({ name, action }) => (action === 'create' ? name : [])));
+  if (created.size === 0) return [];
+  return [...view.all('location')]
+    .filter(({ nodeId }) => nodeId !== '')
+    .flatMap(({ volume, services }) =>
+      services.filter((name) => created.has(name)).map((service) => ({ service, volume })),
+    );
 }
 
 function transitionOf(entries: readonly Entry[]): Transition {

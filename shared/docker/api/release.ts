@@ -99,6 +99,8 @@ export type PlanFactsJson = Readonly<{
   EarlierSpecs: readonly Readonly<{ Spec: ServiceSpecJson; Release?: number; User?: string }>[];
   /** The env files of the last deployment, if it has recorded them. */
   EnvFiles?: readonly string[];
+  /** The local volumes that the services to be created have used before they were removed. */
+  FormerVolumes?: readonly Readonly<{ Service: string; Volume: string }>[];
 }>;
 
 /** The response of `POST /stacks/{name}/check`. Versions before 0.5.0 return only `Refusals`. */

@@ -4,7 +4,7 @@ import { databaseFindings } from './databases.ts';
 import { differencesOf, summaryOf } from './differences.ts';
 import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
 import { byClass, type Finding, ofClass, type Storage } from './findings.ts';
-import { otherEnvFiles, overwrittenChanges } from './history.ts';
+import { otherEnvFiles, overwrittenChanges, unusedFormerVolumes } from './history.ts';
 import { settingFindings } from './settings.ts';
 import { writerFindings } from './writers.ts';
 
@@ -18,6 +18,7 @@ export function planChanges(transition: Transition, facts: Facts = {}): Finding[
   return byClass([
     ...(isChanged ? otherEnvFiles(transition, facts) : []),
     ...withCarries(dataFindings(transition, facts), transition, facts),
+    ...unusedFormerVolumes(transition, facts),
     ...writerFindings(transition, facts),
     ...settingFindings(transition, facts),
     ...overwrittenChanges(transition, facts),

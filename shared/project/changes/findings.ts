@@ -50,6 +50,8 @@ type Fields = {
   /** `movedTo` is the path at which the service mounts the data instead. */
   'data-unmounted': AtPath & { from: Storage; movedTo?: string };
   'data-left': OfService & { kept: readonly Storage[] };
+  /** A service is created again, for example after `stack rm`, without the volumes `kept` that it had. */
+  'data-not-remounted': OfService & { kept: readonly Storage[] };
   /** A new service has an empty volume where a similar service, which is no longer in the files, has data. */
   'service-renamed': Replaced & { former: string; from: Storage };
   /** A volume is added at a path where the tasks have written to their containers or to anonymous volumes, if at all. */
@@ -99,6 +101,7 @@ const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
   'secret-returns': 'destructive',
   'data-unmounted': 'surprising',
   'data-left': 'surprising',
+  'data-not-remounted': 'surprising',
   'service-renamed': 'surprising',
   'path-covered': 'surprising',
   'anonymous-volume-dropped': 'surprising',

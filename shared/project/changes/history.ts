@@ -2,8 +2,9 @@
 
 import { sameValue } from '../../model/equal.ts';
 import { differenceAt, differingKeys, partsOf } from './differences.ts';
-import { type Facts, type Transition, updatesOf } from './facts.ts';
-import type { Finding } from './findings.ts';
+import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
+import type { Finding, Storage } from './findings.ts';
+import { isPersistent, placesOf } from './places.ts';
 
 const DEFAULT_ENV_FILE = '.env';
 
@@ -29,6 +30,32 @@ export function overwrittenChanges(
       .filter(({ setting }) => setting !== 'replicas' || !update.before.isAutoscaled);
     const fields = { service: spec.name, differences, ...(changedBy && { changedBy }) };
     return differences.length === 0 ? [] : [{ code: 'change-overwritten', ...fields }];
+  });
+}
+
+/**
+ * Finds the services that were removed, and that return without their volumes. A service that mounts some of its former
+ * volumes and no new one is omitted, because its other volumes are usually the originals that `--keep-data` has left.
+ */
+export function unusedFormerVolumes(
+  { before, after }: Transition,
+  { formerVolumes = [] }: Facts,
+): Finding[] {
+  if (formerVolumes.length === 0) return [];
+  const mounted = new Set(after.flatMap(placesOf).map(({ storage }) => storage.name));
+  return absentFrom(after, before).flatMap((one): Finding[] => {
+    const former = formerVolumes.flatMap(({ service, volume }) =>
+      service === one.name ? volume : [],
+    );
+    const data = placesOf(one).filter(isPersistent);
+    const isAsBefore =
+      data.length > 0 && data.every(({ storage }) => former.includes(storage.name));
+    const kept = [...new Set(former)]
+      .filter((name) => !mounted.has(name))
+      .map((name): Storage => ({ kind: 'volume', name, subpath: '' }));
+    return isAsBefore || kept.length === 0
+      ? []
+      : [{ code: 'data-not-remounted', service: one.name, kept }];
   });
 }
 

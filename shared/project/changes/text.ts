@@ -50,6 +50,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
       : `${service} mounts ${storageText(from)} at ${movedTo} instead of ${path}`,
   'data-left': ({ service, kept }) =>
     `${service} is removed. Its data stays in ${storages(kept)}, which no service of the stack mounts`,
+  'data-not-remounted': ({ service, kept }) =>
+    `${service} starts without the data that it had in ${storages(kept)} before it was removed. To use that data, mount it as before, or set the "name" of the new volume to that of the old one`,
   'service-renamed': ({ service, former, path, from, to, obstacle }) =>
     `${service} starts with ${storageText(to)} at ${path}, and not with the data of ${former} in ${storageText(from)}. ${renameAdvice(obstacle)}`,
   'path-covered': ({ service, path, to }) =>

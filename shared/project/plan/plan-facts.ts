@@ -14,6 +14,9 @@ export function factsOfJson(
   return {
     storage: new Map(Object.entries(json.Storage)),
     rotatedSecrets: new Set(json.RotatedSecrets),
+    formerVolumes:
+      json.FormerVolumes?.map(({ Service, Volume }) => ({ service: Service, volume: Volume })) ??
+      [],
     earlierSpecs: json.EarlierSpecs.map(({ Spec, Release, User = '' }) => ({
       spec: viewOfJson(Spec, networks),
       ...(Release !== undefined && { changedBy: { release: Release, user: User } }),

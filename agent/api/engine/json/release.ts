@@ -206,6 +206,7 @@ export function factsJson({
   rotatedSecrets,
   earlierSpecs,
   envFiles,
+  formerVolumes,
 }: PlanFacts): PlanFactsJson {
   return {
     Storage: storage as PlanFactsJson['Storage'],
@@ -216,5 +217,11 @@ export function factsJson({
       return { Spec, ...(release > 0 && { Release: release, User: user }) };
     }),
     ...(envFiles && { EnvFiles: envFiles.names }),
+    ...(formerVolumes.length > 0 && {
+      FormerVolumes: formerVolumes.map(({ service, volume }) => ({
+        Service: service,
+        Volume: volume,
+      })),
+    }),
   };
 }

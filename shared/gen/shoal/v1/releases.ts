@@ -121,11 +121,18 @@ export interface PlanFacts {
   earlierSpecs: EarlierSpec[];
   /** Those of the newest release. */
   envFiles: EnvFileNames | undefined;
+  formerVolumes: FormerVolume[];
 }
 
 export interface PlanFacts_StorageEntry {
   key: string;
   value: string;
+}
+
+/** A local volume that a removed service has used. The deployment creates a service of the same name. */
+export interface FormerVolume {
+  service: string;
+  volume: string;
 }
 
 /** The spec of a service before a change that the caller may not know about. */
@@ -1151,7 +1158,7 @@ export const CreateReleaseResponse: MessageFns<CreateReleaseResponse> = {
 };
 
 function createBasePlanFacts(): PlanFacts {
-  return { storage: {}, rotatedSecrets: [], earlierSpecs: [], envFiles: undefined };
+  return { storage: {}, rotatedSecrets: [], earlierSpecs: [], envFiles: undefined, formerVolumes: [] };
 }
 
 export const PlanFacts: MessageFns<PlanFacts> = {
@@ -1167,6 +1174,9 @@ export const PlanFacts: MessageFns<PlanFacts> = {
     }
     if (message.envFiles !== undefined) {
       EnvFileNames.encode(message.envFiles, writer.uint32(34).fork()).join();
+    }
+    for (const v of message.formerVolumes) {
+      FormerVolume.encode(v!, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -1219,6 +1229,14 @@ export const PlanFacts: MessageFns<PlanFacts> = {
             message.envFiles = EnvFileNames.decode(reader, reader.uint32());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.formerVolumes.push(FormerVolume.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1250,6 +1268,7 @@ export const PlanFacts: MessageFns<PlanFacts> = {
     message.envFiles = (object.envFiles !== undefined && object.envFiles !== null)
       ? EnvFileNames.fromPartial(object.envFiles)
       : undefined;
+    message.formerVolumes = object.formerVolumes?.map((e) => FormerVolume.fromPartial(e)) || [];
     return message;
   },
 };
@@ -1317,6 +1336,73 @@ export const PlanFacts_StorageEntry: MessageFns<PlanFacts_StorageEntry> = {
     const message = createBasePlanFacts_StorageEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseFormerVolume(): FormerVolume {
+  return { service: "", volume: "" };
+}
+
+export const FormerVolume: MessageFns<FormerVolume> = {
+  encode(message: FormerVolume, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.service !== "") {
+      writer.uint32(10).string(message.service);
+    }
+    if (message.volume !== "") {
+      writer.uint32(18).string(message.volume);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FormerVolume {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFormerVolume();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.service = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.volume = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<FormerVolume>): FormerVolume {
+    return FormerVolume.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FormerVolume>): FormerVolume {
+    const message = createBaseFormerVolume();
+    message.service = object.service ?? "";
+    message.volume = object.volume ?? "";
     return message;
   },
 };

@@ -58,6 +58,22 @@ test('a deployment or a rollback that replaces written data needs allowDestructi
   t.like(await world.untilEnded(), { number: 3, state: 'deployed' });
 });
 
+test('the facts name the volumes that a service had before it was removed', async (t) => {
+  const world = await StackFixture.start();
+  await world.deploy([db('old'), web()]);
+  await world.deploy([web()]);
+  t.is(world.service('db'), undefined);
+  const changes = [{ action: 'create', name: 'shop_db', spec: db('new') }];
+  const request = CheckDeploymentRequest.fromPartial({
+    stack: STACK,
+    deployment: { changes },
+    ...CHECKED,
+  });
+  const { facts } = await world.api(SOCKET_CALLER).check(request);
+  t.deepEqual(facts?.formerVolumes, [{ service: 'shop_db', volume: 'old' }]);
+  t.deepEqual((await factsOf(world, web('A=1')))?.formerVolumes, []);
+});
+
 test('allowEmptyVolumes is enough for a rollback to a volume that no longer exists', async (t) => {
   const world = await StackFixture.start();
   await world.deploy([db('old', 'db', 0)]);

@@ -84,6 +84,9 @@ const earlier = (services: Services, release?: number): Facts => ({
     ...(release && { changedBy: { release, user: 'ann' } }),
   })),
 });
+const former = (...volumes: string[]): Facts => ({
+  formerVolumes: volumes.map((volume) => ({ service: 'shop_db', volume })),
+});
 const DATA = db(['a:/data']);
 const mode = (value: string) => web({ environment: { MODE: value } });
 const envFiles = (before: string[] | undefined, after: string[]): Facts => ({
@@ -184,6 +187,22 @@ const DESTRUCTIVE: readonly Case[] = [
 ];
 
 const SURPRISING: readonly Case[] = [
+  [
+    'a removed service that returns with another volume',
+    {},
+    db(['b:/data']),
+    ['data-not-remounted'],
+    /shop_db .* volume shop_a before/,
+    former('shop_a'),
+  ],
+  [
+    'a removed service that returns without a volume',
+    {},
+    db([]),
+    ['data-not-remounted'],
+    undefined,
+    former('shop_a'),
+  ],
   [
     'a writable file inside a volume',
     DATA,
@@ -463,6 +482,22 @@ const ORDINARY: readonly Case[] = [
     [],
     undefined,
     earlier(mode('old'), 7),
+  ],
+  [
+    'a removed service that returns with its last volume',
+    {},
+    DATA,
+    [],
+    undefined,
+    former('shop_a', 'shop_b'),
+  ],
+  [
+    'a removed service whose volume gets another key',
+    {},
+    db(['alias:/data', 'b:/x']),
+    [],
+    undefined,
+    former('shop_a'),
   ],
   ['the first .env', mode('a'), mode('b'), [], undefined, envFiles([], ['.env'])],
 ];
