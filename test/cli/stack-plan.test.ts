@@ -16,6 +16,8 @@ test.after.always(() => host?.close());
 const FAST = 'deploy: {update_config: {monitor: 1ms}}';
 const OPTIONS = ['--resolve-image', 'never'];
 
+type Answer = string | (() => Promise<string>);
+
 async function project(stack: string) {
   const cwd = await mkdtemp(join(host.folder, 'project-'));
   const env = {
@@ -25,14 +27,16 @@ async function project(stack: string) {
     DOCKER_CONFIG: cwd,
   };
   /** Types `answer` if the program asks. */
-  const run = (program: string, args: readonly string[], answer = '') =>
+  const run = (program: string, args: readonly string[], answer: Answer = '') =>
     new Promise<Docker>((resolve) => {
       const child = execFile(program, args, { cwd, env }, (error, stdout, stderr) =>
         resolve({ code: Number(error?.code ?? 0), stdout, stderr }),
       );
       child.stdout?.on(
         'data',
-        (text) => String(text).includes('[y/N]') && child.stdin?.write(`${answer}\n`),
+        async (text) =>
+          String(text).includes('[y/N]') &&
+          child.stdin?.write(`${typeof answer === 'string' ? answer : await answer()}\n`),
       );
     });
   const shoal = (...args: string[]) => run(process.execPath, [CLI, ...args]);
@@ -44,7 +48,7 @@ async function project(stack: string) {
     deploy: (...args: string[]) => shoal('stack', 'deploy', ...OPTIONS, ...args, stack),
     diff: (...args: string[]) => shoal('stack', 'diff', ...OPTIONS, ...args, stack),
     /** `DEPLOY` in the shell command stands for a deployment. */
-    onTerminal: (command: string, answer?: string) =>
+    onTerminal: (command: string, answer?: Answer) =>
       run('script', ['-qec', command.replace('DEPLOY', line), '/dev/null'], answer),
   };
 }
@@ -179,3 +183,22 @@ test.serial(
     }
   },
 );
+
+test.serial('a plan is not applied if the stack changes before the answer', async (t) => {
+  const { write, deploy, onTerminal } = await project('late');
+  await write('compose.yaml', `services: {web: {image: web, ${FAST}}}`);
+  await deploy();
+  await write('compose.yaml', `services: {web: {image: web, ports: ["8005:80"], ${FAST}}}`);
+  const after =
+    (...flags: string[]) =>
+    async () => {
+      await host.docker(['service', 'update', '-d', ...flags, 'late_web']);
+      return 'y';
+    };
+  const ports = () => host.store.byName('service', 'late_web')?.spec?.endpoint?.ports.length ?? 0;
+  const refused = await onTerminal('DEPLOY', after('--env-add', 'A=1'));
+  t.deepEqual([refused.code, ports()], [1, 0]);
+  t.regex(refused.stdout, /the plan is outdated, because late_web changed/);
+  const restarted = await onTerminal('DEPLOY', after('--force'));
+  t.deepEqual([restarted.code, ports()], [0, 1], restarted.stdout);
+});

@@ -1,9 +1,16 @@
+import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
+import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { type Finding, ofClass } from '../../../shared/project/changes/findings.ts';
+import { changedServices } from '../../../shared/project/changes/history.ts';
 import { type PlanHeading, planLines, refusalText } from '../../../shared/project/changes/text.ts';
+import { specTransition } from '../../../shared/project/plan/plan-facts.ts';
+import { printable } from '../../../shared/text/text.ts';
 import type { Flags } from '../../command-line/command.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { repeat } from '../../follow/io/repeat.ts';
 import { printNote } from '../../output/io/output.ts';
-import { confirmOnTerminal } from '../../terminal/io/confirm.ts';
+import { confirmOnTerminal, isAttended } from '../../terminal/io/confirm.ts';
 
 export const YES_TO_PLAN = {
   yes: { short: 'y', about: 'Do not ask before applying a plan that has warnings' },
@@ -35,17 +42,34 @@ export function planText(engine: Pick<Engine, 'context' | 'url'>, review: Review
 }
 
 /**
- * Prints a plan on stderr, because scripts read stdout. Throws if the plan is destructive and that is not allowed, or if
- * the user declines its surprising changes.
+ * Prints a plan on stderr, because scripts read stdout. Throws if the plan is destructive and that is not allowed, if
+ * the user declines its surprising changes, or if the plan is outdated by the time of the answer.
  */
-export async function reviewPlan(
-  engine: Pick<Engine, 'context' | 'url'>,
-  review: Review,
-  consent: Consent,
-): Promise<void> {
+export async function reviewPlan(engine: Engine, review: Review, consent: Consent): Promise<void> {
   printNote(planText(engine, review));
   const refusal = consent['allow-destructive'] ? undefined : refusalText(review.findings);
   if (refusal !== undefined) throw new Error(`${refusal}\nNothing was changed.`);
-  if (consent.yes || ofClass(review.findings, 'surprising').length === 0) return;
-  if ((await confirmOnTerminal('Continue?')) === false) throw new Error('nothing was changed');
+  if (consent.yes || ofClass(review.findings, 'surprising').length === 0 || !isAttended()) return;
+  const shown = await specsOf(engine, review);
+  const answer = await confirmOnTerminal('Continue?');
+  if (answer === false) throw new Error('nothing was changed');
+  if (answer === undefined) return;
+  const changed = changedServices(specTransition(shown, await specsOf(engine, review)));
+  if (changed.length > 0)
+    throw new Error(
+      `the plan is outdated, because ${printable(changed.join(', '))} changed before you answered. Run the command again for a new plan.\nNothing was changed.`,
+    );
+}
+
+/** Returns the current specs of the plan's stack, or of its services if it has no stack. */
+async function specsOf(engine: Engine, { stack, findings }: Review): Promise<ServiceSpecJson[]> {
+  const names = new Set(findings.flatMap((one) => ('service' in one ? one.service : [])));
+  const filters =
+    stack === undefined ? { name: [...names] } : { label: [`${STACK_LABEL}=${stack}`] };
+  const services = await repeat(() => engine.get<ServiceJson[]>('/services', filters), {
+    signal: engine.signal,
+  });
+  return services
+    .map(({ Spec }) => Spec)
+    .filter(({ Name }) => stack !== undefined || names.has(Name));
 }

@@ -13,13 +13,18 @@ export async function confirm(question: string, flag: string): Promise<boolean> 
   return ask(process.stdin, question);
 }
 
+/** Reports whether stderr is a terminal outside CI, without which `confirmOnTerminal` never asks. */
+export function isAttended(): boolean {
+  return process.stderr.isTTY && /^(|0|false)$/i.test(process.env.CI ?? '');
+}
+
 /**
  * Like `confirm`, but returns undefined without a prompt if no user is watching. That is the case in CI, and if stderr or
  * stdin is redirected. If the command has read a file from stdin, the answer comes from the controlling terminal.
  */
 export async function confirmOnTerminal(question: string): Promise<boolean | undefined> {
-  const { stdin, stderr, env } = process;
-  if (!stderr.isTTY || !/^(|0|false)$/i.test(env.CI ?? '')) return undefined;
+  const { stdin } = process;
+  if (!isAttended()) return undefined;
   if (!stdin.readableEnded) return stdin.isTTY ? ask(stdin, question) : undefined;
   const terminal = openTerminal();
   try {

@@ -1,10 +1,11 @@
 // Finds the changes that conflict with what happened to a stack before.
 
 import { sameValue } from '../../model/equal.ts';
-import { differenceAt, differingKeys, partsOf } from './differences.ts';
+import { differenceAt, differencesOf, differingKeys, partsOf } from './differences.ts';
 import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
-import type { Finding, Storage } from './findings.ts';
+import type { Difference, Finding, Storage } from './findings.ts';
 import { isPersistent, placesOf } from './places.ts';
+import type { ServiceView } from './service-view.ts';
 
 const DEFAULT_ENV_FILE = '.env';
 
@@ -26,11 +27,28 @@ export function overwrittenChanges(
       .filter((key) => changedSince.has(key))
       .filter((key) => !changedBy || sameValue(earlier.get(key)?.value, next.get(key)?.value))
       .map((key) => differenceAt(key, now, next))
-      .filter(({ setting }) => setting !== 'forced update')
-      .filter(({ setting }) => setting !== 'replicas' || !update.before.isAutoscaled);
+      .filter((difference) => isByUser(difference, update.before));
     const fields = { service: spec.name, differences, ...(changedBy && { changedBy }) };
     return differences.length === 0 ? [] : [{ code: 'change-overwritten', ...fields }];
   });
+}
+
+/** Returns the names of the services that a user has created, changed or removed between two points in time. */
+export function changedServices(transition: Transition): string[] {
+  const { before, after } = transition;
+  const updated = updatesOf(transition).flatMap((one) =>
+    differencesOf(one.before, one.after).some((each) => isByUser(each, one.before))
+      ? one.after
+      : [],
+  );
+  return [...absentFrom(after, before), ...updated, ...absentFrom(before, after)].map(
+    ({ name }) => name,
+  );
+}
+
+/** Reports whether a difference is more than a restart, a run of a job or a decision of the autoscaler. */
+function isByUser({ setting }: Difference, { isAutoscaled }: ServiceView): boolean {
+  return setting !== 'forced update' && (setting !== 'replicas' || !isAutoscaled);
 }
 
 /**
