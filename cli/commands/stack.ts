@@ -91,7 +91,7 @@ async function changeOf(
   {
     checkName,
     ...building
-  }: Pick<ChangeOptions, 'build' | 'beforeBuild'> &
+  }: Pick<ChangeOptions, 'build' | 'beforeBuild' | 'hidesVariables'> &
     Readonly<{ checkName?: NameCheck | undefined }> = {},
 ): Promise<StackChange> {
   if (flags['with-registry-auth']) engine.useLogins(await registryLogins());
@@ -232,7 +232,7 @@ const diff = command({
       return;
     }
     const place = parseBuildPlace(flags['build-on']);
-    const change = await changeOf(engine, flags, rest);
+    const change = await changeOf(engine, flags, rest, { hidesVariables: true });
     for (const note of change.notes) warn(note);
     const { findings, ...checked } = await checkChange(engine, change, { consent: flags });
     const destructive = flags['allow-destructive'] ? undefined : refusalText(findings);

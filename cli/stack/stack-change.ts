@@ -61,6 +61,7 @@ import type { StorageChange } from '../../shared/project/stack/stack-binds.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { buildsOfCompose, type ComposeBuild } from './compose-file.ts';
+import { fileVariables } from './file-variables.ts';
 import { matchingVersion, obsoleteVersions } from './file-versions.ts';
 import { bytesIn, type ProjectFiles } from './io/compose-files.ts';
 import { contentVersion } from './io/content-version.ts';
@@ -114,6 +115,8 @@ export type ChangeOptions = Readonly<{
   build?: (builds: readonly ComposeBuild[]) => Promise<ReadonlyMap<string, string>>;
   /** Receives the change without its builds before they start, if that change could be destructive. It can throw. */
   beforeBuild?: (preview: StackChange) => Promise<void>;
+  /** Whether `difference` also hides the variables of the Compose files in commands. That requires further requests. */
+  hidesVariables?: boolean;
   imageRules: ImageRules;
   prune: boolean;
   /** Gives all services the newest meaning, including those that were deployed with an older one. */
@@ -203,6 +206,16 @@ export async function stackChange(
   const serviceSteps = [...steps, ...reruns].map((step) =>
     recordingMeaning(step, meaningOf(step.name.slice(stack.length + 1))),
   );
+  const variables =
+    options.hidesVariables && steps.length > 0
+      ? await fileVariables(
+          engine,
+          stack,
+          source,
+          project,
+          specs.length > 0 && features.has('stack-sources'),
+        )
+      : undefined;
   return {
     stack,
     isNew: specs.length === 0,
@@ -224,7 +237,7 @@ export async function stackChange(
       networks: networkNames,
       ...filesOf(source),
     },
-    difference: differenceOf(...withVolumes(kept, after, liveVolumes), stack),
+    difference: differenceOf(...withVolumes(kept, after, liveVolumes), stack, variables),
     notes: [
       ...project.notes.map(noteText),
       ...heldNotes,

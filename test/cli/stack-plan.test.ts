@@ -202,3 +202,26 @@ test.serial('a plan is not applied if the stack changes before the answer', asyn
   const restarted = await onTerminal('DEPLOY', after('--force'));
   t.deepEqual([restarted.code, ports()], [0, 1], restarted.stdout);
 });
+
+test.serial('a diff hides the values of variables in commands and health checks', async (t) => {
+  const { write, deploy, diff } = await project('hidden');
+  await write(
+    'compose.yaml',
+    `services:
+  cache:
+    image: db
+    command: serve --requirepass $PASS --token=$TOKEN --workers $COUNT
+    environment: {TOKEN: $TOKEN}
+    healthcheck: {test: "cli -a $PASS ping", disable: false}
+    ${FAST}`,
+  );
+  await write('.env', 'PASS=hunter2\nTOKEN=hunter-token\nCOUNT=2');
+  await deploy('--detach');
+  await write('.env', 'PASS=hunter3\nTOKEN=hunter-token\nCOUNT=3');
+  const { stdout } = await diff();
+  t.regex(stdout, /^- +test: cli -a \(old value of PASS\) ping\n\+ .*\(new value of PASS\)/m);
+  t.regex(stdout, /--token=\(value of TOKEN\)\n.*\n- +- "2"\n\+ +- "3"/);
+  await write('.env', '');
+  const outputs = [stdout, (await diff()).stdout, (await diff('--format', 'json')).stdout];
+  t.notRegex(outputs.join(), /hunter/);
+});

@@ -1,10 +1,11 @@
 import { diffLines } from 'diff/lib/diff/line.js';
-import type { ContainerSpecJson, ServiceSpecJson } from '../../../docker/api/service-spec.ts';
+import type { ServiceSpecJson } from '../../../docker/api/service-spec.ts';
 import { yamlText } from '../../compose/io/yaml.ts';
 import { writableMeanings } from '../../compose/meaning.ts';
 import { isTree, type Tree } from '../../compose/reader.ts';
 import type { Stack } from '../../compose/stack.ts';
 import { writeStack } from '../../compose/write-stack.ts';
+import { type FileVariables, withoutValues } from '../hidden-values.ts';
 
 export type DifferenceLine = Readonly<{ kind: 'added' | 'removed' | 'same' | 'gap'; text: string }>;
 
@@ -17,9 +18,10 @@ export function differenceOf(
   before: Stack | undefined,
   after: Stack,
   stack: string,
+  variables?: FileVariables,
 ): readonly DifferenceLine[] {
   const meaningOf = writableMeanings([...(before?.services ?? []), ...after.services], stack);
-  const [old, next] = withoutValues(before?.services ?? [], after.services);
+  const [old, next] = withoutValues(before?.services ?? [], after.services, variables);
   const stackYaml = (specs: readonly ServiceSpecJson[], { volumes }: Stack) =>
     yamlText(sorted(writeStack(specs, stack, (id) => id, volumes, meaningOf)));
   return lineDifference(before ? stackYaml(old, before) : '', stackYaml(next, after));
@@ -48,36 +50,6 @@ export function specDifference(
   };
   const [old, next] = withoutValues(before, after);
   return lineDifference(stackYaml(old), stackYaml(next));
-}
-
-/** Replaces the values of variables, which are often passwords, with words that show whether they have changed. */
-function withoutValues(
-  before: readonly ServiceSpecJson[],
-  after: readonly ServiceSpecJson[],
-): [before: ServiceSpecJson[], after: ServiceSpecJson[]] {
-  const masked = (spec: ServiceSpecJson, others: readonly ServiceSpecJson[], word: string) => {
-    const other = others.find(({ Name }) => Name === spec.Name);
-    const hide = <T extends Pick<ContainerSpecJson, 'Env'>>(
-      owner: T,
-      counterpart: T | undefined,
-    ): T => {
-      const Env = owner.Env?.map((entry) =>
-        entry.replace(/=.+/s, `=(${counterpart?.Env?.includes(entry) ? 'unchanged' : word} value)`),
-      );
-      return Env ? { ...owner, Env } : owner;
-    };
-    const { TaskTemplate: task, PreStart } = spec;
-    const ContainerSpec = hide(task.ContainerSpec ?? {}, other?.TaskTemplate.ContainerSpec);
-    return {
-      ...spec,
-      TaskTemplate: { ...task, ContainerSpec },
-      ...(PreStart && { PreStart: PreStart.map((step, at) => hide(step, other?.PreStart?.[at])) }),
-    };
-  };
-  return [
-    before.map((spec) => masked(spec, after, 'old')),
-    after.map((spec) => masked(spec, before, 'new')),
-  ];
 }
 
 function lineDifference(before: string, after: string): readonly DifferenceLine[] {
