@@ -139,7 +139,7 @@ function mountOf(mount: MountJson): MountView {
     isOfImage: IMAGE_VOLUME_LABEL in Labels,
     driver: DriverConfig?.Name === 'local' ? '' : (DriverConfig?.Name ?? ''),
     driverOptions: DriverConfig?.Options ?? {},
-    options: { Consistency, BindOptions, TmpfsOptions, Labels, NoCopy },
+    options: { Target, Consistency, BindOptions, TmpfsOptions, Labels, NoCopy },
   };
 }
 

@@ -130,7 +130,7 @@ function mountOf(mount: Mount): MountView {
     isOfImage: IMAGE_VOLUME_LABEL in labels,
     driver: driver === 'local' ? '' : (driver ?? ''),
     driverOptions: driverOptions ?? {},
-    options: { consistency, bind, tmpfs, labels, noCopy },
+    options: { target, consistency, bind, tmpfs, labels, noCopy },
   };
 }
 

@@ -1,6 +1,7 @@
 // Renders the plan. No other file has the text of a finding.
 
 import { withoutDigest } from '../../docker/reference.ts';
+import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { printable } from '../../text/text.ts';
 import {
   byClass,
@@ -153,15 +154,23 @@ function remedyOf(finding: Finding): string | undefined {
   const { service, path, to, obstacle, stopsReplicas } = finding;
   const keep = `To keep the data of ${service} at ${path}`;
   const copy = `save it with "shoal cp ${service}:${path} DIRECTORY", and copy it back after a deployment with --allow-destructive`;
-  const other =
-    finding.code === 'data-deleted' ? copy : `mount ${storageText(finding.from)} there again`;
+  const other = finding.code === 'data-deleted' ? copy : remountText(finding.from);
   if (obstacle === undefined)
     return stopsReplicas
       ? `${keep}, add --keep-data --allow-downtime, which stops all of its tasks and copies it to ${storageText(to)}, or ${other}.`
       : `${keep}, add --keep-data, which copies it to ${storageText(to)}, or ${other}.`;
   if (obstacle === 'not-writable') return `${keep}, ${other}.`;
   const ways = other === copy ? copy : `${other}, or stop its writes, ${copy}`;
-  return `${keep}, ${ways}. Shoal cannot copy it, because ${OBSTACLES[obstacle]}.`;
+  const hint =
+    obstacle === 'in-use' ? ' With a new name for the volume, --keep-data can copy it.' : '';
+  return `${keep}, ${ways}. Shoal cannot copy it, because ${OBSTACLES[obstacle]}.${hint}`;
+}
+
+/** A Compose file does not name a directory inside a mount, or the volume of a bind or of an image's `VOLUME`. */
+function remountText(from: Storage): string {
+  const isInFile =
+    from.subpath === '' && !isBindVolumeName(from.name) && !isAnonymousVolumeName(from.name);
+  return isInFile ? `mount ${storageText(from)} there again` : 'restore the earlier mounts';
 }
 
 const OBSTACLES: Readonly<Record<CarryObstacle, string>> = {
@@ -196,6 +205,7 @@ function differencesText(differences: readonly Difference[], showsKinds: boolean
 }
 
 function itemText({ item, from, to }: Difference): string {
-  const values = [...new Set([from, to])].filter(Boolean).join(' -> ');
+  const values =
+    from && from === to ? `${from} (other options)` : [from, to].filter(Boolean).join(' -> ');
   return item && values ? `${item} = ${values}` : (item ?? values);
 }

@@ -597,3 +597,27 @@ test('the versions that rotations have replaced are inherited, except for the cu
   t.deepEqual(Object.values(rotationLabels('c', [second], ['b'])), ['a,b']);
   t.deepEqual(rotationLabels('a', [second]), {});
 });
+
+test('the plan names a mount that keeps its data, but replaces the tasks', (t) => {
+  const noCopy = { type: 'volume', source: 'a', target: '/data', volume: { nocopy: true } };
+  for (const mount of [noCopy, { ...noCopy, target: '/data/', volume: {} }])
+    t.regex(
+      textOf(DATA, db([mount])),
+      /\nUpdate shop_db: mount \/data = volume shop_a \(other options\)$/,
+    );
+});
+
+test('a refusal gives only advice that a Compose file can follow', (t) => {
+  const advice = (before: Services, after: Services) =>
+    refusalText(planChanges(transitionOf(before, after))) ?? '';
+  t.regex(advice(DATA, db(['b:/data'])), /mount volume shop_a there again/);
+  t.regex(advice(DATA, db(['a:/data', 'b:/data/files'])), /or restore the earlier mounts\./);
+  // The volume was mounted one level above the image's VOLUME, which has the data.
+  const tooHigh = db(['a:/data', 'image:/data/db']);
+  t.regex(
+    advice(tooHigh, db(['a:/data/db'])),
+    /restore the earlier mounts.* new name for the volume/,
+  );
+  const renamed = planChanges(transitionOf(tooHigh, db(['b:/data/db'])), { keepsData: true });
+  t.is(refusalText(renamed), undefined);
+});
