@@ -6,7 +6,9 @@ import { isOnNode, isWanted } from '../../../shared/model/service/task-state.ts'
 import { isOpen } from '../../../shared/project/deploy/service-state.ts';
 import { subjectOf } from '../../api/control/permissions/method-permissions.ts';
 import { redactServiceSpec } from '../../api/control/reads/redact.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
 import { declaredNeeds, isRunning, stateOf } from '../../model/services/releases.ts';
+import { hostnameOf } from '../../model/volumes/claims.ts';
 import { toStoreObject } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { carryText } from './carries.ts';
@@ -55,7 +57,12 @@ export function statusOf(
         view.byName('service', carry.from?.service ?? '')?.id ?? '',
       );
       const stopping = [...tasks].find((task) => isOnNode(task) && !isWanted(task.desiredState));
-      return { name: carry.to?.service ?? '', text, notice: stopping?.status?.err ?? '' };
+      const node = view.get('node', carry.nodeId);
+      const notice =
+        node && isDown(node)
+          ? `${hostnameOf(view, node.id)} has the data, and is down. The copy continues when that node is back`
+          : stopping?.status?.err;
+      return { name: carry.to?.service ?? '', text, notice: notice ?? '' };
     });
   const waiting = states.some(isOpen)
     ? states.filter(isOpen)

@@ -275,3 +275,14 @@ test('a node that is down or too old refuses the release before anything stops',
     message: /has it, and is down/,
   });
 });
+
+test('a release names the node that went down during its copy', async (t) => {
+  const { world } = t.context;
+  await world.deploy([writer('db', 'old')]);
+  const nodeId = world.ready('db')[0]?.nodeId ?? '';
+  await world.submit([writer('db', 'new')], KEEP);
+  await world.cluster.cutOff(nodeId);
+  const request = { stack: STACK, number: 0, withSpecs: false, withSource: false };
+  const [release] = (await world.api().list(request)).releases;
+  t.regex(release?.waiting[0]?.notice ?? '', /has the data, and is down/);
+});
