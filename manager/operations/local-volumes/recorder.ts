@@ -13,7 +13,11 @@ import {
 } from '../../model/loop/loop.ts';
 import { isLeaving } from '../../model/volumes/locations/placed.ts';
 import { locationActions, recordRunning } from '../../model/volumes/locations/records.ts';
-import { hasPlainVolumes, slotVolumes } from '../../model/volumes/locations/slot-volumes.ts';
+import {
+  hasOneSlot,
+  hasPlainVolumes,
+  slotVolumes,
+} from '../../model/volumes/locations/slot-volumes.ts';
 import {
   hasStarted,
   isActive,
@@ -52,12 +56,18 @@ class Recorder implements LoopBody {
   }
 
   onCommit({ changes }: ChangeBatch): boolean {
+    const scaledDown = new Set<string>();
     for (const { table, object, action } of changes) {
       if (table === 'node' && !this.#isEnabled) this.#checkGate();
       if (!this.#isEnabled || action === 'remove') continue;
       if (table === 'task') this.#track(object);
       else if (table === 'service' && hasPlainVolumes(object.spec?.task)) this.#trackAll(object.id);
+      if (table === 'task' && !isActive(object) && hasPlainVolumes(object.spec))
+        scaledDown.add(object.serviceId);
     }
+    // The remaining task gets its records once the other slots are gone.
+    for (const id of scaledDown)
+      if (hasOneSlot(this.#view.get('service', id)?.spec)) this.#trackAll(id);
     return this.#dirty.size > 0;
   }
 
@@ -90,7 +100,8 @@ class Recorder implements LoopBody {
     const recorded = task.localVolumes?.uses.length ?? 0;
     const isMissing =
       service && isActive(task) && slotVolumes(service, task.spec, task.slot).length > recorded;
-    const set = isMissing ? setOfTask(view, service, task) : undefined;
+    const set =
+      isMissing && !isScalingDown(view, service, task) ? setOfTask(view, service, task) : undefined;
     if (set === undefined) return { locations: hasStarted(task) ? usedBy(view, task) : [] };
     const running = recordRunning(view, set, task);
     return { locations: running.locations, update: [updateAction('task', running.task)] };
@@ -112,6 +123,15 @@ class Recorder implements LoopBody {
     const isDecided = task.nodeId !== '' || Boolean(task.status?.err);
     if (task.slot > 0 && isDecided && hasPlainVolumes(task.spec)) this.#dirty.add(task.id);
   }
+}
+
+/**
+ * Reports whether a service with one replica still has other slots. Each of their nodes has its own copy, and recording
+ * the copy of a slot that is about to be removed would restart the remaining task with that other data.
+ */
+function isScalingDown(view: ReadView, { id, spec }: Service, { slot }: Task): boolean {
+  if (!hasOneSlot(spec)) return false;
+  return [...view.tasksOfService(id)].some((other) => other.slot !== slot && isActive(other));
 }
 
 /**
