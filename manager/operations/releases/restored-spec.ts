@@ -21,6 +21,7 @@ import {
 import { sameValue } from '../../../shared/model/equal.ts';
 import { withRouteSecrets } from '../../../shared/model/http/routes.ts';
 import { secretNamesOf, withoutVersion } from '../../../shared/model/secret/versions.ts';
+import { withStoredTask } from '../../../shared/model/service/task-defaults.ts';
 import { createFile } from '../../api/control/files.ts';
 import { createNetwork } from '../../api/control/networks/networks.ts';
 import { inheritedLogin } from '../../api/control/services/registry-login.ts';
@@ -109,13 +110,11 @@ export async function restoredSpec(
     inheritedLogin(present?.container, task.container.image, true) || task.container.registryAuth;
   const container = { ...task.container, secrets, configs, registryAuth };
   const restored = { ...task, container, networks, placement };
-  // Tasks that differ only by a forced restart keep running.
-  const restarted = { ...restored, forceUpdate: present?.forceUpdate ?? 0 };
-  const spec = {
-    ...recorded,
-    labels,
-    task: sameTaskSpec(restarted, present) ? restarted : restored,
-  };
+  // Tasks that differ only by a forced restart, or by default values that an update has spelled out, keep running.
+  const restarted =
+    present && withStoredTask({ ...restored, forceUpdate: present.forceUpdate }, present);
+  const isSame = restarted && sameTaskSpec({ ...restarted, placement: present.placement }, present);
+  const spec = { ...recorded, labels, task: isSame ? restarted : restored };
   return { spec, warnings: [...warnings] };
 }
 

@@ -4,7 +4,6 @@
 import { NS_PER_SECOND } from '../../../../shared/docker/units.ts';
 import type {
   EndpointSpec,
-  Mount,
   Service,
   ServiceSpec,
   TaskSpec,
@@ -14,6 +13,7 @@ import { sameValue } from '../../../../shared/model/equal.ts';
 import { routesOfSpec } from '../../../../shared/model/http/service-routes.ts';
 import { updateOrderOf } from '../../../../shared/model/http/update-order.ts';
 import { isJob } from '../../../../shared/model/jobs/jobs.ts';
+import { shownTaskSpec, withStoredTask } from '../../../../shared/model/service/task-defaults.ts';
 import { taskSpec } from './task-spec.ts';
 
 /** Returns the spec as inspect and list show it. */
@@ -45,25 +45,6 @@ export function shownServiceSpec(
   };
   const full = { ...spec, update: shown(spec.update, false), rollback: shown(spec.rollback, true) };
   return insertDefaults ? withDefaults(full) : shownSpec(full);
-}
-
-/** Returns the task spec as task inspect shows it. Unlike the spec of a service, it omits the `Runtime` field. */
-export function shownTaskSpec(task: TaskSpec): TaskSpec {
-  const { container, restart } = task;
-  return {
-    ...task,
-    container: container && {
-      ...container,
-      isolation: container.isolation || 'default',
-      mounts: container.mounts.map(shownMount),
-    },
-    restart: restart && {
-      ...restart,
-      condition: restart.condition || 'any',
-      maxAttempts: restart.maxAttempts ?? 0,
-    },
-    runtime: '',
-  };
 }
 
 /**
@@ -136,32 +117,6 @@ export function withStoredParts(given: ServiceSpec, service: Service): ServiceSp
 function hasInsertedDefaults(task: TaskSpec | undefined): boolean {
   const fields = [task?.container?.stopGracePeriodNs, task?.container?.dns, task?.restart?.delayNs];
   return fields.every((field) => field !== undefined);
-}
-
-/**
- * Constraints and registry credentials can change without replacing tasks, and a forced update is only a restart. None of
- * them counts as a difference.
- */
-function withStoredTask(given: TaskSpec, stored: TaskSpec): TaskSpec {
-  const { container, placement, forceUpdate } = given;
-  const candidate = {
-    ...stored,
-    placement,
-    forceUpdate,
-    container: stored.container && {
-      ...stored.container,
-      registryAuth: container?.registryAuth ?? '',
-    },
-  };
-  const isSame = sameValue(shownTaskSpec(candidate), shownTaskSpec(given));
-  return isSame && ['', 'container'].includes(given.runtime) ? candidate : given;
-}
-
-function shownMount(mount: Mount): Mount {
-  const { bind } = mount;
-  if (bind === undefined || !Object.values(bind).some(Boolean))
-    return { ...mount, bind: undefined };
-  return { ...mount, bind: { ...bind, propagation: bind.propagation || 'rprivate' } };
 }
 
 /** For a service with an HTTP route, an empty order stays empty, because it can differ from stop-first. */

@@ -8,6 +8,7 @@ import {
 import type { Codec } from '../../../../shared/json/codec.ts';
 import { words } from '../../../../shared/json/codec.ts';
 import { shownDesiredState, shownSlot } from '../../../../shared/model/jobs/jobs.ts';
+import { shownTaskSpec } from '../../../../shared/model/service/task-defaults.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
 import { leftDataText } from '../../../../shared/model/volume/left-data.ts';
 import { reasonField } from '../../../../shared/reasons/encoding.ts';
@@ -15,7 +16,6 @@ import { stopReasonOf, taskReason } from '../../../../shared/reasons/read.ts';
 import { metaFields, rfc3339 } from './meta.ts';
 import { driverStateJson, swarmIpamConfigs, swarmNetworkSpecJson } from './network.ts';
 import { portConfig } from './service.ts';
-import { shownTaskSpec } from './service-defaults.ts';
 import { genericResource, taskSpec } from './task-spec.ts';
 
 export const taskState: Codec<TaskState> = words<TaskState>({

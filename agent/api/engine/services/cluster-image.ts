@@ -9,12 +9,12 @@ import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.t
 import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { isForcedUpdate } from '../../../../shared/model/service/force-update.ts';
+import { shownTaskSpec } from '../../../../shared/model/service/task-defaults.ts';
 import type { FoundImage } from '../../../image/found-image.ts';
 import type { RegistryAuth } from '../../../image/types.ts';
 import type { Call } from '../../http/http.ts';
 import type { EngineDeps } from '../deps.ts';
 import { registryAuth } from '../images/registry-auth.ts';
-import { shownTaskSpec } from '../json/service-defaults.ts';
 import { canQueryRegistries } from '../permissions.ts';
 import { withDeadline } from '../routes/common.ts';
 import { imageAfterForce } from './rebuilt-image.ts';

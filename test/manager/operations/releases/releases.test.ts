@@ -184,6 +184,18 @@ test('the first release of an existing stack records the state before it', async
   t.deepEqual(world.images(), { web: 'web:0' });
 });
 
+test('a rollback replaces no task for the default values that an update has spelled out', async (t) => {
+  const world = t.context;
+  await world.deploy([web(1)]);
+  await world.deploy([
+    web(1, { labels: { new: '' }, task: { container: { isolation: 'default' } } }),
+  ]);
+  const ids = () => world.ready('web').map(({ id }) => id);
+  const before = ids();
+  t.like(await world.rollBack(1), { state: 'deployed' });
+  t.deepEqual([ids(), world.service('web')?.spec?.labels.new], [before, undefined]);
+});
+
 test('a rollback moves a published port back to its earlier service', async (t) => {
   const world = t.context;
   const port = { endpoint: { ports: [{ targetPort: 80, publishedPort: 8080 }] } };
