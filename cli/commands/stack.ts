@@ -3,7 +3,7 @@ import { parseDuration } from '../../shared/docker/duration.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { completions } from '../../shared/model/jobs/completions.ts';
 import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
-import { findingsJson, refusalText } from '../../shared/project/changes/text.ts';
+import { findingsJson } from '../../shared/project/changes/text.ts';
 import { MAX_EXPIRY_MS, noteOf } from '../../shared/project/deploy/limits.ts';
 import { removeStack } from '../../shared/project/plan/apply.ts';
 import { BUILD_ON_FLAG, parseBuildPlace } from '../build/build-options.ts';
@@ -33,10 +33,15 @@ import { buildRefusals, builtImages } from '../stack/compose-build.ts';
 import { printRelease } from '../stack/deployment-result.ts';
 import { followRelease } from '../stack/follow-release.ts';
 import type { ProjectFiles } from '../stack/io/compose-files.ts';
-import { PLAN_FLAGS, planText } from '../stack/io/review-plan.ts';
+import { destructiveRefusal, PLAN_FLAGS, planText } from '../stack/io/review-plan.ts';
 import { type ChangeOptions, type StackChange, stackChange } from '../stack/stack-change.ts';
 import { changeText } from '../stack/stack-change-text.ts';
-import { checkChange, deploy as deployChange, refuseBeforeBuild } from '../stack/stack-deploy.ts';
+import {
+  checkChange,
+  copyTrial,
+  deploy as deployChange,
+  refuseBeforeBuild,
+} from '../stack/stack-deploy.ts';
 import {
   cancelRelease,
   cancelText,
@@ -235,7 +240,9 @@ const diff = command({
     const change = await changeOf(engine, flags, rest, { hidesVariables: true });
     for (const note of change.notes) warn(note);
     const { findings, ...checked } = await checkChange(engine, change, { consent: flags });
-    const destructive = flags['allow-destructive'] ? undefined : refusalText(findings);
+    const destructive = flags['allow-destructive']
+      ? undefined
+      : await destructiveRefusal(findings, copyTrial(engine, change, { consent: flags }));
     const refusals = [
       ...(await buildRefusals(change.builds, place)),
       ...checked.refusals,

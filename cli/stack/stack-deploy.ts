@@ -1,6 +1,7 @@
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { isAnonymousVolumeName } from '../../shared/model/volume/derived-volumes.ts';
+import type { CopyTrial } from '../../shared/project/changes/carries.ts';
 import { type Finding, ofClass } from '../../shared/project/changes/findings.ts';
 import type { Need } from '../../shared/project/compose/stack.ts';
 import { foreignVolumeText } from '../../shared/project/deploy/limits.ts';
@@ -76,6 +77,17 @@ export async function checkChange(
   return { refusals, warnings, findings: await findingsOf(engine, change, facts, keepsData) };
 }
 
+/** Returns the dry run of a deployment with `--keep-data`. */
+export function copyTrial(engine: Engine, change: StackChange, options: CheckOptions): CopyTrial {
+  return async (allowsDowntime) => {
+    if (!(await clusterFeatures(engine)).has('data-carries'))
+      return [unsupportedFlag('--keep-data').message];
+    const consent = { ...options.consent, 'keep-data': true };
+    const allowDowntime = allowsDowntime || options.allowDowntime;
+    return (await managersCheck(engine, change, { ...options, consent, allowDowntime })).refusals;
+  };
+}
+
 /**
  * Throws if a change is destructive, whatever its builds produce. The volumes of an image that is yet to be built are
  * unknown, so they do not count.
@@ -93,7 +105,12 @@ export async function refuseBeforeBuild(
       !(isBuilt(one.service) && isAnonymousVolumeName(one.to.name)),
   );
   if (ofClass(findings, 'destructive').length > 0)
-    await reviewPlan(engine, { stack, files: plan.files, findings }, {});
+    await reviewPlan(
+      engine,
+      { stack, files: plan.files, findings },
+      {},
+      copyTrial(engine, preview, options),
+    );
 }
 
 async function managersCheck(
@@ -150,7 +167,12 @@ export async function deploy(
   await checkReleaseOptions(engine, change, options);
   const { refusals, findings } = await checkChange(engine, change, options);
   if (refusals.length > 0) throw new Error([...refusals, 'Nothing was changed.'].join('\n'));
-  await reviewPlan(engine, { stack, files: plan.files, findings }, options.consent);
+  await reviewPlan(
+    engine,
+    { stack, files: plan.files, findings },
+    options.consent,
+    copyTrial(engine, change, options),
+  );
   // The summary describes what a volume starts with unless it gets carried data.
   const filled = findings.flatMap((one) => (one.code === 'data-carried' ? one.to.name : []));
   const summary = storage.summary.filter((line) => !filled.some((name) => line.includes(name)));

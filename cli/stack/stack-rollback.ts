@@ -44,7 +44,12 @@ export async function rollBackStack(
   }
   const refused = refusedFindings(findings, facts, body.AllowEmptyVolumes ?? false);
   const consent = { yes, 'allow-destructive': allowDestructive || refused.length === 0 };
-  if (findings.length > 0) await reviewPlan(engine, review, consent);
+  const trial = async (allowsDowntime: boolean) => {
+    if (!features.has('data-carries')) return [unsupportedFlag('--keep-data').message];
+    const kept = { ...body, KeepData: true, ...(allowsDowntime && { AllowDowntime: true }) };
+    return (await previewRollback(engine, stack, kept)).refusals;
+  };
+  if (findings.length > 0) await reviewPlan(engine, review, consent, trial);
   // The default target can change while the user reads the plan.
   return startRollback(engine, stack, { ...body, To: release.RollbackTo ?? body.To });
 }

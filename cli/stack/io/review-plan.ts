@@ -1,6 +1,7 @@
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { type CopyTrial, withTriedCopies } from '../../../shared/project/changes/carries.ts';
 import { type Finding, ofClass } from '../../../shared/project/changes/findings.ts';
 import { changedServices } from '../../../shared/project/changes/history.ts';
 import { type PlanHeading, planLines, refusalText } from '../../../shared/project/changes/text.ts';
@@ -41,13 +42,29 @@ export function planText(engine: Pick<Engine, 'context' | 'url'>, review: Review
   return `${planLines(heading, review.findings).join('\n')}\n`;
 }
 
+/** Returns the refusal of a destructive plan. With `trial`, it suggests `--keep-data` only if the managers accept that. */
+export async function destructiveRefusal(
+  findings: readonly Finding[],
+  trial: CopyTrial | undefined,
+): Promise<string | undefined> {
+  const tried = trial && (await withTriedCopies(findings, trial));
+  return refusalText(tried?.findings ?? findings, tried?.refusals);
+}
+
 /**
  * Prints a plan on stderr, because scripts read stdout. Throws if the plan is destructive and that is not allowed, if
  * the user declines its surprising changes, or if the plan is outdated by the time of the answer.
  */
-export async function reviewPlan(engine: Engine, review: Review, consent: Consent): Promise<void> {
+export async function reviewPlan(
+  engine: Engine,
+  review: Review,
+  consent: Consent,
+  trial?: CopyTrial,
+): Promise<void> {
   printNote(planText(engine, review));
-  const refusal = consent['allow-destructive'] ? undefined : refusalText(review.findings);
+  const refusal = consent['allow-destructive']
+    ? undefined
+    : await destructiveRefusal(review.findings, trial);
   if (refusal !== undefined) throw new Error(`${refusal}\nNothing was changed.`);
   if (consent.yes || ofClass(review.findings, 'surprising').length === 0 || !isAttended()) return;
   const shown = await specsOf(engine, review);

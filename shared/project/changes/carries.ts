@@ -22,14 +22,49 @@ export function withCarries(
     if (!isReplacement(finding)) return finding;
     const obstacle = obstacleTo(finding, replacements, transition, facts);
     if (obstacle !== undefined) return { ...finding, obstacle };
-    if (!facts.keepsData) {
-      const former = transition.before.find(({ name }) => name === formerOf(finding));
-      return former && hasSeveralTasks(former) ? { ...finding, stopsReplicas: true } : finding;
-    }
+    const writers = writersOf(finding, transition.before);
+    if (!facts.keepsData)
+      return writers.some(hasSeveralTasks) ? { ...finding, stopsReplicas: true } : finding;
     const { service, path, to } = finding;
-    const from = sourceOf(finding);
-    return { code: 'data-carried', service, former: formerOf(finding), path, from, to };
+    const [from, stopped] = [sourceOf(finding), writers.map(({ name }) => name)];
+    return { code: 'data-carried', service, former: formerOf(finding), path, from, to, stopped };
   });
+}
+
+/** Returns the services that stop for the last pass of a copy, because they write to its source. */
+function writersOf(finding: Replacement, before: readonly ServiceView[]): ServiceView[] {
+  const from = sourceOf(finding);
+  const storage = isWholeVolume(from, finding.to) ? { ...from, subpath: '' } : from;
+  const writes = (place: Place) => {
+    const source = { ...place, storage, mount: { ...place.mount, driverOptions: {} } };
+    return isPersistent(place) && (contains(place, source) || contains(source, place));
+  };
+  return before.filter((one) => one.name === formerOf(finding) || placesOf(one).some(writes));
+}
+
+/** The managers' reasons against a release with `--keep-data`, and with or without `--allow-downtime`. */
+export type CopyTrial = (allowsDowntime: boolean) => Promise<readonly string[]>;
+
+/**
+ * Corrects the findings whose remedy is `--keep-data`, by the result of a dry run with that flag. Only the managers know
+ * whether the target has data, where the data is, and which services can stop.
+ */
+export async function withTriedCopies(
+  findings: readonly Finding[],
+  trial: CopyTrial,
+): Promise<Readonly<{ findings: readonly Finding[]; refusals: readonly string[] }>> {
+  const offered = findings
+    .filter(isReplacement)
+    .filter((one) => one.code !== 'service-renamed' && !one.obstacle);
+  if (offered.length === 0) return { findings, refusals: [] };
+  if (!offered.some((one) => one.stopsReplicas) && (await trial(false)).length === 0)
+    return { findings, refusals: [] };
+  const refusals = await trial(true);
+  const result =
+    refusals.length > 0 ? { obstacle: 'refused' as const } : { stopsReplicas: true as const };
+  const corrected = (one: Finding) =>
+    isReplacement(one) && offered.includes(one) ? { ...one, ...result } : one;
+  return { findings: findings.map(corrected), refusals };
 }
 
 function obstacleTo(

@@ -11,6 +11,8 @@ import {
   contains,
   hasSameDriver,
   holdsData,
+  isOfSlot,
+  isPerNode,
   isPersistent,
   isSame,
   type Place,
@@ -43,10 +45,31 @@ export function dataFindings(transition: Transition, facts: Facts): Finding[] {
         .map(({ storage }) => storage);
       return [
         ...(kept.length > 0 ? [{ code: 'data-left', service: service.name, kept } as const] : []),
+        ...leftCopies(service, transition.after, facts),
         ...droppedAnonymousVolumes(service, undefined),
       ];
     }),
   ];
+}
+
+/**
+ * Finds the data of a removed service that other services mount only by name. Tasks that share a name have no record of a
+ * node, so a renamed service with several replicas can start on other nodes.
+ */
+function leftCopies(removed: ServiceView, after: readonly ServiceView[], facts: Facts): Finding[] {
+  const isSpread = (service: ServiceView, place: Place) =>
+    hasSeveralTasks(service) && !isOfSlot(service, place);
+  const isLeft = (place: Place) => {
+    const users = after.flatMap((service) =>
+      placesOf(service).flatMap((other) => (contains(other, place) ? { service, other } : [])),
+    );
+    if (users.length === 0 || users.some(({ service }) => service.mode === 'global')) return false;
+    return isSpread(removed, place) || users.some(({ service, other }) => isSpread(service, other));
+  };
+  const perNode = placesOf(removed)
+    .filter((place) => holdsData(place, facts) && isPerNode(place) && isLeft(place))
+    .map(({ storage }) => storage);
+  return perNode.length > 0 ? [{ code: 'copies-left', service: removed.name, perNode }] : [];
 }
 
 /** Compares what each remaining slot sees at the paths of its data, and at the new mounts below those paths. */

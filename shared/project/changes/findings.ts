@@ -32,7 +32,8 @@ export type CarryObstacle =
   | 'node-template'
   | 'in-use'
   | 'merge'
-  | 'left-over';
+  | 'left-over'
+  | 'refused';
 
 type OfService = Readonly<{ service: string }>;
 type AtPath = OfService & Readonly<{ path: string }>;
@@ -52,6 +53,8 @@ type Fields = {
   'data-left': OfService & { kept: readonly Storage[] };
   /** A service is created again, for example after `stack rm`, without the volumes `kept` that it had. */
   'data-not-remounted': OfService & { kept: readonly Storage[] };
+  /** Other services mount the volumes of a removed service, but not necessarily on its nodes. */
+  'copies-left': OfService & { perNode: readonly Storage[] };
   /** A new service has an empty volume where a similar service, which is no longer in the files, has data. */
   'service-renamed': Replaced & { former: string; from: Storage };
   /** A volume is added at a path where the tasks have written to their containers or to anonymous volumes, if at all. */
@@ -78,7 +81,12 @@ type Fields = {
   'other-env-files': { before: readonly string[] | undefined; after: readonly string[] };
 
   /** The release copies the data that the service `former` has in `from`. That service differs only after a rename. */
-  'data-carried': AtPath & { former: string; from: Storage; to: Storage };
+  'data-carried': AtPath & {
+    former: string;
+    from: Storage;
+    to: Storage;
+    stopped: readonly string[];
+  };
   'service-created': Differing;
   'service-updated': Differing;
   'service-removed': Differing;
@@ -102,6 +110,7 @@ const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
   'data-unmounted': 'surprising',
   'data-left': 'surprising',
   'data-not-remounted': 'surprising',
+  'copies-left': 'surprising',
   'service-renamed': 'surprising',
   'path-covered': 'surprising',
   'anonymous-volume-dropped': 'surprising',

@@ -37,6 +37,8 @@ const counted = (noun: string, items: readonly string[]) =>
   `${noun}${items.length === 1 ? '' : 's'} ${list(items)}`;
 const envFiles = (names: readonly string[]) => (names.length === 0 ? 'no env file' : list(names));
 const withDetails = (text: string, details: string) => (details ? `${text}: ${details}` : text);
+const copiesText = (all: readonly Storage[]) =>
+  `Each node has its own copy of ${storages(all)}. The copies on nodes without a task are kept, but are no longer mounted`;
 
 const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => string } = {
   'data-replaced': ({ service, path, from, to, isNew }) =>
@@ -53,6 +55,7 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     `${service} is removed. Its data stays in ${storages(kept)}, which no service of the stack mounts`,
   'data-not-remounted': ({ service, kept }) =>
     `${service} starts without the data that it had in ${storages(kept)} before it was removed. To use that data, mount it as before, or set the "name" of the new volume to that of the old one`,
+  'copies-left': ({ service, perNode }) => `${service} is removed. ${copiesText(perNode)}`,
   'service-renamed': ({ service, former, path, from, to, obstacle }) =>
     `${service} starts with ${storageText(to)} at ${path}, and not with the data of ${former} in ${storageText(from)}. ${renameAdvice(obstacle)}`,
   'path-covered': ({ service, path, to }) =>
@@ -67,8 +70,7 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     [
       `${service} goes from ${from === 'global' ? 'one task on each node' : from} to ${to} ${to === 1 ? 'replica' : 'replicas'}`,
       kept.length > 0 && `The data in ${storages(kept)} is kept, but is no longer mounted`,
-      perNode.length > 0 &&
-        `Each node has its own copy of ${storages(perNode)}. The copies on nodes without a task are kept, but are no longer mounted`,
+      perNode.length > 0 && copiesText(perNode),
     ]
       .filter(Boolean)
       .join('. '),
@@ -90,8 +92,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     `this overwrites a change of ${service} ${changedBy ? `from release ${changedBy.release} by ${changedBy.user}` : 'that was made after the last release'}: ${differencesText(differences, true)}`,
   'other-env-files': ({ before, after }) =>
     `the variables come from ${envFiles(after)}, but ${before ? `the last deployment used ${envFiles(before)}` : 'the last release has other values, and no record of its env files'}. Check that this is the right stack and directory`,
-  'data-carried': ({ service, former, path, from, to }) =>
-    `Copy the data of ${service} at ${path} from ${storageText(from)} to ${storageText(to)}. All tasks of ${former} stop for the last changes${from.kind === 'temporary' ? '' : ', and the original stays until you remove it'}`,
+  'data-carried': ({ service, stopped, path, from, to }) =>
+    `Copy the data of ${service} at ${path} from ${storageText(from)} to ${storageText(to)}. All tasks of ${list(stopped)} stop for the last changes${from.kind === 'temporary' ? '' : ', and the original stays until you remove it'}`,
   'service-created': ({ service, differences }) =>
     withDetails(`Create ${service}`, differencesText(differences, false)),
   'service-updated': ({ service, differences }) =>
@@ -129,14 +131,18 @@ export function findingsJson(findings: readonly Finding[]): object[] {
   return byClass(findings).map((one) => ({ class: classOf(one), text: findingText(one), ...one }));
 }
 
-/** Returns why a release is refused and how to keep the data, or undefined if no finding is destructive. */
-export function refusalText(findings: readonly Finding[]): string | undefined {
+/** Returns why a release is refused and how to keep the data, or undefined if no finding is destructive. `copyRefusals` are the managers' reasons against `--keep-data`. */
+export function refusalText(
+  findings: readonly Finding[],
+  copyRefusals: readonly string[] = [],
+): string | undefined {
   const destructive = ofClass(findings, 'destructive');
   if (destructive.length === 0) return undefined;
   const count = destructive.length === 1 ? 'a destructive change' : 'destructive changes';
   return [
     `the plan has ${count}.`,
     ...new Set(destructive.flatMap((finding) => remedyText(finding) ?? [])),
+    ...copyRefusals.map((refusal) => `With --keep-data: ${refusal}`),
     'To apply the plan as it is, add --allow-destructive.',
   ].join('\n');
 }
@@ -180,6 +186,7 @@ const OBSTACLES: Readonly<Record<CarryObstacle, string>> = {
   'in-use': 'the stack already mounts the new location',
   merge: 'the new location would get data from several places',
   'left-over': 'the old service keeps running',
+  refused: 'the managers would refuse that',
 };
 
 function renameAdvice(obstacle: CarryObstacle | undefined): string {

@@ -1,6 +1,7 @@
 import test from 'ava';
 import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
 import { IMAGE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
+import { type CopyTrial, withTriedCopies } from '../../../../shared/project/changes/carries.ts';
 import {
   mayBeDestructive,
   planChanges,
@@ -226,6 +227,19 @@ const SURPRISING: readonly Case[] = [
   ],
   ['a target further up', db(['a:/data/db']), DATA, ['data-unmounted']],
   ['a pruned service', { ...DATA, ...web({}) }, web({}), ['data-left'], /shop_a/],
+  [
+    'a renamed service whose replicas have their own copies',
+    db(['a:/data'], replicas(2)),
+    { pg: { volumes: ['a:/data'], ...replicas(2) } },
+    ['copies-left'],
+    /shop_db is removed. Each node has its own copy of volume shop_a/,
+  ],
+  [
+    'a pruned service whose volume remains with the replicas of another',
+    { ...DATA, ...web({ volumes: ['a:/data'], ...replicas(2) }) },
+    web({ volumes: ['a:/data'], ...replicas(2) }),
+    ['copies-left'],
+  ],
   [
     'a pruned anonymous volume',
     { ...db(['/data']), ...web({}) },
@@ -562,6 +576,33 @@ test('the plan opens with its subject, and names each change without the values 
   );
   t.regex(refusalText(findings) ?? '', /--keep-data.*\n.*--allow-destructive/);
   t.notRegex(JSON.stringify(findings), /hunter/);
+});
+
+test('a copy names every service that it stops', (t) => {
+  const sharer = web({ volumes: ['a:/shared'], ...replicas(2) });
+  const reader = { reader: { volumes: ['a:/data:ro'] } };
+  const before = { ...DATA, ...sharer, ...reader };
+  const after = { ...before, ...db(['b:/data']) };
+  t.regex(textOf(before, after, { keepsData: true }), /All tasks of shop_db, shop_web stop /);
+  t.regex(
+    refusalText(planChanges(transitionOf(before, after))) ?? '',
+    /add --keep-data --allow-downtime/,
+  );
+});
+
+test('a refusal suggests only the flags with which the managers accept a copy', async (t) => {
+  const refusalAfter = async (trial: CopyTrial) => {
+    const tried = await withTriedCopies(planChanges(transitionOf(DATA, db(['b:/data']))), trial);
+    return refusalText(tried.findings, tried.refusals) ?? '';
+  };
+  t.regex(await refusalAfter(async () => []), /add --keep-data, /);
+  t.regex(
+    await refusalAfter(async (allowsDowntime) => (allowsDowntime ? [] : ['a group stops'])),
+    /add --keep-data --allow-downtime, /,
+  );
+  const refused = await refusalAfter(async () => ['shop_b has other data']);
+  t.notRegex(refused, /add --keep-data/);
+  t.regex(refused, /"shoal cp .*\nWith --keep-data: shop_b has other data\n/);
 });
 
 test('the plan escapes control characters', (t) => {
