@@ -46,6 +46,8 @@ export class Announcement {
 export type Remedies = Readonly<{
   /** The flags to add to the refused command. */
   flags: readonly string[];
+  /** The flags to remove from that command. */
+  dropped: readonly string[];
   /** The arguments of the `shoal cp` commands that save data first. */
   copies: readonly (readonly string[])[];
   /** The secrets whose files need their current value. */
@@ -57,7 +59,10 @@ export type Remedies = Readonly<{
  * loss, the user takes the line that allows the destructive changes instead.
  */
 export function remediesIn(output: string, insists: boolean): Remedies {
-  const lines = output.slice(output.lastIndexOf('\nshoal: ') + 1).split('\n');
+  const lines = output
+    .slice(output.lastIndexOf('\nshoal: ') + 1)
+    .split('\n')
+    .filter((line) => !line.startsWith('With --keep-data: '));
   const isAboutLoss = (line: string) => line.startsWith('To keep the ');
   const isOverride = (line: string) => line.startsWith('To apply ');
   const hasNoRemedy = (line: string) => isAboutLoss(line) && !/ --|secret/.test(line);
@@ -65,8 +70,14 @@ export function remediesIn(output: string, insists: boolean): Remedies {
     insists ? !isAboutLoss(line) : !isOverride(line) || lines.some(hasNoRemedy),
   );
   const firstOf = (pattern: RegExp) => chosen.flatMap((line) => pattern.exec(line)?.[1] ?? []);
+  const flagsIn = (line: string) =>
+    (isAboutLoss(line) ? (/( --[a-z-]+)+/.exec(line)?.[0] ?? '') : line).match(/(?<= )--[a-z-]+/g);
+  const dropped = firstOf(/instead of (--[a-z-]+)/);
   return {
-    flags: [...new Set(firstOf(/((?: --[a-z][a-z-]+)+)/).flatMap((all) => all.trim().split(' ')))],
+    flags: [...new Set(chosen.flatMap((line) => flagsIn(line) ?? []))].filter(
+      (flag) => !dropped.includes(flag),
+    ),
+    dropped,
     copies: firstOf(/(?<! --.*)"shoal (cp [^"]+)"/).map((one) => one.split(' ')),
     secrets: firstOf(/^To keep the new value of secret ([\w-]+)/),
   };

@@ -22,6 +22,7 @@ const TIMEOUT = '--timeout=2m';
 
 export type SeedOptions = Readonly<{
   seed: number;
+  /** The minimum number of edits. */
   edits: number;
   /** The entry file of the client. */
   cli: string;
@@ -92,7 +93,7 @@ class Session {
     let violations: readonly Violation[] = [];
     try {
       await this.#deploy();
-      while (this.#edits.length < edits && !signal?.aborted) await this.#step(edits);
+      while (this.#edits.length < edits && !signal?.aborted) await this.#step();
     } catch (error) {
       const other = [{ rule: 'broken', text: `the run broke: ${messageOf(error)}` }] as const;
       violations = error instanceof Failure ? error.violations : other;
@@ -103,14 +104,14 @@ class Session {
     return { ...result, transcript };
   }
 
-  async #step(maxEdits: number): Promise<void> {
+  async #step(): Promise<void> {
     await this.#writeRows();
     const draw = this.#random.next();
     if (draw < 0.1) return this.#scale();
     if (draw < 0.2) return this.#rollBack();
     if (draw < 0.25) return this.#rotate();
     if (draw < 0.3) return this.#changeAsColleague();
-    const count = this.#edits.length + 1 < maxEdits && this.#random.chance(0.3) ? 2 : 1;
+    const count = this.#random.chance(0.3) ? 2 : 1;
     const edits = Array.from({ length: count }, () => editAtRandom(this.#author));
     this.#transcript.push(...edits.map(({ text }) => `# ${text}`));
     await this.#deploy();
@@ -224,14 +225,16 @@ class Session {
     const { code, output } = await this.#checked(args);
     if (code === 0) return true;
     if (givesUp) return false;
-    const flags = await this.#follow(remediesIn(output, insists));
-    const second = await this.#checked([...new Set([...args, ...flags])]);
+    const remedies = remediesIn(output, insists);
+    await this.#follow(remedies);
+    const kept = args.filter((arg) => !remedies.dropped.includes(arg));
+    const second = await this.#checked([...new Set([...kept, ...remedies.flags])]);
     if (second.code === 0) return true;
     throw new Failure([{ rule: 'refusal', text: 'following the refusal does not succeed' }]);
   }
 
-  /** Does what a refusal suggests, and returns the flags to add to the command. */
-  async #follow({ flags, copies, secrets }: Remedies): Promise<readonly string[]> {
+  /** Does what a refusal suggests before the command is repeated. */
+  async #follow({ flags, copies, secrets }: Remedies): Promise<void> {
     for (const command of copies) await this.#save(command);
     for (const secret of secrets) {
       const name = secret.replace(`${this.#author.stack}_`, '');
@@ -240,7 +243,6 @@ class Session {
       this.#author.project.files[name] = this.#rotated.get(name) ?? '';
     }
     this.#events.push(...flags.map((flag) => `followed ${flag}`));
-    return flags;
   }
 
   /** Runs a suggested `shoal cp SERVICE:PATH DIRECTORY`. Throws unless the copy has the rows of that path. */
