@@ -302,5 +302,5 @@ function mountOf(spec: ServiceSpec | undefined, source: string) {
   );
 }
 
-const isHostPath = (source: string) => source.startsWith('/');
+export const isHostPath = (source: string): boolean => source.startsWith('/');
 const namesOf = (all: readonly Readonly<{ name: string }>[]) => all.map(({ name }) => name);

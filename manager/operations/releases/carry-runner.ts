@@ -7,6 +7,7 @@ import {
   type DataCarry,
   type Release,
   type Service,
+  type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isOnNode, isWanted } from '../../../shared/model/service/task-state.ts';
@@ -24,7 +25,7 @@ import { claimExemption } from '../../safety/stop.ts';
 import { taskStopAction } from '../../store/desired-state.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
-import { carryText, REQUIRE_CARRIES, setAsideText } from './carries.ts';
+import { carryText, isHostPath, REQUIRE_CARRIES, setAsideText } from './carries.ts';
 import { isOccupied, performStep } from './carry-client.ts';
 import { sitesOf } from './carry-sites.ts';
 import type { EffectDeps } from './effects.ts';
@@ -280,5 +281,40 @@ function recordActions(view: ReadView, carries: readonly DataCarry[]): StoreActi
     const current = relocated(view, own, { nodeId, copyId, start: CopyStart.ADOPT });
     return [{ ...current, services: owners, left: [] }, ...others];
   });
-  return locationActions(locations);
+  const unowned = carries.flatMap((carry) => replicaRecords(view, carries, carry));
+  return locationActions([
+    ...new Map([...unowned, ...locations].map((one) => [one.id, one])).values(),
+  ]);
+}
+
+/**
+ * Returns the records for a copy that several replicas mount by one name. They take effect once the service has one
+ * replica, whose node accepts the volume only with the id of this copy. As after scaling up, the service's own record is
+ * that of its first slot.
+ */
+function replicaRecords(
+  view: ReadView,
+  all: readonly DataCarry[],
+  carry: DataCarry,
+): VolumeLocation[] {
+  const { id: copyId, nodeId, to, owners } = carry;
+  if (owners.length > 0 || to === undefined || isHostPath(to.source)) return [];
+  const { source: volume, service, slot } = to;
+  const records = view.byKey('location', 'volume', volume);
+  const released = (one: VolumeLocation) => ({
+    ...one,
+    services: one.services.filter((name) => name !== service),
+  });
+  const own = released(
+    records.find((one) => one.nodeId === nodeId) ?? {
+      ...newLocation(view, { volume, service, nodeId }),
+      id: `${volume}/${service}/${copyId}`,
+    },
+  );
+  const current = relocated(view, own, { nodeId, copyId, start: CopyStart.ADOPT });
+  if (slot !== 1) return [current];
+  const outdated = records.filter(
+    (one) => !all.some((other) => other.nodeId === one.nodeId && other.to?.source === volume),
+  );
+  return [{ ...current, services: [...own.services, service] }, ...outdated.map(released)];
 }

@@ -134,6 +134,23 @@ async function refusalsOf(world: StackFixture, next: ReturnType<typeof writer>) 
   return (await world.api().check(request)).refusals.join('\n');
 }
 
+test('the copies of several replicas get records, so that a single replica can use one later', async (t) => {
+  const { world, files } = t.context;
+  const mode = { $case: 'replicated', value: { replicas: 2 } } as const;
+  await world.deploy([writer('db', 'old', { mode })]);
+  await world.deploy([writer('db', 'new', { mode })], { ...KEEP, allowDowntime: true });
+  const records = world.store.byKey('location', 'volume', 'new');
+  const expected = world
+    .history()[0]
+    ?.carries.map(({ id, nodeId, to }) => [nodeId, id, to?.slot === 1 ? ['shop_db'] : []]);
+  t.is(records.length, 2);
+  t.deepEqual(
+    records.map(({ nodeId, copyId, services }) => [nodeId, copyId, services]).sort(),
+    expected?.sort(),
+  );
+  t.is(files.writes.size, 4);
+});
+
 for (const [from, to] of [
   ['old', 'new'],
   ['/srv/old', 'new'],
