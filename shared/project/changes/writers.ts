@@ -22,7 +22,11 @@ export function writerFindings(transition: Transition, facts: Facts): Finding[] 
     ...updatesOf(transition).flatMap((update) => {
       const data = placesOf(update.before).filter((place) => holdsData(place, facts));
       const next = placesOf(update.after);
-      const stillUsed = data.filter((now) => next.some((other) => isSame(now, other)));
+      const stillUsed = data.flatMap((now) => {
+        if (next.some((other) => isSame(now, other))) return now;
+        const copy = next.find(({ path, slot }) => path === now.path && slot === now.slot);
+        return facts.keepsData && copy && isPersistent(copy) ? copy : [];
+      });
       return [
         ...fewerReplicas(update, data),
         ...moreReplicas(update, stillUsed),

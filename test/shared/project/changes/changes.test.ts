@@ -241,6 +241,14 @@ const SURPRISING: readonly Case[] = [
     ['copies-left'],
   ],
   [
+    'another image and more writers for data that is carried over',
+    DATA,
+    db(['b:/data'], { image: 'db:2', ...replicas(2) }),
+    ['second-writer', 'image-with-data'],
+    /the data in volume shop_b/,
+    { keepsData: true },
+  ],
+  [
     'a pruned anonymous volume',
     { ...db(['/data']), ...web({}) },
     web({}),
