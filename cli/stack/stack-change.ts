@@ -91,6 +91,8 @@ export type StackChange = Readonly<{
   specs: readonly ServiceSpecJson[];
   /** Names of the services that belong to the stack but are not in the Compose file. */
   others: readonly string[];
+  /** The specs of those services that the deployment does not prune. */
+  leftOver: readonly ServiceSpecJson[];
   /** Names of the cluster volumes that the file declares as its own, although another stack has created them. */
   foreignVolumes: readonly string[];
   /** Names of the cluster volumes that the file declares as its own. Undefined unless the managers check plans. */
@@ -270,6 +272,7 @@ export async function stackChange(
     services: [...inFile],
     specs: after.services,
     others,
+    leftOver: prune ? [] : specs.filter(({ Name }) => others.includes(Name)),
     foreignVolumes: liveVolumes
       .filter(({ Name }) => after.volumes.some((volume) => volume.Name === Name))
       .filter(({ Labels }) => (Labels[STACK_LABEL] ?? stack) !== stack)

@@ -17,7 +17,7 @@ import {
 import type { ServiceStates } from '../../shared/project/deploy/service-state.ts';
 import { applyStep } from '../../shared/project/plan/apply.ts';
 import { checkSteps, clusterFeatures } from '../../shared/project/plan/check-steps.ts';
-import type { Step } from '../../shared/project/plan/plan.ts';
+import { claimsOf, type Step } from '../../shared/project/plan/plan.ts';
 import {
   changesService,
   checkRelease,
@@ -37,7 +37,7 @@ import { replaceVolumeSecrets } from '../volume/io/volume-update.ts';
 import { printReadyStack, printRelease } from './deployment-result.ts';
 import { removeUnused } from './file-versions.ts';
 import { type FollowOptions, followRelease } from './follow-release.ts';
-import { type Consent, reviewPlan } from './io/review-plan.ts';
+import { type Consent, refusalError, reviewPlan } from './io/review-plan.ts';
 import { uploadBlobs } from './shipments.ts';
 import type { StackChange } from './stack-change.ts';
 import { expiryText, releasesOf, withoutReleases } from './stack-history.ts';
@@ -124,7 +124,9 @@ async function managersCheck(
     ...inDependencyOrder(steps.filter(isService), needs),
   ];
   const refusals = (await checkSteps(engine, ordered)).map(({ step, message }) =>
-    printable(`cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${withRemedy(step, message)}`),
+    printable(
+      `cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${withRemedy(step, message)}${pruneAdvice(change, step)}`,
+    ),
   );
   if (refusals.length > 0 || !hasReleases) return { refusals };
   if (foreignVolumes.length > 0 && (expiresInMs ?? (await releasesOf(engine, stack))[0]?.ExpiresAt))
@@ -144,6 +146,17 @@ function planFields(
   const allowDestructive = consent['allow-destructive'] ?? false;
   const kept = { keepData: consent['keep-data'], findings };
   return ownVolumes && { ownVolumes, allowDestructive, envFiles: plan.envFiles, ...kept };
+}
+
+/** Returns the remedy if a service that has left the files still has a port or a route that a step needs. */
+function pruneAdvice({ leftOver, specs }: StackChange, { name }: Step): string {
+  const wanted = claimsOf(specs.find(({ Name }) => Name === name));
+  const holders = leftOver
+    .filter((spec) => claimsOf(spec).some((claim) => wanted.includes(claim)))
+    .map(({ Name }) => Name);
+  return holders.length === 0
+    ? ''
+    : `. The Compose files no longer have ${holders.join(', ')}. To remove such services, add --prune`;
 }
 
 /** Adds the remedy to the managers' errors that have Docker's wording. */
@@ -166,13 +179,9 @@ export async function deploy(
   const { stack, steps, plan, outdated, storage } = change;
   await checkReleaseOptions(engine, change, options);
   const { refusals, findings } = await checkChange(engine, change, options);
-  if (refusals.length > 0) throw new Error([...refusals, 'Nothing was changed.'].join('\n'));
-  await reviewPlan(
-    engine,
-    { stack, files: plan.files, findings },
-    options.consent,
-    copyTrial(engine, change, options),
-  );
+  const review = { stack, files: plan.files, findings };
+  if (refusals.length > 0) throw refusalError(engine, review, options.consent, refusals);
+  await reviewPlan(engine, review, options.consent, copyTrial(engine, change, options));
   // The summary describes what a volume starts with unless it gets carried data.
   const filled = findings.flatMap((one) => (one.code === 'data-carried' ? one.to.name : []));
   const summary = storage.summary.filter((line) => !filled.some((name) => line.includes(name)));

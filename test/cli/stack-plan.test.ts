@@ -100,6 +100,25 @@ networks: {other: {}}`;
   },
 );
 
+test.serial(
+  'one refusal names --prune for a port of a former service, and the lost data',
+  async (t) => {
+    const { write, deploy } = await project('moved');
+    const file = (web: string, volume: string) => `services:
+  db: {image: db, volumes: ["${volume}:/data"], ${FAST}}
+  ${web}: {image: web, ports: ["18080:80"], ${FAST}}
+volumes: {${volume}: {driver_opts: {type: nfs, o: addr=10.0.0.1, device: ":/moved-${volume}"}}}`;
+    await write('compose.yaml', file('web', 'old'));
+    await deploy();
+    await write('compose.yaml', file('site', 'new'));
+    t.regex(
+      (await deploy()).stderr,
+      /no longer have moved_web\. .* --prune\n.*--allow-destructive/s,
+    );
+    t.like(await deploy('--prune', '--allow-destructive'), { code: 0 });
+  },
+);
+
 test.serial('a rotated secret does not return, also after a later version', async (t) => {
   const { write, deploy, shoal } = await project('keys');
   const file = (secret: string) =>

@@ -51,6 +51,18 @@ export async function destructiveRefusal(
   return refusalText(tried?.findings ?? findings, tried?.refusals);
 }
 
+/** Returns the error for the managers' refusals. If the plan is also destructive, prints it and adds that refusal, so that one message has all remedies. */
+export function refusalError(
+  engine: Pick<Engine, 'context' | 'url'>,
+  review: Review,
+  consent: Consent,
+  refusals: readonly string[],
+): Error {
+  const destructive = consent['allow-destructive'] ? undefined : refusalText(review.findings);
+  if (destructive !== undefined) printNote(planText(engine, review));
+  return new Error([...refusals, destructive ?? [], 'Nothing was changed.'].flat().join('\n'));
+}
+
 /**
  * Prints a plan on stderr, because scripts read stdout. Throws if the plan is destructive and that is not allowed, if
  * the user declines its surprising changes, or if the plan is outdated by the time of the answer.

@@ -96,7 +96,7 @@ function addressesOf(spec: ServiceSpecJson | undefined): string[] {
 }
 
 /** Returns the HTTP routes and published ports of a service, which no other service can use. */
-function claimsOf(spec: ServiceSpecJson | undefined): string[] {
+export function claimsOf(spec: ServiceSpecJson | undefined): string[] {
   const ports = (spec?.EndpointSpec?.Ports ?? []).filter(({ PublishedPort }) => PublishedPort);
   return [...addressesOf(spec), ...ports.map((port) => `${port.PublishedPort}/${port.Protocol}`)];
 }
