@@ -107,7 +107,7 @@ const checkData: Check = function* (change, success, plan) {
   const existed = new Set([...before.containers.map((each) => each.service), ...before.idle]);
   const successors = after.containers.filter((each) => !existed.has(each.service));
   for (const { slot, mounts } of old) {
-    for (const mount of mounts) {
+    for (const mount of mounts.filter(({ isWritable }) => isWritable)) {
       const atPath = mountsOf(now).filter(({ path }) => path === mount.path);
       const visible = rowsIn(atPath);
       const lost = mount.rows.filter((row) => !visible.has(row));
