@@ -10,7 +10,7 @@ import type { EditHosts } from './hosts.ts';
 import { SEED_FILE, SETTINGS } from './project.ts';
 import type { Container, DataMount, Snapshot } from './snapshot.ts';
 
-const SETTLE_MS = 90_000;
+const SETTLE_MS = 60_000;
 /** A proxy holds the requests for a service that has no task. */
 const PROBE_MS = 1_000;
 
@@ -61,6 +61,11 @@ export class Observer {
     return until(`${service} to be updated`, updated, SETTLE_MS);
   }
 
+  /** Looks into the containers of the last snapshot again. */
+  containers(): Container[] {
+    return [...this.#running.values()].map((each) => this.#look(each));
+  }
+
   /** Has a container append a row to one of its mounts, and waits until the container has recorded the write. */
   async write({ id }: Container, { path }: DataMount, row: string): Promise<void> {
     const root = `${this.#running.get(id)?.proc}/root`;
@@ -85,7 +90,7 @@ export class Observer {
     );
     if (isUpdating || !isDeepStrictEqual(running.map(serviceOf).sort(), wanted.sort()))
       throw new Error(`${running.map(serviceOf)} are running, and ${wanted} should be`);
-    const containers = running.map((each) => this.#look(each));
+    const containers = this.containers();
     const idle = services.filter(({ Spec }) => !wanted.includes(Spec.Name));
     const expected = Object.fromEntries(
       services

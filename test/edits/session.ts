@@ -18,6 +18,7 @@ import { filesOf, OVERRIDE_FILE } from './project.ts';
 import type { Snapshot } from './snapshot.ts';
 
 const COMPOSE = `${TEST_CACHE}/docker-clients/current/plugins/docker-compose`;
+const MAX_EDITS_PER_DEPLOYMENT = 4;
 const TIMEOUT = '--timeout=2m';
 
 export type SeedOptions = Readonly<{
@@ -111,7 +112,7 @@ class Session {
     if (draw < 0.2) return this.#rollBack();
     if (draw < 0.25) return this.#rotate();
     if (draw < 0.3) return this.#changeAsColleague();
-    const count = this.#random.chance(0.3) ? 2 : 1;
+    const count = this.#random.between(1, MAX_EDITS_PER_DEPLOYMENT);
     const edits = Array.from({ length: count }, () => editAtRandom(this.#author));
     this.#transcript.push(...edits.map(({ text }) => `# ${text}`));
     await this.#deploy();
@@ -138,7 +139,7 @@ class Session {
     await Promise.all(
       writes.map((each) => this.#observer.write(each.container, each.mount, each.row)),
     );
-    this.#state = await this.#observer.settled();
+    this.#state = { ...this.#state, containers: this.#observer.containers() };
   }
 
   async #deploy(): Promise<void> {
