@@ -3,7 +3,9 @@ import type { Clock } from '../../../../shared/clock.ts';
 import type { SourceState, SourceStatesJson } from '../../../../shared/docker/api/bind-sources.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { lookUpPath, requireTreeResponding } from '../../../../shared/io/user-paths.ts';
+import { IMAGE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { isWritten } from '../../../containers/shipped/io/seeded-volume.ts';
+import { isEmptyDirectory } from '../../../containers/volume/io/unwritten-volumes.ts';
 import type { Volumes } from '../../../containers/volume/types.ts';
 
 const TIMEOUT_MS = 5_000;
@@ -41,10 +43,16 @@ export class SourceProbe {
 
   async #volumeState(name: string): Promise<SourceState> {
     try {
-      const { driver, options, mountpoint } = await this.#volumes.get(name);
+      const { driver, options, labels, mountpoint } = await this.#volumes.get(name);
       const isDirectory = driver === 'local' && Object.keys(options).length === 0;
-      if (isDirectory) await requireTreeResponding(mountpoint);
-      return isDirectory && (await isWritten(mountpoint)) ? 'written' : 'present';
+      if (!isDirectory) return 'present';
+      await requireTreeResponding(mountpoint);
+      // The node's last report of its empty volumes can be up to a minute old.
+      const hasData =
+        IMAGE_VOLUME_LABEL in labels
+          ? !(await isEmptyDirectory(mountpoint))
+          : await isWritten(mountpoint);
+      return hasData ? 'written' : 'present';
     } catch (error) {
       return isShoalError(error, 'not-found') ? 'missing' : 'unknown';
     }

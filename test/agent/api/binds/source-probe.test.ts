@@ -1,10 +1,15 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import test from 'ava';
 import { SourceProbe } from '../../../../agent/api/binds/io/source-probe.ts';
 import { bindSourceRoutes } from '../../../../agent/api/binds/source-routes.ts';
 import type { ControlClient } from '../../../../agent/api/engine/types.ts';
 import type { Call } from '../../../../agent/api/http/http.ts';
+import type { Volume } from '../../../../agent/containers/volume/types.ts';
 import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { Node, NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { IMAGE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
 test('a path is missing only if the lookup says so', async (t) => {
@@ -20,6 +25,17 @@ test('a path is missing only if the lookup says so', async (t) => {
     'unknown',
     'unknown',
   ]);
+});
+
+test("an image's volume is written as soon as it has a file", async (t) => {
+  const mountpoint = await mkdtemp(join(tmpdir(), 'shoal-probe-'));
+  t.teardown(() => rm(mountpoint, { recursive: true }));
+  const labels = { [IMAGE_VOLUME_LABEL]: 'true' };
+  const volume = { driver: 'local', options: {}, labels, mountpoint } as unknown as Volume;
+  const probe = new SourceProbe({ get: async () => volume }, new ManualClock());
+  t.deepEqual(await probe.states(['data']), { data: 'present' });
+  await writeFile(join(mountpoint, 'rows'), '');
+  t.deepEqual(await probe.states(['data']), { data: 'written' });
 });
 
 test('a hung lookup is reported as unknown, and is not started again', async (t) => {
