@@ -11,7 +11,7 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../../model/loop/loop.ts';
-import { isLeaving } from '../../model/volumes/locations/placed.ts';
+import { isLeaving, placedLocations } from '../../model/volumes/locations/placed.ts';
 import { locationActions, recordRunning } from '../../model/volumes/locations/records.ts';
 import {
   hasOneSlot,
@@ -135,18 +135,24 @@ function isScalingDown(view: ReadView, { id, spec }: Service, { slot }: Task): b
 }
 
 /**
- * Returns the records on a drained node that a pending task takes over from a removed service, as after a renaming. An
- * assignment would add the service to them, but the task is assigned only after they have moved, which needs a service.
+ * Returns the records that a pending task takes over from a removed service, as after a renaming, if their node is drained
+ * or its other volumes are on another node. An assignment would add the service to them, but the task is assigned only
+ * after a move, which needs a service.
  */
 function inheritedBy(view: ReadView, service: Service, task: Task): VolumeLocation[] {
   const own = slotVolumes(service, task.spec, task.slot);
   const name = nameOf(service);
-  return (setOfTask(view, service, task)?.locations ?? [])
+  const set = setOfTask(view, service, task);
+  const isSplit = new Set((set ? placedLocations(set) : []).map(({ nodeId }) => nodeId)).size > 1;
+  const remaining = ({ services }: VolumeLocation) =>
+    services.filter((one) => view.byName('service', one));
+  return (set?.locations ?? [])
     .filter(
       ({ meta, volume, services }) => meta && own.includes(volume) && !services.includes(name),
     )
-    .filter((one) => isLeaving(view.get('node', one.nodeId)) && mounters(view, one).length === 0)
-    .map((one) => ({ ...one, services: [name] }));
+    .filter((one) => isSplit || isLeaving(view.get('node', one.nodeId)))
+    .filter((one) => mounters(view, one).length === 0)
+    .map((one) => ({ ...one, services: [...remaining(one), name] }));
 }
 
 /** Returns the records that change because a task has started with their copies. */

@@ -163,11 +163,22 @@ export function locate(
   return (
     records.find(({ services }) => services.some((name) => names.has(name))) ??
     fromHistory(view, member, volume, records) ??
-    records.find((record) => mounters(view, record).length === 0) ??
+    unusedRecord(view, member, records) ??
     (policyOf(service) === 'follow'
       ? records.find(({ nodeId }) => canRunOn(view, service, nodeId))
       : undefined)
   );
+}
+
+/** Returns a record that no slot uses. Among the copies of several replicas, a slot gets the one on its own node. */
+function unusedRecord(
+  view: LocationView,
+  { tasks }: Member,
+  records: readonly VolumeLocation[],
+): VolumeLocation | undefined {
+  const unused = records.filter((record) => mounters(view, record).length === 0);
+  const [last] = unused.length > 1 ? tasks.filter(hasStarted).sort(newestFirst) : [];
+  return unused.find(({ nodeId }) => nodeId === last?.nodeId) ?? unused[0];
 }
 
 /** Finds the volume of a slot that last ran before its managers kept records, or while it had more replicas. */

@@ -1,7 +1,12 @@
 import test from 'ava';
 import { runRecorder } from '../../../../manager/operations/local-volumes/recorder.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
-import { type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  CopyStart,
+  type Task,
+  TaskState,
+  VolumeLocation,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { nodeFixture, serviceFixture, taskOf } from '../../../support/objects.ts';
 import { storeFixture } from '../../../support/store.ts';
@@ -32,4 +37,56 @@ test('a service that scales down to one replica gets the record of its remaining
   t.deepEqual(records(), [['n1', []]]);
   stop.abort();
   await ended;
+});
+
+/** Returns the services of each record, after a service with `own` on n1 has also mounted `found`. */
+async function ownersAfterMounting(nodesWithCopy: readonly string[]): Promise<object> {
+  const mounts = ['own', 'found'].map((source) => ({
+    type: 'volume',
+    source,
+    target: `/${source}`,
+  }));
+  const service = serviceFixture({
+    spec: { name: 'db', task: { container: { image: 'db', mounts } } },
+  });
+  const record = (volume: string, nodeId: string, services: string[]) =>
+    VolumeLocation.fromPartial({
+      id: `${volume}/${nodeId}`,
+      meta: {},
+      volume,
+      nodeId,
+      services,
+      start: CopyStart.KEEP,
+    });
+  const stopped = {
+    nodeId: 'n1',
+    desiredState: TaskState.SHUTDOWN,
+    status: { state: TaskState.COMPLETE },
+    localVolumes: { uses: [{ name: 'own' }] },
+  };
+  const fixture = await storeFixture({
+    node: ['n0', 'n1'].map((id) => nodeFixture({ id })),
+    service: [service],
+    location: [record('own', 'n1', ['db']), ...nodesWithCopy.map((id) => record('found', id, []))],
+    task: [
+      taskOf(service, stopped),
+      taskOf(service, { status: { state: TaskState.PENDING, err: 'no suitable node' } }),
+    ],
+  });
+  const stop = new AbortController();
+  const ended = runRecorder({ ...fixture, log: silentLog }, stop.signal);
+  await fixture.clock.advance(1_000);
+  stop.abort();
+  await ended;
+  return Object.fromEntries(
+    [...fixture.store.all('location')].map(({ id, services }) => [id, services]),
+  );
+}
+
+test('a pending task takes over an unused volume on another node, so that a move can join its volumes', async (t) => {
+  t.deepEqual(await ownersAfterMounting(['n0']), { 'own/n1': ['db'], 'found/n0': ['db'] });
+});
+
+test('a task needs no copy of another node if its own node has an unused one', async (t) => {
+  t.deepEqual(Object.values(await ownersAfterMounting(['n0', 'n1'])).flat(), ['db']);
 });
