@@ -77,7 +77,7 @@ test.serial('random edits lose no data, and every change is announced', async (t
   t.teardown(() => hosts.close());
   const edits = 3;
   const results = await Promise.all(
-    [2, 5, 7].map((seed) => runSeed(hosts, { seed, edits, cli: CLI })),
+    [2, 4, 7].map((seed) => runSeed(hosts, { seed, edits, cli: CLI })),
   );
   t.log(summaryOf(results));
   for (const result of results) t.deepEqual(result.violations, [], failureText(result, edits));

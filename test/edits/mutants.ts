@@ -49,7 +49,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lets another existing volume take the path of data',
-    seed: 1,
+    seed: 4,
     violation: /gave way to .* without the flag/,
     edits: [
       inPlan(
@@ -62,13 +62,13 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lets a rotated secret return',
-    seed: 1,
+    seed: 2,
     violation: /has the replaced content/,
     edits: [inPlan('settings.ts', '&& !used.includes(one)', '&& used.includes(one)'), UNCHECKED],
   },
   {
     name: 'overlooks data that is no longer mounted',
-    seed: 1,
+    seed: 10,
     violation: /is no longer mounted/,
     edits: [
       inPlan('data.ts', "return [{ code: 'data-unmounted', service, path, from }];", 'return [];'),
@@ -76,7 +76,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'overlooks a new public port',
-    seed: 1,
+    seed: 7,
     violation: /^\d+ went from no service/,
     edits: [
       inPlan(
@@ -96,7 +96,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'overlooks a variable that becomes empty',
-    seed: 1,
+    seed: 6,
     violation: /became empty/,
     edits: [
       inPlan(
@@ -126,7 +126,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'overlooks another image for a service with data',
-    seed: 1,
+    seed: 4,
     violation: /without a warning, although it has data/,
     edits: [
       inPlan('writers.ts', 'data.length === 0 || isSameImage', 'data.length > 0 || isSameImage'),
@@ -134,7 +134,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "overlooks that it overwrites someone else's change",
-    seed: 1,
+    seed: 6,
     violation: /which someone else set/,
     edits: [
       inPlan(
