@@ -27,11 +27,15 @@ export function writerFindings(transition: Transition, facts: Facts): Finding[] 
         const copy = next.find(({ path, slot }) => path === now.path && slot === now.slot);
         return facts.keepsData && copy && isPersistent(copy) ? copy : [];
       });
+      const isRegained = (place: Place) =>
+        isPersistent(place) &&
+        facts.storage?.get(place.storage.name) === 'written' &&
+        !stillUsed.some((other) => isSame(place, other));
       return [
         ...fewerReplicas(update, data),
         ...moreReplicas(update, stillUsed),
         ...otherNodes(update, stillUsed),
-        ...otherImage(update, stillUsed),
+        ...otherImage(update, [...stillUsed, ...next.filter(isRegained)]),
       ];
     }),
     ...otherWriters(transition, facts),

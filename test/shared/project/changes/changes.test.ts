@@ -249,6 +249,14 @@ const SURPRISING: readonly Case[] = [
     { keepsData: true },
   ],
   [
+    'another image for written data that the service did not mount',
+    db([]),
+    db(['b:/data'], { image: 'db:2' }),
+    ['path-covered', 'image-with-data'],
+    /the data in volume shop_b/,
+    { storage: new Map([['shop_b', 'written']]) },
+  ],
+  [
     'a pruned anonymous volume',
     { ...db(['/data']), ...web({}) },
     web({}),
