@@ -31,7 +31,7 @@ const REPLACED = 'if (next !== undefined && takesPath(now, next, update)) {';
 export const MUTANTS: readonly Mutant[] = [
   {
     name: 'allows the deletion of written data',
-    seed: 1,
+    seed: 114_107,
     violation: /was deleted without the flag/,
     edits: [
       inPlan('data.ts', 'if (anonymous.includes(path) && !hasSeveralTasks(before))', 'if (false)'),

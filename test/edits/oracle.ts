@@ -115,7 +115,9 @@ const checkData: Check = function* (change, success, plan) {
       if (lost.length === 0 || isExpectedLoss(mount, change, success)) continue;
       const data = `${lost.join(', ')} of ${service} in ${mount.volume} at ${mount.path}`;
       const isScaledAway = now.length < old.length && !now.some((each) => each.slot === slot);
-      const isDeleted = !lost.every((row) => keptRows.has(row) || inStack.has(row));
+      // An unnamed volume stays on disk only until its task leaves the history.
+      const isDeleted =
+        isUnnamed(mount) || !lost.every((row) => keptRows.has(row) || inStack.has(row));
       if (isDeleted || (atPath.length > 0 && !isScaledAway)) {
         const [rule, fate] = isDeleted
           ? (['data-deleted', 'was deleted'] as const)
