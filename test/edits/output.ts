@@ -48,6 +48,8 @@ export type Remedies = Readonly<{
   flags: readonly string[];
   /** The flags to remove from that command. */
   dropped: readonly string[];
+  /** The arguments of `shoal scale` that start the services whose data is saved. */
+  starts: readonly string[];
   /** The arguments of the `shoal cp` commands that save data first. */
   copies: readonly (readonly string[])[];
   /** The secrets whose files need their current value. */
@@ -78,6 +80,7 @@ export function remediesIn(output: string, insists: boolean): Remedies {
       (flag) => !dropped.includes(flag),
     ),
     dropped,
+    starts: [...new Set(firstOf(/"shoal scale ([^"]+)"/))],
     copies: firstOf(/(?<! --.*)"shoal (cp [^"]+)"/).map((one) => one.split(' ')),
     secrets: firstOf(/^To keep the new value of secret ([\w-]+)/),
   };

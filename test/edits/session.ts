@@ -235,7 +235,8 @@ class Session {
   }
 
   /** Does what a refusal suggests before the command is repeated. */
-  async #follow({ flags, copies, secrets }: Remedies): Promise<void> {
+  async #follow({ flags, starts, copies, secrets }: Remedies): Promise<void> {
+    if (starts.length > 0) await this.#checked(['scale', ...starts]);
     for (const command of copies) await this.#save(command);
     for (const secret of secrets) {
       const name = secret.replace(`${this.#author.stack}_`, '');

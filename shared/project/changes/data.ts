@@ -115,7 +115,8 @@ function changeAt(now: Place, update: Update, facts: Facts): Finding[] {
   }
   if (next !== undefined && takesPath(now, next, update)) {
     const isNew = next.storage.kind === 'temporary' || isMissing(next, facts);
-    return [{ code: 'data-replaced', service, path, from, to: next.storage, isNew }];
+    const stopped = before.replicas === 0 && { isStopped: true as const };
+    return [{ code: 'data-replaced', service, path, from, to: next.storage, isNew, ...stopped }];
   }
   const moved = after.mounts.find((mount) => contains(placeOf(after, mount, slot), now));
   if (moved !== undefined)

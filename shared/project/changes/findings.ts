@@ -37,8 +37,9 @@ export type CarryObstacle =
 
 type OfService = Readonly<{ service: string }>;
 type AtPath = OfService & Readonly<{ path: string }>;
-/** `obstacle` is set if `--keep-data` cannot copy the data. `stopsReplicas` is set if the copy needs `--allow-downtime`. */
-type Replaced = AtPath & Readonly<{ to: Storage; obstacle?: CarryObstacle; stopsReplicas?: true }>;
+/** `obstacle` is set if `--keep-data` cannot copy the data. `stopsReplicas` is set if the copy needs `--allow-downtime`. `isStopped` is set if the service has no replicas. */
+type Replaced = AtPath &
+  Readonly<{ to: Storage; obstacle?: CarryObstacle; stopsReplicas?: true; isStopped?: true }>;
 type Differing = OfService & Readonly<{ differences: readonly Difference[] }>;
 
 type Fields = {

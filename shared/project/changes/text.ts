@@ -157,7 +157,7 @@ function remedyOf(finding: Finding): string | undefined {
   if (finding.code === 'secret-returns')
     return `To keep the new value of secret ${finding.secret}, put it in the secret's file or variable, or declare the secret with "external: true" and "name: ${finding.secret}".`;
   if (finding.code !== 'data-replaced' && finding.code !== 'data-deleted') return undefined;
-  const { service, path, to, obstacle, stopsReplicas } = finding;
+  const { service, path, to, obstacle, stopsReplicas, isStopped } = finding;
   const keep = `To keep the data of ${service} at ${path}`;
   const copy = `save it with "shoal cp ${service}:${path} DIRECTORY", and copy it back after a deployment with --allow-destructive`;
   const other = finding.code === 'data-deleted' ? copy : remountText(finding.from);
@@ -166,7 +166,9 @@ function remedyOf(finding: Finding): string | undefined {
       ? `${keep}, add --keep-data --allow-downtime, which stops all of its tasks and copies it to ${storageText(to)}, or ${other}.`
       : `${keep}, add --keep-data, which copies it to ${storageText(to)}, or ${other}.`;
   if (obstacle === 'not-writable') return `${keep}, ${other}.`;
-  const ways = other === copy ? copy : `${other}, or stop its writes, ${copy}`;
+  // `shoal cp` reads from a task.
+  const first = isStopped ? `start it with "shoal scale ${service}=1"` : 'stop its writes';
+  const ways = other === copy ? copy : `${other}, or ${first}, ${copy}`;
   const hint =
     obstacle === 'in-use' ? ' With a new name for the volume, --keep-data can copy it.' : '';
   return `${keep}, ${ways}. Shoal cannot copy it, because ${OBSTACLES[obstacle]}.${hint}`;

@@ -621,6 +621,15 @@ test('a refusal suggests only the flags with which the managers accept a copy', 
   t.regex(refused, /"shoal cp .*\nWith --keep-data: shop_b has other data\n/);
 });
 
+test('a refusal starts a service without replicas before it saves its data', (t) => {
+  const [before, after] = [
+    ['a:/x', 'b:/y'],
+    ['b:/x', 'a:/y'],
+  ].map((all) => db(all, replicas(0)));
+  const refusal = refusalText(planChanges(transitionOf(before ?? {}, after ?? {})));
+  t.regex(refusal ?? '', /"shoal scale shop_db=1", save it with "shoal cp shop_db:\/x /);
+});
+
 test('the plan escapes control characters', (t) => {
   t.false(textOf(web({}), web({ environment: { 'A\x1b[2J': '1' } })).includes('\x1b'));
 });
