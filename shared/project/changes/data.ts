@@ -118,6 +118,11 @@ function changeAt(now: Place, update: Update, facts: Facts): Finding[] {
     const stopped = before.replicas === 0 && { isStopped: true as const };
     return [{ code: 'data-replaced', service, path, from, to: next.storage, isNew, ...stopped }];
   }
+  // The image still declares the path, so each task gets an empty anonymous volume there.
+  if (now.mount.isOfImage && !isInside && after.image === before.image) {
+    const to = { kind: 'temporary', name: 'anonymous volume', subpath: '' } as const;
+    return [{ code: 'data-replaced', service, path, from, to, isNew: true }];
+  }
   const moved = after.mounts.find((mount) => contains(placeOf(after, mount, slot), now));
   if (moved !== undefined)
     return [{ code: 'data-unmounted', service, path, from, movedTo: moved.target }];

@@ -127,6 +127,13 @@ const DESTRUCTIVE: readonly Case[] = [
   ['an anonymous volume instead of a named one', DATA, db(['/data']), ['data-replaced']],
   ['a volume for each task', DATA, db(['scratch:/data']), ['data-replaced']],
   ["the image's volume instead of a named one", DATA, db(['image:/data']), ['data-replaced']],
+  [
+    'the same image without the volume for its VOLUME',
+    db(['image:/data']),
+    db([]),
+    ['data-replaced'],
+    /an anonymous volume replaces/,
+  ],
   ['a subpath', DATA, db([subpath('x')]), ['data-replaced'], /subpath x/],
   [
     'a volume below a mount',
