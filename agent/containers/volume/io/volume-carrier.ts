@@ -1,9 +1,10 @@
-import { createReadStream, existsSync } from 'node:fs';
-import { rename } from 'node:fs/promises';
+import { createReadStream } from 'node:fs';
+import { rename, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Limiter } from '../../../../shared/async/limiter.ts';
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { createDirectory, removeDurably, syncDirectory } from '../../../../shared/io/disk-sync.ts';
+import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import { isDataPath, isWithin } from '../../../../shared/model/volume/bind-paths.ts';
 import type { NodeCarry } from '../../../../shared/volumes/copy-protocol.ts';
@@ -82,7 +83,7 @@ export class VolumeCarrier {
     const transfer = async (stage: string, active: AbortSignal) => {
       const index = join(stage, 'index');
       // An interrupted call can have moved the files, so only a copy with an index is continued.
-      if (!existsSync(index)) await this.#clear(stage, active);
+      if (!(await stat(index).catch(ifNotFound(undefined)))) await this.#clear(stage, active);
       const openIndex = () => createReadStream(index);
       await this.#runPass(carry, { ...pass, stage, openIndex }, active);
       if (!pass.isFinal) return undefined;
