@@ -123,16 +123,26 @@ async function managersCheck(
     ...steps.filter((step) => !isService(step)),
     ...inDependencyOrder(steps.filter(isService), needs),
   ];
-  const refusals = (await checkSteps(engine, ordered)).map(({ step, message }) =>
+  const refused = await checkSteps(engine, ordered);
+  const refusals = refused.map(({ step, message }) =>
     printable(
       `cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${withRemedy(step, message)}${pruneAdvice(change, step)}`,
     ),
   );
+  const plan = planFields(change, consent);
+  const request = { steps, services, expiresInMs, allowSharedVolumes, allowDowntime, plan };
+  if (hasReleases && refused.length > 0 && refused.every(({ step }) => pruneAdvice(change, step))) {
+    // The same message names what else the suggested command would need.
+    const removals = change.leftOver.map(({ Name: name }): Step => ({ kind: 'remove', name }));
+    const pruned = await checkRelease(engine, stack, {
+      ...request,
+      steps: [...removals, ...steps],
+    });
+    refusals.push(...pruned.refusals.map((refusal) => `With --prune: ${refusal}`));
+  }
   if (refusals.length > 0 || !hasReleases) return { refusals };
   if (foreignVolumes.length > 0 && (expiresInMs ?? (await releasesOf(engine, stack))[0]?.ExpiresAt))
     return { refusals: foreignVolumes.map((volume) => foreignVolumeText(stack, volume)) };
-  const plan = planFields(change, consent);
-  const request = { steps, services, expiresInMs, allowSharedVolumes, allowDowntime, plan };
   const check = checkRelease(engine, stack, request);
   return requiringSupport({ 'allow-shared-volumes': allowSharedVolumes }, check);
 }

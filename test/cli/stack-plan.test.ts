@@ -119,6 +119,17 @@ volumes: {${volume}: {driver_opts: {type: nfs, o: addr=10.0.0.1, device: ":/move
   },
 );
 
+test.serial('a refusal that suggests --prune also has the refusals with that flag', async (t) => {
+  const { write, deploy } = await project('staged');
+  const file = (web: string, volume: string) => `services:
+  ${web}: {image: web, ports: ["18081:80"], volumes: ["${volume}:/data"], ${FAST}}
+volumes: {${volume}: {driver_opts: {type: nfs, o: addr=10.0.0.1, device: ":/staged-${volume}"}}}`;
+  await write('compose.yaml', file('web', 'old'));
+  await deploy();
+  await write('compose.yaml', file('site', 'new'));
+  t.regex((await deploy('--keep-data')).stderr, /add --prune\nWith --prune: .*staged_site/);
+});
+
 test.serial('a rotated secret does not return, also after a later version', async (t) => {
   const { write, deploy, shoal } = await project('keys');
   const file = (secret: string) =>
