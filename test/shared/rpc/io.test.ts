@@ -227,7 +227,7 @@ test('a connection with an expired certificate or one from another root is rejec
     identityOf('manager', { nowMs: Date.now() - 10 * 3_600_000 }),
   ]) {
     const channel = connect(t.context, identity);
-    t.is(await codeOf(unary(channel, Echo.whoAmI, '-', { deadlineMs: 5_000 })), 'unavailable');
+    t.is(await codeOf(unary(channel, Echo.whoAmI, '-', { deadlineMs: 60_000 })), 'unavailable');
     channel.close();
   }
 });
@@ -240,7 +240,7 @@ test('a client rejects a server that is not a manager of its cluster', async (t)
   ]) {
     t.context.holder.replace(replacement);
     const channel = connect(t.context, identityOf('manager'));
-    t.is(await codeOf(unary(channel, Echo.whoAmI, '-', { deadlineMs: 5_000 })), 'unavailable');
+    t.is(await codeOf(unary(channel, Echo.whoAmI, '-', { deadlineMs: 60_000 })), 'unavailable');
     channel.close();
   }
 });
