@@ -227,7 +227,8 @@ async function deployStack(
   const taskIds = async () => (await cluster.ok(h1, 'stack ps -q shop')).split('\n').sort();
   const before = await taskIds();
   return async () => {
-    await cluster.shoal(h1, ...args);
+    // The release without stacks recorded no digest of a local image, so resolving its tag would change the image.
+    await cluster.shoal(h1, ...args, ...(hasStacks ? [] : ['--resolve-image', 'changed']));
     t.deepEqual(await taskIds(), before, 'a stack is redeployed without replacing a task');
   };
 }
