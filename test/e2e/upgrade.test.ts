@@ -189,15 +189,17 @@ async function upgrade(
     t.regex(await cluster.shoal(h1, 'volume', 'move', 'db', '--to', 'h3'), /resumes on h3/);
     await until('db to resume', async () => (await readDatabase(cluster)).data === database.data);
   }
+  if (hasDowngrade) {
+    // The earlier version can read this version's state as long as no new feature is in use.
+    await restart(h3, released);
+    await cluster.writeConfig(h3, 'by-the-released');
+    await until('h1 to have the config', async () =>
+      (await cluster.ok(h1, 'config ls')).includes('by-the-released'),
+    );
+    await restart(h3, ROOT);
+  }
+  // This records a release, which is a new feature for the first two versions.
   await redeployStack();
-  if (!hasDowngrade) return;
-
-  // The earlier version can read this version's state as long as no new feature is in use.
-  await restart(h3, released);
-  await cluster.writeConfig(h3, 'by-the-released');
-  await until('h1 to have the config', async () =>
-    (await cluster.ok(h1, 'config ls')).includes('by-the-released'),
-  );
 }
 
 /** Deploys a stack with the release's client. Returns a function that checks that the current client replaces no task. */
