@@ -215,10 +215,10 @@ async function deployStack(
   const deploy = { placement: { constraints: ['node.hostname==h1'] } };
   const source = hasStacks ? { build: '.', image: 'shop-app' } : { image: IMAGE };
   const services = {
-    app: { ...source, volumes: ['./app.conf:/etc/app.conf', 'files:/files'], deploy },
+    app: { ...source, volumes: ['./app.conf:/etc/app.conf'], deploy },
     worker: { image: IMAGE, command: 'sh -c "exec sleep 900"', restart: 'always', deploy },
   };
-  writeFileSync(`${directory}/compose.yaml`, JSON.stringify({ services, volumes: { files: {} } }));
+  writeFileSync(`${directory}/compose.yaml`, JSON.stringify({ services }));
   writeFileSync(`${directory}/Dockerfile`, `FROM ${IMAGE}\nVOLUME /data`);
   writeFileSync(`${directory}/app.conf`, 'debug = no');
   const args = ['stack', 'deploy', '-c', `${directory}/compose.yaml`, 'shop'];
