@@ -58,6 +58,18 @@ export function oldClientRefusals(entries: readonly Entry[]): Refusal[] {
   });
 }
 
+/** Refuses the changes that would start a service on a volume that a recovery has not restored yet. */
+export function recoveryRefusals(entries: readonly Entry[]): Refusal[] {
+  const held = new Set(entries.flatMap(({ live }) => (live?.hold ? volumesOf(live.spec) : [])));
+  return entries.flatMap((entry) => {
+    if (entry.action === 'keep' || entry.live?.hold !== undefined) return [];
+    const mounted = volumesOf(entry.live?.spec);
+    const volume = volumesOf(entry.spec).find((name) => held.has(name) && !mounted.includes(name));
+    const reason = `volume ${volume} may not be restored yet: finish the recovery with "shoal backup recover" first`;
+    return volume === undefined ? [] : [refusalOf(entry, reason)];
+  });
+}
+
 /** Refuses the new mounts of a temporary stack that declare another stack's volume as their own. */
 export function previewRefusals(
   view: ReadView,

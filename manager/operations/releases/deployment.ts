@@ -13,6 +13,7 @@ import {
   foreignVolumeWarnings,
   oldClientRefusals,
   previewRefusals,
+  recoveryRefusals,
   secondStackRefusals,
   startFirstWarnings,
   writerRefusals,
@@ -79,6 +80,7 @@ export function dataRefusals(
   return [
     ...writerRefusals(view, entries, deployment.watched),
     ...oldClientRefusals(entries),
+    ...recoveryRefusals(entries),
     ...(ofPreview.length > 0 ? ofPreview : secondStackRefusals(view, stack, entries, deployment)),
     ...(protectsGroups ? groupRenameRefusals(entries) : []),
   ];

@@ -12,6 +12,7 @@ import { hostnameOf } from '../../model/volumes/claims.ts';
 import { slotCount, slotVolumes } from '../../model/volumes/locations/slot-volumes.ts';
 import { handoversOf, undeclaredSharing, unreachableWriter } from '../../safety/writers.ts';
 import type { ReadView } from '../../store/types.ts';
+import { recoveryRefusals } from './data-checks.ts';
 import { type Entry, type Refusal, refusalOf, transitionsOf } from './plan.ts';
 import { type FoundSources, regainedSources } from './sources.ts';
 
@@ -41,6 +42,8 @@ export function returnRefusals(
     (name) => ranOnce.get(name) ?? rules.earlierOf(name),
   );
   const takers = new Set(handoversOf(transitions).map(({ to }) => to));
+  const unrestored = recoveryRefusals(entries);
+  if (unrestored.length > 0) return unrestored;
   return entries.flatMap((entry, index) => {
     const { name, action, live, spec } = entry;
     const taker = transitions[index];
