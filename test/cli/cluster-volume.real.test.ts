@@ -88,7 +88,10 @@ volumes:
     await shoal(host, 'stack diff --resolve-image never shop'),
     /- +required_bytes: 1GiB\n\+ +required_bytes: 2GiB\n[^+]*\nexpand volume shop_data\n$/,
   );
-  t.regex(await deploy(), /^Expanding volume shop_data\n(Release \d+ .*\n)?$/);
+  t.regex(
+    await deploy(),
+    /^Expanding volume shop_data\n(Release \d+ .*\n)?Plan for stack shop .*\n$/,
+  );
   t.regex(await shoal(host, 'stack rm shop'), /following volume: shop_data, so it was kept/);
   t.like(storedVolume(host, 'shop_data'), {
     pendingDelete: false,

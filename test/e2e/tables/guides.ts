@@ -8,6 +8,7 @@ export const GUIDE_IMAGES = [
   'nginx:1.28',
   'postgres:17',
   'redis:7',
+  'varnish:7',
   'wordpress:6-fpm',
 ];
 
