@@ -54,6 +54,16 @@ export function sourcesOf(spec: ServiceSpec, { source }: Mount, slots = slotsOf(
   return [...new Set(slots.map((slot) => expandedName(service, source, slot) ?? perNode))];
 }
 
+/** Returns the named volumes of all slots of a spec, including those that it only reads. */
+export function volumesOf(
+  spec: ServiceSpec | undefined,
+  test?: (mount: Mount) => boolean,
+): string[] {
+  return (spec?.task?.container?.mounts ?? []).flatMap((mount) =>
+    spec && mount.type === 'volume' && (test?.(mount) ?? true) ? sourcesOf(spec, mount) : [],
+  );
+}
+
 function writesOfMount(spec: ServiceSpec, mount: Mount, slots?: number[]): Write[] {
   const { labels } = spec;
   return sourcesOf(spec, mount, slots).flatMap((source) => {

@@ -8,9 +8,10 @@ import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volu
 import { foreignVolumeText } from '../../../shared/project/deploy/limits.ts';
 import { reasonText } from '../../../shared/reasons/text.ts';
 import { foreignWrites } from '../../safety/foreign-writers.ts';
+import { unrestoredMount } from '../../safety/unrestored.ts';
 import { orderWarnings } from '../../safety/write-warnings.ts';
 import { undeclaredSharing, unreachableWriter } from '../../safety/writers.ts';
-import { sourcesOf, writesOf } from '../../safety/written-data.ts';
+import { volumesOf, writesOf } from '../../safety/written-data.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Entry, type Refusal, refusalOf, transitionsOf } from './plan.ts';
 
@@ -58,15 +59,11 @@ export function oldClientRefusals(entries: readonly Entry[]): Refusal[] {
   });
 }
 
-/** Refuses the changes that would start a service on a volume that a recovery has not restored yet. */
-export function recoveryRefusals(entries: readonly Entry[]): Refusal[] {
-  const held = new Set(entries.flatMap(({ live }) => (live?.hold ? volumesOf(live.spec) : [])));
+/** Refuses new mounts of volumes that are not restored yet. `view` still has the held services that the release removes. */
+export function recoveryRefusals(view: ReadView, entries: readonly Entry[]): Refusal[] {
   return entries.flatMap((entry) => {
-    if (entry.action === 'keep' || entry.live?.hold !== undefined) return [];
-    const mounted = volumesOf(entry.live?.spec);
-    const volume = volumesOf(entry.spec).find((name) => held.has(name) && !mounted.includes(name));
-    const reason = `volume ${volume} may not be restored yet: finish the recovery with "shoal backup recover" first`;
-    return volume === undefined ? [] : [refusalOf(entry, reason)];
+    const reason = unrestoredMount(view, entry.spec, entry.live);
+    return reason === undefined ? [] : [refusalOf(entry, reason)];
   });
 }
 
@@ -159,11 +156,5 @@ function belongsToOther(view: ReadView, stack: string, volume: string): boolean 
   return (
     users.some((name) => !name.startsWith(`${stack}_`)) ||
     [...view.all('service')].some(({ spec }) => isOther(spec))
-  );
-}
-
-function volumesOf(spec: ServiceSpec | undefined, test?: (mount: Mount) => boolean): string[] {
-  return (spec?.task?.container?.mounts ?? []).flatMap((mount) =>
-    spec && mount.type === 'volume' && (test?.(mount) ?? true) ? sourcesOf(spec, mount) : [],
   );
 }

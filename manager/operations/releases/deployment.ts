@@ -80,7 +80,7 @@ export function dataRefusals(
   return [
     ...writerRefusals(view, entries, deployment.watched),
     ...oldClientRefusals(entries),
-    ...recoveryRefusals(entries),
+    ...recoveryRefusals(view, entries),
     ...(ofPreview.length > 0 ? ofPreview : secondStackRefusals(view, stack, entries, deployment)),
     ...(protectsGroups ? groupRenameRefusals(entries) : []),
   ];

@@ -10,9 +10,9 @@ import { isDown } from '../../model/nodes/node-state.ts';
 import { replacesTasks } from '../../model/services/spec-change.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
 import { slotCount, slotVolumes } from '../../model/volumes/locations/slot-volumes.ts';
+import { unrestoredMount } from '../../safety/unrestored.ts';
 import { handoversOf, undeclaredSharing, unreachableWriter } from '../../safety/writers.ts';
 import type { ReadView } from '../../store/types.ts';
-import { recoveryRefusals } from './data-checks.ts';
 import { type Entry, type Refusal, refusalOf, transitionsOf } from './plan.ts';
 import { type FoundSources, regainedSources } from './sources.ts';
 
@@ -42,8 +42,6 @@ export function returnRefusals(
     (name) => ranOnce.get(name) ?? rules.earlierOf(name),
   );
   const takers = new Set(handoversOf(transitions).map(({ to }) => to));
-  const unrestored = recoveryRefusals(entries);
-  if (unrestored.length > 0) return unrestored;
   return entries.flatMap((entry, index) => {
     const { name, action, live, spec } = entry;
     const taker = transitions[index];
@@ -54,6 +52,7 @@ export function returnRefusals(
       ? replacesTasks(live.spec, spec) && view.taskCounts(live.id, undefined).running > 0
       : takers.has(name) && !rules.isUndo;
     const reasons = [
+      unrestoredMount(view, spec, live),
       sharing &&
         `it would write to ${sharing.data} at the same time as ${sharing.from}: remove ${sharing.from} first`,
       rules.isUndo ? undefined : unreachableWriter(view, taker, transitions),

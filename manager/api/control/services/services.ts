@@ -38,6 +38,7 @@ import {
   checkVersionGates,
   featuresRequiredInLog,
 } from '../../../model/version-gates.ts';
+import { unrestoredMount } from '../../../safety/unrestored.ts';
 import { createAction, removeAction } from '../../../store/tables.ts';
 import { nameConflict } from '../../../store/transaction.ts';
 import type { ReadView } from '../../../store/types.ts';
@@ -218,6 +219,8 @@ function validateService(
   );
   checkLogPatterns('TaskSpec', options, ...storedOptions);
   const resolved = resolveVolumeMounts(view, resolveReferences(view, spec), stored);
+  const unrestored = unrestoredMount(view, resolved, stored);
+  if (unrestored !== undefined) throw precondition(unrestored);
   checkExecLimits(view, resolved, stored?.spec);
   checkPortConflicts(view, resolved, ownId);
   checkRoutes(view, resolved, stored, inScope);

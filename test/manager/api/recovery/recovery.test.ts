@@ -5,6 +5,7 @@ import { changeRecovery } from '../../../../manager/api/control/backups/recovery
 import { restoredObjects } from '../../../../manager/api/control/backups/restored.ts';
 import type { ControlDeps } from '../../../../manager/api/control/deps.ts';
 import { explainService } from '../../../../manager/api/control/services/explain-service.ts';
+import { createService } from '../../../../manager/api/control/services/services.ts';
 import { beginRecovery } from '../../../../manager/api/recovery/begin.ts';
 import { withNewNodes } from '../../../../manager/api/recovery/constraints.ts';
 import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
@@ -12,7 +13,7 @@ import { createAction, removeAction, updateAction } from '../../../../manager/st
 import {
   Cluster,
   type Node,
-  type ServiceSpec,
+  ServiceSpec,
   TaskState,
   Volume,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
@@ -212,4 +213,16 @@ test('withNewNodes() changes only the constraints that name a lost node', (t) =>
     ['node.labels.name==host-x'],
   ] as [string, string?][])
     t.is(withNewNodes(before, replacements), after);
+});
+
+test('no other service can mount a volume before its service is released', async (t) => {
+  const { cluster, ids, change, replace } = await restored(t, [{ task: { container: DATA } }]);
+  await replace();
+  const deps = partialFake<ControlDeps>({ ...cluster.fixture, roots: undefined });
+  const create = (name: string, container: object) =>
+    createService(deps, ServiceSpec.fromPartial({ name, task: { container } }));
+  await t.throwsAsync(create('reader', DATA), { message: /volume data may not be restored yet/ });
+  await create('unrelated', { image: 'a:1' });
+  await change({ action: 'release', name: ids[0] ?? '' });
+  await t.notThrowsAsync(create('reader', DATA));
 });
