@@ -13,6 +13,7 @@ const WRONG_PATH = [404, 405];
 /** Limits the time for which the patterns run. */
 const MAX_COMMAND_CHARS = 2_000;
 const LOCAL_HOST = String.raw`(?:localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1\])`;
+const URL_PATH = new RegExp(String.raw`(//${LOCAL_HOST})/\S*`, 'g');
 const PORT_FORMS = [
   new RegExp(String.raw`${LOCAL_HOST}(?:[:/]|['"]?,? +)(\d{2,5})\b`, 'g'),
   // MySQL's password follows -p without a space.
@@ -49,10 +50,9 @@ export type Evidence = Readonly<{
 /** Returns the local TCP ports that the command of a health check connects to, as far as the command names them. */
 export function checkedPorts(test: readonly string[]): number[] {
   const command = test.slice(1).join(' ').slice(0, MAX_COMMAND_CHARS);
+  const withoutPaths = command.replace(URL_PATH, '$1');
   const named = PORT_FORMS.flatMap((form) =>
-    [...command.replace(new RegExp(`(//${LOCAL_HOST})/\\S*`, 'g'), '$1').matchAll(form)].map(
-      ([, port]) => Number(port),
-    ),
+    [...withoutPaths.matchAll(form)].map(([, port]) => Number(port)),
   );
   const implied = DEFAULT_PORT.exec(command);
   return named.length > 0 || implied === null ? named : [implied[1] === 'https' ? 443 : 80];

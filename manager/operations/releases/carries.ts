@@ -1,4 +1,5 @@
 // Plans the copies with which a release carries data over to the volumes that take its paths.
+
 import {
   CarryPhase,
   DataCarry,
@@ -9,7 +10,7 @@ import {
 import type { CreateReleaseRequest } from '../../../shared/gen/shoal/v1/releases.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { PLACE_VOLUME_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
-import { isWithin } from '../../../shared/model/volume/bind-paths.ts';
+import { isHostPath, isWithin } from '../../../shared/model/volume/bind-paths.ts';
 import { isWholeVolume } from '../../../shared/project/changes/carries.ts';
 import type { Facts } from '../../../shared/project/changes/facts.ts';
 import type { Finding } from '../../../shared/project/changes/findings.ts';
@@ -302,5 +303,4 @@ function mountOf(spec: ServiceSpec | undefined, source: string) {
   );
 }
 
-export const isHostPath = (source: string): boolean => source.startsWith('/');
 const namesOf = (all: readonly Readonly<{ name: string }>[]) => all.map(({ name }) => name);

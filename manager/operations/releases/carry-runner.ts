@@ -11,6 +11,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isOnNode, isWanted } from '../../../shared/model/service/task-state.ts';
+import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { isRunning, REQUIRE_RELEASES } from '../../model/services/releases.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
@@ -25,7 +26,7 @@ import { claimExemption } from '../../safety/stop.ts';
 import { taskStopAction } from '../../store/desired-state.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
-import { carryText, isHostPath, REQUIRE_CARRIES, setAsideText } from './carries.ts';
+import { carryText, REQUIRE_CARRIES, setAsideText } from './carries.ts';
 import { isOccupied, performStep } from './carry-client.ts';
 import { sitesOf } from './carry-sites.ts';
 import type { EffectDeps } from './effects.ts';

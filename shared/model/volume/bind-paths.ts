@@ -2,6 +2,9 @@
 export const isWithin = (directory: string, path: string) =>
   path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`);
 
+/** Reports whether the source of a mount is a path of the host, and not the name of a volume. */
+export const isHostPath = (source: string) => source.startsWith('/');
+
 /** Returns the part of `path` below `directory`, which contains it. */
 export const below = (directory: string, path: string) =>
   path.slice(directory.length).replace(/^\//, '');

@@ -6,7 +6,7 @@ import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { createDirectory, removeDurably, syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
-import { isDataPath, isWithin } from '../../../../shared/model/volume/bind-paths.ts';
+import { isDataPath, isHostPath, isWithin } from '../../../../shared/model/volume/bind-paths.ts';
 import type { NodeCarry } from '../../../../shared/volumes/copy-protocol.ts';
 import type { Container } from '../../runtime/types.ts';
 import { setAsideSuffix } from '../copy-choice.ts';
@@ -58,7 +58,8 @@ export class VolumeCarrier {
           : this.#toVolume(carry, pass, signal));
       } catch (error) {
         // A directory that the old volume does not have has no data to keep.
-        const isEmpty = isShoalError(error, 'not-found') && carry.fromSubpath !== '';
+        const isEmpty =
+          isShoalError(error, 'not-found') && (await this.#lacksSubpath(carry, signal));
         if (!isEmpty || (await this.isOccupied(carry, signal))) throw error;
       }
     };
@@ -139,6 +140,16 @@ export class VolumeCarrier {
     return { volume: name, root: volume.mountpoint, subpath };
   }
 
+  async #lacksSubpath(carry: NodeCarry, signal: AbortSignal): Promise<boolean> {
+    const { root, subpath } = await this.#sourceOf(carry);
+    try {
+      await this.#deps.tool.readAt(root, ['stat', root, `/${subpath}/.`], signal);
+      return false;
+    } catch (error) {
+      return isShoalError(error, 'not-found');
+    }
+  }
+
   async #anonymousVolume(taskId: string, path: string): Promise<string> {
     const mount = (await this.#deps.containers())
       .filter(({ config }) => !config.standalone && config.labels[TASK_ID_LABEL] === taskId)
@@ -210,5 +221,4 @@ function checkStopped(subject: string, containers: readonly Container[]): void {
     throw refusal(`${subject} is in use by ${running.join(', ')}: stop these containers first`);
 }
 
-const isHostPath = (source: string) => source.startsWith('/');
 const refusal = (why: string) => new ShoalError('failed-precondition', why);

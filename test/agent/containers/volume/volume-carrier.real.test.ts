@@ -106,5 +106,8 @@ test('a subpath that is a link stays inside its volume, and a missing one has no
   fs.symlinkSync(host, join(data, 'link'));
   for (const fromSubpath of ['link', 'missing']) await pass(true, { fromSubpath });
   t.is(await node.volumes.recorded('new'), undefined);
+  await t.throwsAsync(pass(true, { from: `${host}/unmounted`, fromSubpath: 'missing' }), {
+    message: /unmounted: No such file/,
+  });
   await t.throwsAsync(pass(false, { from: 'gone' }), { message: 'volume gone does not exist' });
 });
