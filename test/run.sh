@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Runs the checks and tests. The last line is "N passed, N failed". Exits with 1 if anything failed.
 #   run.sh                 the checks and the short tests (npm test)
-#   run.sh --long          the other tests (npm run test:long), as listed in runner/split.ts
+#   run.sh --long          the long tests (npm run test:long), as listed in runner/split.ts
 #   run.sh --all           both
+#   run.sh --nightly       the slow tests that others overlap (npm run test:nightly)
 #   run.sh FILE...         only these test files
 # These flags narrow the selection:
 #   --quick                omits the tests that start clusters

@@ -36,7 +36,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        script: ['test:differential', 'test:applications', 'test:providers', 'test:portable', 'bench:disk']
+        script:
+          ['test:nightly', 'test:differential', 'test:applications', 'test:providers', 'test:portable', 'bench:disk']
     uses: ./.github/workflows/run.yml
     with:
       command: npm run ${{ matrix.script }}

@@ -12,6 +12,12 @@ jobs:
   test:
     uses: ./.github/workflows/test.yml
 
+  slow-tests:
+    uses: ./.github/workflows/run.yml
+    with:
+      command: npm run test:nightly
+      minutes: 90
+
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
@@ -39,7 +45,7 @@ jobs:
           if-no-files-found: error
 
   publish:
-    needs: [test, build]
+    needs: [test, slow-tests, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:

@@ -12,16 +12,17 @@ import { unitTestFiles } from '../unit/files.ts';
 import { affectedTests } from './affected.ts';
 import {
   filesOfShard,
-  isLong,
   needsCluster,
   needsRoot,
   parseShard,
   SUITES,
+  scriptOf,
   suitesOf,
 } from './suites.ts';
 
 const OPTIONS = {
   long: { type: 'boolean' },
+  nightly: { type: 'boolean' },
   all: { type: 'boolean' },
   unprivileged: { type: 'boolean' },
   quick: { type: 'boolean' },
@@ -42,12 +43,15 @@ function main(): void {
   if (values.quick) files = files.filter((file) => !needsCluster(file));
   const since = values.since ?? (values.changed ? 'main' : undefined);
   if (since !== undefined) files = affectedTests(files, changedFiles(since), readSource);
-  if (!values.all && named.length === 0) {
-    const selected = files.filter((file) => isLong(file) === (values.long ?? false));
-    const others = files.length - selected.length;
-    const command = values.long ? 'npm test' : 'npm run test:long';
-    if (others > 0) console.log(`${others} more test files belong to ${command}`);
-    files = selected;
+  const scripts = values.all
+    ? ['test', 'test:long']
+    : [values.nightly ? 'test:nightly' : values.long ? 'test:long' : 'test'];
+  if (named.length === 0) {
+    for (const [script, others] of Map.groupBy(files, scriptOf)) {
+      if (!scripts.includes(script))
+        console.log(`${others.length} more test files belong to npm run ${script}`);
+    }
+    files = files.filter((file) => scripts.includes(scriptOf(file)));
   }
   const shard = parseShard(values.shard);
   files = filesOfShard(files, shard);
@@ -65,7 +69,7 @@ function main(): void {
     const lines = (suites.get(suite) ?? []).map((file) => `${file}\n`);
     writeFileSync(join(directory, suite), lines.join(''));
   }
-  if (shard.index === 0 && named.length === 0 && (values.all || !values.long))
+  if (shard.index === 0 && named.length === 0 && scripts.includes('test'))
     writeFileSync(join(directory, 'checks'), '');
 }
 

@@ -1,6 +1,25 @@
 // The lists that divide and order the test files. After a run, `.cache/test-durations` has the duration of each file.
 
 /**
+ * The files of `npm run test:nightly`, which `.ci/run` omits. Each is slow, and overlaps with the tests in its comment. Run
+ * them before a release, and after a change to their subject.
+ */
+export const NIGHTLY = [
+  // The same steps for other releases.
+  'test/e2e/upgrade-{others,plan-others}.test.ts',
+  // failures.test.ts, data.test.ts and the simulations.
+  'test/e2e/chaos.test.ts',
+  // test/deploy, and upgrade-plan.test.ts, which installs a package.
+  'test/e2e/package.test.ts',
+  // test/cli/migrate.
+  'test/e2e/migrate.test.ts',
+  // provision.test.ts and mesh.test.ts, which use the same site.
+  'test/e2e/site.test.ts',
+  // The end-to-end tests of the flags and the plugins, and the other comparisons.
+  'test/differential/{inside,plugin-faults,prune,run-flags,swarm,tools}.test.ts',
+];
+
+/**
  * The files of `npm run test:long`. Every other file belongs to `npm test`. The last matching pattern applies, and `!`
  * returns a file to `npm test`.
  */
@@ -28,15 +47,16 @@ export const LONG = [
 
 /** Files that saturate the CPU, measure CPU usage, or count requests that time out. Only one of them runs at a time. */
 export const ALONE =
-  'test/e2e/{autoscale,chaos,drain,failures,http-routes,load,maintenance,releases,starved,trust,upgrade-plan}.test.ts';
+  'test/e2e/{autoscale,chaos,drain,failures,http-routes,load,maintenance,releases,starved,trust,upgrade-plan*}.test.ts';
 
 /** Files that start first, in this order, so that a suite does not end with one slow file running alone. */
 export const SLOWEST = [
-  'test/e2e/upgrade.test.ts',
-  'test/e2e/package.test.ts',
-  'test/e2e/migrate.test.ts',
+  'test/e2e/binds.test.ts',
   'test/e2e/provision.test.ts',
+  'test/e2e/recovery.test.ts',
+  'test/e2e/upgrade.test.ts',
+  'test/e2e/tutorial.test.ts',
+  'test/e2e/backups.test.ts',
   'test/e2e/image-sharing.test.ts',
-  'test/e2e/site.test.ts',
   'test/e2e/cluster-flags.test.ts',
 ];

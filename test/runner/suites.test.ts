@@ -1,8 +1,8 @@
 import { globSync } from 'node:fs';
 import { matchesGlob } from 'node:path';
 import test from 'ava';
-import { ALONE, LONG, SLOWEST } from './split.ts';
-import { filesOfShard, isLong, parseShard, slowestFirst, suitesOf } from './suites.ts';
+import { ALONE, LONG, NIGHTLY, SLOWEST } from './split.ts';
+import { filesOfShard, isLong, parseShard, scriptOf, slowestFirst, suitesOf } from './suites.ts';
 
 const FILES = globSync('test/**/*.test.ts');
 
@@ -15,7 +15,9 @@ function expand(pattern: string): string[] {
 }
 
 test('every name in the lists matches a test file', (t) => {
-  const patterns = [...LONG, ALONE, ...SLOWEST].flatMap((each) => expand(each.replace(/^!/, '')));
+  const patterns = [...NIGHTLY, ...LONG, ALONE, ...SLOWEST].flatMap((each) =>
+    expand(each.replace(/^!/, '')),
+  );
   t.deepEqual(
     patterns.filter((pattern) => !FILES.some((file) => matchesGlob(file, pattern))),
     [],
@@ -37,7 +39,7 @@ test('the last matching pattern decides, and a file without a match is short', (
 });
 
 test('npm test includes every layer', (t) => {
-  const short = FILES.filter((file) => !isLong(file));
+  const short = FILES.filter((file) => scriptOf(file) === 'test');
   for (const layer of [
     'test/e2e/*',
     'test/differential/*',

@@ -1,5 +1,5 @@
 import { matchesGlob } from 'node:path';
-import { ALONE, LONG, SLOWEST } from './split.ts';
+import { ALONE, LONG, NIGHTLY, SLOWEST } from './split.ts';
 
 /** The groups of files that `run.sh` runs with one ava process each. */
 export const SUITES = ['unit', 'integration', 'simulations', 'clusters', 'alone'] as const;
@@ -8,10 +8,16 @@ export type Suite = (typeof SUITES)[number];
 /** Fewer unit test files than this run in separate processes, because ava rejects a batch without tests. */
 const MIN_BATCHED_FILES = 20;
 
-/** Reports whether a test file belongs to `npm run test:long`. */
+/** Reports whether a test file is too slow for `npm test`. */
 export function isLong(file: string, patterns: readonly string[] = LONG): boolean {
   const last = patterns.findLast((pattern) => matchesGlob(file, pattern.replace(/^!/, '')));
   return last !== undefined && !last.startsWith('!');
+}
+
+/** Returns the npm script that runs a test file. */
+export function scriptOf(file: string): 'test' | 'test:long' | 'test:nightly' {
+  if (NIGHTLY.some((pattern) => matchesGlob(file, pattern))) return 'test:nightly';
+  return isLong(file) ? 'test:long' : 'test';
 }
 
 /** Reports whether a test file starts hosts with `deploy/local-cluster`. */
