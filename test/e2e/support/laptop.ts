@@ -1,4 +1,4 @@
-// A client machine that has only the `shoal` command and an SSH key.
+// A client machine that has only the clients and an SSH key.
 import { execFile } from 'node:child_process';
 import { chown, mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -35,6 +35,9 @@ export class Laptop {
   static async create(cluster: TestCluster, machine?: string): Promise<Laptop> {
     const laptop = new Laptop(await SshFixture.create(NOBODY), cluster, machine);
     await symlink('/mnt/deploy/shoal', join(laptop.ssh.home, 'bin/shoal'));
+    // Tests check that Docker's client keeps working. The set-up can have put it into the cache.
+    const { stdout } = await promisify(execFile)('sh', ['-c', 'realpath "$(command -v docker)"']);
+    await symlink(stdout.trim(), join(laptop.ssh.home, 'bin/docker'));
     await mkdir(laptop.directory);
     await chown(laptop.directory, NOBODY, NOBODY);
     return laptop;
