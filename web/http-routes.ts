@@ -79,8 +79,10 @@ function problemOf(route: RouteJson, problems: readonly ProblemJson[]): ProblemJ
 }
 
 /** Returns an error that the managers report for a route before it has lasted long enough to be a problem. */
-function errorOf({ PortProblem, Hosts, ReadyBackends, DesiredBackends, RedirectTo }: RouteJson) {
+function errorOf(route: RouteJson) {
+  const { PortProblem, Failure, Hosts, ReadyBackends, DesiredBackends, RedirectTo } = route;
   if (PortProblem) return PortProblem;
+  if (Failure) return Failure;
   if (ReadyBackends === 0 && DesiredBackends > 0 && !RedirectTo) return 'no task is ready';
   const failed = Hosts.find(({ CertificateError }) => CertificateError);
   return failed ? `certificate of ${failed.Host}: ${failed.CertificateError}` : '';

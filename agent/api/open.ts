@@ -45,6 +45,7 @@ import { PackageStore } from '../host/packages/io/package-store.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
 import { hostRoutes } from '../network/host-routes/io/host-routes.ts';
 import { HOST_LISTENERS, HOST_NETWORKS } from '../network/open.ts';
+import { sendProbe } from '../network/proxy/haproxy/io/send-probe.ts';
 import type { DaemonContext } from '../settings/open.ts';
 import { plainHostWarnings } from '../settings/tcp-host.ts';
 import { requestAuthenticator } from './access/identify.ts';
@@ -87,6 +88,7 @@ import { handoverRoutes, nodeHandoverRoutes } from './recovery/handover-routes.t
 import { recoveryRoutes } from './recovery/recovery-routes.ts';
 import { RemoteTaskHosts } from './relay/io/task-hosts.ts';
 import { TaskServer } from './relay/io/task-server.ts';
+import { probeRoutes } from './relay/probe-route.ts';
 import { relayedRoutes } from './relay/relayed-routes.ts';
 import { taskRoutes } from './relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from './relay/volume-routes.ts';
@@ -269,6 +271,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
       ...nodeTaskLogRoutes(taskLogs),
       ...nodeBindSourceRoutes(probe),
       ...nodeHandoverRoutes(membership),
+      ...probeRoutes((probe, signal) => sendProbe(paths.proxyProbeSocket, probe, signal)),
       ...nodeDiskUsageRoutes(diskUsage),
       ...replicas.nodeRoutes(),
       ...nodeVolumeRoutes({ ...deps, pausedUsers }),

@@ -55,6 +55,7 @@ export function hostPaths(
     pluginRun: run('plugins'),
     pluginVolumeMounts: run('plugin-volumes'),
     proxyLog: run('proxy/proxy.log'),
+    proxyProbeSocket: run('proxy/sockets/probe'),
     proxyRun: run('proxy'),
     replicatedRun: run('replicated'),
     runcRoot: run('runc'),

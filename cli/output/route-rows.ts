@@ -49,6 +49,9 @@ export function routeWarnings(listed: RoutesJson, problems: readonly ProblemJson
     ...Routes.filter(({ ServiceID }) => isNew('route-failing', ServiceID)).flatMap(
       ({ PortProblem }) => PortProblem ?? [],
     ),
+    ...Routes.filter(({ ServiceID }) => isNew('route-down', ServiceID)).flatMap(
+      ({ Failure }) => Failure ?? [],
+    ),
     ...Routes.flatMap(({ Hosts }) => Hosts)
       .filter(({ Host, CertificateError }) => CertificateError && isNew('certificate-failed', Host))
       .map(({ Host, CertificateError }) => `certificate of ${Host}: ${CertificateError}`),

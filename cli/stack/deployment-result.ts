@@ -1,10 +1,13 @@
 // The last lines of a deployment or a rollback.
 
+import { addressText } from '../../shared/dashboard/route-text.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
+import type { RoutesJson } from '../../shared/docker/api/routes.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { formatCompactDuration } from '../../shared/docker/duration.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { routesOf } from '../../shared/model/http/routes.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { printLine, warn } from '../output/io/output.ts';
@@ -72,7 +75,25 @@ async function printUrls(engine: Engine, stack: string): Promise<void> {
     });
     for (const url of serviceUrls(services, await readUrlBase(engine, services)))
       printLine(`  ${url}`);
+    await warnOfFailingRoutes(engine, services);
   } catch (error) {
-    warn(`cannot list the URLs of stack ${stack}: ${messageOf(error)}`);
+    warn(`cannot check the URLs of stack ${stack}: ${messageOf(error)}`);
+  }
+}
+
+async function warnOfFailingRoutes(
+  engine: Engine,
+  services: readonly ServiceJson[],
+): Promise<void> {
+  const routed = services.filter(({ Spec }) => routesOf(Spec.Labels ?? {}).length > 0);
+  if (routed.length === 0) return;
+  const query = new URLSearchParams(routed.map(({ ID }) => ['probe', ID]));
+  const { Routes } = await engine.get<RoutesJson>(`/routes?${query}`);
+  for (const route of Routes) {
+    const { ProbeError, ServiceName, Hosts } = route;
+    if (ProbeError === undefined || Hosts[0] === undefined) continue;
+    warn(
+      `${addressText(Hosts[0], route)} does not work: ${ProbeError}. Read "shoal service logs --tail 50 ${ServiceName}".`,
+    );
   }
 }

@@ -38,6 +38,7 @@ export const EXAMPLE_OPTIONS: Readonly<Record<RouteOption, string>> = {
   'rate-limit': '10/s',
   'forward-auth': 'http://sso_auth:4180/check',
   'forward-auth-headers': 'Remote-User,X-Team',
+  probe: '/health',
 };
 
 const LABELS = Object.fromEntries([

@@ -1583,6 +1583,12 @@ paths:
           required: false
           schema:
             type: string
+        - name: probe
+          in: query
+          description: The ID of a service whose routes receive a probe first. It can be repeated.
+          required: false
+          schema:
+            type: string
       responses:
         '200':
           description: The routes and proxy problems in the caller's scope.
@@ -8118,6 +8124,12 @@ components:
           format: int64
         PortProblem:
           description: Present if a task does not listen on the port. Names the ports that it listens on. Also reports a target of forward-auth that has no route with its port.
+          type: string
+        Failure:
+          description: Present while the last three or more requests have all failed.
+          type: string
+        ProbeError:
+          description: Present if the probe that `probe` has asked for has failed.
           type: string
         RedirectTo:
           description: The URL that the route redirects to. Such a route does not use the port or the tasks.

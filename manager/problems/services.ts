@@ -7,15 +7,20 @@ import {
   type Task,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import type { RouteStatus } from '../../shared/gen/shoal/v1/route_status.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { isMeasuredPerTask, metricName } from '../../shared/model/autoscale/autoscale.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
+import { probePathOf } from '../../shared/model/http/probe.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { isOneOff } from '../../shared/model/service/one-off.ts';
+import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
+import { isWorking } from '../integrations/traffic/route-health.ts';
 import { routeStatuses } from '../integrations/traffic/route-status.ts';
 import { portProblemOf } from '../model/routes/route-readiness.ts';
 import { isRunning, kindOf, stateOf } from '../model/services/releases.ts';
+import { holdsConnections } from '../model/services/scaling.ts';
 import type { ReadView } from '../store/types.ts';
 import { backupMissing, dataLeftBehind } from './data.ts';
 import {
@@ -34,6 +39,7 @@ import { nameOfTask } from './task-text.ts';
 
 const STALLED_MS = 3_600_000;
 const MAX_ERROR_RATIO = 0.05;
+const ROUTE_RECHECK_MS = 5_000;
 
 export function evaluateService(facts: Facts, id: string): Evaluation | undefined {
   const { view } = facts;
@@ -137,11 +143,26 @@ function closedPort(view: ReadView, tasks: readonly Task[]): Finding {
   return tasks.some(isUnproven) ? UNCHANGED : {};
 }
 
-function routeFindings(
-  { view, traffic }: Facts,
-  service: Service,
-  tasks: readonly Task[],
-): Findings {
+/** Detects a route whose last requests have all failed. `routes` are those that lead to the tasks. */
+function routeDown(facts: Facts, service: Service, routes: readonly RouteStatus[]): Finding {
+  const recheckAtMs = facts.nowMs + ROUTE_RECHECK_MS;
+  const cause = routes.find(({ failure }) => failure !== undefined)?.failure;
+  if (cause !== undefined) return { cause, recheckAtMs };
+  if (routes.length === 0 || !facts.active('route-down', service.id)) return {};
+  const served = routes.filter(({ readyBackends }) => readyBackends > 0);
+  if (served.length === 0)
+    return replicasOf(service.spec) === 0 && !holdsConnections(service) ? {} : UNOBSERVED;
+  // A new leader does not know which route has failed, so it waits for the probes of all routes.
+  const unproven = routesOfSpec(service.spec).filter(({ name }) => {
+    const health = facts.traffic.healthOf(service.id, name);
+    return served.some((one) => one.name === name) && !(health && isWorking(health));
+  });
+  const isOver = unproven.length < served.length && !unproven.some(probePathOf);
+  return isOver ? {} : { ...UNCHANGED, recheckAtMs };
+}
+
+function routeFindings(facts: Facts, service: Service, tasks: readonly Task[]): Findings {
+  const { view, traffic } = facts;
   if (routesOfSpec(service.spec).length === 0) return { 'route-failing': closedPort(view, tasks) };
   const routes = routeStatuses(view, traffic, service);
   const broken = routes.find(({ portProblem }) => portProblem !== undefined);
@@ -154,7 +175,9 @@ function routeFindings(
       errorsPerSecond > MAX_ERROR_RATIO * requestsPerSecond,
   );
   const address = erring && `${erring.hosts[0]?.host ?? ''}${erring.path}`;
+  const down = routeDown(facts, service, backed);
   return {
+    'route-down': down,
     'route-failing': broken?.portProblem
       ? { cause: broken.portProblem, ...(broken.readyBackends === 0 && { severity: 'critical' }) }
       : isDown
@@ -163,8 +186,10 @@ function routeFindings(
     'route-errors':
       isDown || (backed.length > 0 && measured.length === 0)
         ? UNOBSERVED
-        : causeIf(
-            erring && `more than ${100 * MAX_ERROR_RATIO}% of the requests to ${address} fail`,
-          ),
+        : down.cause !== undefined
+          ? UNCHANGED
+          : causeIf(
+              erring && `more than ${100 * MAX_ERROR_RATIO}% of the requests to ${address} fail`,
+            ),
   };
 }

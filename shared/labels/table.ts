@@ -262,6 +262,12 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: 'Header names',
     description: "Copies these headers from that service's response to the request.",
   },
+  [names.HTTP_PROBE_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'A path, or `false`',
+    description:
+      "The path that the proxy requests from a task [to check the route](http-routes.md#probes). The default is the route's own path.",
+  },
 
   [names.AVAILABILITY_GROUP_LABEL]: {
     ...setting('updates', 'service'),

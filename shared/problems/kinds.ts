@@ -88,6 +88,14 @@ const TABLE = {
     delayMs: 10 * SECOND,
     remedy: `correct the port or the program, and ${EXPLAIN}`,
   },
+  'route-down': {
+    subject: 'service',
+    severity: 'critical',
+    condition:
+      'The last three or more requests to a route have had a 5xx status or no response, however far apart they were. It ends when a request or a [probe](http-routes.md#probes) succeeds. Requests to a service without a ready task do not count.',
+    delayMs: 15 * SECOND,
+    remedy: 'read "shoal service logs --tail 50 NAME", fix the cause and deploy again',
+  },
   'route-errors': {
     subject: 'service',
     severity: 'warning',

@@ -649,6 +649,17 @@ const TABLE = {
     detect: {},
     requiredInLog: true,
   },
+  'route-probes': {
+    title: 'the probe settings of HTTP routes',
+    usage:
+      'A route with the option `probe`. An older node that joins later runs no proxy while such a route exists.',
+    since: '0.5.0',
+    detect: { service: ({ labels }) => routeGates(labels).includes('route-probes') },
+    requiredInLog: true,
+    requiresAllNodes: true,
+    // An older node would find no routes in the task's labels.
+    restrictsTask: ({ serviceLabels }) => routeGates(serviceLabels).includes('route-probes'),
+  },
 } satisfies Record<string, VersionGate>;
 
 export type Feature = keyof typeof TABLE;

@@ -145,6 +145,7 @@ import { LIMIT_FACTS, OPTIONS_HOST } from './options-host.ts';
 import { signedByServerRoot } from './server-root.ts';
 import { InMemoryConsensus } from './store.ts';
 import { TaskLogFiles } from './task-log-files.ts';
+import { NO_PROBES } from './traffic.ts';
 import { TrustParts } from './trust-parts.ts';
 import { until } from './until.ts';
 import { volumeBackupDeps } from './volume-backup-deps.ts';
@@ -226,7 +227,7 @@ export class EngineHost {
   autoscaling: (request: GetAutoscalingRequest) => Promise<GetAutoscalingResponse> = () =>
     Promise.resolve({ services: [] });
   /** The proxies' measurements. Tests can replace it with one that has samples. */
-  traffic = new TrafficMonitor({ store: this.store, clock: systemClock });
+  traffic = new TrafficMonitor({ store: this.store, clock: systemClock, ...NO_PROBES });
   /** Stub for the manager's metrics. */
   managerMetrics: () => readonly Metric[] = () => [];
   /** The packages that `GET /images/{name}/sbom` reports for every image. */

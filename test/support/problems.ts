@@ -8,7 +8,12 @@ export function trackProblems(
   deps: Omit<ProblemDeps, Optional | 'log'> & Partial<Pick<ProblemDeps, Optional>>,
   signal: AbortSignal,
 ): Promise<void> {
-  const traffic = { recent: () => undefined, recentSince: () => undefined, isSilent: () => false };
+  const traffic = {
+    recent: () => undefined,
+    recentSince: () => undefined,
+    isSilent: () => false,
+    healthOf: () => undefined,
+  };
   const getFromNode = () => Promise.reject(new Error('the node does not respond'));
   return runProblems({ traffic, getFromNode, ...deps, log: silentLog }, signal);
 }

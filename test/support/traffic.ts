@@ -1,8 +1,15 @@
 import { TrafficMonitor } from '../../manager/integrations/traffic/monitor.ts';
 import type { WatchableStore } from '../../manager/store/types.ts';
 import { RouteSample } from '../../shared/gen/shoal/v1/ingress.ts';
+import { silentLog } from '../../shared/log.ts';
 import { LATENCY_BOUNDS_MS } from '../../shared/model/http/latency.ts';
 import { ManualClock } from './manual-clock.ts';
+
+/** The dependencies of a monitor whose nodes send no probes. */
+export const NO_PROBES = {
+  log: silentLog,
+  getFromNode: () => Promise.reject(new Error('the node does not respond')),
+};
 
 /** Returns the histogram of the given latencies. */
 export function histogramOf(latenciesMs: readonly number[]): number[] {
@@ -28,7 +35,7 @@ export async function measuredTraffic(
   routes: RouteSample[],
 ): Promise<TrafficMonitor> {
   const clock = new ManualClock();
-  const traffic = new TrafficMonitor({ store, clock });
+  const traffic = new TrafficMonitor({ store, clock, ...NO_PROBES });
   void traffic.run(new AbortController().signal);
   const samples = { samples: [], knocks: [], proxy: { windowMs: 1_000, routes } };
   for (let second = 0; second < 20; second++) {

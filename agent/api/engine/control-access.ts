@@ -152,7 +152,7 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     changeVolumeLocation: (request, signal) =>
       client.changeVolumeLocation(request, signal).catch(raise),
     problems: (signal) => client.problems(signal).catch(raise),
-    listRoutes: (signal) => client.listRoutes(signal).catch(raise),
+    listRoutes: (signal, probed) => client.listRoutes(signal, probed).catch(raise),
     taskSummary: (signal) => client.taskSummary(signal).catch(raise),
     taskPage: (request, signal) => client.taskPage(request, signal).catch(raise),
     issueServerCertificate: (csrPem, names) =>

@@ -256,7 +256,7 @@ export interface ControlClient {
     signal?: AbortSignal,
   ): Promise<GetAutoscalingResponse>;
   /** Returns the HTTP routes with their recent traffic. */
-  listRoutes(signal?: AbortSignal): Promise<ListRoutesResponse>;
+  listRoutes(signal?: AbortSignal, probedServiceIds?: string[]): Promise<ListRoutesResponse>;
   listVolumeLocations(
     request: ListVolumeLocationsRequest,
     signal?: AbortSignal,

@@ -27,6 +27,7 @@ import {
   leaveHeldUntracked,
   newConnection,
   rejectOrHold,
+  skipProbes,
 } from './traffic-rules.ts';
 
 /** The fixed part of an nftables table, which is everything except the elements of its sets and maps. */
@@ -182,6 +183,7 @@ export function networkTable(kind: {
         hook: 'type nat hook postrouting priority 100',
         rules: [
           'snat to oifname map @outbound',
+          ...(ingress ? skipProbes(family) : []),
           newConnection(family),
           // An outside client can have the same address as the task. Rewrite the source, because a task drops packets
           // that come from its own address.
@@ -204,6 +206,7 @@ export function networkTable(kind: {
           ...(ingress ? [rejectWithoutTask(family)] : []),
           ...(kind.internal ? [`ct state new ${TO_HOST} drop`] : []),
           ...(guarded ? [`jump ${POLICY_CHAIN}`] : []),
+          ...(ingress ? skipProbes(family) : []),
           ...countWrites(family),
         ],
       },

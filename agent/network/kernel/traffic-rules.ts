@@ -1,4 +1,5 @@
 import type { Family } from '../model/family.ts';
+import { PROBE_SOURCE_PORTS } from '../model/names.ts';
 
 // nftables rules that count traffic, and that make connections to a service without tasks wait ("hold" them) until a
 // task starts. The rules use sets with per-element counters. Looking up a packet's address increments its counter, so
@@ -25,6 +26,12 @@ export const HELD_PORTS_SETS = [
 
 const TCP_PUSH = 'tcp flags & (psh | syn | rst) == psh';
 const TCP_SYN = 'tcp flags & (fin | syn | rst | ack) == syn';
+
+/** Returns the rules that keep the probes of the HTTP proxy out of the counters. They must directly precede the counting rules. */
+export function skipProbes({ version, proxy }: Family): string[] {
+  const isProbe = `meta l4proto tcp ct original proto-src ${PROBE_SOURCE_PORTS} ct original ip saddr ${proxy}`;
+  return version === 4 ? [`${isProbe} accept`] : [];
+}
 
 /**
  * Returns the rule that counts connections. It must be in a nat chain, which sees only the first packet of each

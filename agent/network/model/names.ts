@@ -37,6 +37,8 @@ export const CONTAINER_GATEWAY_MAC = 'ee:ee:ee:ee:ee:ee';
 export const EGRESS_NETWORK = 'bridge';
 /** The HTTP proxy is attached to the ingress network like a task with this ID. */
 export const PROXY_TASK_ID = 'proxy';
+/** The source ports of the proxy's probes. `native/proxy/sandbox.c` keeps its other connections above them. */
+export const PROBE_SOURCE_PORTS = '1024-1087';
 /**
  * The packet mark, conntrack mark and routing table ID for traffic from a network's namespace to the host. Traffic to a
  * peer host uses that host's IPv4 address as its mark and table ID instead.

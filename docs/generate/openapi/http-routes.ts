@@ -28,6 +28,8 @@ export const HTTP_ROUTES: Section = {
       'PortProblem?': string(
         'Present if a task does not listen on the port. Names the ports that it listens on. Also reports a target of forward-auth that has no route with its port.',
       ),
+      'Failure?': string('Present while the last three or more requests have all failed.'),
+      'ProbeError?': string('Present if the probe that `probe` has asked for has failed.'),
       'RedirectTo?': string(
         'The URL that the route redirects to. Such a route does not use the port or the tasks.',
       ),
@@ -110,6 +112,9 @@ export const HTTP_ROUTES: Section = {
       query: {
         'filters?': string(
           'JSON filters, as in `{"host":["shop.example.com"]}`. `service` matches a name or an ID, and `host` matches the routes that serve a host name.',
+        ),
+        'probe?': string(
+          'The ID of a service whose routes receive a probe first. It can be repeated.',
         ),
       },
       responses: returns(

@@ -1,19 +1,24 @@
 import { aborted } from '../../../shared/async/abort.ts';
-import type { Clock } from '../../../shared/clock.ts';
+import type { HttpRoute } from '../../../shared/gen/shoal/v1/ingress.ts';
+import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import type { WatchableStore } from '../../store/types.ts';
 import { type Counts, emptyCounts } from './counts.ts';
+import type { ProbeDeps } from './probes.ts';
+import { RouteChecker } from './route-checker.ts';
+import type { RouteHealth } from './route-health.ts';
 import { SLOT_MS } from './series.ts';
 import { MAX_LAG_MS, SILENT_AFTER_MS, TrafficTable } from './table.ts';
 import type { TrafficFilter, TrafficReader, TrafficWindow } from './types.ts';
 
-export type TrafficMonitorDeps = Readonly<{ store: WatchableStore; clock: Clock }>;
+export type TrafficMonitorDeps = ProbeDeps & Readonly<{ store: WatchableStore }>;
 
 /** Collects the proxies' measurements on the leader. The measurements are discarded when leadership ends. */
 export class TrafficMonitor implements TrafficReader {
   readonly #deps: TrafficMonitorDeps;
   #table: TrafficTable | undefined;
+  #checker: RouteChecker | undefined;
   #leadingSinceMs = 0;
 
   constructor(deps: TrafficMonitorDeps) {
@@ -23,14 +28,21 @@ export class TrafficMonitor implements TrafficReader {
   /** Accepts samples until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const table = new TrafficTable((serviceId, route) => this.#hasRoute(serviceId, route));
+    const checker = new RouteChecker(this.#deps, signal);
     this.#table = table;
+    this.#checker = checker;
     this.#leadingSinceMs = this.#deps.clock.monotonicMs();
     const unsubscribe = this.#deps.store.onCommit(({ changes }) => {
-      for (const change of changes) if (change.table === 'service') table.prune(change.object.id);
+      for (const change of changes) {
+        if (change.table !== 'service') continue;
+        table.prune(change.object.id);
+        checker.prune(change.object.id);
+      }
     });
     await aborted(signal);
     unsubscribe();
     this.#table = undefined;
+    this.#checker = undefined;
   }
 
   get isLeading(): boolean {
@@ -40,8 +52,24 @@ export class TrafficMonitor implements TrafficReader {
   report({ nodes }: SampleBatch): void {
     const nowMs = this.#deps.clock.monotonicMs();
     for (const { nodeId, ageMs, samples } of nodes) {
-      if (samples?.proxy !== undefined) this.#table?.add(nodeId, samples.proxy, nowMs - ageMs);
+      if (samples?.proxy === undefined) continue;
+      this.#table?.add(nodeId, samples.proxy, nowMs - ageMs);
+      this.#checker?.add(samples.proxy);
     }
+  }
+
+  /** Returns undefined if this leader has seen neither a request nor a probe of the route. */
+  healthOf(serviceId: string, route: string): RouteHealth | undefined {
+    return this.#checker?.healthOf(serviceId, route);
+  }
+
+  /** Probes a route at once. Returns the error, if the route has failed. */
+  async probe(
+    service: Service,
+    route: HttpRoute,
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
+    return this.#checker?.check(service, route, signal);
   }
 
   recent(

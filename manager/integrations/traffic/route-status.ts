@@ -1,10 +1,5 @@
-import type { ForwardAuth } from '../../../shared/gen/shoal/v1/ingress.ts';
-import {
-  type Node,
-  type Service,
-  type Task,
-  TaskState,
-} from '../../../shared/gen/shoal/v1/objects.ts';
+import type { ForwardAuth, HttpRoute } from '../../../shared/gen/shoal/v1/ingress.ts';
+import type { Node, Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
   ListRoutesResponse,
   ProxyProblem,
@@ -21,23 +16,21 @@ import { VERSION_GATES } from '../../../shared/version-gates/table.ts';
 import { displayName } from '../../model/find.ts';
 import { takesTraffic } from '../../model/nodes/items.ts';
 import { certificateStatus } from '../../model/routes/certificates.ts';
-import {
-  closedPortsOf,
-  listensOnNoRoute,
-  portProblemOf,
-} from '../../model/routes/route-readiness.ts';
+import { portProblemOf } from '../../model/routes/route-readiness.ts';
 import { proxyGates, proxyNodeFilter } from '../../model/routes/routes.ts';
 import { canarySplitOf } from '../../model/services/canary.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { ANY_ROUTE } from '../../store/route-keys.ts';
 import type { ReadView } from '../../store/types.ts';
+import { backendsOf } from './backends.ts';
 import { latencyQuantileMs } from './counts.ts';
 import type { TrafficMonitor } from './monitor.ts';
+import { isFailing, type RouteHealth } from './route-health.ts';
 import type { TrafficWindow } from './types.ts';
 
 const WINDOW_MS = 30_000;
 
-export type Traffic = Pick<TrafficMonitor, 'recent' | 'recentSince' | 'isSilent'>;
+export type Traffic = Pick<TrafficMonitor, 'recent' | 'recentSince' | 'isSilent' | 'healthOf'>;
 
 /** Returns all routes with their backends, certificates and recent traffic, and the problems of the proxies. */
 export function listRoutes(view: ReadView, traffic: Traffic): ListRoutesResponse {
@@ -62,38 +55,60 @@ export function proxyProblems(view: ReadView, traffic: Traffic): ProxyProblem[] 
 
 export function routeStatuses(view: ReadView, traffic: Traffic, service: Service): RouteStatus[] {
   const wanted = replicaTasks(view, service.id).filter((task) => isWanted(task.desiredState));
-  const ready = wanted.filter(
-    ({ status, nodeId }) =>
-      status?.state === TaskState.RUNNING &&
-      status.healthy &&
-      takesTraffic(view.get('node', nodeId)),
-  );
   const split = canarySplitOf(view, service);
   // Earlier samples of the canary group belong to the canary of another update.
   const startedAtMs = service.updateStatus?.startedAtMs ?? 0;
-  return routesOfSpec(service.spec).map(({ name, hosts, path, port, redirectTo, forwardAuth }) => ({
-    serviceId: service.id,
-    serviceName: service.spec?.name ?? '',
-    name,
-    hosts: hosts.map((host) => certificateStatus(view, host)),
-    path,
-    port,
-    readyBackends: ready.filter((task) => isOpen(task, port)).length,
-    ...(redirectTo ? { redirectTo: redirectTo.url } : portProblem(wanted, port)),
-    ...(forwardAuth && authProblem(view, service, forwardAuth)),
-    desiredBackends: wanted.length,
-    traffic: summaryOf(traffic.recent(service.id, WINDOW_MS, { route: name })),
-    canary: split && {
-      share: split.share,
-      traffic: summaryOf(
-        traffic.recentSince(service.id, WINDOW_MS, { route: name, canary: true }, startedAtMs),
-      ),
-    },
-  }));
+  return routesOfSpec(service.spec).map((route) => {
+    const { name, hosts, path, port, redirectTo, forwardAuth } = route;
+    const readyBackends = backendsOf(view, service, route).length;
+    return {
+      serviceId: service.id,
+      serviceName: service.spec?.name ?? '',
+      name,
+      hosts: hosts.map((host) => certificateStatus(view, host)),
+      path,
+      port,
+      readyBackends,
+      ...(redirectTo ? { redirectTo: redirectTo.url } : portProblem(wanted, port)),
+      ...(forwardAuth && authProblem(view, service, forwardAuth)),
+      ...(readyBackends > 0 && !redirectTo && failureOf(route, traffic.healthOf(service.id, name))),
+      desiredBackends: wanted.length,
+      traffic: summaryOf(traffic.recent(service.id, WINDOW_MS, { route: name })),
+      canary: split && {
+        share: split.share,
+        traffic: summaryOf(
+          traffic.recentSince(service.id, WINDOW_MS, { route: name, canary: true }, startedAtMs),
+        ),
+      },
+    };
+  });
 }
 
-function isOpen(task: Task, port: number): boolean {
-  return !listensOnNoRoute(task) && !closedPortsOf(task).includes(port);
+/** Adds the results of probes to the routes of the given services. */
+export async function withProbes(
+  view: ReadView,
+  traffic: Pick<TrafficMonitor, 'probe'>,
+  listed: ListRoutesResponse,
+  serviceIds: readonly string[],
+  signal: AbortSignal,
+): Promise<ListRoutesResponse> {
+  const probed = new Set(serviceIds);
+  const routes = listed.routes.map(async (status) => {
+    const service = probed.has(status.serviceId) && view.get('service', status.serviceId);
+    const route = service && routesOfSpec(service.spec).find(({ name }) => name === status.name);
+    const probeError = route ? await traffic.probe(service, route, signal) : undefined;
+    return probeError === undefined ? status : { ...status, probeError };
+  });
+  return { ...listed, routes: await Promise.all(routes) };
+}
+
+function failureOf(
+  { hosts, path }: HttpRoute,
+  health: RouteHealth | undefined,
+): Pick<RouteStatus, 'failure'> {
+  if (health === undefined || !isFailing(health)) return {};
+  const probe = health.probe?.error ? `, and ${health.probe.error}` : '';
+  return { failure: `the last requests to ${hosts[0]}${path} have all failed${probe}` };
 }
 
 function portProblem(tasks: readonly Task[], port: number): Pick<RouteStatus, 'portProblem'> {

@@ -19,6 +19,10 @@ export type RouteJson = Readonly<{
   DesiredBackends: number;
   /** Explains why a task does not listen on `Port`, or that the target of `forward-auth` is missing. */
   PortProblem?: string;
+  /** Present while the last requests have all failed. */
+  Failure?: string;
+  /** Present if the probe that the request has asked for has failed. */
+  ProbeError?: string;
   /** The URL that the route redirects to. Such a route does not use `Port` or the tasks. */
   RedirectTo?: string;
   /** Absent while no proxy reports. */

@@ -30,6 +30,7 @@ export type HttpRoute = {
   rateLimit?: { requests: number; periodMs: number; burst: number } | undefined;
   forwardAuth?: ForwardAuth | undefined;
   forwardAuthHeaders: string[];
+  probe: string;
 };
 
 export type HeaderChange = { name: string; value: string };
@@ -65,4 +66,5 @@ export const ROUTE_DEFAULTS: Omit<HttpRoute, 'name'> = {
   stripPrefix: '',
   compress: false,
   forwardAuthHeaders: [],
+  probe: '',
 };

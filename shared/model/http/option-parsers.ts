@@ -14,6 +14,7 @@ const MAX_BODY_BYTES = 2 ** 40;
 const MAX_TIMEOUT_MS = 24 * 3_600_000;
 const ACME_PATH = '/.well-known/acme-challenge';
 const PATH_SEGMENT = /^(?!\.\.?$)[\w.~@:+-]+$/;
+const PROBE_PATH = /^\/[\w.~@:+/?=&%-]*$/;
 const REDIRECT = /^(https?):\/\/([^\s:/]+)(:[1-9]\d{0,4})?(\/\S*)?( +temporary)?$/i;
 const RATE_LIMIT = /^(\d+)\/([\w.]{1,20})(?: +burst +(\d+))?$/;
 const MAX_RATE_REQUESTS = 100_000;
@@ -45,6 +46,14 @@ export function parsePath(text: string): Parsed<'path'> {
   return `${path}/`.startsWith(`${ACME_PATH}/`)
     ? `${ACME_PATH} is reserved for certificate challenges`
     : { path };
+}
+
+export function parseProbe(text: string): Parsed<'probe'> {
+  const word = text.toLowerCase();
+  if (word === 'true' || word === 'false') return { probe: word === 'true' ? '' : word };
+  return PROBE_PATH.test(text) && text.length <= MAX_PATH_LENGTH
+    ? { probe: text }
+    : 'use a path such as /health, or false';
 }
 
 export function parseProtocol(text: string): Parsed<'protocol'> {

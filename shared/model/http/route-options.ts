@@ -19,6 +19,7 @@ import {
   parseMaxBody,
   parsePath,
   parsePort,
+  parseProbe,
   parseProtocol,
   parseRateLimit,
   parseRedirectTo,
@@ -27,7 +28,7 @@ import {
 } from './option-parsers.ts';
 
 /** The version gates of options. Released nodes already announce their gates, so each release needs a new one. */
-export const ROUTE_GATES = ['http-routes', 'route-options'] as const;
+export const ROUTE_GATES = ['http-routes', 'route-options', 'route-probes'] as const;
 export type RouteGate = (typeof ROUTE_GATES)[number];
 
 type Option<F extends OptionField> = Readonly<{
@@ -164,6 +165,7 @@ export const ROUTE_OPTIONS = {
     form: 'list',
     gate: 'route-options',
   },
+  probe: { field: 'probe', parse: parseProbe, form: 'text', gate: 'route-probes' },
 } as const satisfies Record<string, { [F in OptionField]: Option<F> }[OptionField]>;
 
 export type RouteOption = keyof typeof ROUTE_OPTIONS;

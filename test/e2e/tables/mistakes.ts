@@ -564,8 +564,7 @@ export const MISTAKES: readonly Mistake[] = [
     fix: /write DEBUG=VALUE/,
   },
   {
-    // A deployment cannot see this on a port that is not well known, because Shoal sends no request of its own to an
-    // application. The problem `route-errors` reports it once clients send requests.
+    // On a port that is not well known, the probe at the end of the deployment reports this.
     title: 'a route to a port that does not speak HTTP',
     isLocal: true,
     service: { 'x-http': { host: 'db.example.test', port: 5432 } },

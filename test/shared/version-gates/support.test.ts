@@ -19,6 +19,7 @@ test('every name that was ever announced is still announced', (t) => {
     'release-plans',
     'log-exclusion',
     'data-carries',
+    'route-probes',
   ];
   t.deepEqual([...FEATURES].sort(), [...FEATURES_OF_7149FA48, ...unreleased].sort());
 });
@@ -73,6 +74,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'availability-groups',
       'release-plans',
       'data-carries',
+      'route-probes',
     ],
   );
   t.false(FEATURES.some((feature) => supports([], feature)));

@@ -183,7 +183,8 @@ function controlClient(
     changeVolumeLocation: (request, signal) =>
       link.unary(ControlService.changeVolumeLocation, request, write(signal)),
     problems: (signal) => link.unary(ControlService.listProblems, {}, read(signal)),
-    listRoutes: (signal) => link.unary(ControlService.listRoutes, {}, read(signal)),
+    listRoutes: (signal, probedServiceIds = []) =>
+      link.unary(ControlService.listRoutes, { probedServiceIds }, read(signal)),
     taskSummary: (signal) => link.unary(ControlService.getTaskSummary, {}, read(signal)),
     taskPage: (request, signal) => link.unary(ControlService.getTaskPage, request, read(signal)),
     issueServerCertificate: async (csrPem, names) => {

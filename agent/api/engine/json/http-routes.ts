@@ -39,6 +39,8 @@ function routeJson({ traffic, canary, ...route }: RouteStatus): RouteJson {
     ReadyBackends: route.readyBackends,
     DesiredBackends: route.desiredBackends,
     ...(route.portProblem && { PortProblem: route.portProblem }),
+    ...(route.failure && { Failure: route.failure }),
+    ...(route.probeError && { ProbeError: route.probeError }),
     ...(route.redirectTo && { RedirectTo: route.redirectTo }),
     ...(traffic && { Traffic: trafficJson(traffic) }),
     ...(canary && {

@@ -13,7 +13,9 @@ export function httpRouteRoutes(deps: Deps): Route[] {
 
 async function list(deps: Deps, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query, ['service', 'host']);
-  const listed = await deps.access.control(call.caller).listRoutes(call.signal);
+  const listed = await deps.access
+    .control(call.caller)
+    .listRoutes(call.signal, call.query.getAll('probe'));
   const routes = listed.routes.filter(
     ({ serviceId, serviceName, hosts }) =>
       anyOf(filters, 'service', (value) => value === serviceId || value === serviceName) &&

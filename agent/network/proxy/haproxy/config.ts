@@ -15,6 +15,7 @@ import {
 import { COMPRESSION_DIRECTIVES } from './compression-rules.ts';
 import { authFrontendRules } from './forward-auth-rules.ts';
 import type { Layout } from './layout.ts';
+import { PROBE_BACKEND_RULES, probeFrontendRules } from './probe.ts';
 import { DEFAULT_TIMEOUT_MS, noResponseRule, responseOptions } from './response-rules.ts';
 import { ERROR_PAGES, frontendRules, luaScript } from './rules.ts';
 import { MAX_FILES, shareRule } from './share-rules.ts';
@@ -106,6 +107,7 @@ export function baseConfig(
       `bind unix@${layout.authSocket} mode 600`,
       ...authFrontendRules(layout),
     ]),
+    section('frontend probes', probeFrontendRules(layout)),
     section('defaults internal', [
       'mode http',
       'timeout connect 10s',
@@ -114,6 +116,7 @@ export function baseConfig(
     ]),
     section('backend relay-h1', [relay]),
     section('backend relay-h2', [`${relay} proto h2`]),
+    section('backend probe', PROBE_BACKEND_RULES),
     section('backend activity', [
       `stick-table type string len 16 size 256k expire ${ACTIVITY_EXPIRY_MS}ms store conn_cnt,http_fail_cnt`,
     ]),

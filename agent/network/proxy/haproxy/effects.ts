@@ -28,6 +28,7 @@ export const EFFECTS: Readonly<Record<RouteOption, Effect>> = {
   port: { kind: 'selection', file: 'route-entries.ts' },
   protocol: { kind: 'selection', file: 'route-entries.ts', value: ({ protocol }) => protocol },
   certificate: { kind: 'selection', file: 'certificates.ts' },
+  probe: { kind: 'selection', file: 'probe.ts' },
   hsts: HSTS,
   redirect: REDIRECT,
   allow: ALLOW,

@@ -31,6 +31,7 @@ export function layoutOf({
     masterSocket: `${socketDirectory}/master`,
     workerSocket: `${socketDirectory}/worker`,
     authSocket: `${socketDirectory}/auth`,
+    probeSocket: `${socketDirectory}/probe`,
     relaySocket: `${socketDirectory}/relay`,
   };
 }

@@ -107,11 +107,13 @@ export class Meter {
       if (spareFaults > 0) this.#spareFaults.set(backend, spareFaults);
       else this.#spareFaults.delete(backend);
       const concurrent = (current + (this.#inProgress.get(backend) ?? 0)) / 2;
+      const unanswered = increase(before?.begun, now.begun) - requests;
       const sample = requests > 0 || concurrent > 0 ? this.#sampleOf(backend) : undefined;
       if (sample === undefined) continue;
       sample.requests += requests;
       sample.errors += errors;
       sample.concurrent = concurrent;
+      if (unanswered > 0 && current > 0) sample.unanswered = (sample.unanswered ?? 0) + unanswered;
     }
     this.#inProgress = inProgress;
   }

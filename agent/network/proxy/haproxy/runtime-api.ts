@@ -151,6 +151,7 @@ export function parseStickTable(output: string): Map<string, TableRow> {
 
 export type BackendCounters = Readonly<{
   current: number;
+  begun: number;
   /** Finished requests with a status, and those with a 5xx status. */
   responses: number;
   serverErrors: number;
@@ -176,6 +177,7 @@ export function parseStats(output: string): Map<string, BackendCounters> {
       taskAborts: Number(columns[50]),
       responseErrors: Number(columns[14]),
       current: Number(columns[4]),
+      begun: Number(columns[7]),
     });
   }
   return counters;

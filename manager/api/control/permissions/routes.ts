@@ -37,6 +37,7 @@ const OPTIONS: Readonly<Record<RouteOption, RouteRule>> = {
   'rate-limit': own,
   'forward-auth': authTarget,
   'forward-auth-headers': own,
+  probe: own,
 };
 
 export function isRouteLabel(label: string): boolean {

@@ -28,7 +28,7 @@ import { readDirectory } from '../../../integrations/certificates/io/directory.t
 import type { AlertSinks } from '../../../integrations/events/alert-sinks.ts';
 import { routeMetrics } from '../../../integrations/traffic/metrics.ts';
 import type { TrafficMonitor } from '../../../integrations/traffic/monitor.ts';
-import { listRoutes } from '../../../integrations/traffic/route-status.ts';
+import { listRoutes, withProbes } from '../../../integrations/traffic/route-status.ts';
 import type { CertificateAuthority } from '../../../nodes/ca/authority.ts';
 import type { LeaderLiveness } from '../../../nodes/dispatcher/leader-liveness.ts';
 import { listOperations } from '../../../operations/progress/list-operations.ts';
@@ -211,9 +211,11 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
       }),
     ),
     listRoutes: handleUnary(
-      methods.onLeader(ControlService.listRoutes, async (_request, signal, caller) => {
+      methods.onLeader(ControlService.listRoutes, async (request, signal, caller) => {
+        const { store, traffic } = deps;
         await deps.consensus.readBarrier(signal);
-        return controlFor(caller).routes(listRoutes(deps.store, deps.traffic));
+        const visible = controlFor(caller).routes(listRoutes(store, traffic));
+        return withProbes(store, traffic, visible, request.probedServiceIds, signal);
       }),
     ),
     listProblems: handleUnary(

@@ -119,7 +119,8 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     random,
     log: log.with({ part: 'ca' }),
   });
-  const traffic = new TrafficMonitor({ store, clock });
+  const getFromNode = nodeClient(identity);
+  const traffic = new TrafficMonitor({ store, clock, log, getFromNode });
   const autoscalerLog = log.with({ part: 'autoscaler' });
   const autoscaler = new Autoscaler({
     store,
@@ -185,7 +186,6 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
       { control, store, consensus, audit: audit.by(hostnameOf(host)), readListeners },
       user,
     );
-  const getFromNode = nodeClient(identity);
   const releasesFor = ({ user, nodeId: host }: Admitted) =>
     new Releases(
       {

@@ -117,6 +117,8 @@ export interface HttpRoute {
     | undefined;
   /** Lowercase names of the headers that are copied from the response of `forward_auth` to the request. */
   forwardAuthHeaders: string[];
+  /** The path that the proxy requests from a task to check the route, or "false". If empty, it is the route's own path. */
+  probe: string;
 }
 
 export interface HeaderChange {
@@ -204,6 +206,8 @@ export interface RouteSample {
    * cover a sample of the requests. They exclude the time that a request was held.
    */
   latencyCounts: number[];
+  /** The number by which the requests that began in the window exceed those that were answered. */
+  unanswered?: number | undefined;
 }
 
 export interface TaskIds {
@@ -723,6 +727,7 @@ function createBaseHttpRoute(): HttpRoute {
     rateLimit: undefined,
     forwardAuth: undefined,
     forwardAuthHeaders: [],
+    probe: "",
   };
 }
 
@@ -808,6 +813,9 @@ export const HttpRoute: MessageFns<HttpRoute> = {
     }
     for (const v of message.forwardAuthHeaders) {
       writer.uint32(330).string(v!);
+    }
+    if (message.probe !== "") {
+      writer.uint32(338).string(message.probe);
     }
     return writer;
   },
@@ -1041,6 +1049,14 @@ export const HttpRoute: MessageFns<HttpRoute> = {
             message.forwardAuthHeaders.push(reader.string());
             continue;
           }
+          case 42: {
+            if (tag !== 338) {
+              break;
+            }
+
+            message.probe = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1093,6 +1109,7 @@ export const HttpRoute: MessageFns<HttpRoute> = {
       ? ForwardAuth.fromPartial(object.forwardAuth)
       : undefined;
     message.forwardAuthHeaders = object.forwardAuthHeaders?.map((e) => e) || [];
+    message.probe = object.probe ?? "";
     return message;
   },
 };
@@ -1815,7 +1832,16 @@ export const ProxySample: MessageFns<ProxySample> = {
 };
 
 function createBaseRouteSample(): RouteSample {
-  return { serviceId: "", route: "", canary: false, requests: 0, errors: 0, concurrent: 0, latencyCounts: [] };
+  return {
+    serviceId: "",
+    route: "",
+    canary: false,
+    requests: 0,
+    errors: 0,
+    concurrent: 0,
+    latencyCounts: [],
+    unanswered: undefined,
+  };
 }
 
 export const RouteSample: MessageFns<RouteSample> = {
@@ -1844,6 +1870,9 @@ export const RouteSample: MessageFns<RouteSample> = {
         writer.uint32(v);
       }
       writer.join();
+    }
+    if (message.unanswered !== undefined) {
+      writer.uint32(64).uint32(message.unanswered);
     }
     return writer;
   },
@@ -1927,6 +1956,14 @@ export const RouteSample: MessageFns<RouteSample> = {
 
             break;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.unanswered = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1951,6 +1988,7 @@ export const RouteSample: MessageFns<RouteSample> = {
     message.errors = object.errors ?? 0;
     message.concurrent = object.concurrent ?? 0;
     message.latencyCounts = object.latencyCounts?.map((e) => e) || [];
+    message.unanswered = object.unanswered ?? undefined;
     return message;
   },
 };

@@ -6,6 +6,8 @@ import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
 import { AccessLimit } from "./objects.ts";
 
 export interface ListRoutesRequest {
+  /** IDs of the services whose routes receive a probe first. */
+  probedServiceIds: string[];
 }
 
 export interface ListRoutesResponse {
@@ -39,7 +41,15 @@ export interface RouteStatus {
     | string
     | undefined;
   /** The URL that the route redirects to. Such a route does not use its port or the tasks. */
-  redirectTo?: string | undefined;
+  redirectTo?:
+    | string
+    | undefined;
+  /** Set while the last requests have all failed. */
+  failure?:
+    | string
+    | undefined;
+  /** Set if the probe that this call has asked for has failed. */
+  probeError?: string | undefined;
 }
 
 /** A host name of a route, with its certificate. See CertificateStatus in manager/model/routes/certificates.ts. */
@@ -100,11 +110,14 @@ export interface AccessLogNode {
 }
 
 function createBaseListRoutesRequest(): ListRoutesRequest {
-  return {};
+  return { probedServiceIds: [] };
 }
 
 export const ListRoutesRequest: MessageFns<ListRoutesRequest> = {
-  encode(_: ListRoutesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: ListRoutesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.probedServiceIds) {
+      writer.uint32(10).string(v!);
+    }
     return writer;
   },
 
@@ -121,6 +134,14 @@ export const ListRoutesRequest: MessageFns<ListRoutesRequest> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.probedServiceIds.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -136,8 +157,9 @@ export const ListRoutesRequest: MessageFns<ListRoutesRequest> = {
   create(base?: DeepPartial<ListRoutesRequest>): ListRoutesRequest {
     return ListRoutesRequest.fromPartial(base ?? {});
   },
-  fromPartial(_: DeepPartial<ListRoutesRequest>): ListRoutesRequest {
+  fromPartial(object: DeepPartial<ListRoutesRequest>): ListRoutesRequest {
     const message = createBaseListRoutesRequest();
+    message.probedServiceIds = object.probedServiceIds?.map((e) => e) || [];
     return message;
   },
 };
@@ -235,6 +257,8 @@ function createBaseRouteStatus(): RouteStatus {
     canary: undefined,
     portProblem: undefined,
     redirectTo: undefined,
+    failure: undefined,
+    probeError: undefined,
   };
 }
 
@@ -275,6 +299,12 @@ export const RouteStatus: MessageFns<RouteStatus> = {
     }
     if (message.redirectTo !== undefined) {
       writer.uint32(170).string(message.redirectTo);
+    }
+    if (message.failure !== undefined) {
+      writer.uint32(178).string(message.failure);
+    }
+    if (message.probeError !== undefined) {
+      writer.uint32(186).string(message.probeError);
     }
     return writer;
   },
@@ -388,6 +418,22 @@ export const RouteStatus: MessageFns<RouteStatus> = {
             message.redirectTo = reader.string();
             continue;
           }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.failure = reader.string();
+            continue;
+          }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.probeError = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -421,6 +467,8 @@ export const RouteStatus: MessageFns<RouteStatus> = {
       : undefined;
     message.portProblem = object.portProblem ?? undefined;
     message.redirectTo = object.redirectTo ?? undefined;
+    message.failure = object.failure ?? undefined;
+    message.probeError = object.probeError ?? undefined;
     return message;
   },
 };

@@ -14,7 +14,7 @@ import { withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { SimulatedCluster } from '../../../support/leader.ts';
 import { serviceFixture, taskSpecFixture } from '../../../support/objects.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { routeSample } from '../../../support/traffic.ts';
+import { NO_PROBES, routeSample } from '../../../support/traffic.ts';
 
 const LABELS = {
   'shoal.http.host': 'shop.test',
@@ -31,7 +31,7 @@ async function updating(t: ExecutionContext, image: string, options: Options = {
   const cluster = await SimulatedCluster.start({
     ...(faults && { faults: new SeededRandom(faults) }),
     loop: (deps, signal) => {
-      traffic = new TrafficMonitor(deps);
+      traffic = new TrafficMonitor({ ...deps, ...NO_PROBES });
       return Promise.all([traffic.run(signal), runCanaryAnalysis({ ...deps, traffic }, signal)]);
     },
   });

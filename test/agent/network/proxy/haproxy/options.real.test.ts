@@ -11,6 +11,7 @@ import { connect } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { gunzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
+import { sendProbe } from '../../../../../agent/network/proxy/haproxy/io/send-probe.ts';
 import { HttpIngressSettings } from '../../../../../shared/gen/shoal/v1/ingress.ts';
 import { routeErrors, routesOf } from '../../../../../shared/model/http/routes.ts';
 import { HAPROXY_VERSIONS, haproxyBinary } from '../../../../support/haproxy.ts';
@@ -750,3 +751,56 @@ test('a flood of clients evicts only the entries of its own route', async (t) =>
   t.is(`${await buffer(socket)}`.split(' 308 ').length - 1, flood.length);
   t.deepEqual(await statuses(), [308, 429]);
 });
+
+for (const version of HAPROXY_VERSIONS) {
+  test(`${version}: a probe reaches the task, and is not counted`, async (t) => {
+    const { real, port } = await fixture(t, haproxyBinary(version));
+    await real.proxy.apply(updateOf({ a: service(port, { 'basic-auth': 'users' }) }));
+    const received: IncomingMessage[] = [];
+    const recording = await serve(t, (request, response) => {
+      received.push(request);
+      response.end();
+    });
+    const http2 = createHttp2Server((_request, response) => response.writeHead(204).end());
+    const h2cPort = await freePort();
+    await once(http2.listen(h2cPort, '127.0.0.1'), 'listening');
+    t.teardown(() => http2.close());
+    const probe = (fields: object, timeoutMs?: number) =>
+      sendProbe(
+        `${real.socketDirectory}/probe`,
+        {
+          address: '127.0.0.1',
+          port,
+          protocol: 'http',
+          host: 'a.test',
+          path: '/',
+          headers: [],
+          ...fields,
+        },
+        new AbortController().signal,
+        timeoutMs,
+      );
+    t.is(await probe({ port: recording, headers: [{ name: 'x-tenant', value: 'shop' }] }), 200);
+    t.like(received[0]?.headers, {
+      host: 'a.test',
+      'x-tenant': 'shop',
+      'x-shoal-probe-address': undefined,
+    });
+    t.is(await probe({ address: '127.0.0.2', path: '/fail' }), 500);
+    t.is(await probe({ port: h2cPort, protocol: 'h2c' }), 204);
+    t.is(await probe({ port: await freePort() }), 503);
+    t.is(await probe({ path: '/hang' }, 200), 0);
+    t.deepEqual((await real.proxy.sample()).routes, []);
+  });
+
+  test(`${version}: a sample has the requests that wait for their response`, async (t) => {
+    const { real } = await fixture(t, haproxyBinary(version));
+    let waiting = 0;
+    const port = await serve(t, () => void waiting++);
+    await real.proxy.apply(updateOf({ a: service(port, {}) }));
+    for (const _ of [1, 2, 3]) real.send('a.test').catch(() => undefined);
+    await until('the requests', async () => waiting === 3);
+    t.like((await real.proxy.sample()).routes[0], { requests: 0, unanswered: 3 });
+    t.is((await real.proxy.sample()).routes[0]?.unanswered, undefined);
+  });
+}

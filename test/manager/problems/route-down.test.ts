@@ -1,0 +1,179 @@
+// Runs the traffic monitor and the rules together, with a proxy that reports every second and a site that can fail.
+import test, { type ExecutionContext } from 'ava';
+import { TrafficMonitor } from '../../../manager/integrations/traffic/monitor.ts';
+import { listRoutes, withProbes } from '../../../manager/integrations/traffic/route-status.ts';
+import { updateAction } from '../../../manager/store/tables.ts';
+import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { silentLog } from '../../../shared/log.ts';
+import { problemOf } from '../../../shared/problems/problem.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
+import type { NodeGet } from '../../../shared/volumes/node-report.ts';
+import {
+  clusterFixture,
+  networkFixture,
+  nodeFixture,
+  serviceFixture,
+  taskOf,
+} from '../../support/objects.ts';
+import { trackProblems } from '../../support/problems.ts';
+import { storeFixture } from '../../support/store.ts';
+import { routeSample } from '../../support/traffic.ts';
+
+type Requests = Readonly<{ requests?: number; errors?: number; unanswered?: number }>;
+
+const FAILED = { requests: 1, errors: 1 };
+const DOWN = /^route-down critical: the last requests to shop\.test\/ have all failed/;
+
+async function site(t: ExecutionContext, options: Record<string, string> = {}, replicas = 1) {
+  const labels = Object.fromEntries(
+    Object.entries({ host: 'shop.test', ...options }).map(([key, value]) => [
+      `shoal.http.${key}`,
+      value,
+    ]),
+  );
+  const mode = { $case: 'replicated', value: { replicas } } as const;
+  const service = serviceFixture({ id: 'web', spec: { name: 'web', labels, mode } });
+  const task = taskOf(service, {
+    nodeId: 'h1',
+    status: { state: TaskState.RUNNING, healthy: true },
+    networks: [{ networkId: 'ingress', addresses: ['10.0.0.5/24'] }],
+  });
+  const fixture = await storeFixture({
+    cluster: [clusterFixture()],
+    node: [nodeFixture({ id: 'h1', description: { hostname: 'h1', features: [...FEATURES] } })],
+    network: [networkFixture({ id: 'ingress', spec: { name: 'ingress', ingress: true } })],
+    service: [service],
+    task: replicas > 0 ? [task] : [],
+  });
+  const { store, clock, writer } = fixture;
+  const app = { status: 500, probes: [] as { Path: string; Address: string }[] };
+  const getFromNode: NodeGet = async (_node, target) => {
+    app.probes.push(JSON.parse(new URLSearchParams(target.split('?')[1]).get('probe') ?? ''));
+    return { status: 200, chunks: ReadableStream.from([`${app.status}`]) };
+  };
+  const traffic = new TrafficMonitor({ store, clock, log: silentLog, getFromNode });
+  const lead = () => {
+    const term = new AbortController();
+    const running = [traffic.run(term.signal), trackProblems({ ...fixture, traffic }, term.signal)];
+    return () => {
+      term.abort();
+      return Promise.all(running);
+    };
+  };
+  let resign = lead();
+  t.teardown(() => resign());
+  const problems = () =>
+    [...store.sorted('alert')]
+      .map(problemOf)
+      .map(({ kind, severity, cause }) => `${kind} ${severity}: ${cause}`)
+      .join('\n');
+  /** Returns the problems after each second. */
+  const run = async (seconds: number, each: (second: number) => Requests | false = () => false) => {
+    const seen: string[] = [];
+    for (let second = 0; second < seconds; second++) {
+      const requests = each(second);
+      const proxy = { windowMs: 1_000, routes: requests ? [routeSample(requests)] : [] };
+      traffic.report({
+        nodes: [{ nodeId: 'h1', ageMs: 0, samples: { samples: [], knocks: [], proxy } }],
+      });
+      await clock.advance(1_000);
+      seen.push(problems());
+    }
+    return seen;
+  };
+  const elect = async () => {
+    await resign();
+    resign = lead();
+  };
+  const deploy = () => {
+    const stored = store.get('service', 'web') ?? service;
+    const specVersion = stored.specVersion + 1;
+    return writer.write([updateAction('service', { ...stored, specVersion })]);
+  };
+  const probe = () =>
+    withProbes(store, traffic, listRoutes(store, traffic), ['web'], new AbortController().signal);
+  return { app, run, problems, elect, deploy, probe };
+}
+
+const distinct = (seen: readonly string[]) => seen.filter((one, at) => one !== seen[at - 1]);
+
+test('with steady traffic, a failing site is critical within a minute, until a request succeeds', async (t) => {
+  const { run, problems } = await site(t);
+  await run(50, () => FAILED);
+  t.regex(problems(), DOWN);
+  t.regex(problems(), /and GET \/ gets status 500$/);
+  t.is(distinct(await run(600, () => FAILED)).length, 1, 'route-errors does not repeat it');
+  await run(10, () => ({ requests: 1 }));
+  t.is(problems(), '');
+});
+
+test('without traffic, the third visitor starts the problem, and a probe ends it', async (t) => {
+  const { app, run, problems, elect } = await site(t, { path: '/', probe: '/health' });
+  t.deepEqual(distinct(await run(1_200, (second) => second % 600 === 0 && FAILED)), ['']);
+  t.deepEqual(app.probes, []);
+  await run(50, (second) => second === 0 && FAILED);
+  t.regex(problems(), DOWN);
+  t.like(app.probes[0], { Path: '/health', Address: '10.0.0.5' });
+  await elect();
+  t.is(distinct(await run(120)).length, 1, 'a new leader keeps the problem');
+  app.status = 404;
+  await run(20);
+  t.is(problems(), '');
+  const probes = app.probes.length;
+  await run(120);
+  t.is(app.probes.length, probes, 'the probes end with the problem');
+});
+
+test('a probe that passes while visitors fail neither hides the problem nor makes it flap', async (t) => {
+  for (const interval of [1, 40]) {
+    const { app, run, problems, deploy } = await site(t);
+    app.status = 200;
+    const seen = distinct(await run(600, (second) => second % interval === 0 && FAILED));
+    t.is(seen.length, 2, seen.join());
+    t.regex(problems(), DOWN);
+    await deploy();
+    await run(20);
+    t.is(problems(), '');
+  }
+});
+
+test('a site that never responds is critical, but open streams are not', async (t) => {
+  const { app, run, problems } = await site(t);
+  app.status = 200;
+  t.deepEqual(distinct(await run(120, () => ({ unanswered: 1 }))), ['']);
+  app.status = 0;
+  await run(59, () => ({ unanswered: 1 }));
+  t.regex(problems(), /^route-down critical: .* gets no response within 10 s$/);
+});
+
+test('occasional errors, a short outage and zero replicas raise nothing', async (t) => {
+  const healthy = await site(t);
+  healthy.app.status = 200;
+  const sometimes = (second: number) => ({ requests: 1, errors: Number(second % 120 < 3) });
+  t.deepEqual(distinct(await healthy.run(600, sometimes)), ['']);
+  t.deepEqual(
+    distinct(await healthy.run(120, (second) => second < 2 && { requests: 5, errors: 5 })),
+    [''],
+  );
+  const stopped = await site(t, {}, 0);
+  t.deepEqual(distinct(await stopped.run(120, () => FAILED)), ['']);
+  t.deepEqual(stopped.app.probes, []);
+});
+
+test('a route without probes is judged by its visitors alone', async (t) => {
+  const { app, run, problems, probe } = await site(t, { probe: 'false' });
+  await run(50, (second) => second < 3 && FAILED);
+  t.regex(problems(), DOWN);
+  t.is((await probe()).routes[0]?.probeError, undefined);
+  await run(10, () => ({ requests: 1 }));
+  t.is(problems(), '');
+  t.deepEqual(app.probes, []);
+});
+
+test('the probe after a deployment reports its error, and starts no problem', async (t) => {
+  const { app, run, probe } = await site(t, { path: '/api/v1', 'strip-prefix': '/api' });
+  const [{ routes }, seen] = await Promise.all([probe(), run(120)]);
+  t.is(routes[0]?.probeError, 'GET /v1 gets status 500');
+  t.is(app.probes.length, 3);
+  t.deepEqual(distinct(seen), ['']);
+});
