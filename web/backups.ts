@@ -6,6 +6,7 @@ import type {
   VolumeOverviewJson,
   VolumeUserJson,
 } from '../shared/docker/api/volume-overview.ts';
+import type { VolumeReplacementJson } from '../shared/docker/api/volume-replacement.ts';
 import { volumeTexts } from '../shared/volumes/row-text.ts';
 import { sizeText } from './usage.ts';
 
@@ -19,7 +20,11 @@ export type BackupRow = Readonly<{
   /** Whether the schedule includes the data, or why it does not. */
   state: string;
   lastAtMs: number | undefined;
+  /** Set for a local volume whose content a backup can replace. */
+  target?: Restorable;
 }>;
+
+export type Restorable = Readonly<{ volume: string; nodeId: string | undefined }>;
 
 export type BackupResult = Readonly<{ isFailure: boolean; text: string }>;
 
@@ -46,6 +51,11 @@ export function backupRows(
       level: Omitted || !row.Backup ? 'off' : isReliable && LastAtMs !== undefined ? 'ok' : 'busy',
       state: row.Backup ? state : 'unknown',
       lastAtMs: LastAtMs,
+      ...(row.ID === '' &&
+        !row.External &&
+        (row.Copy ?? 'current') === 'current' && {
+          target: { volume: row.Name, nodeId: row.Nodes[0]?.ID },
+        }),
     };
   });
   const paths = [...Map.groupBy(HostPaths, ({ NameInFile }) => NameInFile)].map(
@@ -78,4 +88,21 @@ export function resultOf(
 /** Describes a backup that is requested or running. */
 export function progressText(backup: BackupJson): string {
   return `The backup is ${delayText(backup) ?? (backup.Status.Run ? 'running…' : 'starting…')}`;
+}
+
+/** Describes a restore that is running or has ended. */
+export function replacementNotice({
+  Phase,
+  Progress,
+  Problem,
+  Volumes,
+}: VolumeReplacementJson): BackupResult {
+  const names = Volumes.map(({ Volume }) => Volume).join(' ');
+  if (Phase === 'failed')
+    return { isFailure: true, text: `The restore failed, and changed nothing: ${Problem}` };
+  const text =
+    Phase === 'done'
+      ? `Restored ${names}. To return to the previous content, run “shoal volume revert ${names}”.`
+      : `Restoring ${names}: ${Progress}…`;
+  return { isFailure: false, text };
 }

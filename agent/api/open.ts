@@ -99,6 +99,7 @@ import { type VolumeCopyDeps, volumeCopyRoutes } from './volumes/copy-routes.ts'
 import { VolumeSender } from './volumes/io/volume-sender.ts';
 import { nodeVolumeRoutes } from './volumes/node-routes.ts';
 import { readVolumeOverview } from './volumes/overview.ts';
+import { volumeReplaceRoutes } from './volumes/replace-routes.ts';
 import { volumeRestoreRoutes } from './volumes/restore-route.ts';
 
 export const ACCESS_LOG = token<AccessLog>('AccessLog');
@@ -275,6 +276,11 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
       ...nodeDiskUsageRoutes(diskUsage),
       ...replicas.nodeRoutes(),
       ...nodeVolumeRoutes({ ...deps, pausedUsers }),
+      ...volumeReplaceRoutes({
+        copies: resolve(VOLUME_COPIES),
+        archives: resolve(VOLUME_ARCHIVES),
+        volumes: resolve(VOLUMES),
+      }),
       ...volumeCarryRoutes(resolve(VOLUME_CARRIER), clock),
       ...volumeCopyRoutes({
         copies: resolve(VOLUME_COPIES),

@@ -1,4 +1,4 @@
-import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
+import { SUSPENDED_TEXT, shrunkText, unremovedText } from '../../shared/backups/messages.ts';
 import { backupProblems } from '../../shared/backups/status-lines.ts';
 import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
@@ -6,7 +6,7 @@ import { printable } from '../../shared/text/text.ts';
 import { backupText } from '../backup/backup.ts';
 import { coverageWarnings, omittedLines } from '../backup/coverage-text.ts';
 import { readCoverage } from '../backup/io/coverage.ts';
-import { runBackup } from '../backup/io/run-backup.ts';
+import { runBackup, runPrune } from '../backup/io/run-backup.ts';
 import { oneArgument, positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
@@ -186,17 +186,35 @@ async function warnOfOmissions(engine: Engine, schedule: BackupJson): Promise<vo
 const now = command({
   name: 'now',
   about: 'Write a backup to the scheduled destination now, and wait for it to finish',
+  flags: {
+    'new-target': { about: 'Accept a destination that no longer has any of the earlier backups' },
+  },
   waits: true,
   examples: ['shoal backup now'],
-  async run({ engine }) {
-    const result = await runBackup(engine, PATH);
+  async run({ engine, flags }) {
+    const result = await runBackup(engine, PATH, flags['new-target']);
     const { Target, Status } = result;
     printLine(`wrote backup ${Status.Name} (${Status.Bytes} bytes) to ${Target}`);
     if (Status.Volumes) printLine(`volumes backed up: ${Status.Volumes.Stored}`);
     if (Status.Images) printLine(`images and shipped files backed up: ${Status.Images.Stored}`);
     for (const warning of Status.Volumes?.Warnings ?? []) warn(printable(warning));
     for (const name of Status.Shrunk ?? []) warn(shrunkText(name));
+    if (Status.Unremoved) warn(unremovedText(Status.Unremoved));
     await warnOfOmissions(engine, result);
+  },
+});
+
+const prune = command({
+  name: 'prune',
+  about: 'Remove the backups that exceed --keep or --keep-days now, without taking a new one',
+  waits: true,
+  examples: ['shoal backup prune'],
+  async run({ engine }) {
+    const { removed, Status, KeepCount, KeepForMs } = await runPrune(engine, PATH);
+    printLine(`removed ${removed} expired ${removed === 1 ? 'backup' : 'backups'}`);
+    if (KeepCount + KeepForMs === 0)
+      warn('no backup expires, because the schedule has neither --keep nor --keep-days');
+    if (Status.Unremoved) throw new Error(unremovedText(Status.Unremoved));
   },
 });
 
@@ -262,6 +280,7 @@ export const backup: Group = {
     verify,
     restore,
     recover,
+    prune,
     accept,
     resume,
     off,

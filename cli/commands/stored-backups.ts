@@ -15,7 +15,7 @@ import { timeText } from '../backup/recovery/point-in-time.ts';
 import type { Retention } from '../backup/retention-text.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags } from '../command-line/command.ts';
-import type { Engine } from '../engine/io/engine.ts';
+import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { inputFile } from '../files/io/input-file.ts';
 import {
   clearProgress,
@@ -224,15 +224,28 @@ export const verify = command({
 export const restore = command({
   name: 'restore',
   about:
-    'Restore a cluster with its images, or a volume, from a stored backup. Existing data is never overwritten',
-  takes: 'BACKUP',
+    'Restore a cluster with its images, or a volume, from a stored backup. Existing data is never deleted',
+  takes: 'BACKUP...',
   flags: {
     ...SOURCE,
+    replace: {
+      about:
+        'Stop the tasks of local volumes, set the present content aside, and start them with that of the backups',
+    },
+    stack: {
+      value: 'STACK',
+      about: "With --replace, restore all of a stack's volumes from the run that has stored BACKUP",
+    },
     volume: {
       value: 'VOLUME',
-      about: 'New or empty volume to restore into (default: the original name)',
+      about:
+        'Volume to restore into. It must be new or empty, unless you pass --replace (default: the original name)',
     },
-    node: { value: 'NODE', about: 'Node on which to restore a local volume (default: this host)' },
+    node: {
+      value: 'NODE',
+      about:
+        'Node on which to restore a local volume (default: this host, or with --replace the node that has it)',
+    },
     output: { value: 'FILE', about: "Write a volume's files to a new .tar.gz archive instead" },
     'images-only': {
       about: "Load only the images and shipped files of a cluster's backup into this host",
@@ -251,8 +264,11 @@ export const restore = command({
   examples: [
     'shoal backup restore shoal-k3x9-20260105T030000Z.backup --from /mnt/backups --advertise-addr 10.0.0.1',
     'shoal backup restore shoal-volume-k3x9-pgdata-20260105T030000Z.backup --volume pgdata2',
+    'shoal backup restore shoal-k3x9-20260105T030000Z.backup --stack shop --replace',
   ],
   async run({ engine, flags, rest }) {
+    if (flags.replace) return replace(engine, flags, rest.map(namedBackup));
+    if (flags.stack !== undefined) throw new UsageError('--stack requires --replace');
     const name = oneArgument(rest, 'the name of a backup');
     const backup = namedBackup(name);
     const { volume, node, output, 'advertise-addr': address, 'ca-key': caKey, drill } = flags;
@@ -297,8 +313,46 @@ export const restore = command({
       output === undefined
         ? { volume: volume ?? backup.volume, node, mustExist }
         : { file: output };
-    const result = await restoreVolumeBackup(engine, from, to, showBytes('read'));
+    const result = await restoreVolumeBackup(engine, from, to, showBytes('read')).catch(
+      (error: unknown) => {
+        // Only the present content or its containers can conflict with the restore of a local volume.
+        if (!(error instanceof EngineError) || error.status !== 409 || backup.node === '')
+          throw error;
+        const target = [volume && `--volume ${volume}`, node && `--node ${node}`].filter(Boolean);
+        const command = ['shoal backup restore', name, '--replace', ...target].join(' ');
+        throw new Error(
+          `${error.message}\nTo set the present content aside instead, run "${command}"`,
+        );
+      },
+    );
     clearProgress();
     printLine(result);
   },
 });
+
+type ReplaceFlags = SourceFlags &
+  Readonly<Partial<Record<'stack' | 'volume' | 'node', string | undefined>>>;
+
+async function replace(
+  engine: Engine,
+  flags: ReplaceFlags & Readonly<Record<string, unknown>>,
+  backups: readonly NamedBackup[],
+): Promise<void> {
+  const { stack, volume, node } = flags;
+  const other = ['output', 'images-only', 'advertise-addr', 'drill', 'ca-key'].find(
+    (name) => flags[name],
+  );
+  if (other !== undefined) throw new UsageError(`--replace cannot be combined with --${other}`);
+  if (backups.length === 0) throw new UsageError('this command requires the name of a backup');
+  if ((stack ?? volume) !== undefined && (backups.length > 1 || (stack && volume)))
+    throw new UsageError('--stack and --volume each require one backup, and cannot be combined');
+  if (stack === undefined && backups.some((one) => one.volume === ''))
+    throw new UsageError(
+      "--replace restores volumes: name their backups, or add --stack STACK for all of a stack's volumes",
+    );
+  // The leader has the target and the passphrase of the schedule.
+  const source = Object.keys(SOURCE).some((name) => flags[name]) && (await sourceOf(engine, flags));
+  const own = source ? { source, passphrase: (await source.passphrase()).value } : undefined;
+  const { restoreInPlace } = await import('../backup/io/replace.ts');
+  await restoreInPlace(engine, backups, { stack, volume, node, own });
+}

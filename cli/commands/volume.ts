@@ -10,6 +10,7 @@ import { untilStopped } from '../output/io/until-stopped.ts';
 import { withVolumeNames } from '../project/io/short-names.ts';
 import { moveVolume } from '../volume/io/move-volume.ts';
 import { create, detach, expand, inspect, promote, rm, update } from './cluster-volume.ts';
+import { empty, revert } from './volume-replace.ts';
 import { snapshot } from './volume-snapshot.ts';
 import { use } from './volume-use.ts';
 
@@ -104,8 +105,8 @@ export const volume: Group = {
   commands: [
     ls,
     create,
-    ...[inspect, update, rm, expand, snapshot, move, use, detach, promote].map((each) =>
-      withVolumeNames(each),
+    ...[inspect, update, rm, expand, snapshot, move, use, empty, revert, detach, promote].map(
+      (each) => withVolumeNames(each),
     ),
   ],
 };

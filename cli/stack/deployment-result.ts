@@ -87,7 +87,7 @@ async function warnOfFailingRoutes(
 ): Promise<void> {
   const routed = services.filter(({ Spec }) => routesOf(Spec.Labels ?? {}).length > 0);
   if (routed.length === 0) return;
-  const query = new URLSearchParams(routed.map(({ ID }) => ['probe', ID]));
+  const query = routed.map(({ ID }) => `probe=${ID}`).join('&');
   const { Routes } = await engine.get<RoutesJson>(`/routes?${query}`);
   for (const route of Routes) {
     const { ProbeError, ServiceName, Hosts } = route;

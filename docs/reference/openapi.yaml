@@ -1700,6 +1700,7 @@ paths:
                         - reboot
                         - drain
                         - volume-move
+                        - volume-replacement
                         - release
                         - update
                         - backup
@@ -2679,6 +2680,31 @@ paths:
                           Obstacle:
                             description: Why the availability rule delays the next pause.
                             type: string
+                      Unremoved:
+                        description: Number of expired backups that the target has refused to remove.
+                        type: integer
+                        format: int64
+                        minimum: 0
+                        maximum: 4294967295
+                      Prune:
+                        description: The result of the last request to remove the expired backups.
+                        type: object
+                        properties:
+                          Requests:
+                            description: Number of such requests that have been handled.
+                            type: integer
+                            format: int64
+                            minimum: 0
+                            maximum: 4294967295
+                          Removed:
+                            description: Number of backups that were removed.
+                            type: integer
+                            format: int64
+                            minimum: 0
+                            maximum: 4294967295
+                          Error:
+                            description: Why the request has failed.
+                            type: string
                       FailedAtMs:
                         description: Unix time of the last failure, in milliseconds.
                         type: integer
@@ -2830,6 +2856,12 @@ paths:
           schema:
             type: integer
             format: int64
+        - name: newTarget
+          in: query
+          description: Accepts a target that has none of the earlier backups.
+          required: false
+          schema:
+            type: boolean
       responses:
         '200':
           description: The backup has been requested.
@@ -2840,6 +2872,32 @@ paths:
                 properties:
                   Requests:
                     description: '`Status.Requests` reaches this value when the backup succeeds or fails.'
+                    type: integer
+                    format: int64
+                required:
+                  - Requests
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/backup-schedule/prune:
+    post:
+      operationId: BackupSchedulePrune
+      tags:
+        - Cluster
+      summary: Request the removal of the expired backups
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: true
+      responses:
+        '200':
+          description: The removal has been requested.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Requests:
+                    description: '`Status.Prune.Requests` reaches this value when it has ended.'
                     type: integer
                     format: int64
                 required:
@@ -4472,6 +4530,26 @@ paths:
                                   type: array
                                   items:
                                     type: string
+                                MovedNodeKeys:
+                                  description: The nodes whose copy a move has outdated.
+                                  type: array
+                                  items:
+                                    type: string
+                                Abandoned:
+                                  description: The copies with data of their own that services no longer use.
+                                  type: array
+                                  items:
+                                    type: object
+                                    properties:
+                                      NodeKey:
+                                        type: string
+                                      UntilMs:
+                                        description: Unix time in milliseconds.
+                                        type: integer
+                                        format: int64
+                                    required:
+                                      - NodeKey
+                                      - UntilMs
                               required:
                                 - NodeKey
                                 - DataKey
@@ -4479,6 +4557,8 @@ paths:
                                 - OtherNodeKeys
                                 - OtherDataKeys
                                 - LeftNodeKeys
+                                - MovedNodeKeys
+                                - Abandoned
                       required:
                         - ID
                         - Name
@@ -4608,6 +4688,222 @@ paths:
                 type: array
                 items:
                   $ref: '#/components/schemas/VolumeLocation'
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/backups:
+    get:
+      operationId: BackupList
+      tags:
+        - Volumes
+      summary: List the cluster's backups in the schedule's target
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      parameters:
+        - name: volume
+          in: query
+          description: Lists only the backups of this volume.
+          required: false
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The newest 10,000 backups, the newest first.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    Name:
+                      type: string
+                    Volume:
+                      description: Empty for a backup of the cluster's state.
+                      type: string
+                    Node:
+                      description: The node that had a local volume.
+                      type: string
+                    Time:
+                      description: The time in the name.
+                      type: string
+                      format: date-time
+                  required:
+                    - Name
+                    - Volume
+                    - Node
+                    - Time
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/volume-replacements:
+    get:
+      operationId: VolumeReplacementList
+      tags:
+        - Volumes
+      summary: List the replacements of local volumes' content
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      responses:
+        '200':
+          description: Those in progress and the last 20 others, the oldest first.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    ID:
+                      type: string
+                    Phase:
+                      description: '`filling`, `stopping`, `swapping`, `done` or `failed`.'
+                      type: string
+                    Progress:
+                      description: The current step of a replacement that has not ended.
+                      type: string
+                    Problem:
+                      description: Why the replacement waits, or has failed for some or all volumes.
+                      type: string
+                    Warnings:
+                      type: array
+                      items:
+                        type: string
+                    Volumes:
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          Volume:
+                            type: string
+                          NodeID:
+                            type: string
+                          NodeName:
+                            type: string
+                          Backup:
+                            type: string
+                          PreviousNodeName:
+                            description: The node that had the volume before, if that is another one.
+                            type: string
+                          SetAside:
+                            description: The name of the previous content. Empty if the volume had none.
+                            type: string
+                        required:
+                          - Volume
+                          - NodeID
+                          - NodeName
+                          - Backup
+                          - PreviousNodeName
+                          - SetAside
+                  required:
+                    - ID
+                    - Phase
+                    - Progress
+                    - Problem
+                    - Warnings
+                    - Volumes
+        default:
+          $ref: '#/components/responses/Error'
+    post:
+      operationId: VolumeReplacementCreate
+      tags:
+        - Volumes
+      summary: Start or cancel the replacement of the content of local volumes
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                ID:
+                  description: 8 to 32 lowercase letters and digits. A repeated request with the same ID changes nothing. The default is random.
+                  type: string
+                Cancel:
+                  description: Cancels the replacement with this ID, unless it is already swapping the volumes.
+                  type: boolean
+                Volumes:
+                  description: The volumes that are replaced together. Without `Backup` and `FromVolume`, a volume is emptied.
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      Volume:
+                        description: The name of a local volume.
+                        type: string
+                      Node:
+                        description: An ID or hostname. The default is the node that has the volume.
+                        type: string
+                      Backup:
+                        description: The name of a backup in the schedule's target.
+                        type: string
+                      FromVolume:
+                        description: An unused volume on the same node, which is renamed.
+                        type: string
+                    additionalProperties: false
+              additionalProperties: false
+      responses:
+        '200':
+          description: The replacement, which the leader carries out.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  ID:
+                    type: string
+                  Phase:
+                    description: '`filling`, `stopping`, `swapping`, `done` or `failed`.'
+                    type: string
+                  Progress:
+                    description: The current step of a replacement that has not ended.
+                    type: string
+                  Problem:
+                    description: Why the replacement waits, or has failed for some or all volumes.
+                    type: string
+                  Warnings:
+                    type: array
+                    items:
+                      type: string
+                  Volumes:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        Volume:
+                          type: string
+                        NodeID:
+                          type: string
+                        NodeName:
+                          type: string
+                        Backup:
+                          type: string
+                        PreviousNodeName:
+                          description: The node that had the volume before, if that is another one.
+                          type: string
+                        SetAside:
+                          description: The name of the previous content. Empty if the volume had none.
+                          type: string
+                      required:
+                        - Volume
+                        - NodeID
+                        - NodeName
+                        - Backup
+                        - PreviousNodeName
+                        - SetAside
+                required:
+                  - ID
+                  - Phase
+                  - Progress
+                  - Problem
+                  - Warnings
+                  - Volumes
         default:
           $ref: '#/components/responses/Error'
   /cluster/volumes/{name}/archive:

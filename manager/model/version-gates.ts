@@ -7,9 +7,10 @@ import { changedFeatures, usedFeatures } from '../../shared/version-gates/usage.
 import { requireAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { precondition } from './errors.ts';
+import { openReplacements } from './volumes/replacements.ts';
 
 /** Throws ShoalError `failed-precondition` if a node has to be upgraded before the cluster can use the feature. */
-export function checkFeature(view: ReadView, feature: Feature): void {
+export function checkFeature(view: Pick<ReadView, 'all'>, feature: Feature): void {
   const node = blockingNode(view.all('node'), feature);
   if (node !== undefined) throw precondition(unsupportedMessage(node, feature));
 }
@@ -75,6 +76,7 @@ function* featuresInUse(view: ReadView): Generator<Feature, void, void> {
   if (view.countByKey('task', 'kind', 'one-off') > 0) yield 'one-off-tasks';
   if (view.count('release') > 0) yield 'stack-releases';
   if (view.cluster()?.recovery?.isFinished === false) yield 'recovery';
+  if (openReplacements(view).length > 0) yield 'volume-replacement';
   const { plan, window } = view.cluster()?.maintenance ?? {};
   if (window !== undefined || isOpen(plan)) yield 'maintenance';
   yield* usedFeatures('cluster', view.cluster()?.spec);

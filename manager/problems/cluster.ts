@@ -1,13 +1,16 @@
 // The rules about the cluster as a whole, and about its sinks.
+
 import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
-import type { Cluster } from '../../shared/gen/shoal/v1/objects.ts';
+import { type Cluster, type Node, NodeRole, NodeState } from '../../shared/gen/shoal/v1/objects.ts';
 import { ORIGINAL_HEARTBEAT_LABEL } from '../../shared/maintenance/plan.ts';
 import { isAlertSink, isHeartbeat } from '../../shared/model/cluster/alert-sink.ts';
 import { nextTime, parseCron } from '../../shared/model/jobs/cron.ts';
-import { isDown } from '../model/nodes/node-state.ts';
+import { displayName } from '../model/find.ts';
+import { isDown, isJoining } from '../model/nodes/node-state.ts';
 import { proxyNodeFilter } from '../model/routes/routes.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 import { ANY_ROUTE } from '../store/route-keys.ts';
+import type { ReadView } from '../store/types.ts';
 import {
   causeIf,
   type Evaluation,
@@ -20,6 +23,9 @@ import {
 
 /** Longer than a large backup takes, and than a backup waits for the restart of a node. */
 const BACKUP_OVERDUE_MS = 6 * 3_600_000;
+
+/** Maximum number of similar commands in a remedy. The next ones appear once these have run. */
+const MAX_COMMANDS = 5;
 
 export function evaluateCluster(facts: Facts, id: string): Evaluation | undefined {
   const { view } = facts;
@@ -46,9 +52,7 @@ export function evaluateCluster(facts: Facts, id: string): Evaluation | undefine
     'recovery-unfinished': causeIf(
       recovery?.isFinished === false && `the recovery from ${recovery.backup} has not finished`,
     ),
-    'rotation-stalled': causeIf(
-      rootCa?.rotation && 'not all nodes have a certificate from the new root',
-    ),
+    'rotation-stalled': rootCa?.rotation ? rotationStalled(view) : {},
     'host-pool-failing': hostPoolFailing(cluster),
     ...backupFindings(facts, cluster),
   };
@@ -87,7 +91,13 @@ export function planStopped(cluster: Cluster | undefined, kind: 'upgrade' | 'reb
 export function backupShrunk(cluster: Cluster | undefined): Finding {
   const [first, ...more] = cluster?.backupStatus?.shrunk ?? [];
   if (first === undefined) return {};
-  return { cause: `${shrunkText(first)}${more.length > 0 ? ` (and ${more.length} more)` : ''}` };
+  const accept = [first, ...more]
+    .slice(0, MAX_COMMANDS)
+    .map((name) => `"shoal backup accept ${name}"`);
+  return {
+    cause: `${shrunkText(first)}${more.length > 0 ? ` (and ${more.length} more)` : ''}`,
+    remedy: `check the data. If it has really shrunk, run ${accept.join(' and ')}`,
+  };
 }
 
 export function backupUnreadable(cluster: Cluster | undefined): Finding {
@@ -105,7 +115,45 @@ function quorumFinding(facts: Facts, clusterId: string): Finding {
     };
   });
   const finding = quorumAtRisk(members);
-  return finding.cause === undefined ? facts.ifConfirmed : finding;
+  if (finding.cause === undefined) return facts.ifConfirmed;
+  const silent = members.filter(({ active, learner }) => !active && !learner);
+  return { ...finding, remedy: quorumRemedy(facts.view, silent) };
+}
+
+/** A promotion alone does not help while a lost manager has a vote: three of four are as few as two of three. */
+function quorumRemedy(view: ReadView, silent: readonly MemberStatus[]): string {
+  const names = silent
+    .flatMap(({ member }) => view.get('node', member.nodeId) ?? [])
+    .map(nameOfNode);
+  const isSpare = (node: Node) =>
+    node.spec?.role === NodeRole.WORKER &&
+    node.status?.state === NodeState.READY &&
+    !isJoining(node);
+  const needed = Math.max(1, names.length);
+  const spares = [...view.sorted('node', isSpare)].slice(0, needed).map(nameOfNode);
+  const grow = [
+    ...spares.map((name) => `run "shoal node promote ${name}"`),
+    ...(spares.length < needed ? ['add a server with "shoal node add --manager USER@HOST"'] : []),
+  ].join(', and ');
+  return names.length === 0 ? grow : `${startOrRemove(names)}, and ${grow}`;
+}
+
+function rotationStalled(view: ReadView): Finding {
+  const down = [...view.sorted('node', isDown)].map(nameOfNode);
+  return {
+    cause: 'not all nodes have a certificate from the new root',
+    ...(down.length > 0 && { remedy: startOrRemove(down) }),
+  };
+}
+
+function startOrRemove(names: readonly string[]): string {
+  const shown = names.slice(0, MAX_COMMANDS);
+  const commands = shown.map((name) => `"shoal node rm --force ${name}"`).join(' and ');
+  return `start ${shown.join(' and ')} again. If ${shown.length === 1 ? 'it is' : 'they are'} gone for good, run ${commands}`;
+}
+
+function nameOfNode(node: Node): string {
+  return displayName('node', node);
 }
 
 function hostPoolFailing({ hostPool }: Cluster): Finding {

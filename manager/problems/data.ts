@@ -1,20 +1,22 @@
 // The rules about volumes and their data.
+
 import { parseBackupName } from '../../shared/backups/names.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import type { Service, Volume } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { clusterMounts, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
-import { leftDataText } from '../../shared/model/volume/left-data.ts';
+import { leftDataCause } from '../../shared/model/volume/left-data.ts';
 import { usesOfVolume, volumeKindOf } from '../../shared/model/volume/service-volumes.ts';
 import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
 import { isUnselected } from '../../shared/volumes/backup-coverage.ts';
 import { volumeHealth } from '../../shared/volumes/health.ts';
 import { NEARLY_FULL_PERCENT } from '../../shared/volumes/row-text.ts';
+import { isDown } from '../model/nodes/node-state.ts';
 import { moveText } from '../model/volumes/locations/placed.ts';
 import { type LocationView, nameOf } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
+import { allVolumesCommand } from './backup-advice.ts';
 import {
-  causeIf,
   type Evaluation,
   type Facts,
   type Finding,
@@ -51,9 +53,14 @@ export function dataLeftBehind(view: LocationView, service: Service): Finding {
     const oldest = left.at(-1);
     if (oldest === undefined) continue;
     const use = (node: string) => `"shoal volume use ${volume} ${node}"`;
+    const keep = `run ${use(nodeName)} to keep the new data`;
+    const holder = view.get('node', oldest.nodeId);
+    const start = holder && isDown(holder) ? `start ${oldest.nodeName} and ` : '';
     return {
-      cause: leftDataText(volume, oldest.nodeName),
-      remedy: `run ${use(oldest.nodeName)} to return to that data, or ${use(nodeName)} to keep the new data`,
+      cause: leftDataCause(volume, oldest.nodeName),
+      remedy: holder
+        ? `${start}run ${use(oldest.nodeName)} to return to that data, or ${keep}`
+        : `${oldest.nodeName} was removed, so restore a backup, or ${keep}`,
     };
   }
   return {};
@@ -73,7 +80,14 @@ export function backupMissing({ view, nowMs, adjust }: Facts, service: Service):
   if (names.length === 0) return {};
   const cause = `no backup covers ${names.length === 1 ? 'volume' : 'the volumes'} ${names.sort().join(', ')}`;
   const dueMs = adjust(service.meta?.createdAtMs ?? 0) + NEW_DATA_MS;
-  return dueMs > nowMs ? { cause, recheckAtMs: dueMs } : { cause, severity: 'warning' };
+  const remedy = spec?.backupSchedule?.target && {
+    remedy: `run "${allVolumesCommand(spec.backupSchedule)}". For data that you can lose, add --exclude ${names[0]}`,
+  };
+  return {
+    cause,
+    ...remedy,
+    ...(dueMs > nowMs ? { recheckAtMs: dueMs } : { severity: 'warning' }),
+  };
 }
 
 function evaluateClusterVolume(facts: Facts, volume: Volume): Evaluation {
@@ -97,9 +111,19 @@ function evaluateClusterVolume(facts: Facts, volume: Volume): Evaluation {
     'volume-nearly-full':
       percent === undefined
         ? UNOBSERVED
-        : causeIf(percent >= fullPercent && `the volume is ${percent}% full`),
+        : percent >= fullPercent
+          ? nearlyFull(volume, percent)
+          : {},
   };
   return { name: spec?.name ?? '', stack: spec?.labels[STACK_LABEL] ?? '', findings };
+}
+
+function nearlyFull({ spec, info, replication }: Volume, percent: number): Finding {
+  const cause = `the volume is ${percent}% full`;
+  const bytes = replication?.capacityBytes || info?.capacityBytes || spec?.requiredBytes;
+  if (!bytes) return { cause };
+  const size = `${Math.ceil((2 * bytes) / 2 ** 30)}G`;
+  return { cause, remedy: `delete files, or run "shoal volume expand ${spec?.name} ${size}"` };
 }
 
 /** Returns the writable local volumes that hold data on a node's disk. */

@@ -1,4 +1,5 @@
 // The rules about tasks that do not run. Each missing replica is reported by the most specific rule.
+
 import { MovePhase, type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { isPresent, isUnhealthy } from '../../shared/model/replica/replica.ts';
@@ -7,13 +8,7 @@ import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { displayName } from '../model/find.ts';
 import { isDrained, meets } from '../model/nodes/node-state.ts';
 import { type StoredReplica, StoredTask, storedReplicas } from '../model/services/replicas.ts';
-import {
-  isActive,
-  type LocationView,
-  nameOf,
-  setOfTask,
-} from '../model/volumes/locations/volume-set.ts';
-import { lossReason } from '../safety/home.ts';
+import { nameOf } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
 import { crashLoop, jobFailed } from './failures.ts';
 import {
@@ -23,6 +18,7 @@ import {
   isRestartingAsPlanned,
   UNCHANGED,
 } from './finding.ts';
+import { dataUnavailable } from './lost-data.ts';
 import { nameOfTask } from './task-text.ts';
 
 /** Time for a task to start if it replaces no lost task. It covers the pull of a large image. */
@@ -34,7 +30,7 @@ const EXITED_REMEDY =
 export function taskFindings(facts: Facts, service: Service, tasks: readonly Task[]): Findings {
   const { view } = facts;
   const slots = storedReplicas(view, service, tasks, facts.deletedFailures(service.id));
-  const lost = dataUnavailable(view, service, tasks);
+  const lost = dataUnavailable(facts, service, tasks);
   const isPlanned = plannedAbsence(view, service);
   const pending = facts.active('task-pending', service.id)
     ? pendingTasks(facts, tasks, true)
@@ -64,7 +60,7 @@ export function taskFindings(facts: Facts, service: Service, tasks: readonly Tas
     shortage.cause &&
     missing.length > 0 &&
     facts.active(kind, service.id)
-      ? shortage
+      ? { remedy: `run "shoal service explain ${nameOf(service)}"`, ...shortage }
       : own;
   const isOutage = pending.cause !== undefined && shortage.severity === 'critical';
   const specific = {
@@ -95,20 +91,6 @@ export function taskFindings(facts: Facts, service: Service, tasks: readonly Tas
     !facts.active('service-incomplete', service.id);
   const crashes = isUnproven ? { ...UNCHANGED, ...finding } : finding;
   return { 'crash-loop': crashes, ...specific, 'service-incomplete': incomplete() };
-}
-
-/** Detects a task that waits for the lost node of its local volume. */
-export function dataUnavailable(
-  view: LocationView,
-  service: Service,
-  tasks: readonly Task[],
-): Finding {
-  for (const task of tasks) {
-    const set = isActive(task) && task.nodeId === '' ? setOfTask(view, service, task) : undefined;
-    const cause = set && lossReason(view, set);
-    if (cause !== undefined) return { cause };
-  }
-  return {};
 }
 
 /** Detects long-pending tasks. While the problem is active, the tasks that replace them count at once. */

@@ -1,4 +1,5 @@
 // The rules about services and stacks.
+
 import { nsToMs } from '../../shared/docker/units.ts';
 import {
   type Autoscaling,
@@ -21,6 +22,7 @@ import { routeStatuses } from '../integrations/traffic/route-status.ts';
 import { portProblemOf } from '../model/routes/route-readiness.ts';
 import { isRunning, kindOf, stateOf } from '../model/services/releases.ts';
 import { holdsConnections } from '../model/services/scaling.ts';
+import { labelFilterKey } from '../store/indexes.ts';
 import type { ReadView } from '../store/types.ts';
 import { backupMissing, dataLeftBehind } from './data.ts';
 import {
@@ -66,7 +68,7 @@ export function evaluateStack({ view }: Facts, name: string): Evaluation {
   const paused = releases.find((release) => stateOf(release) === 'paused');
   const findings = {
     'release-failed': releaseFailed(releases),
-    'release-stalled': causeIf(paused && `release ${paused.number} is paused: ${paused.message}`),
+    'release-stalled': paused ? releaseStalled(view, paused) : {},
   };
   return { name, stack: name, findings };
 }
@@ -86,8 +88,12 @@ export function releaseFailed(releases: readonly Release[]): Finding {
   const last = sorted[at];
   if (last === undefined || stateOf(last) !== 'failed') return {};
   const undo = sorted[at - 1]?.kind === 'undo' ? ' and is rolled back' : '';
+  const good = sorted.slice(at).find((one) => stateOf(one) === 'deployed');
   return {
     cause: `release ${last.number} failed${undo}: ${last.message}`,
+    ...(good && {
+      remedy: `deploy a fix, or run "shoal stack rollback --to ${good.number} ${last.stack}" to keep the last good release`,
+    }),
     sinceMs: last.finishedAtMs || (last.meta?.createdAtMs ?? 0),
   };
 }
@@ -126,8 +132,22 @@ function updateStalled(facts: Facts, service: Service, tasks: readonly Task[]): 
   if (dueMs > nowMs) return { recheckAtMs: dueMs };
   const cause = `the update has not advanced for an hour: ${message}`;
   if (heldBy === undefined) return { cause };
-  const command = `shoal rollout ${heldBy === 'canary' ? 'promote' : 'resume'} ${spec?.name}`;
-  return { cause, remedy: `run "${command}", or "shoal rollout abort ${spec?.name}"` };
+  return { cause, remedy: rolloutRemedy(service) };
+}
+
+function releaseStalled(view: ReadView, { stack, number, message }: Release): Finding {
+  const held = view
+    .byKey('service', 'label', labelFilterKey(`${STACK_LABEL}=${stack}`))
+    .find(({ updateStatus }) => updateStatus?.heldBy && updateStatus.state.endsWith('paused'));
+  return {
+    cause: `release ${number} is paused: ${message}`,
+    ...(held && { remedy: rolloutRemedy(held) }),
+  };
+}
+
+function rolloutRemedy({ spec, updateStatus }: Service): string {
+  const verb = updateStatus?.heldBy === 'canary' ? 'promote' : 'resume';
+  return `run "shoal rollout ${verb} ${spec?.name}", or "shoal rollout abort ${spec?.name}"`;
 }
 
 /** Detects a task that does not listen on the target of a published port. */

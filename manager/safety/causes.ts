@@ -1,4 +1,5 @@
 // Every cause for which a running task stops. A planned cause needs a permit from the budget, and an exemption does not.
+
 import {
   NodeAvailability,
   type Service,
@@ -20,6 +21,7 @@ import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
 import { isHeldForCarry } from './carried-data.ts';
 import { tieOf } from './home.ts';
+import { replacementHoldOf } from './replaced-data.ts';
 
 export type StopCause =
   | 'update'
@@ -112,6 +114,7 @@ export type Exemption =
   | 'reboot-granted'
   | 'forced-volume-move'
   | 'data-carry'
+  | 'content-replaced'
   | 'scale-down'
   | 'service-removed'
   | 'job'
@@ -183,6 +186,8 @@ export const EXEMPTIONS: Readonly<Record<Exemption, ExemptionRule>> = {
     isOfService: true,
     applies: ({ view, service }) => service !== undefined && isHeldForCarry(view, service),
   },
+  /** The operator has asked to replace the content of a volume that the task mounts. */
+  'content-replaced': { applies: ({ view }, task) => replacementHoldOf(view, task) !== undefined },
   /** The operator or the autoscaler has lowered the replica count, and that many slots remain. */
   'scale-down': {
     isOfService: true,

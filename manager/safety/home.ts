@@ -102,17 +102,24 @@ export function tieOf(view: LocationView, service: Service, task: Task): Tie | u
   return moves && !isPinned(view, set, node.id) ? { kind: 'stay' } : undefined;
 }
 
-/** Returns why a set waits for a node that is down or was removed, and the operator's choices. */
-export function lossReason(view: LocationView, set: VolumeSet): string | undefined {
-  const awaited = placedLocations(set).find(
+/** Returns the volumes for which a set waits, because their node is down or was removed. */
+export function lostLocations(view: LocationView, set: VolumeSet): VolumeLocation[] {
+  return placedLocations(set).filter(
     (location) => isDown(view.get('node', location.nodeId)) && !failsOver(view, set, location),
   );
+}
+
+export function lossText(view: LocationView, { volume, nodeId, nodeName }: VolumeLocation): string {
+  const state = view.get('node', nodeId) ? 'is down' : 'was removed';
+  return `volume ${volume} is on ${nodeName}, which ${state}`;
+}
+
+/** Returns why a set waits for a node that is down or was removed, and the operator's choices. */
+export function lossReason(view: LocationView, set: VolumeSet): string | undefined {
+  const [awaited] = lostLocations(view, set);
   if (awaited === undefined) return undefined;
-  const { volume, nodeId, nodeName } = awaited;
-  const [state, wait] = view.get('node', nodeId)
-    ? ['is down', 'wait for the node, ']
-    : ['was removed', ''];
-  return `volume ${volume} is on ${nodeName}, which ${state}: ${wait}restore a backup on another node with "shoal backup restore volume", or start without the data with "shoal volume use ${volume} --empty"`;
+  const wait = view.get('node', awaited.nodeId) ? 'wait for the node, ' : '';
+  return `${lossText(view, awaited)}: ${wait}restore a backup as "shoal status" describes, or start without the data with "shoal volume use ${awaited.volume} --empty"`;
 }
 
 /** Reports whether tasks continue without a volume whose node is lost. */

@@ -39,9 +39,22 @@ export function dataOf(spec: ServiceSpec | undefined): readonly Data[] {
 export function writesOfTask(task: Writer): Write[] {
   const mounts = (task.spec?.container?.mounts ?? []).filter(isWritable);
   if (mounts.length === 0) return [];
-  const spec = { ...ServiceSpec.create(), name: task.serviceName, labels: task.serviceLabels };
-  const slot = task.jobIteration === undefined ? task.slot : task.slot - 1;
+  const { spec, slot } = originOf(task);
   return mounts.flatMap((mount) => writesOfMount(spec, mount, [slot]));
+}
+
+/** Returns the named volumes of a task, including those that it only reads. */
+export function volumesOfTask(task: Writer): string[] {
+  const { spec, slot } = originOf(task);
+  return (task.spec?.container?.mounts ?? []).flatMap((mount) =>
+    mount.type === 'volume' ? sourcesOf(spec, mount, [slot]) : [],
+  );
+}
+
+/** Returns the spec and the slot with which the templates in a task's mounts are expanded. */
+function originOf(task: Writer): Readonly<{ spec: ServiceSpec; slot: number }> {
+  const spec = { ...ServiceSpec.create(), name: task.serviceName, labels: task.serviceLabels };
+  return { spec, slot: task.jobIteration === undefined ? task.slot : task.slot - 1 };
 }
 
 /** Returns the sources that a mount has in the given slots. A source that no later task would mount is omitted. */

@@ -22,6 +22,7 @@ export const RETENTION_REASONS = {
   damaged: 'damaged, so it is not counted',
   protected: 'the newest backup is suspiciously small',
   'left-behind': 'has data that a failover left behind',
+  'last-of-copy': 'the last backup of a copy that was given up',
   count: 'exceeds --keep',
   age: 'exceeds --keep-days',
 } as const;
@@ -47,6 +48,7 @@ const EMPTY_VARIANCE_BYTES = 16;
  * - A suspiciously small backup does not count against the others, and none of those expires while it is the newest.
  *   Small backups still expire, which bounds their number.
  * - A backup in `damaged` does not count against the others either, and expires like a small one.
+ * - The last good backup of a copy that had data of its own never expires.
  * - Data that a failover left behind gets no new backups, so its backups are kept and not counted.
  */
 export function expiryOf(
@@ -78,6 +80,8 @@ export function expiryOf(
     current.filter((one) => !flawOf(one)),
     policy,
   );
+  const intact = past.filter(({ name }) => !damaged.includes(name));
+  const lastOfCopies = new Set(series.lastOfCopies(intact).map(({ name }) => name));
   const hasLimits = policy.keepCount > 0 || policy.keepForMs > 0;
   const verdictOf = (backup: Backup): Verdict => {
     const { name } = backup;
@@ -88,6 +92,7 @@ export function expiryOf(
     const limit = (flaw ? beyondOfAll : beyondOfGood).get(name);
     if (limit === undefined || name === written.name)
       return kept(flaw ?? (name === written.name ? 'newest' : hasLimits ? 'recent' : 'unlimited'));
+    if (lastOfCopies.has(name)) return kept('last-of-copy');
     return hasShrunk && !flaw ? kept('protected') : { name, isKept: false, reason: limit };
   };
   return { verdicts: all.map(verdictOf), hasShrunk };

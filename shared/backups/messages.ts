@@ -9,3 +9,8 @@ export function shrunkText(name: string): string {
 
 export const DRILL_TEXT =
   'this cluster is a drill. It contacts no event sink, certificate authority or storage system, and its tasks have no outbound network';
+
+/** Explains `BackupStatus.unremoved`. */
+export function unremovedText(count: number): string {
+  return `${count} expired ${count === 1 ? 'backup stays' : 'backups stay'}, because the target refuses deletions or is locked`;
+}

@@ -12,13 +12,14 @@ export type Snapshot = Readonly<{
   bytes: number | undefined;
 }>;
 
-type Failure = 'missing' | 'locked' | 'passphrase' | 'damaged' | 'other';
+type Failure = 'missing' | 'locked' | 'passphrase' | 'damaged' | 'full' | 'other';
 
 /** Marks the snapshots that Shoal has created. Each also has the name of its backup as a tag. */
 export const SHOAL_TAG = 'shoal';
 
 const FAILURES: readonly (readonly [Failure, RegExp])[] = [
   ['locked', /repository is already locked/],
+  ['full', /no space left on device|disk quota exceeded|Insufficient Storage/i],
   ['passphrase', /wrong password or no key found/],
   ['missing', /repository does not exist|open config file: .*(no such file|does not exist| 404\b)/],
   ['damaged', /verification failed|invalid (data returned|hash)|not found in repository/],

@@ -82,3 +82,10 @@ function unescaped(text: string): string {
     },
   );
 }
+
+/** Reports whether the store has refused an upload for lack of space. S3 has no such error, so each store has its own. */
+export function isFull(response: S3Response): boolean {
+  return (
+    response.status === 507 || /QuotaExceeded|StorageFull|cap exceeded/i.test(errorText(response))
+  );
+}

@@ -8,6 +8,8 @@ export type Series = Readonly<{
   has(backup: NamedBackup): boolean;
   /** Reports whether a backup has data that a failover left behind. */
   isLeftBehind(backup: NamedBackup): boolean;
+  /** Returns the last backup of each copy whose data no later backup continues. `backups` has the oldest first. */
+  lastOfCopies(backups: readonly NamedBackup[]): NamedBackup[];
 }>;
 
 /** Returns the series of a cluster volume, or without `volume`, that of the cluster's state. */
@@ -15,6 +17,7 @@ export function clusterSeries(clusterId: string, volume = ''): Series {
   return {
     has: (one) => one.clusterId === clusterId && one.volume === volume && one.nodeKey === '',
     isLeftBehind: () => false,
+    lastOfCopies: () => [],
   };
 }
 
@@ -26,9 +29,10 @@ export function clusterSeries(clusterId: string, volume = ''): Series {
 export function localSeries(
   clusterId: string,
   volume: string,
-  { NodeKey, DataKey, Follows, OtherNodeKeys, OtherDataKeys, LeftNodeKeys }: VolumeSeriesJson,
+  described: VolumeSeriesJson,
   stored: readonly NamedBackup[],
 ): Series {
+  const { NodeKey, DataKey, Follows, OtherNodeKeys, OtherDataKeys, LeftNodeKeys } = described;
   const isCandidate = (one: NamedBackup) => {
     if (one.clusterId !== clusterId || one.volume !== volume || one.nodeKey === '') return false;
     if (one.dataKey === '')
@@ -48,7 +52,24 @@ export function localSeries(
   return {
     has: (one) => isCandidate(one) && (one.dataKey !== '' || !isSeparate(one)),
     isLeftBehind: ({ nodeKey }) => LeftNodeKeys.includes(nodeKey),
+    lastOfCopies: (backups) => lastOfCopies(described, backups),
   };
+}
+
+/** Without a data key, nothing shows that the data of another node was moved here, unless its outdated copy still exists. */
+function lastOfCopies(
+  { NodeKey, MovedNodeKeys = [], Abandoned = [] }: VolumeSeriesJson,
+  backups: readonly NamedBackup[],
+): NamedBackup[] {
+  const lastByNode = new Map(backups.map((one) => [one.nodeKey, one]));
+  const unexplained = [...lastByNode.values()].filter(
+    ({ nodeKey, dataKey }) => dataKey === '' && ![NodeKey, ...MovedNodeKeys].includes(nodeKey),
+  );
+  const abandoned = Abandoned.flatMap(
+    (copy) =>
+      backups.findLast((one) => one.nodeKey === copy.NodeKey && one.atMs <= copy.UntilMs) ?? [],
+  );
+  return [...unexplained, ...abandoned];
 }
 
 /**
@@ -78,5 +99,13 @@ export function describeSeries(
       .map(nodeKeyOf),
     OtherDataKeys: records.filter((one) => one !== own).map(dataKeyOf),
     LeftNodeKeys: left.map(nodeKeyOf),
+    MovedNodeKeys: others
+      .filter(({ Copy }) => Copy === 'outdated')
+      .map(nodeOf)
+      .map(nodeKeyOf),
+    Abandoned: (own?.abandoned ?? []).map(({ nodeId, untilMs }) => ({
+      NodeKey: nodeKeyOf(nodeId),
+      UntilMs: untilMs,
+    })),
   };
 }

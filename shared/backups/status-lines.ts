@@ -4,7 +4,7 @@ import type { BackupJson } from '../docker/api/backup.ts';
 import type { ProblemJson } from '../docker/api/problems.ts';
 import type { ProblemKind } from '../problems/kinds.ts';
 import { printable } from '../text/text.ts';
-import { SUSPENDED_TEXT, shrunkText } from './messages.ts';
+import { SUSPENDED_TEXT, shrunkText, unremovedText } from './messages.ts';
 
 const DAY_MS = 24 * 3600_000;
 /** The result of the last run is not among these kinds, because the list follows it with a short delay. */
@@ -51,6 +51,7 @@ export function backupLines(
     ...omitted.map((line) => ['LEFT OUT', line]),
     ...imageLines(backup),
     ...verificationLines(backup, ago),
+    ...(Status.Unremoved ? [['WARNING', unremovedText(Status.Unremoved)]] : []),
     ...(Status.Shrunk ?? []).map((name) => ['SHRUNK', shrunkText(name)]),
   ];
 }

@@ -16,6 +16,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
   GET: [
     'nodes|services|tasks|autoscale|routes|problems|events|networks|volumes|secrets|configs',
     'cluster/(load|maintenance|operations|task-summary|task-page|volumes)',
+    'cluster/(backups|volume-replacements)',
     'cluster/(backup-schedule|disk-usage|ingress|service-usage|volume-locations)',
     'containers/json',
     'logs',
@@ -33,7 +34,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     `(services|nodes)/${NAME}/update`,
     '(services|networks|volumes|secrets|configs)/create',
     'services/check',
-    'cluster/backup-schedule/run',
+    'cluster/(backup-schedule/run|volume-replacements)',
     `stacks/${NAME}/(releases|rollback|check)`,
     `cluster/volume-locations/${NAME}`,
     `volumes/${NAME}/expand`,

@@ -28,6 +28,9 @@ const ERROR_CODES: Readonly<Record<string, string>> = {
   'Too many levels of symbolic links': 'ELOOP',
   'Invalid argument': 'EINVAL',
   'Operation not supported': 'ENOTSUP',
+  'Operation not permitted': 'EPERM',
+  'No space left on device': 'ENOSPC',
+  'Disk quota exceeded': 'EDQUOT',
 };
 const MISSING = ['ENOENT', 'ENOTDIR', 'ELOOP'];
 const LOST_FOUND = 'lost+found';

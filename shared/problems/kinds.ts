@@ -35,7 +35,8 @@ export const ADDRESS_COLLISION_REMEDY =
   'on the host, set "task-address-pool" for the range "tasks" or "bip" for the default bridge; recreate a network with another --subnet; for other ranges, change the route';
 const EXPLAIN = 'run "shoal service explain NAME"';
 const BACKUP_STATUS = 'run "shoal backup status"';
-const RESUME_PLAN = 'run "shoal cluster maintenance", and then resume or cancel the plan';
+const RESUME_PLAN =
+  'fix the cause and run "shoal cluster maintenance resume", or run "shoal cluster maintenance cancel"';
 
 /** The keys are the names of the alerts, so they must never change. */
 const TABLE = {
@@ -123,7 +124,8 @@ const TABLE = {
     severity: 'critical',
     condition: 'A task waits for the lost node that has its local volume.',
     delayMs: 0,
-    remedy: 'start the node again, or restore the volume with "shoal backup restore volume"',
+    remedy:
+      'start the node again, or restore the newest backup on another node with "shoal backup restore BACKUP --replace --node NODE"',
   },
   'data-left-behind': {
     subject: 'service',
@@ -131,7 +133,7 @@ const TABLE = {
     condition:
       'The service has continued without the data of a local volume. It ends when you choose a copy.',
     delayMs: 0,
-    remedy: 'choose a copy with "shoal volume use"',
+    remedy: 'choose a copy with "shoal volume use VOLUME NODE"',
   },
   'backup-missing': {
     subject: 'service',
@@ -140,7 +142,7 @@ const TABLE = {
       'The service has a volume that the backup schedule neither selects nor excludes. It becomes a warning when the service is a day old. Previews are exempt.',
     delayMs: 0,
     remedy:
-      'run "shoal backup schedule" with --all-volumes, or with --exclude for data that you can lose',
+      'store a passphrase with "shoal secret create backup-key FILE", and run "shoal backup schedule @daily --to TARGET --passphrase-secret backup-key --keep 14 --all-volumes"',
   },
   'group-not-spread': {
     subject: 'service',
@@ -148,7 +150,7 @@ const TABLE = {
     condition:
       'A member of an [availability group](safety.md#availability-groups) shares its node with another one, as after a drain, although it could run on a node without a member.',
     delayMs: MINUTE,
-    remedy: 'run "shoal service update --force NAME" to schedule the service again',
+    remedy: 'run "shoal service restart NAME" to schedule the service again',
   },
   'release-failed': {
     subject: 'stack',
@@ -156,14 +158,14 @@ const TABLE = {
     condition:
       'The last release has failed. It ends when a deployment or a manual rollback succeeds.',
     delayMs: 0,
-    remedy: 'run "shoal stack history NAME", and then deploy a fix or roll back',
+    remedy: 'read "shoal stack history NAME", and deploy a fix',
   },
   'release-stalled': {
     subject: 'stack',
     severity: 'warning',
     condition: 'A release is paused.',
     delayMs: HOUR,
-    remedy: 'run "shoal stack history NAME", and then continue or cancel the release',
+    remedy: 'remove the cause, or run "shoal stack cancel NAME"',
   },
   'node-down': {
     subject: 'node',
@@ -187,7 +189,7 @@ const TABLE = {
     condition:
       'A new node receives no task and no vote, because its paths to the managers do not work.',
     delayMs: 20 * SECOND,
-    remedy: 'open the port that the cause names, or run "shoal node rm NAME"',
+    remedy: 'open the port that the cause names, or run "shoal node rm --force NAME"',
   },
   'node-unreachable': {
     subject: 'node',
@@ -306,7 +308,8 @@ const TABLE = {
     condition:
       'The manager that you asked cannot reach a leader. No alert can be sent for this problem.',
     delayMs: 0,
-    remedy: 'start or reconnect the other managers, so that more than half of them are online',
+    remedy:
+      'start or reconnect the other managers, so that more than half of them are online. If they are gone for good, run "shoal cluster create --force-new-cluster" on a remaining one',
   },
   'health-unknown': {
     subject: 'cluster',
@@ -322,14 +325,15 @@ const TABLE = {
     condition:
       'The loss of one more manager would end the quorum. A cluster with one manager is exempt.',
     delayMs: 10 * SECOND,
-    remedy: 'restore the unreachable managers, or promote another node with "shoal node promote"',
+    remedy: 'start the unreachable managers, or remove them and promote other nodes',
   },
   'proxy-missing': {
     subject: 'cluster',
     severity: 'critical',
     condition: 'Services have HTTP routes, but no node qualifies to run a proxy.',
     delayMs: 30 * SECOND,
-    remedy: 'check the constraints of the proxies, and "shoal route ls"',
+    remedy:
+      'make a node meet the constraints of the proxies, or run "shoal route proxy update --constraint=" to remove them',
   },
   'backup-failed': {
     subject: 'cluster',
@@ -357,7 +361,7 @@ const TABLE = {
     severity: 'warning',
     condition: 'A restore has suspended the backup schedule.',
     delayMs: 0,
-    remedy: BACKUP_STATUS,
+    remedy: 'restore the volumes, and then run "shoal backup resume"',
   },
   'backup-shrunk': {
     subject: 'cluster',
@@ -369,7 +373,8 @@ const TABLE = {
   'backup-unreadable': {
     subject: 'cluster',
     severity: 'critical',
-    condition: 'A stored backup has failed its verification.',
+    condition:
+      'A stored backup has failed its verification. The next backup repeats the verification.',
     delayMs: 0,
     remedy: `${BACKUP_STATUS}, check the target, and run "shoal backup now"`,
   },
@@ -413,7 +418,8 @@ const TABLE = {
     severity: 'warning',
     condition: 'A rotation of the root certificate has not finished.',
     delayMs: HOUR,
-    remedy: 'start or remove the nodes that are down',
+    remedy:
+      'run "shoal node ls", and read the log of shoald on the nodes whose certificate is not renewed',
   },
   'host-pool-failing': {
     subject: 'cluster',

@@ -81,6 +81,7 @@ export const FIELDS = {
   'awaits-volumes': { text: 'string' },
   /** The task would write to data that a release carries over to another volume. */
   'held-for-carry': { isCarried: 'boolean' },
+  'held-for-replacement': { volume: 'string', problem: 'string?' },
   'held-for-recovery': { hold: 'string?' },
   'rule-unmet': { rule: RULES, nodes: 'number', subject: 'string?' },
   'on-nodes': { nodes: 'number', cause: 'reason' },
@@ -108,6 +109,7 @@ export const FIELDS = {
   // Stop reasons.
   'volume-moving': { volume: 'string' },
   'data-carried': {},
+  'content-replaced': {},
   'volume-replaced': { volume: 'string' },
   'volume-lost': {},
   'group-elsewhere': { node: 'string' },

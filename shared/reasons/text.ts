@@ -82,6 +82,8 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
     isCarried
       ? 'waiting for the update, because the data was carried over to another volume'
       : 'waiting while the data is carried over to another volume',
+  'held-for-replacement': ({ volume, problem }) =>
+    `waiting while the content of volume ${volume} is replaced${problem ? `: ${problem}` : ''}`,
   'held-for-recovery': ({ hold }) =>
     hold === undefined
       ? 'held for recovery'
@@ -112,6 +114,7 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'for-member': ({ member, cause }) => `${reasonText(cause)} for ${member}`,
 
   'volume-moving': ({ volume }) => `its volume ${volume} moves to another node`,
+  'content-replaced': () => 'the content of its volume is replaced',
   'data-carried': () => 'its data is carried over to another volume',
   'volume-replaced': ({ volume }) => `another copy of its volume ${volume} is now in use`,
   'volume-lost': () => 'its node has lost a cluster volume',

@@ -660,6 +660,24 @@ const TABLE = {
     // An older node would find no routes in the task's labels.
     restrictsTask: ({ serviceLabels }) => routeGates(serviceLabels).includes('route-probes'),
   },
+  'volume-replacement': {
+    title: "the replacement of a volume's content",
+    usage:
+      '`shoal backup restore --replace`, `shoal volume empty` and `shoal volume revert`. The node that has the volume needs it too.',
+    since: '0.5.0',
+    // An older leader would start tasks between the replacements of two volumes.
+    detect: {},
+    requiredInLog: true,
+  },
+  'backup-targets': {
+    title: 'the identity and the pruning of a backup target',
+    usage:
+      '`shoal backup prune`. Until all managers support it, the leader does not check that the target still has its backups.',
+    since: '0.5.0',
+    // An older manager drops the identity, and the next backup adopts the target again.
+    detect: {},
+    requiredInLog: false,
+  },
 } satisfies Record<string, VersionGate>;
 
 export type Feature = keyof typeof TABLE;

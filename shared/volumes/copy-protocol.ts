@@ -1,5 +1,5 @@
 // The calls with which the leader moves a local volume between nodes. See agent/containers/volume/README.md.
-import { flag, int64, list, maybe, struct, text, textMap } from '../json/codec.ts';
+import { flag, int64, list, maybe, struct, text, textMap, words } from '../json/codec.ts';
 
 /** The routes that nodes serve to managers. Their arguments are query parameters. */
 export const COPY_PATHS = {
@@ -11,7 +11,19 @@ export const COPY_PATHS = {
   retire: '/volume-copy/retire',
   discard: '/volume-copy/discard',
   collect: '/volume-copy/collect',
+  /** Prepares a copy from the archive in the body if there are `labels`, from the volume `from`, or else an empty one. */
+  fill: '/volume-copy/fill',
+  /** Puts such a copy in place, and renames the present volume to `setAside`. */
+  swap: '/volume-copy/swap',
 } as const;
+
+export type SwapResult = 'replaced' | 'was-empty' | 'missing';
+
+export const swapResultJson = words<SwapResult>({
+  replaced: 'replaced',
+  'was-empty': 'was-empty',
+  missing: 'missing',
+});
 
 /** The routes with which the leader carries data over on one node. The parameter `carry` is a `NodeCarry` in JSON. */
 export const CARRY_PATHS = {

@@ -80,12 +80,13 @@ export const volumeReportJson = struct<VolumeReport>({
 });
 
 export type NodeResponse = Readonly<{ status: number; chunks: AsyncIterable<Uint8Array | string> }>;
-/** Sends a request without a body to the server that a node runs for managers. Aborting the signal also ends the response. */
+/** Sends a request to the server that a node runs for managers. Aborting the signal also ends the response. */
 export type NodeGet = (
   node: TaskContainer,
   path: string,
   signal: AbortSignal,
   method?: 'GET' | 'POST',
+  body?: () => AsyncIterable<Uint8Array>,
 ) => Promise<NodeResponse>;
 
 /** A node's report, or the reason why there is none. */

@@ -141,7 +141,10 @@ test.serial(
 
     await cluster.local('kill', '--host', host.name);
     await errorOf('shop_db', new RegExp(`shop_pgdata is on ${host.name}, which is down: wait`));
-    await errorOf('legacy', new RegExp(`run "shoal volume use legacy ${host.name}"`));
+    await errorOf(
+      'legacy',
+      new RegExp(`without the data of volume legacy, which is on ${host.name}`),
+    );
     t.not(await until('the second id', readId), id);
     // The docker CLI truncates a relative time to whole seconds, which can exclude the event.
     const period = `--since 10m --until ${(Date.now() / 1000).toFixed(3)}`;

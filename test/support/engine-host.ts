@@ -780,6 +780,8 @@ export class EngineHost {
       changeMaintenance: (request) => control.changeMaintenance(request),
       changeOneOffTask: (request) => control.changeOneOffTask(request),
       changeRecovery: (request) => control.changeRecovery(request),
+      replaceVolumes: (request) => control.replaceVolumes(request),
+      listBackups: async () => ({ names: [] }),
       changeVolumeLocation: (request) => control.changeVolumeLocation(request),
       renewCertificate: (host) => control.renewCertificate(host),
       alertSinks: async () => [

@@ -53,6 +53,9 @@ export async function startManager(
   };
   const services = createManagerServices({
     callPlugin: () => Promise.reject(new Error('this manager has no plugins')),
+    openStore: () => {
+      throw new Error('this manager has no backup target');
+    },
     ...deps,
     writer,
     identity,

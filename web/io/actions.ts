@@ -1,8 +1,10 @@
 import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
+import type { StoredBackupJson } from '../../shared/docker/api/volume-replacement.ts';
 import { removeStack } from '../../shared/project/plan/apply.ts';
 import { type Action, scaledTo, tasksText, withForceUpdate } from '../actions.ts';
+import type { Restorable } from '../backups.ts';
 import type { NodeRow, ServiceRow } from '../model.ts';
 import type { ObjectRow } from '../objects.ts';
 import type { StackRow } from '../stacks.ts';
@@ -148,6 +150,25 @@ export function backUpNow(
     run: async () => {
       const { Requests } = await post<{ Requests: number }>('cluster/backup-schedule/run', {});
       onRequested(Requests);
+    },
+  };
+}
+
+/** `onStarted` receives the ID of the replacement. */
+export function restoreVolume(
+  { volume, nodeId }: Restorable,
+  { Name, Time }: StoredBackupJson,
+  onStarted: (id: string) => void,
+): Action {
+  return {
+    title: `Restore ${volume}`,
+    effect: () =>
+      `Stops the tasks that use ${volume}, and starts them with its content of ${Time.replace('.000', '')}. The present content is kept under another name.`,
+    button: 'Restore',
+    isDanger: true,
+    run: async () => {
+      const Volumes = [{ Volume: volume, Node: nodeId, Backup: Name }];
+      onStarted((await post<{ ID: string }>('cluster/volume-replacements', { Volumes })).ID);
     },
   };
 }

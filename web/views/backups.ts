@@ -10,6 +10,7 @@ import {
   type BackupRow,
   backupRows,
   progressText,
+  type Restorable,
   resultOf,
 } from '../backups.ts';
 import { backUpNow } from '../io/actions.ts';
@@ -17,6 +18,7 @@ import { canUseHosts } from '../permissions.ts';
 import { List } from './list.ts';
 import { matches } from './overview.ts';
 import { ActionButton, ageText, Headings, Panel, StatusDot, type ViewContext } from './parts.ts';
+import { RestoreDialog, RestoreNotice } from './restore.ts';
 import { emptyText } from './tables.ts';
 import { outdatedText, usePolled } from './use-polled.ts';
 
@@ -79,7 +81,13 @@ export function Backups({ shared }: Readonly<{ shared: ViewContext }>) {
         ),
       backup && h(Schedule, { backup, problems }),
     ),
-    h(VolumeBackups, { query, isReliable, seesAll, finishedRun: `${backup?.Status.MadeAtMs}` }),
+    h(VolumeBackups, {
+      query,
+      isReliable,
+      seesAll,
+      confirm: isScheduled && seesAll ? confirm : undefined,
+      finishedRun: `${backup?.Status.MadeAtMs}`,
+    }),
   );
 }
 
@@ -123,11 +131,15 @@ type VolumesProps = Readonly<{
   query: string;
   isReliable: boolean;
   seesAll: boolean;
+  /** Undefined if the user cannot restore a volume. */
+  confirm: ViewContext['confirm'] | undefined;
   /** Changes when a run finishes, which makes the list load again immediately. */
   finishedRun: string;
 }>;
 
-function VolumeBackups({ query, isReliable, seesAll, finishedRun }: VolumesProps) {
+function VolumeBackups({ query, isReliable, seesAll, confirm, finishedRun }: VolumesProps) {
+  const [opened, setOpened] = useState<Restorable>();
+  const [restoreId, onStarted] = useState<string>();
   const polled = usePolled<VolumeOverviewJson>('cluster/volumes?backups=1&skipSizes=1', {
     pauseMs: 15_000,
     isSlow: true,
@@ -152,14 +164,18 @@ function VolumeBackups({ query, isReliable, seesAll, finishedRun }: VolumesProps
       ...(last && { count: rows.length }),
     },
     problems.map((text) => h('p', { key: text, class: 'problem', role: 'alert' }, text)),
-    rows.length > 0 && h(Headings, { kind: 'backup', texts: ['Volume', 'Last backup'] }),
+    restoreId && h(RestoreNotice, { id: restoreId }),
+    opened &&
+      confirm &&
+      h(RestoreDialog, { target: opened, confirm, onStarted, close: () => setOpened(undefined) }),
+    rows.length > 0 && h(Headings, { kind: 'backup', texts: ['Volume', 'Last backup', ''] }),
     h(List<BackupRow>, {
       label: 'backups of volumes',
       items: rows,
       rowHeight: 52,
       keyOf: ({ key }) => key,
       empty: last ? emptyText(query, 'No volumes.') : '',
-      draw: ({ level, name, details, state, lastAtMs }) =>
+      draw: ({ level, name, details, state, lastAtMs, target }) =>
         h(
           'div',
           { class: 'cells backup' },
@@ -183,6 +199,13 @@ function VolumeBackups({ query, isReliable, seesAll, finishedRun }: VolumesProps
                 : `${ageText(lastAtMs)} ago`,
             ),
             h('span', { class: 'quiet', title: state }, state),
+          ),
+          h(
+            'span',
+            { class: 'act' },
+            target &&
+              confirm &&
+              h(ActionButton, { label: 'Backups…', onClick: () => setOpened(target) }),
           ),
         ),
     }),

@@ -134,6 +134,7 @@ function operationRouteOf({ Kind, Object: subject }: OperationJson): Partial<Rou
     update: { kind: 'service', id },
     release: { kind: 'stack', id, tab: 'releases' },
     'volume-move': { page: 'volumes' },
+    'volume-replacement': { page: 'backups' },
     backup: { page: 'backups' },
     upgrade: { page: 'nodes' },
     reboot: { page: 'nodes' },

@@ -37,8 +37,10 @@ import type { Host } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type {
   ChangeVolumeLocationRequest,
   ChangeVolumeLocationResponse,
+  ListBackupsResponse,
   ListVolumeLocationsRequest,
   ListVolumeLocationsResponse,
+  ReplaceVolumesRequest,
 } from '../../../shared/gen/shoal/v1/locations.ts';
 import type { LogMessage, LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
 import type {
@@ -52,6 +54,7 @@ import type {
   NodeAvailability,
   NodeDescription,
   StoreObject,
+  VolumeReplacement,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
   ChangeOneOffTaskRequest,
@@ -273,6 +276,8 @@ export interface ControlClient {
     request: ChangeMaintenanceRequest,
     signal?: AbortSignal,
   ): Promise<ChangeMaintenanceResponse>;
+  replaceVolumes(request: ReplaceVolumesRequest, signal?: AbortSignal): Promise<VolumeReplacement>;
+  listBackups(volume: string, signal?: AbortSignal): Promise<ListBackupsResponse>;
   changeVolumeLocation(
     request: ChangeVolumeLocationRequest,
     signal?: AbortSignal,

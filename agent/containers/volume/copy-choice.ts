@@ -52,14 +52,3 @@ export function chooseCopy(
 export function isOutdated({ movedTo, setAsideFrom }: CopyMarks): boolean {
   return movedTo !== undefined || setAsideFrom !== undefined;
 }
-
-/** Returns a name such as `data-outdated-20261226-2301`. An `attempt` above 1 is appended. */
-export function setAsideName(name: string, nowMs: number, attempt: number): string {
-  // The suffix must fit within the maximum length of a volume name.
-  return `${name.slice(0, 170)}${setAsideSuffix(nowMs)}${attempt > 1 ? `-${attempt}` : ''}`;
-}
-
-export function setAsideSuffix(nowMs: number): string {
-  const time = new Date(nowMs).toISOString().slice(0, 16).replace(/[-:]/g, '').replace('T', '-');
-  return `-outdated-${time}`;
-}

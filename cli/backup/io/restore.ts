@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { createGzip } from 'node:zlib';
-import { openVolumeTar } from '../../../shared/backups/io/volume-tar.ts';
+import { openStoredVolume } from '../../../shared/backups/io/volume-backup.ts';
 import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
 import { writeStreamToFile } from '../../../shared/io/write-stream.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
@@ -11,7 +11,6 @@ import { createFileAtomically } from '../../files/io/atomic-file.ts';
 import { recordCopy } from '../../volume/io/locations.ts';
 import { countBytes, sendArchive, volumePath } from '../../volume/io/volume-file.ts';
 import type { BackupSource } from './backup-source.ts';
-import { openVolumeBackup } from './volume-backup.ts';
 
 export type VolumeDestination =
   | Readonly<{ file: string }>
@@ -33,15 +32,11 @@ export async function restoreVolumeBackup(
 ): Promise<string> {
   const chunks = (await from.source.read(from.name))[Symbol.asyncIterator]();
   try {
-    const { header, labels, archive } = from.source.holdsTar
-      ? await openVolumeTar(chunks)
-      : await openVolumeBackup(chunks, from.passphrase);
-    if (header.volume?.name !== from.volume) {
-      throw new Error(`${from.name} was renamed: it contains the volume ${header.volume?.name}`);
-    }
+    const holdsTar = from.source.holdsTar === true;
+    const { header, labels, archive } = await openStoredVolume(chunks, { ...from, holdsTar });
     const counted = countBytes(archive, progress);
     const kind =
-      header.volume.consistency === 'live'
+      header.volume?.consistency === 'live'
         ? 'a live copy, which can be inconsistent'
         : 'a point-in-time copy';
     const origin = `as of ${header.createdAt} (${kind})`;

@@ -15,9 +15,10 @@ const TIMEOUT_MS = 3600_000;
 export async function runBackup(
   engine: Pick<Engine, 'get' | 'post'>,
   path: string,
+  isNewTarget = false,
 ): Promise<BackupJson> {
   const { Requests: last } = await repeat(() => engine.get<BackupJson>(path), OPERATION);
-  const query = last === undefined ? '' : `?after=${last}`;
+  const query = last === undefined ? '' : `?after=${last}${isNewTarget ? '&newTarget=1' : ''}`;
   const request = () => engine.post<{ Requests: number }>(`${path}/run${query}`);
   const { Requests } = await repeat(request, OPERATION);
   let endMs = performance.now() + TIMEOUT_MS;
@@ -44,5 +45,22 @@ export async function runBackup(
         'timed out waiting for the backup: check its progress with "shoal backup status"',
       );
     return undefined;
+  });
+}
+
+/** Requests the removal of the expired backups, and waits for it. A backup in progress ends first. */
+export async function runPrune(engine: Pick<Engine, 'get' | 'post'>, path: string) {
+  const operation = { ...OPERATION, subject: 'the removal of expired backups' };
+  const request = () => engine.post<{ Requests: number }>(`${path}/prune`);
+  const { Requests } = await repeat(request, operation);
+  return follow(operation, async () => {
+    const found = await engine.get<BackupJson>(path);
+    const { Prune } = found.Status;
+    if (Prune === undefined || Prune.Requests < Requests) {
+      if (found.Target === '') throw new Error('backups were turned off meanwhile');
+      return undefined;
+    }
+    if (Prune.Error !== '') throw new Error(`cannot remove the expired backups: ${Prune.Error}`);
+    return { ...found, removed: Prune.Removed };
   });
 }

@@ -94,6 +94,15 @@ export async function removeNode(
     await waitForBlockers(engine, node, withinMs);
     const after = (await staying([])).filter((line) => !before.includes(line));
     checkData(name, after, force);
+  } else {
+    const held = (await readLocations(engine, { node: ID })).filter(({ NodeID }) => NodeID === ID);
+    const lines = held.map(({ Volume, Services }) =>
+      Services.length > 0 ? `volume ${Volume} of ${Services.join(', ')}` : `volume ${Volume}`,
+    );
+    if (lines.length > 0)
+      warn(
+        `the cluster gives up the data on ${name}:${indented(lines)}\n"shoal status" shows how to restore what a service waits for`,
+      );
   }
   await updateContext(context, (state) => withoutNode(state, ID, addresses));
   const wasManager = node.Spec.Role === 'manager' || node.ManagerStatus !== undefined;

@@ -84,6 +84,11 @@ const STATUS = fromCodec(statusJson, {
   AwaitedNode: 'The node whose reboot or upgrade delays the backup. Empty once it has started.',
   PausedTaskIDs: 'The tasks that the backup can pause now. They do not count as ready.',
   Obstacle: 'Why the availability rule delays the next pause.',
+  Unremoved: 'Number of expired backups that the target has refused to remove.',
+  Prune: 'The result of the last request to remove the expired backups.',
+  'Prune.Requests': 'Number of such requests that have been handled.',
+  'Prune.Error': 'Why the request has failed.',
+  Removed: 'Number of backups that were removed.',
   FailedAtMs: 'Unix time of the last failure, in milliseconds.',
   Error: 'The last failure. The next successful backup clears it.',
 });
@@ -416,6 +421,7 @@ export const CLUSTER: Section = {
         'after?': integer(
           'The value of `Requests` in the schedule. If a later request exists, the call returns its number and requests nothing.',
         ),
+        'newTarget?': boolean('Accepts a target that has none of the earlier backups.'),
       },
       responses: returns(
         'The backup has been requested.',
@@ -423,6 +429,17 @@ export const CLUSTER: Section = {
           Requests: integer(
             '`Status.Requests` reaches this value when the backup succeeds or fails.',
           ),
+        }),
+      ),
+    },
+    'POST /cluster/backup-schedule/prune': {
+      id: 'BackupSchedulePrune',
+      summary: 'Request the removal of the expired backups',
+      role: 'admin',
+      responses: returns(
+        'The removal has been requested.',
+        object({
+          Requests: integer('`Status.Prune.Requests` reaches this value when it has ended.'),
         }),
       ),
     },

@@ -1,7 +1,18 @@
 import { locationChange } from '../../../agent/api/engine/routes/volume-locations.ts';
+import { replacementRequest } from '../../../agent/api/engine/routes/volume-replacements.ts';
 import { REASON } from './docker-additions.ts';
 import { NO_CONTENT, type Operation, returns, type Section } from './operation.ts';
-import { array, boolean, fromCodec, integer, object, ref, string, stringMap } from './schema.ts';
+import {
+  array,
+  boolean,
+  fromCodec,
+  integer,
+  object,
+  ref,
+  string,
+  stringMap,
+  time,
+} from './schema.ts';
 
 const TAR = 'application/x-tar';
 const RESTORED = returns(
@@ -23,6 +34,29 @@ const SERIES = object({
   OtherNodeKeys: array(string(), 'The nodes that can have another volume with this name.'),
   OtherDataKeys: array(string(), 'The other records with this name.'),
   LeftNodeKeys: array(string(), 'The nodes on which a failover left data behind.'),
+  MovedNodeKeys: array(string(), 'The nodes whose copy a move has outdated.'),
+  Abandoned: array(
+    object({ NodeKey: string(), UntilMs: integer('Unix time in milliseconds.') }),
+    'The copies with data of their own that services no longer use.',
+  ),
+});
+
+const REPLACEMENT = object({
+  ID: string(),
+  Phase: string('`filling`, `stopping`, `swapping`, `done` or `failed`.'),
+  Progress: string('The current step of a replacement that has not ended.'),
+  Problem: string('Why the replacement waits, or has failed for some or all volumes.'),
+  Warnings: array(string()),
+  Volumes: array(
+    object({
+      Volume: string(),
+      NodeID: string(),
+      NodeName: string(),
+      Backup: string(),
+      PreviousNodeName: string('The node that had the volume before, if that is another one.'),
+      SetAside: string('The name of the previous content. Empty if the volume had none.'),
+    }),
+  ),
 });
 
 const REMOVE: Operation = {
@@ -217,6 +251,48 @@ export const VOLUMES: Section = {
         }),
       },
       responses: returns('The records that changed.', array(ref('VolumeLocation'))),
+    },
+    'GET /cluster/backups': {
+      id: 'BackupList',
+      summary: "List the cluster's backups in the schedule's target",
+      query: { 'volume?': string('Lists only the backups of this volume.') },
+      responses: returns(
+        'The newest 10,000 backups, the newest first.',
+        array(
+          object({
+            Name: string(),
+            Volume: string("Empty for a backup of the cluster's state."),
+            Node: string('The node that had a local volume.'),
+            Time: time('The time in the name.'),
+          }),
+        ),
+      ),
+    },
+    'GET /cluster/volume-replacements': {
+      id: 'VolumeReplacementList',
+      summary: "List the replacements of local volumes' content",
+      responses: returns(
+        'Those in progress and the last 20 others, the oldest first.',
+        array(REPLACEMENT),
+      ),
+    },
+    'POST /cluster/volume-replacements': {
+      id: 'VolumeReplacementCreate',
+      summary: 'Start or cancel the replacement of the content of local volumes',
+      body: {
+        schema: fromCodec(replacementRequest, {
+          ID: '8 to 32 lowercase letters and digits. A repeated request with the same ID changes nothing. The default is random.',
+          Cancel:
+            'Cancels the replacement with this ID, unless it is already swapping the volumes.',
+          Volumes:
+            'The volumes that are replaced together. Without `Backup` and `FromVolume`, a volume is emptied.',
+          Volume: 'The name of a local volume.',
+          Node: 'An ID or hostname. The default is the node that has the volume.',
+          Backup: "The name of a backup in the schedule's target.",
+          FromVolume: 'An unused volume on the same node, which is renamed.',
+        }),
+      },
+      responses: returns('The replacement, which the leader carries out.', REPLACEMENT),
     },
     'POST /cluster/volumes/{name}/archive': {
       id: 'ClusterVolumeImport',

@@ -29,13 +29,14 @@ import type {
 import type {
   ChangeVolumeLocationRequest,
   ChangeVolumeLocationResponse,
+  ReplaceVolumesRequest,
 } from '../../../shared/gen/shoal/v1/locations.ts';
 import type { LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
 import type {
   ChangeMaintenanceRequest,
   ChangeMaintenanceResponse,
 } from '../../../shared/gen/shoal/v1/maintenance.ts';
-import type { StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreObject, VolumeReplacement } from '../../../shared/gen/shoal/v1/objects.ts';
 import { RouteCertificate, VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
   ChangeOneOffTaskRequest,
@@ -274,6 +275,16 @@ export class AuthorizedControl {
       authorize,
       carryOut,
       node,
+    );
+  }
+
+  replaceVolumes(request: ReplaceVolumesRequest, signal?: AbortSignal): Promise<VolumeReplacement> {
+    const names = request.volumes.map(({ volume }) => volume).join();
+    const volume = (names || request.id).slice(0, MAX_ARGUMENT_CHARACTERS);
+    const about = toStoreObject('location', VolumeLocation.fromPartial({ id: volume, volume }));
+    const authorize = () => checkPermission(this.#caller, 'use', nameless('host'));
+    return this.#change(request.cancel ? 'cancel' : 'replace', about, signal, authorize, () =>
+      this.#deps.control.replaceVolumes(request, signal),
     );
   }
 

@@ -33,12 +33,18 @@ import type {
   ChangeVolumeLocationResponse,
   ListVolumeLocationsRequest,
   ListVolumeLocationsResponse,
+  ReplaceVolumesRequest,
 } from '../../../shared/gen/shoal/v1/locations.ts';
 import type {
   ChangeMaintenanceRequest,
   ChangeMaintenanceResponse,
 } from '../../../shared/gen/shoal/v1/maintenance.ts';
-import type { Service, ServiceSpec, StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
+import type {
+  Service,
+  ServiceSpec,
+  StoreObject,
+  VolumeReplacement,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
   ChangeOneOffTaskRequest,
   ChangeOneOffTaskResponse,
@@ -85,6 +91,7 @@ import {
   updateService,
 } from './services/services.ts';
 import { withWarnings } from './services/warnings.ts';
+import { replaceVolumes } from './volumes/replace-volumes.ts';
 import { actOnVolume } from './volumes/volume-actions.ts';
 import { changeVolumeLocation, listVolumeLocations } from './volumes/volume-locations.ts';
 import { isVolumeStep, stepVolumeMove } from './volumes/volume-move.ts';
@@ -466,6 +473,14 @@ export class Control {
   ): Promise<ChangeVolumeLocationResponse> {
     await this.#barrier(false, signal);
     return { locations: await changeVolumeLocation(this.#deps, request, signal) };
+  }
+
+  async replaceVolumes(
+    request: ReplaceVolumesRequest,
+    signal?: AbortSignal,
+  ): Promise<VolumeReplacement> {
+    await this.#barrier(false, signal);
+    return replaceVolumes(this.#deps, request, signal);
   }
 
   async changeMaintenance(

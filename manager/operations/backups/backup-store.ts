@@ -5,7 +5,12 @@ import { ShoalError } from '../../../shared/errors.ts';
 
 /** A storage location for backup files. */
 export interface BackupStore {
-  /** Creates a file atomically, and resolves with its size. Throws `alreadyStored()` instead of replacing a file. */
+  /** Set if the store is only a place for files, so that a marker file has to identify it. */
+  readonly needsMarker?: true;
+  /**
+   * Creates a file atomically, and resolves with its size. Throws `alreadyStored()` instead of replacing a file, and a
+   * TargetFullError if there is no space.
+   */
   put(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number>;
   /** Like `put`, for a file of any size. It is never held whole in memory or in a temporary copy. */
   putStream(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number>;
@@ -13,7 +18,7 @@ export interface BackupStore {
   list(start: string, signal: AbortSignal): Promise<StoredFile[]>;
   /** Streams a file. Ending the iteration early closes it. */
   read(name: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
-  /** Deletes a file. Resolves with `locked` if the store's retention lock still protects it. */
+  /** Deletes a file. Resolves with `locked` if the store refuses that, as under a retention lock. */
   remove(name: string, signal: AbortSignal): Promise<'removed' | 'locked'>;
   /** Set if the store defers removals to the end of a run. Resolves with `locked` if a later run has to repeat them. */
   finish?(signal: AbortSignal): Promise<'removed' | 'locked'>;
@@ -36,6 +41,12 @@ export type StoreSecrets = Readonly<{
 }>;
 
 export type OpenBackupStore = (target: BackupTarget, secrets: StoreSecrets) => BackupStore;
+
+export class TargetFullError extends ShoalError {
+  constructor(message: string, options?: ErrorOptions) {
+    super('resource-exhausted', message, options);
+  }
+}
 
 export function alreadyStored(name: string): ShoalError {
   return new ShoalError(

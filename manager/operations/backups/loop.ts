@@ -87,7 +87,12 @@ export function storesGuards({ store }: Pick<StatusDeps, 'store'>): boolean {
   return blockingNode(store.all('node'), 'backup-guards') === undefined;
 }
 
-export function passphraseOf({ store }: Deps, name: string): string {
+/** Reports whether all managers keep the status fields `targetSinceMs`, `unremoved` and `prune`. */
+export function identifiesTargets({ store }: Pick<StatusDeps, 'store'>): boolean {
+  return blockingNode(store.all('node'), 'backup-targets') === undefined;
+}
+
+export function passphraseOf({ store }: Pick<StatusDeps, 'store'>, name: string): string {
   const data = secretData(store, name);
   if (data === undefined) throw new ShoalError('not-found', `secret ${name} not found`);
   return backupPassphrase(data);
@@ -121,6 +126,7 @@ export async function updateStatus(
           schedule?.target && !blockingNode(store.all('node'), 'backup-selection')
             ? status.lastOfVolumes
             : [],
+        ...(!identifiesTargets(deps) && { targetSinceMs: undefined, unremoved: undefined }),
       };
       await writer.write([updateAction('cluster', { ...cluster, backupStatus })], signal);
     },

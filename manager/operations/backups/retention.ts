@@ -37,7 +37,7 @@ export async function finishRemovals(
 ): Promise<void> {
   try {
     if ((await store.finish?.(signal)) === 'locked')
-      log.warn('cannot remove expired backups yet: another process has locked the backup store');
+      log.warn('cannot remove expired backups yet: the backup store refuses it, or is locked');
   } catch (error) {
     throw new Error(
       `backup ${name} was created, but older backups cannot be removed: ${messageOf(error)}`,

@@ -2,7 +2,11 @@ import { backupTarget } from '../../../shared/backups/backup-target.ts';
 import { sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { BackupMessage } from '../../../shared/gen/shoal/v1/control.ts';
-import type { BackupSchedule, Cluster } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type BackupSchedule,
+  BackupStatus,
+  type Cluster,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { phaseOf } from '../../../shared/maintenance/plan.ts';
 import { type BackupDeps, backup } from '../../api/control/backups/backup.ts';
 import { isSameTarget } from '../../api/control/backups/backup-schedule.ts';
@@ -11,41 +15,125 @@ import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { disruptionOf, isDown } from '../../model/nodes/node-state.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Attempt, nextAttempt } from './attempt.ts';
-import type { OpenBackupStore } from './backup-store.ts';
+import type { BackupStore } from './backup-store.ts';
 import { type Due, nextBackup } from './due.ts';
+import { checkIdentity, markTarget } from './identity.ts';
 import { needsOf } from './images/needs.ts';
 import type { BackUpImages } from './images/types.ts';
-import { type Outcome, passphraseOf, runWhenDue, storesGuards, updateStatus } from './loop.ts';
+import {
+  identifiesTargets,
+  type Outcome,
+  passphraseOf,
+  runWhenDue,
+  storesGuards,
+  updateStatus,
+} from './loop.ts';
+import { type PruneDeps, pruneBackups } from './prune.ts';
 import { finishRemovals } from './retention.ts';
 import { addBackup, readSeries, type StoredSeries } from './series.ts';
 import { backUpVolumes, type VolumeBackupDeps } from './volumes.ts';
+import { type StoreOutcome, watched } from './watched-store.ts';
 
 export type BackupsDeps = LeaderDeps &
   BackupDeps &
   VolumeBackupDeps &
-  Readonly<{ openStore: OpenBackupStore; backUpImages: BackUpImages }>;
+  PruneDeps &
+  Readonly<{ backUpImages: BackUpImages }>;
 
 const MAX_ERROR = 500;
 const MAX_SHRUNK = 100;
 const WAIT_POLL_MS = 1_000;
+const FULL_ADVICE =
+  'The target is full: free space there, or lower --keep or --keep-days in the schedule, and run "shoal backup now"';
 
 /** Runs the leader loop for scheduled backups. */
 export function runBackups(deps: BackupsDeps, signal: AbortSignal): Promise<void> {
   return runWhenDue(
     deps,
     {
-      next: nextBackup,
+      next: (schedule, status, nowMs) =>
+        schedule && isPruneDue(schedule, status)
+          ? { kind: 'now', due: { forMs: nowMs, requests: 0 } }
+          : nextBackup(schedule, status, nowMs),
       // The record is left by a wait, by an earlier leader or in a restored state.
       whenIdle: ({ backupStatus }) => (backupStatus?.run === undefined ? undefined : ended),
       run: async (cluster, schedule, due) => {
+        if (isPruneDue(schedule, cluster.backupStatus))
+          return pruneOnRequest(deps, cluster, schedule, signal);
         // After a wait, the settings are read again.
         if (!(await beginRun(deps, signal))) return undefined;
-        const outcome = await createBackup(deps, cluster, schedule, due, signal);
+        const outcome = await backUpWithSpace(deps, cluster, schedule, due, signal);
         return (before) => ended(outcome(before));
       },
     },
     signal,
   );
+}
+
+function isPruneDue(
+  { target, suspended, pruneRequests = 0 }: BackupSchedule,
+  status: BackupStatus | undefined,
+) {
+  return target !== '' && !suspended && pruneRequests !== (status?.prune?.requests ?? 0);
+}
+
+async function pruneOnRequest(
+  deps: BackupsDeps,
+  cluster: Cluster,
+  schedule: BackupSchedule,
+  signal: AbortSignal,
+): Promise<Outcome> {
+  const requests = schedule.pruneRequests ?? 0;
+  try {
+    const { removed, unremoved } = await pruneBackups(deps, cluster, schedule, signal);
+    return (before) => ({ ...before, unremoved, prune: { requests, removed, error: '' } });
+  } catch (cause) {
+    const error = messageOf(cause).slice(0, MAX_ERROR);
+    return (before) => ({ ...before, prune: { requests, removed: 0, error } });
+  }
+}
+
+/** If the target is full, removes the backups that the new one would expire, and tries once more. */
+async function backUpWithSpace(
+  deps: BackupsDeps,
+  cluster: Cluster,
+  schedule: BackupSchedule,
+  due: Due,
+  signal: AbortSignal,
+): Promise<Outcome> {
+  const attempt = async (): Promise<readonly [Outcome, isFull: boolean]> => {
+    let seen: StoreOutcome | undefined;
+    const open = () => {
+      const { files, outcome } = watched(deps.openStore(backupTarget(schedule), schedule));
+      seen = outcome;
+      return files;
+    };
+    const outcome = await createBackup(deps, cluster, { schedule, open }, due, signal);
+    const { isFull = false, unremoved = 0 } = seen ?? {};
+    const advise = (error: string) => (isFull && error ? `${error}. ${FULL_ADVICE}` : error);
+    const withFacts: Outcome = (before) => {
+      const status = outcome(before);
+      return { ...status, error: advise(status.error), unremoved: unremoved || undefined };
+    };
+    return [withFacts, isFull];
+  };
+  const [outcome, isFull] = await attempt();
+  if (!isFull) return outcome;
+  const { keepCount } = schedule;
+  const tighter = { ...schedule, keepCount: keepCount > 1 ? keepCount - 1 : keepCount };
+  // The failed attempt can have found small backups, or an image that only an earlier list has.
+  const after = {
+    ...cluster,
+    backupStatus: outcome(BackupStatus.fromPartial(cluster.backupStatus ?? {})),
+  };
+  const removed = await pruneBackups(deps, after, tighter, signal).then(
+    (result) => result.removed,
+    (error: unknown) => {
+      deps.log.warn('cannot free space in the backup target', { error: messageOf(error) });
+      return 0;
+    },
+  );
+  return removed > 0 ? (await attempt())[0] : outcome;
 }
 
 const ended: Outcome = (before) => ({ ...before, run: undefined });
@@ -87,7 +175,7 @@ function awaitedNode(view: ReadView): string {
 async function createBackup(
   deps: BackupsDeps,
   { id, backupStatus }: Cluster,
-  schedule: BackupSchedule,
+  { schedule, open }: Readonly<{ schedule: BackupSchedule; open(): BackupStore }>,
   { forMs, requests }: Due,
   signal: AbortSignal,
 ): Promise<Outcome> {
@@ -98,9 +186,12 @@ async function createBackup(
     return { failedAtMs: clock.now(), error: message };
   };
   try {
-    const files = deps.openStore(backupTarget(schedule), schedule);
+    const files = open();
     const passphrase = passphraseOf(deps, schedule.passphraseSecret);
     const series = await readSeries(files, id, signal);
+    const knownMs = identifiesTargets(deps)
+      ? checkIdentity(series, schedule, backupStatus)
+      : undefined;
     const isScheduled = requests === (backupStatus?.requests ?? 0);
     const attempt = await startAttempt(deps, series, { forMs, isScheduled }, signal);
     const damaged = backupStatus?.verification?.damaged;
@@ -113,6 +204,8 @@ async function createBackup(
     const retained = [...store.all('releaseSpec')];
     const added = await addBackup(run, series, write, log, signal);
     const { name, atMs, bytes, hasShrunk, prune } = added;
+    const targetSinceMs = knownMs ?? atMs;
+    if (identifiesTargets(deps)) await markTarget(files, series, targetSinceMs, signal);
     // A service can change while the state is written, so both versions count.
     const needs = needsOf(
       store,
@@ -140,10 +233,10 @@ async function createBackup(
       images,
       shrunk,
       // The schedule can have changed during the run.
-      ...(ofVolumes &&
-        isSameTarget(schedule, store.cluster()?.spec?.backupSchedule) && {
-          lastOfVolumes: ofVolumes.last,
-        }),
+      ...(isSameTarget(schedule, store.cluster()?.spec?.backupSchedule) && {
+        targetSinceMs,
+        ...(ofVolumes && { lastOfVolumes: ofVolumes.last }),
+      }),
     };
     try {
       try {

@@ -63,7 +63,12 @@ function nextVerification(
   status: BackupStatus | undefined,
   nowMs: number,
 ): NextBackup {
-  const doneUntilMs = status?.verification?.doneUntilMs ?? 0;
+  const { doneUntilMs = 0, failed = 0, checkedAtMs = 0 } = status?.verification ?? {};
+  // A new backup replaces those that have failed, so the problem need not last until the next scheduled time.
+  const isOutdated =
+    failed > 0 && status && status.madeAtMs > checkedAtMs && status.madeAtMs <= nowMs;
+  if (isOutdated && schedule?.target && schedule.verifySchedule && !schedule.suspended)
+    return { kind: 'now', due: { forMs: nowMs, requests: 0 } };
   return nextBackup(
     schedule && { ...schedule, schedule: schedule.verifySchedule, requests: 0 },
     BackupStatus.fromPartial({ doneUntilMs }),

@@ -65,9 +65,14 @@ export async function backUpVolumes(
     .flatMap((name) => parseBackupName(name) ?? [])
     .filter(({ volume }) => survey.names?.has(volume) ?? true);
   let stored = 0;
-  for (const group of survey.groups) {
+  for (const surveyed of survey.groups) {
     // "shoal backup off" ends the run, so that no more containers are paused.
-    if (store.cluster()?.spec?.backupSchedule?.volumes === undefined) break;
+    if (store.cluster()?.spec?.backupSchedule?.volumes === undefined) {
+      errors.push('the remaining volumes were skipped, because the schedule has changed');
+      break;
+    }
+    const group = await followMoves(deps, run.settings, surveyed, errors, signal);
+    if (group.length === 0) continue;
     const added = await backUpGroup(deps, { ...run, permits }, group, { errors, warnings }, signal);
     for (const { row, series, backup } of added) {
       if (backup.hasShrunk) shrunk.push(backup.name);
@@ -91,6 +96,32 @@ export async function backUpVolumes(
     warnings: warnings.slice(0, MAX_ERRORS).map((warning) => warning.slice(0, MAX_WARNING)),
   };
   return { status, shrunk, last: last.slice(-MAX_SELECTED_VOLUMES).map(({ name }) => name) };
+}
+
+/** Returns a group with the current copies of its volumes, because a drain can have moved them since the survey. */
+async function followMoves(
+  deps: VolumeBackupDeps,
+  settings: VolumeBackupSettings,
+  group: readonly SelectedVolume[],
+  errors: string[],
+  signal: AbortSignal,
+): Promise<readonly SelectedVolume[]> {
+  const hasMoved = ({ row: { Name, Copy, Nodes } }: SelectedVolume) => {
+    const records = deps.store.byKey('location', 'volume', Name);
+    return (
+      Copy === 'current' &&
+      records.length > 0 &&
+      records.every(({ nodeId }) => nodeId !== Nodes[0]?.ID)
+    );
+  };
+  if (!group.some(hasMoved)) return group;
+  const current = (await surveyVolumes(deps, settings, signal)).groups.flat();
+  const keyOf = ({ row }: SelectedVolume) => `${row.Name} ${row.Backup?.Series?.DataKey}`;
+  const moved = group.flatMap((old) => current.find((one) => keyOf(one) === keyOf(old)) ?? []);
+  const isTogether = new Set(moved.map(({ row }) => row.Nodes[0]?.ID)).size === 1;
+  if (moved.length === group.length && isTogether) return moved;
+  for (const { row } of group) errors.push(`${subjectOf(row)}: it has moved during the backup`);
+  return [];
 }
 
 /** Returns the volumes that were stored. After a failure, the remaining volumes of the group fail too. */

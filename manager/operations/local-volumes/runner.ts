@@ -13,6 +13,7 @@ import type { Change } from '../../store/types.ts';
 import { cleanUp, forgetIfRemoved } from './cleanup.ts';
 import { Mover, type MoverDeps, type Outcome } from './mover.ts';
 import { runRecorder } from './recorder.ts';
+import { type ReplacementDeps, runReplacements } from './replace/runner.ts';
 
 const FORGET_INTERVAL_MS = 600_000;
 const RETRY_PAUSES = { firstMs: 2_000, lastMs: 120_000 };
@@ -24,7 +25,10 @@ type Workers = Readonly<{
 }>;
 
 /** Runs the leader's loops for local volumes until `signal` aborts. */
-export async function runLocalVolumes(deps: MoverDeps, signal: AbortSignal): Promise<void> {
+export async function runLocalVolumes(
+  deps: MoverDeps & ReplacementDeps,
+  signal: AbortSignal,
+): Promise<void> {
   const { store } = deps;
   const mover = new Mover(deps);
   const isFirstOfSet = (id: string) => {
@@ -81,7 +85,11 @@ export async function runLocalVolumes(deps: MoverDeps, signal: AbortSignal): Pro
   try {
     for (const { id } of store.all('location')) moves.request(id);
     for (const { id } of store.byKey('location', 'state', 'cleanup')) cleanups.request(id);
-    await Promise.all([runRecorder(deps, signal), forgetRemoved(deps, recorded, signal)]);
+    await Promise.all([
+      runRecorder(deps, signal),
+      forgetRemoved(deps, recorded, signal),
+      runReplacements(deps, signal),
+    ]);
   } finally {
     unsubscribe();
     await Promise.all([moves.exited(), cleanups.exited()]);

@@ -9,17 +9,20 @@ import {
   type Release,
   type Service,
   TaskState,
+  type VolumeReplacement,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Operation } from '../../../shared/gen/shoal/v1/operations.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { isInProgress, isOpen, phaseOf, recordIn } from '../../../shared/maintenance/plan.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
-import { subjectOf } from '../../api/control/permissions/method-permissions.ts';
+import { replacementProgress } from '../../../shared/model/volume/replacement.ts';
+import { nameless, subjectOf } from '../../api/control/permissions/method-permissions.ts';
 import { countTasks, isListed } from '../../api/control/reads/list.ts';
 import { listVolumeLocations } from '../../api/control/volumes/volume-locations.ts';
 import { displayName } from '../../model/find.ts';
 import { isDown, isDrained } from '../../model/nodes/node-state.ts';
 import { isRunning } from '../../model/services/releases.ts';
+import { openReplacements } from '../../model/volumes/replacements.ts';
 import { toStoreObject } from '../../store/tables.ts';
 import type { ReadView, Tables } from '../../store/types.ts';
 import { statusOf } from '../releases/status.ts';
@@ -53,6 +56,9 @@ export function listOperations(view: ReadView, caller: Caller): Operation[] {
               moveProgress(view, location.move),
             )
           : [],
+    ),
+    ...(can(caller, 'use', nameless('host')) ? openReplacements(view) : []).map(
+      replacementOperation,
     ),
     ...releases,
     ...[...view.sorted('service', isUpdating)]
@@ -137,6 +143,17 @@ function moveProgress(view: ReadView, move: LocationMove): string {
     return `stopping the tasks, and copying the changes to ${destination}`;
   const [copied, size] = [move.copiedBytes, move.sizeBytes].map((n) => formatBinarySize(n, ' '));
   return `copied ${copied} of ${size} to ${destination}`;
+}
+
+function replacementOperation(replacement: VolumeReplacement): Operation {
+  const { id, volumes, startedAtMs } = replacement;
+  const name = firstOf(volumes.map(({ volume }) => volume));
+  return operation(
+    'volume-replacement',
+    { id, name },
+    replacementProgress(replacement),
+    startedAtMs,
+  );
 }
 
 function releaseOperations(view: ReadView, caller: Caller, stored: Release): Operation[] {

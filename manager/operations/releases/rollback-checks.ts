@@ -96,7 +96,7 @@ function sourceProblem(
     const canWait = isUndo && view.byName('service', spec.name) === undefined;
     return canWait
       ? undefined
-      : `${subject} is on ${record.nodeName}, which is down or was removed: wait for the node, restore a backup with "shoal backup restore volume", or start without the data with "shoal volume use ${source} --empty"`;
+      : `${subject} is on ${record.nodeName}, which is down or was removed: wait for the node, restore a backup with "shoal backup restore BACKUP --replace --node NODE", or start without the data with "shoal volume use ${source} --empty"`;
   }
   const nodeIds = (record ? [record.nodeId] : usable.map(({ id }) => id)).filter((id) =>
     found.has(id),

@@ -11,6 +11,7 @@ import { placementGroupOf } from '../../model/volumes/locations/slot-volumes.ts'
 import { isActive, setOfTask, type VolumeSet } from '../../model/volumes/locations/volume-set.ts';
 import { carryHoldOf } from '../../safety/carried-data.ts';
 import { type Home, homeOf } from '../../safety/home.ts';
+import { replacementHoldOf } from '../../safety/replaced-data.ts';
 import type { ReadView } from '../../store/types.ts';
 import { affinityRulesOf } from './affinity.ts';
 import type { FilterOptions } from './filters.ts';
@@ -88,7 +89,12 @@ export function separateGroupOf(
     rules: cluster.rulesOf(first.serviceId),
     volumeMove: store.get('service', first.serviceId)?.volumeMove,
     hold: store.get('service', first.serviceId)?.hold?.reason,
-    carryHold: service && carryHoldOf(store, service, first),
+    dataHold:
+      (service && carryHoldOf(store, service, first)) ??
+      tasks
+        .values()
+        .map((task) => replacementHoldOf(store, task))
+        .find(Boolean),
     heldAtVolume: new Set(tasks.filter((task) => isHeld(store, task)).map(({ id }) => id)),
     relievedNodeIds: relievedNodes(store, tasks),
     ...(clusterMounts(first.spec).length > 0 && {

@@ -90,10 +90,9 @@ export class Mirror implements ClusterView {
         // A changed image policy can make tasks schedulable, because a policy excludes the nodes that cannot enforce
         // it.
         return {
-          roomMayHaveGrown: !sameValue(
-            change.previous?.spec?.imagePolicy,
-            change.object.spec?.imagePolicy,
-          ),
+          roomMayHaveGrown:
+            !sameValue(change.previous?.spec?.imagePolicy, change.object.spec?.imagePolicy) ||
+            !sameValue(change.previous?.volumeReplacements, change.object.volumeReplacements),
         };
       default:
         return { roomMayHaveGrown: false };

@@ -45,7 +45,7 @@ export type Group = Readonly<{
   /** The volume move in progress. Tasks whose volumes are on its source node wait until the copy has finished. */
   volumeMove?: VolumeMove | undefined;
   /** Set if the tasks would write to data that is carried over to another volume. */
-  carryHold?: Reason | undefined;
+  dataHold?: Reason | undefined;
   /** The cluster volumes and their claims. Set only if the tasks mount a cluster volume. */
   storage?: StorageView | undefined;
   /** The volumes that earlier placements have taken. By default, the planner tracks them until the round ends. */
@@ -155,7 +155,7 @@ export class Planner {
     const [first] = group.tasks;
     if (first === undefined) return [];
     const hold: Reason | undefined =
-      group.hold === undefined ? group.carryHold : { code: 'held-for-recovery', hold: group.hold };
+      group.hold === undefined ? group.dataHold : { code: 'held-for-recovery', hold: group.hold };
     if (hold !== undefined) {
       const refusal = refusalFor(hold);
       return group.tasks.map((task) => ({ kind: 'wait', task, group, ...refusal }));

@@ -17,6 +17,7 @@ import {
 } from '../../operations/backups/verification.ts';
 import { type HostPoolDeps, runHostPool } from '../../operations/host-pool/runner.ts';
 import type { MoverDeps } from '../../operations/local-volumes/mover.ts';
+import type { ReplacementDeps } from '../../operations/local-volumes/replace/runner.ts';
 import { runLocalVolumes } from '../../operations/local-volumes/runner.ts';
 import { runMaintenance } from '../../operations/maintenance/runner.ts';
 import { type RunnerDeps, runReleases } from '../../operations/releases/runner.ts';
@@ -50,6 +51,7 @@ export type LeaderPorts = SharedComponents &
   EventsDeps &
   HostPoolDeps &
   MoverDeps &
+  ReplacementDeps &
   Readonly<{
     consensus: Pick<Consensus, 'status' | 'onStatus'>;
     controller: CsiController;

@@ -11,9 +11,11 @@ import { nodeClient } from '../../integrations/outbound/io/node-get.ts';
 import { operatorProgram } from '../../integrations/outbound/io/operator-program.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { imageBackups } from '../../operations/backups/images/io/image-backups.ts';
+import { pruneImages } from '../../operations/backups/images/io/image-retention.ts';
 import { nodeImages } from '../../operations/backups/images/io/node-images.ts';
 import { backupStoreOpener } from '../../operations/backups/io/open-store.ts';
 import { openVolumeCopier } from '../../operations/local-volumes/io/volume-copier.ts';
+import { openVolumeReplacer } from '../../operations/local-volumes/replace/io/volume-replacer.ts';
 import { relayedController } from '../../scheduling/volumes/io/relayed-controller.ts';
 import { SERVICES } from '../rpc/open.ts';
 import { CONSENSUS, IDENTITY, type ManagerContext, STORE, WRITER } from '../startup/open.ts';
@@ -31,6 +33,7 @@ export function openLeader({ start, log }: ManagerContext) {
   const services = resolve(SERVICES);
   const deps: LeaderDeps = { store, writer, clock, random, log };
   const getFromNode = nodeClient(identity);
+  const openStore = backupStoreOpener(store, clock, start.stateDir);
   const loops = leaderLoops({
     ...deps,
     ...services.shared,
@@ -45,8 +48,10 @@ export function openLeader({ start, log }: ManagerContext) {
         ? undefined
         : operatorProgram('host provisioning program', start.hostProgram, log),
     openSink: sinkOpener(store, clock),
-    openStore: backupStoreOpener(store, clock, start.stateDir),
+    openStore,
+    replacer: openVolumeReplacer({ store, getFromNode, openStore }),
     backUpImages: imageBackups({ store, nodes: nodeImages(identity, clock), log }),
+    pruneImages: (run, signal) => pruneImages(run, undefined, signal),
     seal: sealBackup,
     verify: verifyBackup,
     verifyImages,

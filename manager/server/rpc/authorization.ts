@@ -81,6 +81,8 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/RenewCertificate': ADMINISTRATORS,
   '/shoal.v1.Control/ListVolumeLocations': ADMINISTRATORS,
   '/shoal.v1.Control/ChangeVolumeLocation': ADMINISTRATORS,
+  '/shoal.v1.Control/ReplaceVolumes': ADMINISTRATORS,
+  '/shoal.v1.Control/ListBackups': ADMINISTRATORS,
   '/shoal.v1.Control/ChangeMaintenance': ADMINISTRATORS,
   '/shoal.v1.Control/ChangeOneOffTask': ADMINISTRATORS,
   '/shoal.v1.Control/ChangeRecovery': ADMINISTRATORS,

@@ -10,6 +10,7 @@ import { Control } from '../../api/control/control.ts';
 import type { ExternalSigner } from '../../model/nodes/external-signer.ts';
 import { localRoots } from '../../nodes/ca/io/roots.ts';
 import { announceAddresses } from '../../nodes/members/announce.ts';
+import { backupStoreOpener } from '../../operations/backups/io/open-store.ts';
 import { joinAt } from '../startup/io/join.ts';
 import {
   CONSENSUS,
@@ -50,6 +51,7 @@ export function openRpc({ start, log }: ManagerContext) {
       );
       return new PluginClient(DOCKER_PLUGIN_DIRECTORIES, { isSecret: true }).call(...call);
     },
+    openStore: backupStoreOpener(store, clock, start.stateDir),
     proxies: start.proxies,
     agentProcess: () => lockHolder(dirname(start.socketPath)),
     tlsKeys: (signal) => resolve(LOG_LOCK).tlsKeys(signal),

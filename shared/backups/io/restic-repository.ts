@@ -121,15 +121,16 @@ export class ResticRepository {
     await this.#run(['unlock'], { writes: true, signal });
   }
 
-  /** Removes snapshots, and the data that no other snapshot uses. It needs the exclusive lock. */
+  /** Removes snapshots. It needs the exclusive lock. restic 0.18 also succeeds if the repository has refused the removal. */
   async forget(ids: readonly string[], signal: AbortSignal): Promise<void> {
     // Without ids, restic would apply its own retention policy.
     if (ids.length === 0) throw new ShoalError('internal', 'no snapshots are selected');
-    await this.#run(['forget', '--quiet', '--prune', ...ids], {
-      writes: true,
-      stallMs: PRUNE_MS,
-      signal,
-    });
+    await this.#run(['forget', '--quiet', ...ids], { writes: true, signal });
+  }
+
+  /** Removes the data that no snapshot uses. It needs the exclusive lock. */
+  async prune(signal: AbortSignal): Promise<void> {
+    await this.#run(['prune', '--quiet'], { writes: true, stallMs: PRUNE_MS, signal });
   }
 
   #run(args: readonly string[], options: Options): Promise<string> {

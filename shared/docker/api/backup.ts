@@ -38,6 +38,8 @@ export type BackupJson = Readonly<{
     }>;
     Images?: Readonly<{ Stored: number; Failed: number; Errors: readonly string[] }>;
     Shrunk?: readonly string[];
+    Unremoved?: number;
+    Prune?: Readonly<{ Requests: number; Removed: number; Error: string }>;
     Volumes?: Readonly<{
       Stored: number;
       Failed: number;

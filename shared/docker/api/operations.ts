@@ -4,6 +4,7 @@ export const OPERATION_KINDS = [
   'reboot',
   'drain',
   'volume-move',
+  'volume-replacement',
   'release',
   'update',
   'backup',

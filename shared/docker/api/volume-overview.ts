@@ -36,6 +36,10 @@ export type VolumeSeriesJson = Readonly<{
   OtherDataKeys: readonly string[];
   /** The nodes on which a failover left data of this volume behind. */
   LeftNodeKeys: readonly string[];
+  /** The nodes whose copy a move has outdated. Older managers omit this field and the next one. */
+  MovedNodeKeys?: readonly string[];
+  /** The copies with data of their own that services no longer use. */
+  Abandoned?: readonly Readonly<{ NodeKey: string; UntilMs: number }>[];
 }>;
 
 /** A volume in the response of `GET /cluster/volumes`. Figures that are unknown are omitted. */

@@ -1,4 +1,9 @@
-/** Returns the message for a task that runs without the data that its volume had on a lost node. */
+/** Describes a task that runs without the data that its volume had on a lost node. */
+export function leftDataCause(volume: string, leftOn: string): string {
+  return `started without the data of volume ${volume}, which is on ${leftOn}`;
+}
+
+/** The node can be removed later, so the text leaves the commands to the list of problems. */
 export function leftDataText(volume: string, leftOn: string): string {
-  return `started without the data of volume ${volume}, which is on ${leftOn}: to return to that data, run "shoal volume use ${volume} ${leftOn}"`;
+  return `${leftDataCause(volume, leftOn)}: "shoal status" shows how to choose a copy with "shoal volume use"`;
 }

@@ -5,3 +5,20 @@ const MAX_NAME_LENGTH = 200; // A volume name becomes a directory name, which is
 export function isVolumeName(name: string): boolean {
   return name.length <= MAX_NAME_LENGTH && NAME.test(name);
 }
+
+/** Returns a name such as `data-outdated-20261226-2301`. An `attempt` above 1 is appended. */
+export function setAsideName(
+  name: string,
+  nowMs: number,
+  attempt: number,
+  precision?: 'seconds',
+): string {
+  // The suffix must fit within the maximum length of a volume name.
+  const suffix = setAsideSuffix(nowMs, precision);
+  return `${name.slice(0, 170)}${suffix}${attempt > 1 ? `-${attempt}` : ''}`;
+}
+
+export function setAsideSuffix(nowMs: number, precision?: 'seconds'): string {
+  const time = new Date(nowMs).toISOString().slice(0, precision ? 19 : 16);
+  return `-outdated-${time.replace(/[-:]/g, '').replace('T', '-')}`;
+}

@@ -42,6 +42,8 @@ export type Scenario = Readonly<{
 const UPDATE = /^POST \/services\/\w+\/update$/;
 const MAINTENANCE = 'GET /cluster/maintenance';
 const SCHEDULE = 'GET /cluster/backup-schedule';
+const REPLACEMENTS = 'GET /cluster/volume-replacements';
+const BACKUP = 'shoal-volume-k3x9-data-20260105T030000Z.backup';
 const LOCATIONS = 'GET /cluster/volume-locations';
 const CERTIFICATES = 'GET /cluster/ingress/certificates';
 const PACKAGE = 'shoal_9.0.0_amd64.deb';
@@ -123,6 +125,31 @@ function backups(): Script {
     if (call !== SCHEDULE) return undefined;
     if (requested > 0 && hasFinished()) done = requested;
     return { Target: '/backups', Status: { Requests: done, Error: '', Name: 'b', Bytes: 1 } };
+  };
+}
+
+/** A manager that has replaced the volume `data` before, and ends another replacement after a few reads. */
+function replacements(): Script {
+  const Volumes = [
+    { Volume: 'data', NodeID: 'n1', NodeName: 'h1', PreviousNodeName: '', SetAside: 'old' },
+  ];
+  const of = (ID: string, Phase: string) => ({
+    ID,
+    Phase,
+    Problem: '',
+    Progress: '',
+    Warnings: [],
+    Volumes,
+  });
+  const hasFinished = thirdTime();
+  let id: string | undefined;
+  return (call, body) => {
+    if (call === 'POST /cluster/volume-replacements') {
+      id = (body as { ID: string }).ID;
+      return {};
+    }
+    if (call !== REPLACEMENTS) return undefined;
+    return [of('earlier', 'done'), ...(id ? [of(id, hasFinished() ? 'done' : 'filling')] : [])];
   };
 }
 
@@ -356,6 +383,26 @@ export const SCENARIOS: readonly Scenario[] = [
       store.cluster()?.spec?.backupSchedule?.requests === 1 &&
       store.cluster()?.backupStatus?.requests === 1,
   },
+  {
+    line: 'backup prune',
+    script() {
+      const hasFinished = thirdTime();
+      return (call) => {
+        if (call === 'POST /cluster/backup-schedule/prune') return { Requests: 1 };
+        if (call !== SCHEDULE) return undefined;
+        const Prune = hasFinished() ? { Requests: 1, Removed: 2, Error: '' } : undefined;
+        return { Target: '/backups', KeepCount: 1, KeepForMs: 0, Status: { Prune } };
+      };
+    },
+    isDone: shows(SCHEDULE, /"Removed":2/),
+  },
+  ...['volume empty data', 'volume revert data', `backup restore ${BACKUP} --replace`].map(
+    (line) => ({
+      line,
+      script: replacements,
+      isDone: shows(REPLACEMENTS, /"ID":"\w{9,}","Phase":"done"/),
+    }),
+  ),
   {
     line: 'cluster reboot --force',
     script: () => plans(),

@@ -36,7 +36,7 @@ export type Guide = Readonly<{
 
 /** A directory of the client with a stack of its own, so that guides can run concurrently. */
 export type Project = Readonly<{
-  laptop: Laptop;
+  laptop: Pick<Laptop, 'directory' | 'run'>;
   /** Replaces `shop` in the pages and the steps, and names the directory. */
   name: string;
   /** Changes to all pages and steps, such as addresses and ports. */

@@ -163,6 +163,9 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['volume use restored h2', /h2/, 'is rejected'],
     ['backup schedule @daily --to $PWD --passphrase-secret shop_key', /scheduled/],
     ['backup now', /bytes/],
+    ['backup prune', /removed/i],
+    ['volume empty missing', /missing/, 'is rejected'],
+    ['volume revert missing', /not replaced/, 'is rejected'],
     ['backup status', /@daily/],
     ['backup ls', /\.backup/],
     [

@@ -20,6 +20,8 @@ test('every name that was ever announced is still announced', (t) => {
     'log-exclusion',
     'data-carries',
     'route-probes',
+    'volume-replacement',
+    'backup-targets',
   ];
   t.deepEqual([...FEATURES].sort(), [...FEATURES_OF_7149FA48, ...unreleased].sort());
 });
@@ -75,6 +77,8 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'release-plans',
       'data-carries',
       'route-probes',
+      'volume-replacement',
+      'backup-targets',
     ],
   );
   t.false(FEATURES.some((feature) => supports([], feature)));

@@ -10,7 +10,10 @@ import {
   UpdateClusterRequest,
   UpdateRequest,
 } from '../../../shared/gen/shoal/v1/control.ts';
-import { ChangeVolumeLocationRequest } from '../../../shared/gen/shoal/v1/locations.ts';
+import {
+  ChangeVolumeLocationRequest,
+  ReplaceVolumesRequest,
+} from '../../../shared/gen/shoal/v1/locations.ts';
 import { ChangeMaintenanceRequest } from '../../../shared/gen/shoal/v1/maintenance.ts';
 import {
   type BackupSchedule,
@@ -203,6 +206,12 @@ export class Client {
     const fields = { action, volume, node, ...(allowDowntime && { allowDowntime }) };
     const request = ChangeVolumeLocationRequest.fromPartial(fields);
     return (await this.call((control) => control.changeVolumeLocation(request))).locations;
+  }
+
+  async replaceVolumes(request: Shape<typeof ReplaceVolumesRequest>): Promise<void> {
+    await this.call((control) =>
+      control.replaceVolumes(ReplaceVolumesRequest.fromPartial(request)),
+    );
   }
 
   changePlan(request: MaintenanceRequest) {

@@ -2,7 +2,6 @@
 import test from 'ava';
 import { listVolumeLocations } from '../../../manager/api/control/volumes/volume-locations.ts';
 import { dataLeftBehind } from '../../../manager/problems/data.ts';
-import { dataUnavailable } from '../../../manager/problems/replicas.ts';
 import { updateAction } from '../../../manager/store/tables.ts';
 import { type Service, type ServiceSpec, TaskSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { locationEvent } from '../../../shared/model/cluster/swarm-events.ts';
@@ -95,8 +94,6 @@ test('follow waits for a lost node, names the choices, and starts empty on reque
   t.deepEqual(client.nodesOf('db'), []);
   const choices = /data is on n1, which is down: wait for the node, restore a backup .* --empty/;
   t.regex(reasonOf(client, 'db'), choices);
-  const tasks = client.tasks('db');
-  t.regex(dataUnavailable(world.store, database(client), tasks).cause ?? '', choices);
   await t.throwsAsync(client.remove('node', 'n1'), {
     message: /only current copy of volume data/,
   });
@@ -130,7 +127,7 @@ test('prefer fails over, reports it, and returns to all old volumes with one req
   t.like(locationEvent(before, record(world) as NonNullable<typeof before>), {
     action: 'start-empty',
   });
-  t.regex(dataLeftBehind(world.store, database(client)).cause ?? '', /"shoal volume use \w+ n1"/);
+  t.regex(dataLeftBehind(world.store, database(client)).remedy ?? '', /"shoal volume use \w+ n1"/);
   await t.throwsAsync(client.changeLocation('use', 'data', 'n1'), { message: /n1 is down/ });
   await recover(world, 'n1');
   await client.changeLocation('use', 'data', 'n1');

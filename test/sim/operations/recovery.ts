@@ -63,7 +63,7 @@ async function recover(
   });
 }
 
-/** Restores the newest backup of a volume on a node, as `shoal backup restore volume` does. Without a backup, it is empty. */
+/** Restores the newest backup of a volume on a node, as `shoal backup restore` does. Without a backup, it is empty. */
 export async function restoreVolume(
   world: World,
   client: Client,

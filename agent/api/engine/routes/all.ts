@@ -47,6 +47,7 @@ import { taskRoutes } from './tasks.ts';
 import { unsupportedRoutes } from './unsupported.ts';
 import { userRoutes } from './users.ts';
 import { volumeLocationRoutes } from './volume-locations.ts';
+import { volumeReplacementRoutes } from './volume-replacements.ts';
 import { volumeRoutes } from './volumes.ts';
 
 /** Returns all routes of the Engine API, in the order in which they are matched. */
@@ -97,6 +98,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...volumeRoutes(deps),
     ...clusterVolumeRoutes(deps),
     ...volumeLocationRoutes(deps),
+    ...volumeReplacementRoutes(deps),
     ...pluginRoutes(deps),
     ...unsupportedRoutes,
   ];

@@ -3,6 +3,7 @@ import { withAccepted } from '../../../../shared/backups/names.ts';
 import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../../../shared/backups/wire.ts';
 import { UpdateClusterRequest } from '../../../../shared/gen/shoal/v1/control.ts';
 import {
+  type BackupPrune,
   type BackupRun,
   BackupSchedule,
   BackupStatus,
@@ -28,7 +29,15 @@ import { isObject } from '../../../../shared/json/fields.ts';
 import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
 import { ingressSettingsOf } from '../../../../shared/model/http/ingress-settings.ts';
 import { publicKey } from '../../../image/trust/io/public-key.ts';
-import { type Call, empty, errorResponse, HttpError, json, type Reply } from '../../http/http.ts';
+import {
+  type Call,
+  empty,
+  errorResponse,
+  HttpError,
+  isTrue,
+  json,
+  type Reply,
+} from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { hostPoolJson, hostPoolSpec } from '../json/host-pool.ts';
@@ -45,7 +54,9 @@ export const policyJson = struct<ImagePolicy>({
   leastSeverity: ['LeastSeverity', sparse(text)],
 });
 
-export const scheduleJson = struct<Omit<BackupSchedule, 'requests' | 'suspended' | 'accepted'>>({
+export const scheduleJson = struct<
+  Omit<BackupSchedule, 'requests' | 'suspended' | 'accepted' | 'newTargetRequest' | 'pruneRequests'>
+>({
   schedule: ['Schedule', text],
   verifySchedule: ['VerifySchedule', text],
   timeZone: ['TimeZone', text],
@@ -74,60 +85,73 @@ export const scheduleJson = struct<Omit<BackupSchedule, 'requests' | 'suspended'
   ],
 });
 
-export const statusJson = struct<Omit<BackupStatus, 'attempt' | 'lastOfVolumes'>>({
-  doneUntilMs: ['DoneUntilMs', int64],
-  requests: ['Requests', uint32],
-  madeAtMs: ['MadeAtMs', int64],
-  name: ['Name', text],
-  bytes: ['Bytes', int64],
-  shrunk: ['Shrunk', texts],
-  verification: [
-    'Verification',
-    maybe(
-      struct<BackupVerification>({
-        doneUntilMs: ['DoneUntilMs', int64],
-        checkedAtMs: ['CheckedAtMs', int64],
-        passed: ['Passed', uint32],
-        damaged: ['Damaged', texts],
-        failed: ['Failed', uint32],
-        errors: ['Errors', texts],
-      }),
-    ),
-  ],
-  images: [
-    'Images',
-    maybe(
-      struct<ImageBackupStatus>({
-        stored: ['Stored', uint32],
-        failed: ['Failed', uint32],
-        errors: ['Errors', texts],
-      }),
-    ),
-  ],
-  run: [
-    'Run',
-    maybe(
-      struct<BackupRun>({
-        awaitedNode: ['AwaitedNode', text],
-        pausedTaskIds: ['PausedTaskIDs', sparse(texts)],
-        obstacle: ['Obstacle', maybe(text)],
-      }),
-    ),
-  ],
-  failedAtMs: ['FailedAtMs', int64],
-  error: ['Error', text],
-  volumes: [
-    'Volumes',
-    maybe(
-      struct<VolumeBackupStatus>({
-        stored: ['Stored', uint32],
-        failed: ['Failed', uint32],
-        errors: ['Errors', texts],
-        warnings: ['Warnings', texts],
-      }),
-    ),
-  ],
-});
+export const statusJson = struct<Omit<BackupStatus, 'attempt' | 'lastOfVolumes' | 'targetSinceMs'>>(
+  {
+    doneUntilMs: ['DoneUntilMs', int64],
+    requests: ['Requests', uint32],
+    madeAtMs: ['MadeAtMs', int64],
+    name: ['Name', text],
+    bytes: ['Bytes', int64],
+    shrunk: ['Shrunk', texts],
+    verification: [
+      'Verification',
+      maybe(
+        struct<BackupVerification>({
+          doneUntilMs: ['DoneUntilMs', int64],
+          checkedAtMs: ['CheckedAtMs', int64],
+          passed: ['Passed', uint32],
+          damaged: ['Damaged', texts],
+          failed: ['Failed', uint32],
+          errors: ['Errors', texts],
+        }),
+      ),
+    ],
+    images: [
+      'Images',
+      maybe(
+        struct<ImageBackupStatus>({
+          stored: ['Stored', uint32],
+          failed: ['Failed', uint32],
+          errors: ['Errors', texts],
+        }),
+      ),
+    ],
+    run: [
+      'Run',
+      maybe(
+        struct<BackupRun>({
+          awaitedNode: ['AwaitedNode', text],
+          pausedTaskIds: ['PausedTaskIDs', sparse(texts)],
+          obstacle: ['Obstacle', maybe(text)],
+        }),
+      ),
+    ],
+    unremoved: ['Unremoved', maybe(uint32)],
+    prune: [
+      'Prune',
+      maybe(
+        struct<BackupPrune>({
+          requests: ['Requests', uint32],
+          removed: ['Removed', uint32],
+          error: ['Error', text],
+        }),
+      ),
+    ],
+    failedAtMs: ['FailedAtMs', int64],
+    error: ['Error', text],
+    volumes: [
+      'Volumes',
+      maybe(
+        struct<VolumeBackupStatus>({
+          stored: ['Stored', uint32],
+          failed: ['Failed', uint32],
+          errors: ['Errors', texts],
+          warnings: ['Warnings', texts],
+        }),
+      ),
+    ],
+  },
+);
 
 /**
  * Cluster-wide routes that Docker does not have, for node load, backup and restore, the image policy, the host pool and
@@ -145,6 +169,7 @@ export function clusterRoutes(deps: Deps): Route[] {
     ['GET /cluster/backup-schedule', (call) => backupSchedule(deps, call)],
     ['POST /cluster/backup-schedule', (call) => setBackupSchedule(deps, call)],
     ['POST /cluster/backup-schedule/run', (call) => runBackup(deps, call)],
+    ['POST /cluster/backup-schedule/prune', (call) => pruneBackups(deps, call)],
     ['POST /cluster/backup-schedule/resume', (call) => resumeBackups(deps, call)],
     ['POST /cluster/backup-schedule/accept', (call) => acceptBackup(deps, call)],
     ['GET /cluster/hosts', async (call) => json(hostPoolJson(await readCluster(deps, call)))],
@@ -228,6 +253,7 @@ async function setBackupSchedule(deps: Deps, call: Call): Promise<Reply> {
     backupSchedule: {
       ...given,
       requests: before?.requests ?? 0,
+      pruneRequests: before?.pruneRequests,
       suspended: given.target !== '' && before?.suspended === true,
       accepted: given.target === '' ? [] : (before?.accepted ?? []),
     },
@@ -265,13 +291,28 @@ async function runBackup(deps: Deps, call: Call): Promise<Reply> {
   const after = call.query.get('after');
   if (after !== null && !/^\d{1,10}$/.test(after))
     throw new HttpError(400, `invalid value for "after": "${after}" is not a request number`);
+  const isNew = isTrue(call.query.get('newTarget'));
   let requests = 0;
   await changeCluster(deps, call, ({ backupSchedule: before }) => {
     const last = before?.requests ?? 0;
-    requests = after !== null && last > Number(after) ? last : last + 1;
-    return { backupSchedule: { ...BackupSchedule.fromPartial(before ?? {}), requests } };
+    const isRepeated = after !== null && last > Number(after);
+    requests = isRepeated && (!isNew || before?.newTargetRequest === last) ? last : last + 1;
+    const accepted = isNew && { newTargetRequest: requests };
+    return {
+      backupSchedule: { ...BackupSchedule.fromPartial(before ?? {}), requests, ...accepted },
+    };
   });
   return json({ Requests: requests });
+}
+
+/** Requests the removal of the expired backups. `Status.Prune.Requests` reaches the returned number when that has ended. */
+async function pruneBackups(deps: Deps, call: Call): Promise<Reply> {
+  let pruneRequests = 0;
+  await changeCluster(deps, call, ({ backupSchedule: before }) => {
+    pruneRequests = (before?.pruneRequests ?? 0) + 1;
+    return { backupSchedule: { ...BackupSchedule.fromPartial(before ?? {}), pruneRequests } };
+  });
+  return json({ Requests: pruneRequests });
 }
 
 export async function changeCluster(

@@ -1,5 +1,5 @@
 import { lstat, mkdir, readdir, rename, statfs } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { ReasonError } from '../../../../shared/reasons/error.ts';
@@ -166,6 +166,20 @@ export class VolumeArchives {
     } finally {
       this.#restoring.delete(path);
     }
+  }
+
+  /** Makes the archive the files of the staged copy at `stage`. Returns warnings, like `restore`. */
+  async unpackInto(
+    stage: string,
+    tar: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<string[]> {
+    const [unpacked, data] = [join(stage, 'unpacked'), join(stage, 'volume/_data')];
+    await removeTree(data);
+    const warnings = await this.#unpack(unpacked, tar, signal);
+    await rename(join(unpacked, TOP), data);
+    await Promise.all([unpacked, dirname(data)].map(syncDirectory));
+    return warnings;
   }
 
   async #unpack(

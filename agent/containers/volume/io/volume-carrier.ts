@@ -7,9 +7,9 @@ import { createDirectory, removeDurably, syncDirectory } from '../../../../share
 import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import { isDataPath, isHostPath, isWithin } from '../../../../shared/model/volume/bind-paths.ts';
+import { setAsideSuffix } from '../../../../shared/model/volume/volume-name.ts';
 import type { NodeCarry } from '../../../../shared/volumes/copy-protocol.ts';
 import type { Container } from '../../runtime/types.ts';
-import { setAsideSuffix } from '../copy-choice.ts';
 import { type LocalPass, type LocalPassDeps, runLocalPass } from './local-pass.ts';
 import { isPlainDirectory } from './local-volumes.ts';
 import { StagedDirectory } from './staged-directory.ts';

@@ -9,10 +9,11 @@ import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { isAnonymousVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
-import type { VolumeFacts } from '../../../../shared/volumes/copy-protocol.ts';
+import { setAsideName } from '../../../../shared/model/volume/volume-name.ts';
+import type { SwapResult, VolumeFacts } from '../../../../shared/volumes/copy-protocol.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { Container } from '../../runtime/types.ts';
-import { chooseCopy, type FoundCopies, isOutdated, setAsideName } from '../copy-choice.ts';
+import { chooseCopy, type FoundCopies, isOutdated } from '../copy-choice.ts';
 import type { Volume, Volumes } from '../types.ts';
 import { isPlainDirectory, type LocalVolumes, writeMetadata } from './local-volumes.ts';
 import { type CopyKey, StagedCopies } from './staged-copies.ts';
@@ -91,6 +92,43 @@ export class VolumeCopies {
     });
   }
 
+  /** Makes another volume the copy with this id, so that `swap` finds it. */
+  adopt(key: CopyKey, from: string): Promise<void> {
+    const { volumes } = this.#deps;
+    return this.#withLock(key.name, async () => {
+      if ((await this.#withId(key)) !== undefined) return;
+      const volume = await volumes.recorded(from);
+      if (volume === undefined || !isPlainDirectory(volume))
+        throw new ShoalError('not-found', `the node has no local volume ${from}`);
+      const users = (await this.usersOf(from)).filter(isRunning).map(({ config }) => config.name);
+      if (users.length > 0)
+        throw new ShoalError(
+          'failed-precondition',
+          `volume ${from} is in use by ${users.join(', ')}: stop these containers first`,
+        );
+      await volumes.mark(volume, {
+        copyId: key.copyId,
+        setAsideFrom: key.name,
+        movedTo: undefined,
+      });
+    });
+  }
+
+  /** Puts a staged or adopted copy in place, and renames the present volume to `newName` unless it is empty. */
+  swap(key: CopyKey, newName: string): Promise<SwapResult> {
+    const { volumes } = this.#deps;
+    return this.#withLock(key.name, async () => {
+      const { present, staged, setAside } = await this.#find(key);
+      if (present?.copyId !== key.copyId) {
+        if (staged !== 'finished' && setAside === undefined) return 'missing';
+        await this.#setAside(key.name, newName);
+        if (setAside === undefined) await this.#placeStaged(key);
+        else await volumes.bringBack(setAside);
+      }
+      return (await volumes.recorded(newName)) === undefined ? 'was-empty' : 'replaced';
+    });
+  }
+
   /** Marks the copy with this id, or a volume without an id, as outdated. An empty id matches only the latter. */
   retire({ name, copyId }: CopyKey, movedTo: string): Promise<void> {
     const { volumes } = this.#deps;
@@ -104,8 +142,11 @@ export class VolumeCopies {
     });
   }
 
-  /** Runs one pass into a staged copy. It cancels an earlier pass for the same copy, and waits until that has ended. */
-  stage(key: CopyKey, transfer: Transfer, signal: AbortSignal): Promise<void> {
+  /**
+   * Runs one pass into a staged copy. It cancels an earlier pass for the same copy, and waits until that has ended. A copy
+   * that `isNew` receives the files of the image that first mounts it.
+   */
+  stage(key: CopyKey, transfer: Transfer, signal: AbortSignal, isNew = false): Promise<void> {
     const staged = this.#staged;
     return this.#asOnlyWriter(key, async (superseded) => {
       const active = AbortSignal.any([signal, superseded]);
@@ -128,7 +169,7 @@ export class VolumeCopies {
       active.throwIfAborted();
       const createdAtMs = this.#deps.clock.now();
       const volume = { driver: 'local', labels, options: {}, createdAtMs, anonymous: false };
-      await writeMetadata(staged.homeOf(key), { ...volume, ...key, wasMoved: true });
+      await writeMetadata(staged.homeOf(key), { ...volume, ...key, wasMoved: !isNew });
     });
   }
 
@@ -248,7 +289,7 @@ export class VolumeCopies {
   }
 
   /** Frees a volume's name. Stopped containers refer to the name, so they get the volume that has it next. */
-  async #setAside(name: string): Promise<void> {
+  async #setAside(name: string, wanted?: string): Promise<void> {
     const { volumes, directory, clock, log } = this.#deps;
     if (!existsSync(join(directory, name))) return;
     // A directory that has lost its metadata can still contain data, so it becomes a volume again.
@@ -265,7 +306,8 @@ export class VolumeCopies {
     const nowMs = clock.now();
     let attempt = 1;
     while (existsSync(join(directory, setAsideName(name, nowMs, attempt)))) attempt++;
-    const newName = setAsideName(name, nowMs, attempt);
+    const isFree = wanted !== undefined && !existsSync(join(directory, wanted));
+    const newName = isFree ? wanted : setAsideName(name, nowMs, attempt);
     await volumes.setAside(volume, newName);
     log.info('renamed an outdated volume', { volume: name, newName });
   }

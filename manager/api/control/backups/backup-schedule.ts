@@ -19,10 +19,13 @@ import {
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { nextTime, parseCron } from '../../../../shared/model/jobs/cron.ts';
 import { isTimeZone } from '../../../../shared/model/jobs/time-zone.ts';
+import { blockingNode } from '../../../../shared/version-gates/support.ts';
 import { invalid, notFound, precondition } from '../../../model/errors.ts';
 import { secretData } from '../../../model/secret-data.ts';
+import { checkFeature } from '../../../model/version-gates.ts';
 import type { ReadView } from '../../../store/types.ts';
 
+const NO_TARGET = 'backups: no backup target is configured: use shoal backup schedule';
 const STACK_NAME = /^[\w.-]{1,100}$/;
 
 /**
@@ -38,6 +41,11 @@ export function backupStatusOf(
   if (backupSchedule === undefined) return backupStatus;
   if (backupSchedule.suspended && backupSchedule.requests !== before?.backupSchedule?.requests)
     throw precondition(SUSPENDED_TEXT);
+  if (backupSchedule.pruneRequests !== before?.backupSchedule?.pruneRequests) {
+    if (backupSchedule.suspended) throw precondition(SUSPENDED_TEXT);
+    if (backupSchedule.target === '') throw invalid(NO_TARGET);
+    checkFeature(store, 'backup-targets');
+  }
   if (backupSchedule.target !== '' && !backupSchedule.suspended) checkNoHold(store);
   const reported = backupStatus?.shrunk ?? [];
   const known = new Set([...reported, ...(before?.backupSchedule?.accepted ?? [])]);
@@ -53,17 +61,22 @@ export function backupStatusOf(
     ...schedule,
     requests: 0,
     accepted: [],
+    newTargetRequest: undefined,
+    pruneRequests: undefined,
   });
   if (sameValue(settings(backupSchedule), settings(before?.backupSchedule))) {
     if (
       backupSchedule.target === '' &&
       backupSchedule.requests !== before?.backupSchedule?.requests
     ) {
-      throw invalid('backups: no backup target is configured: use shoal backup schedule');
+      throw invalid(NO_TARGET);
     }
     return backupStatus && { ...backupStatus, shrunk };
   }
   check(backupSchedule, store);
+  const isNewTarget =
+    !isSameTarget(backupSchedule, before?.backupSchedule) &&
+    blockingNode(store.all('node'), 'backup-targets') === undefined;
   return {
     ...(backupStatus ?? BackupStatus.fromPartial({})),
     doneUntilMs: nowMs,
@@ -75,6 +88,7 @@ export function backupStatusOf(
     lastOfVolumes: isSameTarget(backupSchedule, before?.backupSchedule)
       ? (backupStatus?.lastOfVolumes ?? [])
       : [],
+    ...(isNewTarget && { targetSinceMs: 0, unremoved: undefined }),
     volumes: backupSchedule.volumes && backupStatus?.volumes,
     images: backupSchedule.target === '' ? undefined : backupStatus?.images,
   };

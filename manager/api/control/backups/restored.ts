@@ -1,5 +1,6 @@
 import {
   BackupStatus,
+  type Cluster,
   NodeAvailability,
   NodeRole,
   NodeState,
@@ -14,7 +15,7 @@ import { ownManagerNode } from '../nodes/own-node.ts';
 /**
  * Returns the first transaction of a cluster that was restored from a backup onto a new node. All nodes in the backup
  * become workers and are marked down until they reconnect. The operator removes the nodes that are lost, and their
- * tasks are replaced. The backup schedule is suspended, and releases in progress are ended.
+ * tasks are replaced. The backup schedule is suspended, and releases and replacements in progress are ended.
  */
 export function restoredObjects(
   view: ReadView,
@@ -38,24 +39,31 @@ export function restoredObjects(
   return [
     ...actions,
     createAction('node', own),
-    ...suspendBackups(view),
+    ...clusterActions(view),
     ...interruptReleases(view),
   ];
+}
+
+function clusterActions(view: ReadView): StoreAction[] {
+  const cluster = view.cluster();
+  if (cluster === undefined) return [];
+  const suspended = suspendedBackups(cluster);
+  if (suspended === undefined && cluster.volumeReplacements.length === 0) return [];
+  return [updateAction('cluster', { ...cluster, ...suspended, volumeReplacements: [] })];
 }
 
 /**
  * The restored cluster has the id and the target of the original one, which can still be running. Its volumes are
  * empty, so its backups would displace the real ones.
  */
-function suspendBackups(view: ReadView): StoreAction[] {
-  const cluster = view.cluster();
-  const schedule = cluster?.spec?.backupSchedule;
-  if (cluster?.spec === undefined || !schedule?.target) return [];
+function suspendedBackups(cluster: Cluster): Pick<Cluster, 'spec' | 'backupStatus'> | undefined {
+  const schedule = cluster.spec?.backupSchedule;
+  if (cluster.spec === undefined || !schedule?.target) return undefined;
   const spec = { ...cluster.spec, backupSchedule: { ...schedule, suspended: true } };
   // A backup from "shoal backup now" contains its own request as unhandled.
   const backupStatus = BackupStatus.fromPartial({
     ...cluster.backupStatus,
     requests: schedule.requests,
   });
-  return [updateAction('cluster', { ...cluster, spec, backupStatus })];
+  return { spec, backupStatus };
 }

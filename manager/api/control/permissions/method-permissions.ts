@@ -68,6 +68,8 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/FindVolumeHost': 'by-object',
   '/shoal.v1.Control/ListVolumeLocations': { action: 'use', kind: 'host' },
   '/shoal.v1.Control/ChangeVolumeLocation': 'by-object',
+  '/shoal.v1.Control/ReplaceVolumes': 'by-object',
+  '/shoal.v1.Control/ListBackups': { action: 'use', kind: 'host' },
   '/shoal.v1.Control/ChangeMaintenance': 'by-object',
   '/shoal.v1.Control/ChangeOneOffTask': 'by-object',
   '/shoal.v1.Control/ChangeRecovery': 'by-object',

@@ -10,7 +10,7 @@ import { problemId, problemOf, type Subject } from '../../../../shared/problems/
 import { shoalVersionOf, supports } from '../../../../shared/version-gates/support.ts';
 import { displayName } from '../../../model/find.ts';
 import { managerWithoutAlerts } from '../../../model/version-gates.ts';
-import type { Consensus, ConsensusStatus } from '../../../raft/client/consensus.ts';
+import type { Consensus, ConsensusStatus, MemberStatus } from '../../../raft/client/consensus.ts';
 import { DISK_FULL_MESSAGE } from '../../../raft/node/full-disk.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { servicesOfHost } from '../ingress/certificates.ts';
@@ -22,6 +22,9 @@ type Deps = Readonly<{
 }>;
 
 type Now = Readonly<{ wallMs: number; monotonicMs: number }>;
+
+const NO_LEADER =
+  'this manager cannot reach a leader: tasks keep running, but nothing can be changed or replaced, and the state of the cluster is unknown';
 
 /** Returns the problems that the caller is allowed to read. Without a leader, it returns those of the local replica. */
 export async function readProblems(
@@ -53,13 +56,11 @@ export function listProblems(
 ): Alert[] {
   const stored = [...view.sorted('alert')];
   if (!hasLeader) {
-    const cause = status.withoutRoom
-      ? DISK_FULL_MESSAGE
-      : 'this manager cannot reach a leader: tasks keep running, but nothing can be changed or replaced, and the state of the cluster is unknown';
-    return [
-      ofCluster(view, 'no-quorum', cause, lastContactMs(status, now) || now.wallMs),
-      ...stored,
-    ];
+    const sinceMs = lastContactMs(status, now) || now.wallMs;
+    const [cause, remedy] = status.withoutRoom
+      ? [DISK_FULL_MESSAGE, 'free space on the state disk of this manager']
+      : [NO_LEADER, quorumRemedy(view, status)];
+    return [ofCluster(view, 'no-quorum', cause, sinceMs, remedy), ...stored];
   }
   const leader = status.members.find(({ member }) => member.raftId === status.leaderRaftId);
   const remote = status.isLeader ? undefined : view.get('node', leader?.member.nodeId ?? '');
@@ -70,12 +71,39 @@ export function listProblems(
   return [ofCluster(view, 'health-unknown', cause, node.meta?.updatedAtMs ?? 0), ...stored];
 }
 
+/** Without a leader, a manager knows the lost ones only if there are at most two others: any of them would give it a quorum. */
+function quorumRemedy(view: ReadView, { members, raftId }: ConsensusStatus): string {
+  const nameOf = ({ member }: MemberStatus) => {
+    const node = view.get('node', member.nodeId);
+    return node ? displayName('node', node) : member.nodeId;
+  };
+  const self = members.find(({ member }) => member.raftId === raftId);
+  const others = members
+    .filter((one) => one !== self && !one.learner)
+    .map(nameOf)
+    .sort();
+  if (self === undefined || others.length === 0) return '';
+  const force = `run "shoal cluster create --force-new-cluster" on ${nameOf(self)}`;
+  if (others.length > 2) {
+    const needed = Math.floor((others.length + 1) / 2);
+    return `start or reconnect at least ${needed} of ${others.join(', ')}. Only if too many are gone for good, ${force}, and then remove the lost ones`;
+  }
+  const remove = others.map((name) => `"shoal node rm --force ${name}"`).join(' and ');
+  return `start or reconnect ${others.join(' or ')}. Only if ${others.length === 1 ? 'it is' : 'both are'} gone for good, ${force}, and then ${remove}`;
+}
+
 /** Returns 0 if this process has never had contact with a leader. */
 function lastContactMs({ leaderHeardAtMs }: ConsensusStatus, now: Now): number {
   return leaderHeardAtMs > 0 ? Math.round(now.wallMs - (now.monotonicMs - leaderHeardAtMs)) : 0;
 }
 
-function ofCluster(view: ReadView, kind: ProblemKind, message: string, sinceMs: number): Alert {
+function ofCluster(
+  view: ReadView,
+  kind: ProblemKind,
+  message: string,
+  sinceMs: number,
+  remedy = '',
+): Alert {
   const { id = '', spec } = view.cluster() ?? {};
   const subject = { subjectId: id, subjectName: spec?.name ?? '' };
   return Alert.fromPartial({
@@ -83,7 +111,7 @@ function ofCluster(view: ReadView, kind: ProblemKind, message: string, sinceMs: 
     kind,
     ...subject,
     message,
-    details: { sinceMs },
+    details: { sinceMs, remedy },
   });
 }
 

@@ -24,6 +24,7 @@ import { placedLocations } from '../../../model/volumes/locations/placed.ts';
 import {
   locationActions,
   relocated,
+  withAbandoned,
   withoutMove,
 } from '../../../model/volumes/locations/records.ts';
 import {
@@ -59,15 +60,25 @@ export async function changeVolumeLocation(
   request: ChangeVolumeLocationRequest,
   signal?: AbortSignal,
 ): Promise<LocationStatus[]> {
-  const { store, random } = deps;
+  const { store, random, clock } = deps;
   checkFeature(store, 'volume-copies');
   let ids: string[] = [];
   await contendedWrite(deps, signal, async () => {
-    const { locations, others = [] } = changesOf(store, request, newId(random));
+    const { locations: changed, others = [] } = changesOf(store, request, newId(random));
+    const locations = changed.map((one) =>
+      withAbandoned(store, one, givenUp(store.get('location', one.id), one), clock.now()),
+    );
     ids = locations.map(({ id }) => id);
     if (ids.length > 0) await deps.writer.write([...locationActions(locations), ...others], signal);
   });
   return ids.flatMap((id) => store.get('location', id) ?? []).map((one) => statusOf(store, one));
+}
+
+/** Returns the nodes whose data was current or listed as left before a change, and is neither afterwards. */
+function givenUp(before: VolumeLocation | undefined, after: VolumeLocation): string[] {
+  const nodesOf = (one: VolumeLocation | undefined) =>
+    one ? [one.nodeId, ...one.left.map(({ nodeId }) => nodeId)] : [];
+  return nodesOf(before).filter((id) => !nodesOf(after).includes(id));
 }
 
 type Changes = Readonly<{ locations: readonly VolumeLocation[]; others?: readonly StoreAction[] }>;
@@ -92,7 +103,7 @@ function changesOf(view: ReadView, request: ChangeVolumeLocationRequest, id: str
     case 'empty': {
       if (location.nodeId !== '' && !isDown(view.get('node', location.nodeId))) {
         throw precondition(
-          `volume ${volume} is on ${location.nodeName}, which is up: to start empty, stop its tasks and remove the volume there`,
+          `volume ${volume} is on ${location.nodeName}, which is up: to set its content aside and start empty, run "shoal volume empty ${volume}"`,
         );
       }
       const to = { nodeId: '', copyId: id, start: CopyStart.EMPTY };

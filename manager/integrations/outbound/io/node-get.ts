@@ -8,7 +8,7 @@ const TIMEOUTS = { responseMs: 300_000, idleMs: 300_000 };
 
 /** Returns a client for the server that nodes run for managers. Each request has its own connection. */
 export function nodeClient(identity: IdentitySource): NodeGet {
-  return async (node, path, signal, method = 'GET') => {
+  return async (node, path, signal, method = 'GET', sent = undefined) => {
     signal.throwIfAborted();
     const socket = await connectToNode(identity, node, signal);
     try {
@@ -17,6 +17,7 @@ export function nodeClient(identity: IdentitySource): NodeGet {
         method,
         path,
         headers: { host: 'shoal' },
+        body: sent,
         signal,
         timeouts: TIMEOUTS,
       };

@@ -36,10 +36,10 @@ export function leavesForReboot(set: VolumeSet, node: Node | undefined): boolean
   return activeTasks(set).some((task) => !restartsInPlace(member.service, task, node, pinnedIds));
 }
 
-/** Reports whether a task was stopped for the final pass of a move, or of a carry to another volume. */
+/** Reports whether a task was stopped for the final pass of a move or a carry, or for the replacement of its data. */
 export function wasStoppedForMove(task: Task): boolean {
   const code = stopReasonOf(task)?.code;
-  return code === 'volume-moving' || code === 'data-carried';
+  return code === 'volume-moving' || code === 'data-carried' || code === 'content-replaced';
 }
 
 /** Returns the records of a set that bind it to a node. */

@@ -6,6 +6,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { unwrittenOn } from '../../../../shared/model/volume/unwritten.ts';
+import { blockingNode } from '../../../../shared/version-gates/support.ts';
 import { createAction, requireAction, updateAction } from '../../../store/tables.ts';
 import { isDown } from '../../nodes/node-state.ts';
 import { hostnameOf } from '../claims.ts';
@@ -14,6 +15,7 @@ import { slotVolumes } from './slot-volumes.ts';
 import { type LocationView, nameOf, newLocation, type VolumeSet } from './volume-set.ts';
 
 const MAX_LEFT = 8;
+const MAX_ABANDONED = 32;
 
 /** A task with the copies that it uses, and the records to write in the same transaction. */
 export type Recorded = Readonly<{ task: Task; locations: readonly VolumeLocation[] }>;
@@ -80,6 +82,18 @@ export function relocated(
       ({ kind, nodeId }) => !['retire', 'check'].includes(kind) || nodeId !== to.nodeId,
     ),
   };
+}
+
+/** Notes that services no longer use the data on these nodes, so that retention keeps its last backup. */
+export function withAbandoned(
+  view: LocationView,
+  location: VolumeLocation,
+  nodeIds: readonly string[],
+  untilMs: number,
+): VolumeLocation {
+  if (blockingNode(view.all('node'), 'backup-targets') !== undefined) return location;
+  const added = [...new Set(nodeIds)].flatMap((nodeId) => (nodeId ? { nodeId, untilMs } : []));
+  return { ...location, abandoned: [...location.abandoned, ...added].slice(-MAX_ABANDONED) };
 }
 
 /** Ends a record's move without changing its node. */

@@ -16,7 +16,7 @@ import {
   PROBE_TIMEOUT_MS,
   requireResponding,
 } from '../../../../shared/io/user-paths.ts';
-import { alreadyStored, type BackupStore } from '../backup-store.ts';
+import { alreadyStored, type BackupStore, TargetFullError } from '../backup-store.ts';
 
 /** How long a transfer may make no progress. It allows for flushing gigabytes of cached writes to a slow server. */
 const STALL_MS = 600_000;
@@ -24,10 +24,12 @@ const MISSING = 'does not exist: create or mount it on each manager';
 const CHILDREN = ['-ignore_readdir_race', '-mindepth', '1', '-maxdepth', '1'];
 const TEMPORARY = ['(', '-name', '*.tmp', '-o', '-name', '*.new', ')'];
 const EXISTS = 17;
+const REFUSED = ['EPERM', 'EACCES'];
+const FULL = ['ENOSPC', 'EDQUOT'];
 /** Writes stdin to the new file `$1`. Without `fullblock`, uutils ignores a short write to a full disk. */
 const WRITE = 'umask 077; exec dd of="$1" bs=1M iflag=fullblock conv=excl,fsync status=none';
 /** Renames `$1` to `$2` unless that exists. Without hard links, the check and the rename are two steps. */
-const PUBLISH = `if ln -T -- "$1" "$2" 2>/dev/null; then exec rm -f -- "$1"; fi
+const PUBLISH = `if ln -T -- "$1" "$2" 2>/dev/null; then rm -f -- "$1"; exit 0; fi
 if [ -e "$2" ] || [ -L "$2" ]; then exit ${EXISTS}; fi
 exec mv -T -- "$1" "$2"`;
 
@@ -37,6 +39,7 @@ exec mv -T -- "$1" "$2"`;
  * because it is usually on a network file system.
  */
 export class DirectoryStore implements BackupStore {
+  readonly needsMarker = true;
   readonly #path: string;
 
   constructor(path: string) {
@@ -104,9 +107,8 @@ export class DirectoryStore implements BackupStore {
     return streamOnPath(path, 'cat', ['--', path], { stallMs: STALL_MS, signal });
   }
 
-  async remove(name: string, signal?: AbortSignal): Promise<'removed'> {
-    await this.#withPathInError(() => this.#remove(name, signal));
-    return 'removed';
+  remove(name: string, signal?: AbortSignal): Promise<'removed' | 'locked'> {
+    return this.#withPathInError(() => this.#remove(name, signal));
   }
 
   /** Returns the files that match a test of `find`, which then requests the sizes of only those files. */
@@ -143,11 +145,14 @@ export class DirectoryStore implements BackupStore {
     return length;
   }
 
-  async #remove(name: string, signal: AbortSignal | undefined): Promise<void> {
+  async #remove(name: string, signal: AbortSignal | undefined): Promise<'removed' | 'locked'> {
     await requireResponding(this.#path, { signal });
     const args = ['-rf', '--', join(this.#path, name)];
-    await runCheckedOnPath(this.#path, 'rm', args, { timeoutMs: STALL_MS, signal });
+    const result = await runOnPath(this.#path, 'rm', args, { timeoutMs: STALL_MS, signal });
+    if (REFUSED.includes(errorCodeOf(result) ?? '')) return 'locked';
+    if (result.status !== 0) throw new ProgramError('rm', result);
     await this.#sync();
+    return 'removed';
   }
 
   async #sync(): Promise<void> {
@@ -168,9 +173,10 @@ export class DirectoryStore implements BackupStore {
       if (isShoalError(error, 'already-exists')) throw error;
       if (error instanceof UnresponsivePathError)
         throw new ShoalError('unavailable', error.message, { cause: error });
-      const isMissing = error instanceof ProgramError && errorCodeOf(error.result) === 'ENOENT';
-      const why = isMissing ? MISSING : messageOf(error);
-      throw new ShoalError('unavailable', `directory ${this.#path}: ${why}`, { cause: error });
+      const code = (error instanceof ProgramError && errorCodeOf(error.result)) || '';
+      const message = `directory ${this.#path}: ${code === 'ENOENT' ? MISSING : messageOf(error)}`;
+      if (FULL.includes(code)) throw new TargetFullError(message, { cause: error });
+      throw new ShoalError('unavailable', message, { cause: error });
     }
   }
 }

@@ -2,10 +2,14 @@ import type { Listing, ResticRepository } from '../../../../shared/backups/io/re
 import { encodeVolumeTar } from '../../../../shared/backups/io/volume-tar.ts';
 import type { StoredFile } from '../../../../shared/backups/names.ts';
 import type { ResticLocation } from '../../../../shared/backups/restic-location.ts';
-import { isResticError, type Snapshot } from '../../../../shared/backups/restic-output.ts';
+import {
+  isResticError,
+  ResticError,
+  type Snapshot,
+} from '../../../../shared/backups/restic-output.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { lookUpPath } from '../../../../shared/io/user-paths.ts';
-import { alreadyStored, type BackupStore } from '../backup-store.ts';
+import { alreadyStored, type BackupStore, TargetFullError } from '../backup-store.ts';
 
 /** The ids are arguments of one command. The next run removes the remaining snapshots. */
 const MAX_REMOVALS = 5_000;
@@ -34,7 +38,11 @@ export class ResticStore implements BackupStore {
     if (!this.#isPrepared) await this.#prepare(signal);
     const listing = await this.#list(signal);
     if (listing.snapshots.some((one) => one.name === name)) throw alreadyStored(name);
-    const snapshot = await this.#repository.store(name, parts, signal);
+    const snapshot = await this.#repository.store(name, parts, signal).catch((error: unknown) => {
+      throw isResticError(error, 'full')
+        ? new TargetFullError(error.message, { cause: error })
+        : error;
+    });
     this.#listing &&= { ...this.#listing, snapshots: [...this.#listing.snapshots, snapshot] };
     return snapshot.bytes;
   }
@@ -67,19 +75,40 @@ export class ResticStore implements BackupStore {
   }
 
   async finish(signal: AbortSignal): Promise<'removed' | 'locked'> {
-    if (this.#removed.size === 0) return 'removed';
-    const forget = () =>
-      this.#repository.forget([...this.#removed], signal).then(
-        () => 'removed' as const,
-        (error: unknown) => {
-          if (!isResticError(error, 'locked')) throw error;
-          return 'locked' as const;
-        },
-      );
-    if ((await forget()) === 'removed') return 'removed';
-    // A lock is never removed by force, because its holder can still be writing.
-    await this.#repository.removeStaleLocks(signal);
-    return await forget();
+    const ids = [...this.#removed];
+    if (ids.length === 0) return 'removed';
+    // A repository that keeps stale locks would also keep the exclusive one, which stops all later backups.
+    if (!(await this.#removeStaleLocks(signal))) return 'locked';
+    const [forgotten] = await Promise.allSettled([this.#repository.forget(ids, signal)]);
+    this.#listing = undefined;
+    this.#removed.clear();
+    const { snapshots, problem } = await this.#list(signal);
+    if (problem !== undefined)
+      throw new ShoalError('unavailable', `${problem}: run "restic check"`);
+    // The repository can be read, so it has refused the removal, or another process holds a lock.
+    if (snapshots.some(({ id }) => ids.includes(id))) return 'locked';
+    if (forgotten.status === 'rejected') throw forgotten.reason;
+    try {
+      await this.#repository.prune(signal);
+    } catch (error) {
+      // The next prune also frees this data.
+      if (!isResticError(error, 'locked')) throw error;
+    }
+    return 'removed';
+  }
+
+  /**
+   * Returns false if restic cannot remove them, as in a repository that refuses deletions. A lock is never removed by
+   * force, because its holder can still be writing.
+   */
+  async #removeStaleLocks(signal: AbortSignal): Promise<boolean> {
+    try {
+      await this.#repository.removeStaleLocks(signal);
+      return true;
+    } catch (error) {
+      if (!(error instanceof ResticError)) throw error;
+      return false;
+    }
   }
 
   async *#read(snapshot: Snapshot, signal: AbortSignal): AsyncGenerator<Uint8Array> {
@@ -92,7 +121,7 @@ export class ResticStore implements BackupStore {
   }
 
   async #prepare(signal: AbortSignal): Promise<void> {
-    if (await this.#check(signal)) await this.#repository.removeStaleLocks(signal);
+    if (await this.#check(signal)) await this.#removeStaleLocks(signal);
     else {
       await this.#repository.create(signal);
       this.#exists = Promise.resolve(true);

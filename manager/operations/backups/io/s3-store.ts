@@ -11,6 +11,7 @@ import { s3Keys } from '../../../../shared/backups/s3-keys.ts';
 import {
   elementsOf,
   errorText,
+  isFull,
   isLocked,
   listObjects,
   type S3Query,
@@ -30,7 +31,12 @@ import { addressOf } from '../../../../shared/net/address.ts';
 import type { Credentials } from '../../../integrations/outbound/credentials.ts';
 import type { Dialer } from '../../../integrations/outbound/io/dialer.ts';
 import { httpRoute } from '../../../integrations/outbound/io/http.ts';
-import { alreadyStored, type BackupStore, type StoreSecrets } from '../backup-store.ts';
+import {
+  alreadyStored,
+  type BackupStore,
+  type StoreSecrets,
+  TargetFullError,
+} from '../backup-store.ts';
 import { completionXml, uploadParts } from '../multipart.ts';
 
 export type S3Deps = Readonly<{
@@ -74,6 +80,7 @@ const MAX_RESPONSE_BYTES = 4 << 20;
 
 /** A bucket of an S3-compatible store. */
 export class S3Store implements BackupStore {
+  readonly needsMarker = true;
   readonly #target: Extract<BackupTarget, { kind: 's3' }>;
   readonly #secrets: StoreSecrets;
   readonly #deps: S3Deps;
@@ -232,10 +239,11 @@ export class S3Store implements BackupStore {
 
   async remove(name: string, signal: AbortSignal): Promise<'removed' | 'locked'> {
     const key = `${this.#target.prefix}${name}`;
+    const isRefused = (response: S3Response) => isLocked(response) || response.status === 403;
     const tolerates = (response: S3Response) =>
-      isLocked(response) || errorText(response).startsWith('NoSuchKey');
+      isRefused(response) || errorText(response).startsWith('NoSuchKey');
     const response = await this.#request({ method: 'DELETE', key, tolerates }, signal);
-    return isLocked(response) ? 'locked' : 'removed';
+    return isRefused(response) ? 'locked' : 'removed';
   }
 
   /** Sends a request with retries. `isRepeated` is set if the response is not that of the first attempt. */
@@ -302,7 +310,9 @@ export class S3Store implements BackupStore {
   /** Adds the address to an error, and masks the key and the token, which the server can echo. */
   #described(error: unknown): ShoalError {
     const { address } = s3Location(this.#target, undefined);
-    return this.#deps.dialer.errorFor(error, address, this.#credentials);
+    const described = this.#deps.dialer.errorFor(error, address, this.#credentials);
+    const isNoSpace = error instanceof S3ResponseError && isFull(error.response);
+    return isNoSpace ? new TargetFullError(described.message, { cause: described }) : described;
   }
 
   #secret(name: string): Uint8Array {

@@ -31,6 +31,8 @@ import type { TrafficMonitor } from '../../../integrations/traffic/monitor.ts';
 import { listRoutes, withProbes } from '../../../integrations/traffic/route-status.ts';
 import type { CertificateAuthority } from '../../../nodes/ca/authority.ts';
 import type { LeaderLiveness } from '../../../nodes/dispatcher/leader-liveness.ts';
+import type { OpenBackupStore } from '../../../operations/backups/backup-store.ts';
+import { listBackups } from '../../../operations/backups/listing.ts';
 import { listOperations } from '../../../operations/progress/list-operations.ts';
 import type { Releases } from '../../../operations/releases/releases.ts';
 import type { Consensus } from '../../../raft/client/consensus.ts';
@@ -59,6 +61,7 @@ type ControlHandlerDeps = BackupDeps &
     autoscaler: Autoscaler;
     alertSinks: AlertSinks;
     traffic: TrafficMonitor;
+    openStore: OpenBackupStore;
     logs: LogBroker;
     liveness: LeaderLiveness;
     authority: CertificateAuthority;
@@ -159,6 +162,16 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
       methods.onLeader(ControlService.changeVolumeLocation, (request, signal, caller) =>
         controlFor(caller).changeVolumeLocation(request, signal),
       ),
+    ),
+    replaceVolumes: handleUnary(
+      methods.onLeader(ControlService.replaceVolumes, (request, signal, caller) =>
+        controlFor(caller).replaceVolumes(request, signal),
+      ),
+    ),
+    listBackups: handleUnary(
+      methods.onLeader(ControlService.listBackups, async ({ volume }, signal) => ({
+        names: await listBackups(deps, volume, signal),
+      })),
     ),
     changeMaintenance: handleUnary(
       methods.onLeader(ControlService.changeMaintenance, (request, signal, caller) =>

@@ -38,6 +38,7 @@ import type { PluginCall } from '../../../nodes/dispatcher/driver-secret.ts';
 import { tcpConnections } from '../../../nodes/dispatcher/io/tcp-connections.ts';
 import { LeaderLiveness } from '../../../nodes/dispatcher/leader-liveness.ts';
 import { Members } from '../../../nodes/members/members.ts';
+import type { OpenBackupStore } from '../../../operations/backups/backup-store.ts';
 import { Releases } from '../../../operations/releases/releases.ts';
 import type { Consensus, StateMachine } from '../../../raft/client/consensus.ts';
 import type { WatchableStore, Writer } from '../../../store/types.ts';
@@ -63,6 +64,7 @@ export type ManagerServicesDeps = Readonly<{
   random: Random;
   log: Log;
   callPlugin: PluginCall;
+  openStore: OpenBackupStore;
   /** The host's outbound proxies. */
   proxies?: ProxySettings | undefined;
   /** Identifies the shoald process that is running on this host. */

@@ -37,8 +37,11 @@ import { NodeLoad } from "./dispatcher.ts";
 import {
   ChangeVolumeLocationRequest,
   ChangeVolumeLocationResponse,
+  ListBackupsRequest,
+  ListBackupsResponse,
   ListVolumeLocationsRequest,
   ListVolumeLocationsResponse,
+  ReplaceVolumesRequest,
 } from "./locations.ts";
 import { LogMessage, LogSubscription } from "./logs.ts";
 import { ChangeMaintenanceRequest, ChangeMaintenanceResponse } from "./maintenance.ts";
@@ -52,6 +55,7 @@ import {
   Task,
   TaskState,
   VolumeMove,
+  VolumeReplacement,
 } from "./objects.ts";
 import { ChangeOneOffTaskRequest, ChangeOneOffTaskResponse } from "./one_off.ts";
 import { ListOperationsRequest, ListOperationsResponse } from "./operations.ts";
@@ -6411,6 +6415,27 @@ export const ControlService = {
       Buffer.from(ChangeVolumeLocationResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ChangeVolumeLocationResponse => ChangeVolumeLocationResponse.decode(value),
   },
+  /** Starts or cancels the replacement of local volumes' content. */
+  replaceVolumes: {
+    path: "/shoal.v1.Control/ReplaceVolumes" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ReplaceVolumesRequest): Buffer =>
+      Buffer.from(ReplaceVolumesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ReplaceVolumesRequest => ReplaceVolumesRequest.decode(value),
+    responseSerialize: (value: VolumeReplacement): Buffer => Buffer.from(VolumeReplacement.encode(value).finish()),
+    responseDeserialize: (value: Buffer): VolumeReplacement => VolumeReplacement.decode(value),
+  },
+  /** Lists the backups in the schedule's target. */
+  listBackups: {
+    path: "/shoal.v1.Control/ListBackups" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListBackupsRequest): Buffer => Buffer.from(ListBackupsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ListBackupsRequest => ListBackupsRequest.decode(value),
+    responseSerialize: (value: ListBackupsResponse): Buffer => Buffer.from(ListBackupsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ListBackupsResponse => ListBackupsResponse.decode(value),
+  },
   /** Starts, pauses, resumes or cancels an upgrade or a series of reboots, or sets the reboot window. */
   changeMaintenance: {
     path: "/shoal.v1.Control/ChangeMaintenance" as const,
@@ -6544,6 +6569,10 @@ export interface ControlServer extends UntypedServiceImplementation {
   listVolumeLocations: handleUnaryCall<ListVolumeLocationsRequest, ListVolumeLocationsResponse>;
   /** Chooses the current copy of a local volume, or requests a move. */
   changeVolumeLocation: handleUnaryCall<ChangeVolumeLocationRequest, ChangeVolumeLocationResponse>;
+  /** Starts or cancels the replacement of local volumes' content. */
+  replaceVolumes: handleUnaryCall<ReplaceVolumesRequest, VolumeReplacement>;
+  /** Lists the backups in the schedule's target. */
+  listBackups: handleUnaryCall<ListBackupsRequest, ListBackupsResponse>;
   /** Starts, pauses, resumes or cancels an upgrade or a series of reboots, or sets the reboot window. */
   changeMaintenance: handleUnaryCall<ChangeMaintenanceRequest, ChangeMaintenanceResponse>;
   /** Performs one step of a disaster recovery. */
@@ -7154,6 +7183,38 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ChangeVolumeLocationResponse) => void,
+  ): ClientUnaryCall;
+  /** Starts or cancels the replacement of local volumes' content. */
+  replaceVolumes(
+    request: ReplaceVolumesRequest,
+    callback: (error: ServiceError | null, response: VolumeReplacement) => void,
+  ): ClientUnaryCall;
+  replaceVolumes(
+    request: ReplaceVolumesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: VolumeReplacement) => void,
+  ): ClientUnaryCall;
+  replaceVolumes(
+    request: ReplaceVolumesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: VolumeReplacement) => void,
+  ): ClientUnaryCall;
+  /** Lists the backups in the schedule's target. */
+  listBackups(
+    request: ListBackupsRequest,
+    callback: (error: ServiceError | null, response: ListBackupsResponse) => void,
+  ): ClientUnaryCall;
+  listBackups(
+    request: ListBackupsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ListBackupsResponse) => void,
+  ): ClientUnaryCall;
+  listBackups(
+    request: ListBackupsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ListBackupsResponse) => void,
   ): ClientUnaryCall;
   /** Starts, pauses, resumes or cancels an upgrade or a series of reboots, or sets the reboot window. */
   changeMaintenance(

@@ -54,6 +54,33 @@ export interface ChangeVolumeLocationResponse {
   locations: LocationStatus[];
 }
 
+export interface ReplaceVolumesRequest {
+  /** Chosen by the client, so that it can repeat the request. */
+  id: string;
+  volumes: VolumeContent[];
+  /** If true, the replacement with this id is cancelled. */
+  cancel: boolean;
+}
+
+/** The new content of a volume, as in ReplacedVolume. */
+export interface VolumeContent {
+  volume: string;
+  /** Id or name. If empty, the node that has the volume. */
+  node: string;
+  backup: string;
+  fromVolume: string;
+}
+
+export interface ListBackupsRequest {
+  /** If not empty, only the backups of this volume are listed. */
+  volume: string;
+}
+
+export interface ListBackupsResponse {
+  /** The newest first. */
+  names: string[];
+}
+
 function createBaseListVolumeLocationsRequest(): ListVolumeLocationsRequest {
   return { volume: "", nodeId: "" };
 }
@@ -447,6 +474,286 @@ export const ChangeVolumeLocationResponse: MessageFns<ChangeVolumeLocationRespon
   fromPartial(object: DeepPartial<ChangeVolumeLocationResponse>): ChangeVolumeLocationResponse {
     const message = createBaseChangeVolumeLocationResponse();
     message.locations = object.locations?.map((e) => LocationStatus.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseReplaceVolumesRequest(): ReplaceVolumesRequest {
+  return { id: "", volumes: [], cancel: false };
+}
+
+export const ReplaceVolumesRequest: MessageFns<ReplaceVolumesRequest> = {
+  encode(message: ReplaceVolumesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    for (const v of message.volumes) {
+      VolumeContent.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.cancel !== false) {
+      writer.uint32(24).bool(message.cancel);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReplaceVolumesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReplaceVolumesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.volumes.push(VolumeContent.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.cancel = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReplaceVolumesRequest>): ReplaceVolumesRequest {
+    return ReplaceVolumesRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReplaceVolumesRequest>): ReplaceVolumesRequest {
+    const message = createBaseReplaceVolumesRequest();
+    message.id = object.id ?? "";
+    message.volumes = object.volumes?.map((e) => VolumeContent.fromPartial(e)) || [];
+    message.cancel = object.cancel ?? false;
+    return message;
+  },
+};
+
+function createBaseVolumeContent(): VolumeContent {
+  return { volume: "", node: "", backup: "", fromVolume: "" };
+}
+
+export const VolumeContent: MessageFns<VolumeContent> = {
+  encode(message: VolumeContent, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.volume !== "") {
+      writer.uint32(10).string(message.volume);
+    }
+    if (message.node !== "") {
+      writer.uint32(18).string(message.node);
+    }
+    if (message.backup !== "") {
+      writer.uint32(26).string(message.backup);
+    }
+    if (message.fromVolume !== "") {
+      writer.uint32(34).string(message.fromVolume);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeContent {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeContent();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volume = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.node = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.backup = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.fromVolume = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeContent>): VolumeContent {
+    return VolumeContent.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeContent>): VolumeContent {
+    const message = createBaseVolumeContent();
+    message.volume = object.volume ?? "";
+    message.node = object.node ?? "";
+    message.backup = object.backup ?? "";
+    message.fromVolume = object.fromVolume ?? "";
+    return message;
+  },
+};
+
+function createBaseListBackupsRequest(): ListBackupsRequest {
+  return { volume: "" };
+}
+
+export const ListBackupsRequest: MessageFns<ListBackupsRequest> = {
+  encode(message: ListBackupsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.volume !== "") {
+      writer.uint32(10).string(message.volume);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListBackupsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListBackupsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volume = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListBackupsRequest>): ListBackupsRequest {
+    return ListBackupsRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ListBackupsRequest>): ListBackupsRequest {
+    const message = createBaseListBackupsRequest();
+    message.volume = object.volume ?? "";
+    return message;
+  },
+};
+
+function createBaseListBackupsResponse(): ListBackupsResponse {
+  return { names: [] };
+}
+
+export const ListBackupsResponse: MessageFns<ListBackupsResponse> = {
+  encode(message: ListBackupsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.names) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListBackupsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListBackupsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.names.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListBackupsResponse>): ListBackupsResponse {
+    return ListBackupsResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ListBackupsResponse>): ListBackupsResponse {
+    const message = createBaseListBackupsResponse();
+    message.names = object.names?.map((e) => e) || [];
     return message;
   },
 };

@@ -1292,6 +1292,51 @@ export interface VolumeLocation {
   cleanups: CopyCleanup[];
   /** Why the last requested move failed. Empty if it did not. */
   moveError: string;
+  /** The copies with data of their own that services no longer use, oldest first. Retention keeps the last backup of each. */
+  abandoned: AbandonedCopy[];
+}
+
+export interface AbandonedCopy {
+  nodeId: string;
+  untilMs: number;
+}
+
+/** Replaces the content of local volumes together. The tasks that mount them never see some of the new and some of the old. */
+export interface VolumeReplacement {
+  /** Also the id of the new copies. */
+  id: string;
+  /**
+   * - filling: the nodes prepare the new content, while the tasks run
+   * - stopping: the tasks stop, and no task starts
+   * - swapping: the nodes put the new content in place. The replacement can no longer be cancelled
+   * - done, failed
+   */
+  phase: string;
+  volumes: ReplacedVolume[];
+  /** Why the replacement does not advance, or has failed. */
+  problem: string;
+  startedAtMs: number;
+  /** Bytes of the current backup that were sent. It is updated every few seconds. */
+  readBytes: number;
+  warnings: string[];
+}
+
+/** Without `backup` and `from_volume`, the new content is empty. */
+export interface ReplacedVolume {
+  volume: string;
+  nodeId: string;
+  nodeName: string;
+  /** The name of a backup in the schedule's target. */
+  backup: string;
+  /** A volume on the same node, which becomes this one. */
+  fromVolume: string;
+  /** The record that names the new copy afterwards. Empty if the volume has none. */
+  locationId: string;
+  /** The name of the node that had the volume, if that is another node. */
+  previousNodeName: string;
+  isFilled: boolean;
+  /** The name of the previous content. Once the replacement is done, it is empty if there was none. */
+  setAside: string;
 }
 
 export interface LeftCopy {
@@ -1527,6 +1572,12 @@ export interface BackupSchedule {
   accepted: string[];
   /** Cron expression for reading and checking the newest backups. If empty, they are not checked. */
   verifySchedule: string;
+  /** The value of `requests` for which a target without the cluster's backups is accepted. */
+  newTargetRequest?:
+    | number
+    | undefined;
+  /** Changing this number triggers the removal of the expired backups. */
+  pruneRequests?: number | undefined;
 }
 
 export interface VolumeBackupSettings {
@@ -1597,6 +1648,24 @@ export interface BackupStatus {
     | undefined;
   /** The name of each volume's last backup in the current target. Empty until all managers support it. */
   lastOfVolumes: string[];
+  /**
+   * The time of the first backup in the current target, which identifies the target. It is 0 until a new target has a backup,
+   * and absent if an earlier version has written the last backup.
+   */
+  targetSinceMs?:
+    | number
+    | undefined;
+  /** Number of expired backups that the target has refused to remove in the last run. */
+  unremoved?: number | undefined;
+  prune?: BackupPrune | undefined;
+}
+
+/** The result of the last request to remove the expired backups. */
+export interface BackupPrune {
+  /** All requests up to this one have been handled. */
+  requests: number;
+  removed: number;
+  error: string;
 }
 
 export interface BackupRun {
@@ -1751,7 +1820,11 @@ export interface Cluster {
     | undefined;
   /** Set if `shoal backup recover` created the cluster. */
   recovery?: Recovery | undefined;
-  maintenance?: Maintenance | undefined;
+  maintenance?:
+    | Maintenance
+    | undefined;
+  /** The replacements in progress and the last finished ones, oldest first. */
+  volumeReplacements: VolumeReplacement[];
 }
 
 /** The delivery progress of an event sink, written by the leader. Its id is that of the config that defines the sink. */
@@ -12244,6 +12317,7 @@ function createBaseVolumeLocation(): VolumeLocation {
     isArriving: false,
     cleanups: [],
     moveError: "",
+    abandoned: [],
   };
 }
 
@@ -12287,6 +12361,9 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
     }
     if (message.moveError !== "") {
       writer.uint32(106).string(message.moveError);
+    }
+    for (const v of message.abandoned) {
+      AbandonedCopy.encode(v!, writer.uint32(114).fork()).join();
     }
     return writer;
   },
@@ -12408,6 +12485,14 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
             message.moveError = reader.string();
             continue;
           }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.abandoned.push(AbandonedCopy.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12440,6 +12525,362 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
     message.isArriving = object.isArriving ?? false;
     message.cleanups = object.cleanups?.map((e) => CopyCleanup.fromPartial(e)) || [];
     message.moveError = object.moveError ?? "";
+    message.abandoned = object.abandoned?.map((e) => AbandonedCopy.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseAbandonedCopy(): AbandonedCopy {
+  return { nodeId: "", untilMs: 0 };
+}
+
+export const AbandonedCopy: MessageFns<AbandonedCopy> = {
+  encode(message: AbandonedCopy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.untilMs !== 0) {
+      writer.uint32(16).int64(message.untilMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AbandonedCopy {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAbandonedCopy();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.untilMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AbandonedCopy>): AbandonedCopy {
+    return AbandonedCopy.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AbandonedCopy>): AbandonedCopy {
+    const message = createBaseAbandonedCopy();
+    message.nodeId = object.nodeId ?? "";
+    message.untilMs = object.untilMs ?? 0;
+    return message;
+  },
+};
+
+function createBaseVolumeReplacement(): VolumeReplacement {
+  return { id: "", phase: "", volumes: [], problem: "", startedAtMs: 0, readBytes: 0, warnings: [] };
+}
+
+export const VolumeReplacement: MessageFns<VolumeReplacement> = {
+  encode(message: VolumeReplacement, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.phase !== "") {
+      writer.uint32(18).string(message.phase);
+    }
+    for (const v of message.volumes) {
+      ReplacedVolume.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.problem !== "") {
+      writer.uint32(34).string(message.problem);
+    }
+    if (message.startedAtMs !== 0) {
+      writer.uint32(40).int64(message.startedAtMs);
+    }
+    if (message.readBytes !== 0) {
+      writer.uint32(48).int64(message.readBytes);
+    }
+    for (const v of message.warnings) {
+      writer.uint32(58).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeReplacement {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeReplacement();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.phase = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.volumes.push(ReplacedVolume.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.problem = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.startedAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.readBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.warnings.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeReplacement>): VolumeReplacement {
+    return VolumeReplacement.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeReplacement>): VolumeReplacement {
+    const message = createBaseVolumeReplacement();
+    message.id = object.id ?? "";
+    message.phase = object.phase ?? "";
+    message.volumes = object.volumes?.map((e) => ReplacedVolume.fromPartial(e)) || [];
+    message.problem = object.problem ?? "";
+    message.startedAtMs = object.startedAtMs ?? 0;
+    message.readBytes = object.readBytes ?? 0;
+    message.warnings = object.warnings?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseReplacedVolume(): ReplacedVolume {
+  return {
+    volume: "",
+    nodeId: "",
+    nodeName: "",
+    backup: "",
+    fromVolume: "",
+    locationId: "",
+    previousNodeName: "",
+    isFilled: false,
+    setAside: "",
+  };
+}
+
+export const ReplacedVolume: MessageFns<ReplacedVolume> = {
+  encode(message: ReplacedVolume, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.volume !== "") {
+      writer.uint32(10).string(message.volume);
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(18).string(message.nodeId);
+    }
+    if (message.nodeName !== "") {
+      writer.uint32(26).string(message.nodeName);
+    }
+    if (message.backup !== "") {
+      writer.uint32(34).string(message.backup);
+    }
+    if (message.fromVolume !== "") {
+      writer.uint32(42).string(message.fromVolume);
+    }
+    if (message.locationId !== "") {
+      writer.uint32(50).string(message.locationId);
+    }
+    if (message.previousNodeName !== "") {
+      writer.uint32(58).string(message.previousNodeName);
+    }
+    if (message.isFilled !== false) {
+      writer.uint32(64).bool(message.isFilled);
+    }
+    if (message.setAside !== "") {
+      writer.uint32(74).string(message.setAside);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReplacedVolume {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReplacedVolume();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volume = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.nodeName = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.backup = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.fromVolume = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.locationId = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.previousNodeName = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.isFilled = reader.bool();
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.setAside = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReplacedVolume>): ReplacedVolume {
+    return ReplacedVolume.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReplacedVolume>): ReplacedVolume {
+    const message = createBaseReplacedVolume();
+    message.volume = object.volume ?? "";
+    message.nodeId = object.nodeId ?? "";
+    message.nodeName = object.nodeName ?? "";
+    message.backup = object.backup ?? "";
+    message.fromVolume = object.fromVolume ?? "";
+    message.locationId = object.locationId ?? "";
+    message.previousNodeName = object.previousNodeName ?? "";
+    message.isFilled = object.isFilled ?? false;
+    message.setAside = object.setAside ?? "";
     return message;
   },
 };
@@ -14033,6 +14474,8 @@ function createBaseBackupSchedule(): BackupSchedule {
     suspended: false,
     accepted: [],
     verifySchedule: "",
+    newTargetRequest: undefined,
+    pruneRequests: undefined,
   };
 }
 
@@ -14088,6 +14531,12 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
     }
     if (message.verifySchedule !== "") {
       writer.uint32(138).string(message.verifySchedule);
+    }
+    if (message.newTargetRequest !== undefined) {
+      writer.uint32(144).uint32(message.newTargetRequest);
+    }
+    if (message.pruneRequests !== undefined) {
+      writer.uint32(152).uint32(message.pruneRequests);
     }
     return writer;
   },
@@ -14241,6 +14690,22 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
             message.verifySchedule = reader.string();
             continue;
           }
+          case 18: {
+            if (tag !== 144) {
+              break;
+            }
+
+            message.newTargetRequest = reader.uint32();
+            continue;
+          }
+          case 19: {
+            if (tag !== 152) {
+              break;
+            }
+
+            message.pruneRequests = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -14277,6 +14742,8 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
     message.suspended = object.suspended ?? false;
     message.accepted = object.accepted?.map((e) => e) || [];
     message.verifySchedule = object.verifySchedule ?? "";
+    message.newTargetRequest = object.newTargetRequest ?? undefined;
+    message.pruneRequests = object.pruneRequests ?? undefined;
     return message;
   },
 };
@@ -14582,6 +15049,9 @@ function createBaseBackupStatus(): BackupStatus {
     images: undefined,
     run: undefined,
     lastOfVolumes: [],
+    targetSinceMs: undefined,
+    unremoved: undefined,
+    prune: undefined,
   };
 }
 
@@ -14628,6 +15098,15 @@ export const BackupStatus: MessageFns<BackupStatus> = {
     }
     for (const v of message.lastOfVolumes) {
       writer.uint32(162).string(v!);
+    }
+    if (message.targetSinceMs !== undefined) {
+      writer.uint32(168).int64(message.targetSinceMs);
+    }
+    if (message.unremoved !== undefined) {
+      writer.uint32(176).uint32(message.unremoved);
+    }
+    if (message.prune !== undefined) {
+      BackupPrune.encode(message.prune, writer.uint32(186).fork()).join();
     }
     return writer;
   },
@@ -14757,6 +15236,30 @@ export const BackupStatus: MessageFns<BackupStatus> = {
             message.lastOfVolumes.push(reader.string());
             continue;
           }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.targetSinceMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 22: {
+            if (tag !== 176) {
+              break;
+            }
+
+            message.unremoved = reader.uint32();
+            continue;
+          }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.prune = BackupPrune.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -14796,6 +15299,90 @@ export const BackupStatus: MessageFns<BackupStatus> = {
       : undefined;
     message.run = (object.run !== undefined && object.run !== null) ? BackupRun.fromPartial(object.run) : undefined;
     message.lastOfVolumes = object.lastOfVolumes?.map((e) => e) || [];
+    message.targetSinceMs = object.targetSinceMs ?? undefined;
+    message.unremoved = object.unremoved ?? undefined;
+    message.prune = (object.prune !== undefined && object.prune !== null)
+      ? BackupPrune.fromPartial(object.prune)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseBackupPrune(): BackupPrune {
+  return { requests: 0, removed: 0, error: "" };
+}
+
+export const BackupPrune: MessageFns<BackupPrune> = {
+  encode(message: BackupPrune, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.requests !== 0) {
+      writer.uint32(8).uint32(message.requests);
+    }
+    if (message.removed !== 0) {
+      writer.uint32(16).uint32(message.removed);
+    }
+    if (message.error !== "") {
+      writer.uint32(26).string(message.error);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): BackupPrune {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBackupPrune();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.requests = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.removed = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.error = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<BackupPrune>): BackupPrune {
+    return BackupPrune.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<BackupPrune>): BackupPrune {
+    const message = createBaseBackupPrune();
+    message.requests = object.requests ?? 0;
+    message.removed = object.removed ?? 0;
+    message.error = object.error ?? "";
     return message;
   },
 };
@@ -15871,6 +16458,7 @@ function createBaseCluster(): Cluster {
     hostPool: undefined,
     recovery: undefined,
     maintenance: undefined,
+    volumeReplacements: [],
   };
 }
 
@@ -15911,6 +16499,9 @@ export const Cluster: MessageFns<Cluster> = {
     }
     if (message.maintenance !== undefined) {
       Maintenance.encode(message.maintenance, writer.uint32(562).fork()).join();
+    }
+    for (const v of message.volumeReplacements) {
+      VolumeReplacement.encode(v!, writer.uint32(642).fork()).join();
     }
     return writer;
   },
@@ -16024,6 +16615,14 @@ export const Cluster: MessageFns<Cluster> = {
             message.maintenance = Maintenance.decode(reader, reader.uint32());
             continue;
           }
+          case 80: {
+            if (tag !== 642) {
+              break;
+            }
+
+            message.volumeReplacements.push(VolumeReplacement.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -16065,6 +16664,7 @@ export const Cluster: MessageFns<Cluster> = {
     message.maintenance = (object.maintenance !== undefined && object.maintenance !== null)
       ? Maintenance.fromPartial(object.maintenance)
       : undefined;
+    message.volumeReplacements = object.volumeReplacements?.map((e) => VolumeReplacement.fromPartial(e)) || [];
     return message;
   },
 };

@@ -1,8 +1,8 @@
 import { Readable } from 'node:stream';
 import test from 'ava';
-import { openVolumeBackup } from '../../../../cli/backup/io/volume-backup.ts';
 import { BackupFileError } from '../../../../shared/backups/format.ts';
 import { sealBackup } from '../../../../shared/backups/io/sealed-backup.ts';
+import { openVolumeBackup } from '../../../../shared/backups/io/volume-backup.ts';
 import type { VolumeHealth } from '../../../../shared/docker/api/volume-overview.ts';
 import {
   CopyStart,

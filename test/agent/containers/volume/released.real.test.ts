@@ -4,8 +4,8 @@ import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import { gunzipSync } from 'node:zlib';
 import test from 'ava';
-import { openVolumeBackup } from '../../../../cli/backup/io/volume-backup.ts';
 import { verifyBackup } from '../../../../shared/backups/io/verify-backup.ts';
+import { openVolumeBackup } from '../../../../shared/backups/io/volume-backup.ts';
 import { backupHost, randomTrees } from '../../../support/backup-host.ts';
 
 const PASSPHRASE = 'correct horse';

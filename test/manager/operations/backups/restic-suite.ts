@@ -389,6 +389,20 @@ export function resticSuite(release: ResticRelease): void {
     });
   });
 
+  test('an append-only server keeps its snapshots and their data, and receives more', async (t) => {
+    const { open, directory, path } = await setUp(t);
+    const address = `127.0.0.1:${await freePort()}`;
+    await serve(t, ['restic', directory, '--addr', address, '--append-only']);
+    const repository = `rest:http://${address}/repository`;
+    const files = await open(repository);
+    await files.put('shoal-a', streamOf('a'), never);
+    await files.remove('shoal-a', never);
+    t.is(await files.finish?.(never), 'locked');
+    await (await open(repository)).put('shoal-b', streamOf('b'), never);
+    t.deepEqual((await namesIn(await open())).sort(), ['shoal-a', 'shoal-b']);
+    await t.notThrowsAsync(withRestic(release, path, 'restic check --read-data'));
+  });
+
   test('a REST server receives the password of the secret, which is in no error', async (t) => {
     const { open, directory } = await setUp(t);
     const [address, password] = [`127.0.0.1:${await freePort()}`, "p@ss/w:rd$&'"];

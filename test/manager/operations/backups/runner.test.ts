@@ -70,6 +70,7 @@ test('the leader backs up on schedule, reports failures and removes old backups'
       openStore: backupStoreOpener(store, clock, folder),
       seal: sealBackup,
       getFromNode: () => Promise.reject(new Error('no volumes are selected')),
+      pruneImages: async () => undefined,
     },
     stop.signal,
   );

@@ -15,13 +15,7 @@ export const noImages: BackupsDeps['backUpImages'] = async () => ({
   prune: async () => undefined,
 });
 
-/** Returns a cluster with an hourly schedule, whose leader stores unencrypted backups in memory. */
-export async function scheduledCluster(
-  settings: Partial<BackupSchedule> = {},
-  objects: Parameters<typeof controlFixture>[0] = {},
-) {
-  const secret = [secretFixture({ spec: { name: 'key', data: Buffer.from('passphrase') } })];
-  const the = await controlFixture({ secret, ...objects });
+export function memoryTarget() {
   const files = new Map<string, Buffer>();
   /** Replaces files, like a store without conditional writes. */
   const put: BackupStore['put'] = async (name, parts) => {
@@ -42,6 +36,17 @@ export async function scheduledCluster(
       return 'removed';
     },
   };
+  return { files, target };
+}
+
+/** Returns a cluster with an hourly schedule, whose leader stores unencrypted backups in memory. */
+export async function scheduledCluster(
+  settings: Partial<BackupSchedule> = {},
+  objects: Parameters<typeof controlFixture>[0] = {},
+) {
+  const secret = [secretFixture({ spec: { name: 'key', data: Buffer.from('passphrase') } })];
+  const the = await controlFixture({ secret, ...objects });
+  const { files, target } = memoryTarget();
   const change = (fields: Partial<BackupSchedule>) => {
     const { meta, spec } = the.store.cluster() ?? {};
     const backupSchedule = BackupSchedule.fromPartial({ ...spec?.backupSchedule, ...fields });
@@ -60,6 +65,7 @@ export async function scheduledCluster(
       },
       getFromNode: () => Promise.reject(new Error('no volumes are selected')),
       backUpImages: noImages,
+      pruneImages: async () => undefined,
       ...more,
     };
     const ended = runBackups(deps, stop.signal);

@@ -70,6 +70,8 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Control/ListCertificates': '                       no  no  yes yes',
   'Control/ListVolumeLocations': '                    no  no  yes yes',
   'Control/ChangeVolumeLocation': '                   no  no  yes yes',
+  'Control/ReplaceVolumes': '                         no  no  yes yes',
+  'Control/ListBackups': '                            no  no  yes yes',
   'Control/ChangeMaintenance': '                      no  no  yes yes',
   'Control/ChangeOneOffTask': '                       no  no  yes yes',
   'Control/ChangeRecovery': '                         no  no  yes yes',

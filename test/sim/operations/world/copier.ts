@@ -1,8 +1,10 @@
-// A model of the leader's calls for moving volumes. A call takes time, and can arrive long after its caller has given up.
+// A model of the leader's calls for moving volumes and for replacing their content. A call takes time, and can arrive long after its caller has given up.
+
 import type {
   VolumeCopier,
   VolumeFacts,
 } from '../../../../manager/operations/local-volumes/copier.ts';
+import type { VolumeReplacer } from '../../../../manager/operations/local-volumes/replace/replacer.ts';
 import { sleep } from '../../../../shared/clock.ts';
 import type { Environment, Machine } from './environment.ts';
 
@@ -10,9 +12,8 @@ const CALL_MS = 20;
 const MAX_LATE_MS = 4000;
 const VOLUME_BYTES = 100;
 
-export function modelCopier(world: Environment): VolumeCopier {
-  const reach = (nodeId: string) => world.reach(nodeId);
-  async function call<T>(name: string, signal: AbortSignal, effect: () => T, ms = CALL_MS) {
+function callerIn(world: Environment) {
+  return async function call<T>(name: string, signal: AbortSignal, effect: () => T, ms = CALL_MS) {
     signal.throwIfAborted();
     world.reached(`before ${name}`);
     try {
@@ -30,7 +31,37 @@ export function modelCopier(world: Environment): VolumeCopier {
     signal.throwIfAborted();
     if (world.fault(0.03)) throw new Error('the response was lost');
     return result;
-  }
+  };
+}
+
+/** The new content is always empty, because the model has no files. */
+export function modelReplacer(world: Environment): VolumeReplacer {
+  const call = callerIn(world);
+  return {
+    fill: ({ nodeId, volume }, copyId, _onProgress, signal) =>
+      call('fill', signal, () => {
+        const { staged, volumes } = world.reach(nodeId).disk;
+        if (volumes.get(volume)?.id !== copyId)
+          staged.set(`${volume}/${copyId}`, { lastWrite: 0, isFinished: true });
+        return [];
+      }),
+    swap: ({ nodeId, volume }, copyId, signal) =>
+      call('swap', signal, () => {
+        const { disk, tasks } = world.reach(nodeId);
+        if (disk.volumes.get(volume)?.id === copyId) return 'replaced';
+        if (!disk.staged.has(`${volume}/${copyId}`)) return 'missing';
+        if (tasks.usersOf(volume).length > 0)
+          world.fail('data', `${volume} is swapped while in use`);
+        disk.activate(volume, copyId);
+        world.ledger.acknowledged.set(volume, 0);
+        return 'replaced';
+      }),
+  };
+}
+
+export function modelCopier(world: Environment): VolumeCopier {
+  const reach = (nodeId: string) => world.reach(nodeId);
+  const call = callerIn(world);
   return {
     inspect: (nodeId, volume, signal) =>
       call('inspect', signal, () => factsOf(reach(nodeId), volume)),

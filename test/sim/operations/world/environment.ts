@@ -112,7 +112,7 @@ export interface Environment {
   commit(author: string, actions: readonly StoreAction[]): void;
   changeLeader(): void;
 
-  readonly ledger: { write(host: Machine, task: Task): void };
+  readonly ledger: { acknowledged: Map<string, number>; write(host: Machine, task: Task): void };
   readonly backups: { readonly ports: BackupPorts };
   readonly provider: HostProgram;
   readonly outside: Readonly<{ metrics: ExternalReader; openSink: OpenSink }>;

@@ -6,7 +6,7 @@ import { decide } from '../../../../manager/autoscaler/decide.ts';
 import { superviseLeadership } from '../../../../manager/server/leader/leadership.ts';
 import type { LeaderPorts } from '../../../../manager/server/leader/loops.ts';
 import { NO_PROBES } from '../../../support/traffic.ts';
-import { modelCopier } from './copier.ts';
+import { modelCopier, modelReplacer } from './copier.ts';
 import type { Environment, Leader } from './environment.ts';
 import { certificateTools, rootDigest, roots, unmodelled } from './outside.ts';
 import type { Term } from './raft.ts';
@@ -47,6 +47,8 @@ export function startLeader(world: Environment, consensus: Term): Leader {
       openOutside: () => world.outside.metrics,
     }),
     copier: modelCopier(world),
+    replacer: modelReplacer(world),
+    pruneImages: unmodelled,
     controller: world.storage.controller,
     program: world.provider,
     openSink: world.outside.openSink,

@@ -4,6 +4,7 @@ import { outcomesOf } from '../../../../../agent/network/proxy/haproxy/outcomes.
 const VERSION = { text: '3.0.11', major: 3, minor: 0 };
 const ZERO = {
   current: 0,
+  begun: 0,
   responses: 0,
   serverErrors: 0,
   unanswered: 0,

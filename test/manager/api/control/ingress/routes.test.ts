@@ -100,7 +100,12 @@ test('a new option waits for all nodes, because an older proxy would ignore it',
 test('an older node that joins later is reported instead of counted as a proxy', async (t) => {
   const { createService, store } = await setUp();
   await createService({ name: 'a', labels: route('x.test', { hsts: 'true' }) });
-  const traffic = { recent: () => undefined, recentSince: () => undefined, isSilent: () => false };
+  const traffic = {
+    recent: () => undefined,
+    recentSince: () => undefined,
+    isSilent: () => false,
+    healthOf: () => undefined,
+  };
   const { proxies } = listRoutes(store, traffic);
   const description = { hostname: 'old', features: ['http-routes'] };
   applyDirect(store, [createAction('node', nodeFixture({ id: 'w', description }))]);
@@ -370,7 +375,12 @@ test("a team can neither use nor replace another team's authentication service",
 
 test('the list of routes explains an unreachable target of forward-auth', async (t) => {
   const { createService, update, store } = await setUp();
-  const traffic = { recent: () => undefined, recentSince: () => undefined, isSilent: () => false };
+  const traffic = {
+    recent: () => undefined,
+    recentSince: () => undefined,
+    isSilent: () => false,
+    healthOf: () => undefined,
+  };
   const problem = () => listRoutes(store, traffic).routes[0]?.portProblem ?? '';
   await createService({ labels: route('a.test', { 'forward-auth': 'http://auth:4180/' }) });
   t.regex(problem(), /target auth does not exist/);

@@ -1,0 +1,138 @@
+// Restores volumes in place. The leader reads the schedule's target, and this machine reads any other.
+import { type NamedBackup, nodeKeyOf } from '../../../shared/backups/names.ts';
+import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
+import type {
+  StoredBackupJson,
+  VolumeContentJson,
+} from '../../../shared/docker/api/volume-replacement.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { newId } from '../../../shared/ids.ts';
+import { systemRandom } from '../../../shared/io/system.ts';
+import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { OutageError } from '../../follow/io/follow.ts';
+import { clearProgress, showBytes, warn } from '../../output/io/output.ts';
+import { servicesIn } from '../../stack/stack-name.ts';
+import { explainOldVersion, replaceContent } from '../../volume/io/replace.ts';
+import { pathAt } from '../../volume/io/volume-file.ts';
+import { findNode } from '../../volume/volume-move.ts';
+import { timeText } from '../recovery/point-in-time.ts';
+import { stackBackups } from '../stack-backups.ts';
+import type { BackupSource } from './backup-source.ts';
+import { readCoverage } from './coverage.ts';
+import { restoreVolumeBackup } from './restore.ts';
+
+export type ReplaceOptions = Readonly<{
+  stack: string | undefined;
+  volume: string | undefined;
+  node: string | undefined;
+  /** Set if this machine reads the backups. */
+  own: Readonly<{ source: BackupSource; passphrase: string }> | undefined;
+}>;
+
+type Planned = Readonly<{ backup: NamedBackup; Volume: string; Node: string | undefined }>;
+
+export async function restoreInPlace(
+  engine: Engine,
+  given: readonly NamedBackup[],
+  options: ReplaceOptions,
+): Promise<void> {
+  const { stack, volume, node, own } = options;
+  const [first] = given;
+  const planned =
+    stack !== undefined && first !== undefined
+      ? await planStack(engine, first, stack, options)
+      : given.map((backup) => ({ backup, Volume: volume ?? backup.volume, Node: node }));
+  const describe = (one: Readonly<{ Volume: string }>) => {
+    const { atMs = 0 } = planned.find(({ Volume }) => Volume === one.Volume)?.backup ?? {};
+    return `has the content of ${timeText(atMs)}`;
+  };
+  if (own === undefined) {
+    const contents = planned.map(({ backup, ...to }) => ({ ...to, Backup: backup.name }));
+    return replaceContent(engine, contents, describe);
+  }
+  await engine.get('/cluster/volume-replacements').catch(explainOldVersion);
+  const uploads: Upload[] = [];
+  try {
+    for (const one of planned) uploads.push(await upload(engine, one, own));
+    await replaceContent(engine, uploads, describe);
+  } catch (error) {
+    // After an outage, the leader can still need the uploads.
+    if (!(error instanceof OutageError)) await removeUploads(engine, uploads);
+    throw error;
+  }
+}
+
+/** With a stack, `node` receives only the volumes whose node is lost. */
+async function planStack(
+  engine: Engine,
+  run: NamedBackup,
+  stack: string,
+  { node, own }: ReplaceOptions,
+): Promise<Planned[]> {
+  const listed = () => engine.get<StoredBackupJson[]>('/cluster/backups').catch(explainOldVersion);
+  const [names, services, { Volumes: rows, HostPaths, Warnings }, locations, nodes] =
+    await Promise.all([
+      own?.source.list() ?? listed().then((all) => all.map(({ Name }) => Name)),
+      servicesIn(engine)(stack),
+      readCoverage(engine),
+      readLocations(engine, {}),
+      engine.get<NodeJson[]>('/nodes'),
+    ]);
+  if (services.length === 0)
+    throw new Error(`stack ${stack} has no services: see "shoal stack ls"`);
+  if (HostPaths === undefined) throw new Error(Warnings.join('\n'));
+  if (!names.includes(run.name))
+    throw new Error(`the target has no ${run.name}: see "shoal backup ls"`);
+  const facts = { stack, services: services.map(({ Spec }) => Spec.Name), rows, locations };
+  const { backups, kept } = stackBackups(run, names, facts);
+  for (const name of kept) warn(`volume ${name} is not backed up, so it keeps its content`);
+  for (const { Stack, NameInFile } of HostPaths)
+    if (Stack === stack) warn(`host path ${NameInFile} is not backed up, so it keeps its content`);
+  return backups.map((backup) => {
+    const isLost = holderOf(backup, locations, nodes) === undefined;
+    return { backup, Volume: backup.volume, Node: isLost ? node : undefined };
+  });
+}
+
+/** Returns the node that has a volume, unless that node is lost. */
+function holderOf(
+  { volume, nodeKey }: Pick<NamedBackup, 'volume' | 'nodeKey'>,
+  locations: Awaited<ReturnType<typeof readLocations>>,
+  nodes: readonly NodeJson[],
+): NodeJson | undefined {
+  const recorded = locations.flatMap(({ Volume, NodeID }) => (Volume === volume ? NodeID : []));
+  const isHolder = ({ ID }: NodeJson) =>
+    recorded.length === 1 ? ID === recorded[0] : nodeKeyOf(ID) === nodeKey;
+  return nodes.find((one) => isHolder(one) && one.Status.State === 'ready');
+}
+
+type Upload = VolumeContentJson & Readonly<{ Node: string; FromVolume: string }>;
+
+/** Restores a backup into a temporary volume on the node whose volume it replaces. */
+async function upload(
+  engine: Engine,
+  { backup, Volume, Node }: Planned,
+  own: NonNullable<ReplaceOptions['own']>,
+): Promise<Upload> {
+  const nodes = await engine.get<NodeJson[]>('/nodes');
+  const holder =
+    Node === undefined
+      ? holderOf({ ...backup, volume: Volume }, await readLocations(engine, {}), nodes)
+      : findNode(nodes, Node);
+  if (holder === undefined)
+    throw new Error(`no node that is up has volume ${Volume}: choose one with --node`);
+  const FromVolume = `${Volume.slice(0, 170)}-restored-${newId(systemRandom).slice(-8)}`;
+  const to = { volume: FromVolume, node: holder.ID, mustExist: false, keepsRecords: true };
+  await restoreVolumeBackup(engine, { ...own, ...backup }, to, showBytes('read'));
+  clearProgress();
+  return { Volume, Node: holder.ID, FromVolume };
+}
+
+async function removeUploads(engine: Engine, uploads: readonly Upload[]): Promise<void> {
+  for (const { Node, FromVolume } of uploads) {
+    await engine.remove(`${pathAt({ ID: Node }, FromVolume)}?force=1`).catch((error: unknown) => {
+      warn(`cannot remove the temporary volume ${FromVolume}: ${messageOf(error)}`);
+    });
+  }
+}

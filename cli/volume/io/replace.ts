@@ -1,0 +1,65 @@
+// Asks the leader to replace the content of volumes, and follows the replacement.
+
+import type {
+  VolumeContentJson,
+  VolumeReplacementJson,
+} from '../../../shared/docker/api/volume-replacement.ts';
+import { newId } from '../../../shared/ids.ts';
+import { systemRandom } from '../../../shared/io/system.ts';
+import { isCancellablePhase, isOpenPhase } from '../../../shared/model/volume/replacement.ts';
+import { isOutsideError } from '../../../shared/reasons/outside.ts';
+import { printable } from '../../../shared/text/text.ts';
+import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { follow } from '../../follow/io/follow.ts';
+import { repeat } from '../../follow/io/repeat.ts';
+import { printLine, reasonPrinter, warn } from '../../output/io/output.ts';
+import { replacementLines, revertedContents } from '../replacement-text.ts';
+
+const PATH = '/cluster/volume-replacements';
+/** The only manager can be on the node that has lost power. */
+const OPERATION = { subject: 'the replacement', check: 'shoal status', outageMs: 15 * 60_000 };
+
+/** Replaces the content of volumes together, and prints the result. `describe` completes "volume NAME ...". */
+export async function replaceContent(
+  engine: Engine,
+  Volumes: readonly VolumeContentJson[],
+  describe: (volume: VolumeReplacementJson['Volumes'][number]) => string,
+): Promise<void> {
+  const ID = newId(systemRandom);
+  await repeat(() => engine.post(PATH, { ID, Volumes }).catch(explainOldVersion));
+  const showReasons = reasonPrinter();
+  const ended = await follow(OPERATION, async (show) => {
+    const found = (await engine.get<VolumeReplacementJson[]>(PATH)).find((one) => one.ID === ID);
+    if (found === undefined) throw new Error('the result of the replacement is no longer stored');
+    if (!isOpenPhase(found.Phase)) return found;
+    showReasons(found.Problem === '' ? [] : [printable(found.Progress)]);
+    show(printable(found.Progress));
+    return undefined;
+  });
+  for (const warning of ended.Warnings) warn(printable(warning));
+  if (ended.Phase === 'failed') throw new Error(`no volume was changed: ${ended.Problem}`);
+  for (const line of replacementLines(ended, describe)) printLine(printable(line));
+  if (ended.Problem !== '') throw new Error(ended.Problem);
+}
+
+/** Returns volumes to the content that their last replacement has set aside, or cancels one that has changed nothing yet. */
+export async function revertContent(engine: Engine, volumes: readonly string[]): Promise<void> {
+  const all = await engine.get<VolumeReplacementJson[]>(PATH).catch(explainOldVersion);
+  const namesOf = ({ Volumes }: VolumeReplacementJson) => Volumes.map(({ Volume }) => Volume);
+  const open = all.filter(
+    (one) => isCancellablePhase(one.Phase) && namesOf(one).some((name) => volumes.includes(name)),
+  );
+  for (const one of open) {
+    await repeat(() => engine.post(PATH, { ID: one.ID, Cancel: true }));
+    printLine(`cancelled the replacement of ${namesOf(one).join(', ')}, which has changed nothing`);
+  }
+  const others = volumes.filter((name) => !open.flatMap(namesOf).includes(name));
+  if (others.length > 0)
+    await replaceContent(engine, revertedContents(all, others), () => 'has its previous content');
+}
+
+/** A `catch` handler for the routes that a daemon before 0.5.0 lacks. */
+export function explainOldVersion(error: unknown): never {
+  if (!(error instanceof EngineError && isOutsideError('no-route', error.message))) throw error;
+  throw new Error("replacing a volume's content requires Shoal 0.5.0: upgrade the cluster");
+}

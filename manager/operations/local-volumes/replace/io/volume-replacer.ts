@@ -1,0 +1,106 @@
+import { backupTarget } from '../../../../../shared/backups/backup-target.ts';
+import { openStoredVolume } from '../../../../../shared/backups/io/volume-backup.ts';
+import { parseBackupName } from '../../../../../shared/backups/names.ts';
+import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
+import type { ReplacedVolume } from '../../../../../shared/gen/shoal/v1/objects.ts';
+import { texts } from '../../../../../shared/json/codec.ts';
+import { asString, jsonFields, parseJson } from '../../../../../shared/json/fields.ts';
+import { COPY_PATHS, swapResultJson } from '../../../../../shared/volumes/copy-protocol.ts';
+import {
+  bodyOf,
+  checkResponse,
+  locationOf,
+  type NodeGet,
+} from '../../../../../shared/volumes/node-report.ts';
+import type { ReadView } from '../../../../store/types.ts';
+import type { OpenBackupStore } from '../../../backups/backup-store.ts';
+import { passphraseOf } from '../../../backups/loop.ts';
+import { ContentError, type VolumeReplacer } from '../replacer.ts';
+
+type Deps = Readonly<{ store: ReadView; getFromNode: NodeGet; openStore: OpenBackupStore }>;
+type Query = Readonly<Record<string, string>>;
+type Body = () => AsyncIterable<Uint8Array>;
+
+const UNAVAILABLE = 503;
+
+/** Returns the replacer that reads backups from the schedule's target, and sends them to the nodes. */
+export function openVolumeReplacer(deps: Deps): VolumeReplacer {
+  const post = (
+    target: ReplacedVolume,
+    path: string,
+    query: Query,
+    signal: AbortSignal,
+    body?: Body,
+  ) => {
+    const node = deps.store.get('node', target.nodeId);
+    if (node === undefined) throw new ShoalError('not-found', `${target.nodeName} was removed`);
+    const search = new URLSearchParams({ volume: target.volume, ...query });
+    return deps.getFromNode(locationOf(node), `${path}?${search}`, signal, 'POST', body);
+  };
+  const fill = async (target: ReplacedVolume, query: Query, signal: AbortSignal, body?: Body) => {
+    const response = await post(target, COPY_PATHS.fill, query, signal, body);
+    const text = await bodyOf(response);
+    if (response.status === 200) return texts.decode(parseJson(text), '');
+    const message = asString(jsonFields(text).message) || `status ${response.status}`;
+    throw response.status === UNAVAILABLE ? new Error(message) : new ContentError(message);
+  };
+  return {
+    async fill(target, copyId, onProgress, signal) {
+      if (target.backup === '') return fill(target, { copyId, from: target.fromVolume }, signal);
+      const done = new AbortController();
+      let failure: ContentError | undefined;
+      const unreadable = (cause: unknown) => {
+        failure = new ContentError(`cannot read ${target.backup}: ${messageOf(cause)}`, { cause });
+        return failure;
+      };
+      try {
+        const within = AbortSignal.any([signal, done.signal]);
+        const { labels, archive } = await openBackup(deps, target.backup, within).catch((error) => {
+          throw unreadable(error);
+        });
+        const body = async function* () {
+          let bytes = 0;
+          const chunks = archive[Symbol.asyncIterator]();
+          const read = () => chunks.next().catch((error) => Promise.reject(unreadable(error)));
+          for (let next = await read(); !next.done; next = await read()) {
+            bytes += next.value.length;
+            onProgress(bytes);
+            yield next.value;
+          }
+        };
+        return await fill(target, { copyId, labels: JSON.stringify(labels) }, signal, body);
+      } catch (error) {
+        // A damaged backup also breaks the connection to the node.
+        throw failure ?? error;
+      } finally {
+        done.abort();
+      }
+    },
+
+    async swap(target, copyId, signal) {
+      const response = await post(
+        target,
+        COPY_PATHS.swap,
+        { copyId, setAside: target.setAside },
+        signal,
+      );
+      await checkResponse(response);
+      return swapResultJson.decode(parseJson(await bodyOf(response)), '');
+    },
+  };
+}
+
+async function openBackup({ store, openStore }: Deps, name: string, signal: AbortSignal) {
+  const schedule = store.cluster()?.spec?.backupSchedule;
+  if (!schedule?.target) throw new Error('no backups are scheduled');
+  const files = openStore(backupTarget(schedule), schedule);
+  if (!(await files.list(name, signal)).some((file) => file.name === name))
+    throw new Error(`${schedule.target} does not have it: see "shoal backup ls"`);
+  const chunks = (await files.read(name, signal))[Symbol.asyncIterator]();
+  signal.addEventListener('abort', () => void Promise.allSettled([chunks.return?.()]));
+  return openStoredVolume(chunks, {
+    volume: parseBackupName(name)?.volume ?? '',
+    passphrase: passphraseOf({ store }, schedule.passphraseSecret),
+    holdsTar: files.encodeVolume !== undefined,
+  });
+}

@@ -1,0 +1,23 @@
+import { ShoalError } from '../../../../shared/errors.ts';
+import type { ReplacedVolume } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { SwapResult } from '../../../../shared/volumes/copy-protocol.ts';
+
+/** A repetition of the call would fail in the same way. */
+export class ContentError extends ShoalError {
+  constructor(message: string, options?: ErrorOptions) {
+    super('failed-precondition', message, options);
+  }
+}
+
+/** The leader's calls to nodes for replacing a volume's content. Every call can be repeated. */
+export interface VolumeReplacer {
+  /** Prepares the new content as the copy `copyId`. Returns warnings. Throws a ContentError if there is no such content. */
+  fill(
+    target: ReplacedVolume,
+    copyId: string,
+    onProgress: (bytes: number) => void,
+    signal: AbortSignal,
+  ): Promise<string[]>;
+  /** Puts the copy in place. `replaced` means that the previous content now has the name `setAside`. */
+  swap(target: ReplacedVolume, copyId: string, signal: AbortSignal): Promise<SwapResult>;
+}

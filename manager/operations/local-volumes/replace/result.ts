@@ -1,0 +1,76 @@
+// Builds the transaction that ends a replacement whose volumes were swapped.
+import {
+  CopyStart,
+  type ReplacedVolume,
+  type VolumeLocation,
+  type VolumeReplacement,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
+import {
+  locationActions,
+  relocated,
+  withAbandoned,
+} from '../../../model/volumes/locations/records.ts';
+import { slotCount } from '../../../model/volumes/locations/slot-volumes.ts';
+import { newLocation } from '../../../model/volumes/locations/volume-set.ts';
+import { volumesOf } from '../../../safety/written-data.ts';
+import { removeAction } from '../../../store/tables.ts';
+import type { ReadView } from '../../../store/types.ts';
+
+/** What has happened to a volume. `lost` is the reason why it has kept its content. */
+export type Swapped = Readonly<{ target: ReplacedVolume; wasEmpty?: boolean; lost?: string }>;
+
+export function resultOf(
+  view: ReadView,
+  replacement: VolumeReplacement,
+  swapped: readonly Swapped[],
+  nowMs: number,
+): Readonly<{ replacement: VolumeReplacement; actions: StoreAction[] }> {
+  const replaced = swapped.flatMap(({ target, lost }) => (lost === undefined ? target : []));
+  const actions = replaced.flatMap((target) => recordActions(view, target, replacement.id, nowMs));
+  const losses = swapped.flatMap(({ target, lost }) =>
+    lost === undefined ? [] : `volume ${target.volume} was not replaced, because ${lost}`,
+  );
+  const others = replaced.map(({ volume }) => volume).join(', ');
+  const problem = losses.length > 0 && others ? [...losses, `replaced: ${others}`] : losses;
+  const volumes = swapped.flatMap(({ target, wasEmpty, lost }) =>
+    lost === undefined ? { ...target, setAside: wasEmpty ? '' : target.setAside } : [],
+  );
+  // The replaced volumes stay listed, so that they can be reverted.
+  const phase = volumes.length > 0 ? 'done' : 'failed';
+  return { replacement: { ...replacement, phase, problem: problem.join('; '), volumes }, actions };
+}
+
+function recordActions(
+  view: ReadView,
+  target: ReplacedVolume,
+  copyId: string,
+  nowMs: number,
+): StoreAction[] {
+  const { volume, nodeId, locationId } = target;
+  const onNode = view.byKey('location', 'volume', volume).filter((one) => one.nodeId === nodeId);
+  const own = view.get('location', locationId) ?? onNode[0] ?? firstRecord(view, target);
+  if (own === undefined) return [];
+  const given = [own.nodeId, ...own.left.map((one) => one.nodeId)];
+  const moved = relocated(view, withAbandoned(view, own, given, nowMs), {
+    nodeId,
+    copyId,
+    start: CopyStart.KEEP,
+  });
+  // The operator has chosen the content, so no other copy is reported as left.
+  const cleanups = moved.cleanups.filter(({ kind }) => kind !== 'check');
+  return [
+    ...locationActions([{ ...moved, left: [], cleanups }]),
+    ...onNode.flatMap(({ id, meta }) =>
+      id === own.id ? [] : removeAction('location', id, meta?.version),
+    ),
+  ];
+}
+
+/** Returns a record that leads a later service to the data, unless replicas use a separate copy on each node. */
+function firstRecord(view: ReadView, { volume }: ReplacedVolume): VolumeLocation | undefined {
+  const isPerNode = [...view.all('service')].some(
+    ({ spec }) => (slotCount(spec) ?? 2) > 1 && volumesOf(spec).includes(volume),
+  );
+  return isPerNode ? undefined : newLocation(view, { volume, service: '', nodeId: '' });
+}

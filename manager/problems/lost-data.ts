@@ -1,0 +1,79 @@
+// The rule about local volumes whose node is lost.
+import { humanDuration } from '../../shared/docker/duration.ts';
+import {
+  type Node,
+  NodeAvailability,
+  NodeState,
+  type Service,
+  type Task,
+} from '../../shared/gen/shoal/v1/objects.ts';
+import { displayName } from '../model/find.ts';
+import { meets } from '../model/nodes/node-state.ts';
+import { placedLocations } from '../model/volumes/locations/placed.ts';
+import { isActive, setOfTask, type VolumeSet } from '../model/volumes/locations/volume-set.ts';
+import { lossText, lostLocations } from '../safety/home.ts';
+import type { ReadView } from '../store/types.ts';
+import { lastBackupOf } from './backup-advice.ts';
+import type { Facts, Finding } from './finding.ts';
+
+/** A change of the node that the remedy names does not evaluate the service. */
+const RECHECK_MS = 30_000;
+
+/** Detects a task that waits for the lost node of its local volume. */
+export function dataUnavailable(facts: Facts, service: Service, tasks: readonly Task[]): Finding {
+  const { view, nowMs } = facts;
+  for (const task of tasks) {
+    const set = isActive(task) && task.nodeId === '' ? setOfTask(view, service, task) : undefined;
+    const [lost] = set ? lostLocations(view, set) : [];
+    if (set === undefined || lost === undefined) continue;
+    const sinceMs = facts.active('data-unavailable', service.id)?.sinceMs ?? nowMs;
+    const start = view.get('node', lost.nodeId)
+      ? `start ${lost.nodeName} again. If it is gone for good, `
+      : '';
+    return {
+      cause: lossText(view, lost),
+      remedy: start + recoveryText(view, set, sinceMs),
+      recheckAtMs: nowMs + RECHECK_MS,
+    };
+  }
+  return {};
+}
+
+/** Returns how to continue without the lost node. A backup's age is that at the loss, so the text does not change. */
+function recoveryText(view: ReadView, set: VolumeSet, lostAtMs: number): string {
+  const lost = lostLocations(view, set).map((one) => ({ ...one, backup: lastBackupOf(view, one) }));
+  const backups = lost.flatMap(({ backup }) => backup ?? []);
+  const node = successorOf(view, set);
+  const steps: string[] = [];
+  if (node === undefined)
+    steps.push("add a node that meets the service's constraints, or change them");
+  if (backups.length > 0) {
+    const names = backups.map(({ name }) => name).join(' ');
+    const age = humanDuration(lostAtMs - Math.min(...backups.map(({ atMs }) => atMs)));
+    const to = node ? displayName('node', node) : 'NODE';
+    steps.push(
+      `run "shoal backup restore ${names} --replace --node ${to}" to return to the newest backup, taken ${age.toLowerCase()} before the loss`,
+    );
+  }
+  for (const { volume, backup } of lost)
+    if (backup === undefined)
+      steps.push(
+        `run "shoal volume use ${volume} --empty" to start without the data, of which the schedule has no backup`,
+      );
+  return steps.join(', and ');
+}
+
+/** Returns the node with the other volumes of the set, or else the suitable node with the fewest volumes. */
+function successorOf(view: ReadView, set: VolumeSet): Node | undefined {
+  const suits = (node: Node) =>
+    node.status?.state === NodeState.READY &&
+    node.spec?.availability === NodeAvailability.ACTIVE &&
+    set.members.every(({ service }) =>
+      meets(service.spec?.task?.placement?.constraints ?? [], node),
+    );
+  const rank = ({ id }: Node) =>
+    placedLocations(set).some(({ nodeId }) => nodeId === id)
+      ? -1
+      : view.countByKey('location', 'node', id);
+  return [...view.sorted('node', suits)].sort((a, b) => rank(a) - rank(b))[0];
+}

@@ -1,0 +1,25 @@
+// The phases of the replacement of volumes' content. `VolumeReplacement` in `objects.proto` describes them.
+
+import { formatBinarySize } from '../../docker/size.ts';
+
+type Progress = Readonly<{
+  phase: string;
+  problem: string;
+  readBytes: number;
+  volumes: readonly Readonly<{ volume: string; isFilled: boolean }>[];
+}>;
+
+export const isOpenPhase = (phase: string) => phase !== 'done' && phase !== 'failed';
+
+/** Reports whether the volumes still have their old content, and keep it if the replacement ends now. */
+export const isCancellablePhase = (phase: string) => phase === 'filling' || phase === 'stopping';
+
+/** Describes the current step of an open replacement. */
+export function replacementProgress({ phase, problem, readBytes, volumes }: Progress): string {
+  if (problem !== '') return `waiting: ${problem}`;
+  const next = volumes.find(({ isFilled }) => !isFilled);
+  if (next === undefined)
+    return phase === 'swapping' ? 'putting the new content in place' : 'stopping the tasks';
+  const read = readBytes > 0 ? ` (${formatBinarySize(readBytes, ' ')} read)` : '';
+  return `preparing the new content of ${next.volume}${read}`;
+}

@@ -1,0 +1,96 @@
+// Replaces the content of two volumes, and interrupts that at each of its steps. The oracle checks every commit and write.
+import test from 'ava';
+import { Client } from './client.ts';
+import { startWorkers } from './scripts/moves.ts';
+import { serviceSpec } from './specs.ts';
+import { sourcesOf } from './world/tasks.ts';
+import type { World } from './world/world.ts';
+
+const VOLUMES = ['data', 'files'];
+const ID = 'replacement1';
+
+async function start(seed: number) {
+  const world = await startWorkers(seed);
+  const client = new Client(world);
+  const labels = { 'shoal.place-volume': 'follow', 'shoal.place-group': 'app' };
+  await client.start(serviceSpec('db', 'db:1', { data: VOLUMES, labels }));
+  await client.start(serviceSpec('web', 'web:1', { data: ['files'], labels }));
+  const [nodeId = ''] = client.nodesOf('db');
+  return { world, client, host: world.host(nodeId) };
+}
+
+const phaseOf = ({ store }: World) => store.cluster()?.volumeReplacements[0]?.phase;
+
+/** Returns the number of steps that the replacement has passed. */
+async function interruptAt(point: number, victim: 'leader' | 'node' | 'cancel') {
+  const { world, client, host } = await start(point + 1);
+  const replaced = () => VOLUMES.filter((name) => host.disk.volumes.get(name)?.id === ID);
+  let steps = 0;
+  world.reached = () => {
+    if (
+      replaced().length === 1 &&
+      host.tasks.running.some((task) => sourcesOf(task, 'volume').length)
+    )
+      world.fail('data', 'a task runs on a mixture of the old and the new content');
+    if (steps++ !== point) return;
+    world.clock.after(0, () => {
+      if (victim === 'leader') world.changeLeader();
+      else if (victim === 'node') host.die();
+      else client.replaceVolumes({ id: ID, cancel: true }).catch(() => 'it is too late');
+    });
+  };
+  world.observers.push({
+    committed: ({ changes }) =>
+      changes.some(({ table }) => table === 'cluster') && world.reached('a commit'),
+  });
+  await client.replaceVolumes({ id: ID, volumes: VOLUMES.map((volume) => ({ volume })) });
+  await world.run(20_000);
+  host.repair();
+  await world.until('the end', () => ['done', 'failed'].includes(phaseOf(world) ?? ''));
+  await world.until('the tasks', () =>
+    ['db', 'web'].every((name) => client.ready(name).length === 1),
+  );
+  const passed = steps;
+  await world.run(5_000);
+  const kept = host.disk.setAside.filter(({ lastWrite }) => lastWrite > 0).length;
+  return {
+    passed,
+    result: `${phaseOf(world)} ${replaced().length} ${kept}`,
+    violations: world.violations,
+  };
+}
+
+for (const victim of ['leader', 'node', 'cancel'] as const) {
+  test(`a replacement changes all volumes or none, whenever it is interrupted: ${victim}`, async (t) => {
+    const { passed } = await interruptAt(-1, victim);
+    const results = new Set<string>();
+    for (let point = 0; point < passed; point++) {
+      const { result, violations } = await interruptAt(point, victim);
+      t.deepEqual(violations, [], `step ${point}`);
+      results.add(result);
+    }
+    t.deepEqual(
+      [...results].sort(),
+      victim === 'cancel' ? ['done 2 2', 'failed 0 0'] : ['done 2 2'],
+    );
+  });
+}
+
+test('a replacement fails if its node is removed, and the volumes can be filled on another', async (t) => {
+  const { world, client, host } = await start(1);
+  world.reached = () => world.clock.after(0, () => host.destroy());
+  await client.replaceVolumes({ id: ID, volumes: [{ volume: 'data' }] });
+  await world.run(20_000);
+  world.reached = () => undefined;
+  t.regex(world.store.cluster()?.volumeReplacements[0]?.problem ?? '', /node rm --force/);
+  await client.remove('node', host.id, true);
+  await world.until('the failure', () => phaseOf(world) === 'failed');
+  const node = host.id === 'n0' ? 'n1' : 'n0';
+  await client.replaceVolumes({
+    id: 'replacement2',
+    volumes: VOLUMES.map((volume) => ({ volume, node })),
+  });
+  await world.until('the tasks', () => client.nodesOf('db').join() === node);
+  await world.run(5_000);
+  t.deepEqual(world.violations, []);
+});
