@@ -74,6 +74,8 @@ export type Command<F extends Flags = Flags> = Readonly<{
    * `on-host`, the command needs one host throughout, and waits for that host's daemon instead of using another manager.
    */
   waits?: true | 'on-host';
+  /** The flag that makes the command wait, and use any manager. */
+  waitsWith?: string;
   /** When the command can use another manager of its context. The default is `any-time` if it waits, else `at-start`. */
   failover?: Failover;
   examples: readonly string[];

@@ -261,6 +261,7 @@ export const restore = command({
     },
   },
   failover: 'never',
+  waitsWith: 'replace',
   examples: [
     'shoal backup restore shoal-k3x9-20260105T030000Z.backup --from /mnt/backups --advertise-addr 10.0.0.1',
     'shoal backup restore shoal-volume-k3x9-pgdata-20260105T030000Z.backup --volume pgdata2',

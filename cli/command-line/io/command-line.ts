@@ -94,7 +94,10 @@ export function readCommandLine(typed: readonly string[], entries: readonly Entr
       `"${title}" requires a subcommand: ${nextWords(path, commands).join(', ')}`,
     );
   const rest = [...parser.args, ...args.slice(end)];
-  return { kind: 'run', command, flags: valuesOf(parser, flags), rest };
+  const values = valuesOf(parser, flags);
+  const waits = command.waitsWith !== undefined && values[command.waitsWith] === true;
+  const chosen: Command = waits ? { ...command, waits, failover: 'any-time' } : command;
+  return { kind: 'run', command: chosen, flags: values, rest };
 }
 
 /** Returns a command line without the flags of `docker compose`. Throws a UsageError for one that has no equivalent. */

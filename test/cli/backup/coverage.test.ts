@@ -116,7 +116,8 @@ test('retentionOf() has a reason for every backup in the target', (t) => {
   const expected = new Map([
     [backupName('c', 3 * DAY_MS), 'true newest'],
     [backupName('d', DAY_MS), 'true belongs to another cluster'],
-    [backup(1, 'blog_db', 'h3'), 'false exceeds --keep'],
+    [backup(0, 'blog_db', 'h3'), 'false exceeds --keep'],
+    [backup(1, 'blog_db', 'h3'), 'true the last backup of a copy that was given up'],
     [backup(2, 'blog_db', 'h1', dataKeyOf(RECORD)), 'true within the limits'],
     [backup(3, 'blog_db', 'h2', dataKeyOf(RECORD)), 'true newest'],
     [backup(1, 'removed', 'h2'), 'true its volume gets no new backups'],

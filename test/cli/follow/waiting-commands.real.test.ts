@@ -93,9 +93,9 @@ for (const scenario of SCENARIOS) {
 }
 
 test('every command that waits declares it, and has a scenario', (t) => {
-  for (const { name, waits, flags = {} } of ALL_COMMANDS) {
+  for (const { name, waits, waitsWith, flags = {} } of ALL_COMMANDS) {
     const hasScenario = SCENARIOS.some(({ line }) => `${line} `.startsWith(`${name} `));
-    t.is(hasScenario || STREAMS.includes(name), waits !== undefined, name);
+    t.is(hasScenario || STREAMS.includes(name), (waits ?? waitsWith) !== undefined, name);
     // The flag --detach of exec leaves a process running.
     if (name !== 'exec' && ['wait', 'detach', 'follow'].some((flag) => flag in flags))
       t.truthy(waits, name);
@@ -132,7 +132,7 @@ test('a command that reaches follow() declares that it waits', (t) => {
     for (const one of all) if (one.visible.includes(file) && one.calls.has(name)) waiting.add(one);
   const commands = [...waiting].filter(({ text }) => /\bcommand\(\{/.test(text));
   t.true(commands.some(({ name }) => name === 'migrate'));
-  const undeclared = commands.filter(({ text }) => !/^ +waits: /m.test(text));
+  const undeclared = commands.filter(({ text }) => !/^ +waits(With)?: /m.test(text));
   t.deepEqual(
     undeclared.map(({ file, name }) => `${file} ${name}`),
     Object.keys(UNLISTED),

@@ -29,6 +29,7 @@ test("node remove reaches another manager with the context's TLS files", async (
     const bodies: Record<string, unknown> = {
       '/info': { Swarm: { NodeID } },
       '/nodes': nodes,
+      '/cluster/volume-locations': [],
       '/nodes/h1': { ...nodes[0], ManagerStatus: undefined },
     };
     const tls = { ...leaf, ca: authority.cert, requestCert: true };

@@ -93,9 +93,9 @@ test('the leader backs up on schedule, reports failures and removes old backups'
   const files = (await readdir(target)).sort();
   t.deepEqual(
     files.map((name) => name.slice(-15)),
-    ['T020000Z.backup', 'T030000Z.backup'],
+    ['T010001Z.target', 'T020000Z.backup', 'T030000Z.backup'],
   );
-  const file = await openBackup(join(target, files[1] ?? ''));
+  const file = await openBackup(join(target, files[2] ?? ''));
   const { header } = await readBackup(file.messages(['correct horse'], () => undefined));
   await file.close();
   t.is(header.clusterId, store.cluster()?.id ?? '');

@@ -231,11 +231,11 @@ test('an S3 store sends a large file only after the server has accepted the requ
   t.is(objects.get('free')?.toString(), large);
 });
 
-test('an S3 store distinguishes a locked backup from a denied deletion', async (t) => {
+test('an S3 store reports a locked backup and a denied deletion as refusals', async (t) => {
   const files = (await setUp(t)).open('s3://shoal');
   t.is(await files.remove('locked', never), 'locked');
   t.is(await files.remove('missing', never), 'removed');
-  await t.throwsAsync(files.remove('denied', never), { message: /403 \(AccessDenied/ });
+  t.is(await files.remove('denied', never), 'locked');
 });
 
 test('an S3 store uploads, lists and removes backups, and reports the reason for a failure', async (t) => {

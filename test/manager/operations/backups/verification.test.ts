@@ -90,7 +90,9 @@ test('the leader verifies the newest backup on a schedule, and alerts until a ch
   t.regex(await check(HOUR_MS), /T010000Z\.backup: the backup is damaged/);
   files.clear();
   t.regex(await check(HOUR_MS), /no backup of the cluster's state/);
+  await the.change({ newTargetRequest: 1 });
   await backUp();
+  await the.until(() => backupUnreadable(store.cluster()).cause === undefined);
   t.is(await check(HOUR_MS / 2), '1 passed');
   await the.change({ verifySchedule: '' });
   t.is(status()?.verification, undefined);

@@ -162,11 +162,11 @@ test('the backups that an earlier version made on other nodes join the series', 
   await backUp(movedTo('h3', { down: 'h1' }));
   t.is(
     stored(),
-    'h1/2 h2/3 h3/4 h3/5',
+    'gone/1 h1/2 h2/3 h3/4 h3/5',
     'a node that is down can have another volume with the name',
   );
   await backUp(movedTo('h3'));
-  t.is(stored(), 'h3/5 h3/6');
+  t.is(stored(), 'gone/1 h1/2 h2/3 h3/5 h3/6', 'each former node can have had data of its own');
 });
 
 test('a volume without a record has a series on each node, unless it has moved', async (t) => {

@@ -27,6 +27,7 @@ const ALLOWED: Readonly<Record<string, string>> = {
   'Control/Backup': '',
   'Control/GetMetrics': 'admin',
   'Control/ListVolumeLocations': 'admin',
+  'Control/ListBackups': 'admin',
   'Control/IssueServerCertificate': '',
   'Access/Identify': '',
   'Access/GetSignInMethods': '',
