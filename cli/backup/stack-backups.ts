@@ -1,5 +1,10 @@
 // Selects the backups that one run has stored of a stack's volumes.
-import { type NamedBackup, parseBackupName } from '../../shared/backups/names.ts';
+import {
+  dataKeyOf,
+  type NamedBackup,
+  nodeKeyOf,
+  parseBackupName,
+} from '../../shared/backups/names.ts';
 import { stacksOf } from '../../shared/backups/volume-selection.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
@@ -33,7 +38,12 @@ export function stackBackups(
     ...used.map(({ Name }) => Name),
     ...recorded.map(({ Volume }) => Volume),
   ]);
-  const backups = ofRun.filter(({ volume }) => volumes.has(volume));
+  const backups = [...volumes].flatMap((name) =>
+    currentCopies(
+      ofRun.filter(({ volume }) => volume === name),
+      recorded.filter(({ Volume }) => Volume === name),
+    ),
+  );
   const without = [...volumes].filter((name) => !backups.some(({ volume }) => volume === name));
   const kept = without.filter((name) =>
     used.some((row) => row.Name === name && row.Backup?.Omitted),
@@ -46,6 +56,20 @@ export function stackBackups(
       `${when} lacks ${missing.join(', ')}: choose another backup from "shoal backup ls", or restore only the others with "shoal backup restore ${backups.map(({ name }) => name).join(' ')} --replace"`,
     );
   return { backups, kept };
+}
+
+/** A run also stores the copies that services do not use. Only that of a record has the record's key. */
+function currentCopies(
+  backups: readonly NamedBackup[],
+  records: readonly VolumeLocationJson[],
+): readonly NamedBackup[] {
+  if (records.length === 0) return backups;
+  return records.flatMap(
+    ({ ID, NodeID }) =>
+      backups.find(({ dataKey }) => dataKey === dataKeyOf({ id: ID })) ??
+      backups.find(({ dataKey, nodeKey }) => dataKey === '' && nodeKey === nodeKeyOf(NodeID)) ??
+      [],
+  );
 }
 
 /** A run begins with a backup of the state. Volumes that a second attempt has stored have a slightly later time. */

@@ -25,10 +25,13 @@ export const revert = command({
   about:
     'Return local volumes to the content that "backup restore --replace" or "volume empty" has set aside, or cancel that command',
   takes: 'VOLUME...',
+  flags: {
+    node: { value: 'NODE', about: 'Node of the volume, if replicas have a copy on each node' },
+  },
   waits: true,
   examples: ['shoal volume revert shop_pgdata shop_uploads'],
-  async run({ engine, rest }) {
+  async run({ engine, flags, rest }) {
     if (rest.length === 0) throw new UsageError('this command requires at least one volume');
-    await (await replacing()).revertContent(engine, rest);
+    await (await replacing()).revertContent(engine, rest, flags.node);
   },
 });

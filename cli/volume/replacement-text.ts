@@ -8,6 +8,7 @@ type Replaced = VolumeReplacementJson['Volumes'][number];
 
 export function replacementLines(
   { Volumes }: VolumeReplacementJson,
+  requested: readonly VolumeContentJson[],
   describe: (volume: Replaced) => string,
 ): string[] {
   const lines = Volumes.map((one) => {
@@ -16,22 +17,36 @@ export function replacementLines(
       : one.SetAside && ` The replaced content is kept as volume ${one.SetAside}.`;
     return `Volume ${one.Volume} on ${one.NodeName} ${describe(one)}.${previous}`;
   });
-  const revertible = new Set(Volumes.flatMap((one) => (one.PreviousNodeName ? [] : one.Volume)));
-  const undo = `To undo this, run "shoal volume revert ${[...revertible].join(' ')}".`;
-  return revertible.size > 0 ? [...lines, undo] : lines;
+  const revertible = requested.filter(({ Volume }) =>
+    Volumes.some((one) => one.Volume === Volume && one.PreviousNodeName === ''),
+  );
+  const undo = `To undo this, run "${revertCommand(revertible)}".`;
+  return revertible.length > 0 ? [...lines, undo] : lines;
+}
+
+/** The command names a node if the replacement has, because a volume can have a copy on each node. */
+export function revertCommand(requested: readonly VolumeContentJson[]): string {
+  const [node, ...others] = new Set(requested.map(({ Node }) => Node));
+  const names = new Set(requested.map(({ Volume }) => Volume));
+  return `shoal volume revert ${[...names].join(' ')}${node && others.length === 0 ? ` --node ${node}` : ''}`;
 }
 
 /** Returns the contents that the volumes had before their last replacement. `all` has the oldest replacement first. */
 export function revertedContents(
   all: readonly VolumeReplacementJson[],
   volumes: readonly string[],
+  node: string | undefined,
 ): VolumeContentJson[] {
   return [...new Set(volumes)].flatMap((name) => {
-    const isOwn = ({ Volume }: Replaced) => Volume === name;
+    const isOwn = ({ Volume, NodeID, NodeName }: Replaced) =>
+      Volume === name && (node === undefined || [NodeID, NodeName].includes(node));
     const last = all.findLast(({ Phase, Volumes }) => Phase !== 'failed' && Volumes.some(isOwn));
+    const original = /^(.+)-outdated-\d{8}[\d-]*$/.exec(name)?.[1];
+    if (last === undefined && original !== undefined)
+      return { Volume: original, Node: node, FromVolume: name };
     if (last === undefined)
       throw new Error(
-        `volume ${name} was not replaced recently: "shoal volume ls" lists the copies that were set aside`,
+        `volume ${name} was not replaced recently: give the name of a set-aside copy from "shoal volume ls" instead`,
       );
     return last.Volumes.filter(isOwn).map(({ NodeID, NodeName, PreviousNodeName, SetAside }) => {
       if (PreviousNodeName !== '')

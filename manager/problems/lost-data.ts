@@ -55,11 +55,15 @@ function recoveryText(view: ReadView, set: VolumeSet, lostAtMs: number): string 
       `run "shoal backup restore ${names} --replace --node ${to}" to return to the newest backup, taken ${age.toLowerCase()} before the loss`,
     );
   }
-  for (const { volume, backup } of lost)
-    if (backup === undefined)
-      steps.push(
-        `run "shoal volume use ${volume} --empty" to start without the data, of which the schedule has no backup`,
-      );
+  const hasTarget = Boolean(view.cluster()?.spec?.backupSchedule?.target);
+  for (const { volume } of lost.filter(({ backup }) => backup === undefined)) {
+    const empty = `run "shoal volume use ${volume} --empty" to start without the data`;
+    steps.push(
+      hasTarget
+        ? `look for an earlier backup with "shoal backup ls --volume ${volume}", because the last run has none. If there is none, ${empty}`
+        : `${empty}, because no backups are scheduled`,
+    );
+  }
   return steps.join(', and ');
 }
 

@@ -17,6 +17,7 @@ import { disruptionOf } from '../model/nodes/node-state.ts';
 import { isUpdating, restartPolicyOf } from '../model/services/service-policy.ts';
 import { leavesForReboot } from '../model/volumes/locations/placed.ts';
 import { isActive, nameOf, setOfLocation } from '../model/volumes/locations/volume-set.ts';
+import { openReplacements } from '../model/volumes/replacements.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady } from './availability.ts';
@@ -166,6 +167,24 @@ export const BLOCKERS: readonly Blocker[] = [
       const volume = byLeader?.volume ?? byClient?.volumeMove?.volume;
       return (
         volume && `volume ${volume} is being moved (to override, cancel the move or the drain)`
+      );
+    },
+  },
+  {
+    name: 'Replacement',
+    condition: 'The content of a local volume on the node is being replaced.',
+    remedy: '`shoal volume revert`',
+    delays: ALL,
+    isTemporary: true,
+    until: 'begin',
+    reason: ({ view, node }) => {
+      const { volume } =
+        openReplacements(view)
+          .flatMap(({ volumes }) => volumes)
+          .find(({ nodeId }) => nodeId === node.id) ?? {};
+      return (
+        volume &&
+        `the content of volume ${volume} is being replaced (to override, run "shoal volume revert ${volume}")`
       );
     },
   },

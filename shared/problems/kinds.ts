@@ -95,7 +95,8 @@ const TABLE = {
     condition:
       'The last three or more requests to a route have had a 5xx status or no response, however far apart they were. It ends when a request or a [probe](http-routes.md#probes) succeeds. Requests to a service without a ready task do not count.',
     delayMs: 15 * SECOND,
-    remedy: 'read "shoal service logs --tail 50 NAME", fix the cause and deploy again',
+    remedy:
+      'read "shoal service logs --tail 50 NAME", fix the cause, deploy again, and request the URL',
   },
   'route-errors': {
     subject: 'service',

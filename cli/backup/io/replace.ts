@@ -1,4 +1,5 @@
 // Restores volumes in place. The leader reads the schedule's target, and this machine reads any other.
+
 import { type NamedBackup, nodeKeyOf } from '../../../shared/backups/names.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import type {
@@ -13,6 +14,7 @@ import type { Engine } from '../../engine/io/engine.ts';
 import { OutageError } from '../../follow/io/follow.ts';
 import { clearProgress, showBytes, warn } from '../../output/io/output.ts';
 import { servicesIn } from '../../stack/stack-name.ts';
+import { InterruptedError } from '../../terminal/interrupted-error.ts';
 import { explainOldVersion, replaceContent } from '../../volume/io/replace.ts';
 import { pathAt } from '../../volume/io/volume-file.ts';
 import { findNode } from '../../volume/volume-move.ts';
@@ -57,8 +59,9 @@ export async function restoreInPlace(
     for (const one of planned) uploads.push(await upload(engine, one, own));
     await replaceContent(engine, uploads, describe);
   } catch (error) {
-    // After an outage, the leader can still need the uploads.
-    if (!(error instanceof OutageError)) await removeUploads(engine, uploads);
+    // The leader can still need the uploads.
+    if (!(error instanceof OutageError || error instanceof InterruptedError))
+      await removeUploads(engine, uploads);
     throw error;
   }
 }

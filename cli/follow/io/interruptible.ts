@@ -14,6 +14,7 @@ const CLEANUP_MS = 2_000;
 export async function interruptible<T>(
   engine: Engine,
   run: (signal: AbortSignal) => Promise<T>,
+  outcome = 'completed steps were not rolled back. Run the same command again to resume',
 ): Promise<T> {
   const stop = new AbortController();
   const abort = () => stop.abort();
@@ -29,10 +30,7 @@ export async function interruptible<T>(
     return await Promise.race([run(stop.signal), abandon()]);
   } catch (cause) {
     if (!stop.signal.aborted) throw cause;
-    throw new InterruptedError(
-      'interrupted: completed steps were not rolled back. Run the same command again to resume',
-      { cause },
-    );
+    throw new InterruptedError(`interrupted: ${outcome}`, { cause });
   } finally {
     process.off('SIGINT', abort);
     process.off('SIGTERM', abort);

@@ -11,9 +11,10 @@ import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
+import { interruptible } from '../../follow/io/interruptible.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { printLine, reasonPrinter, warn } from '../../output/io/output.ts';
-import { replacementLines, revertedContents } from '../replacement-text.ts';
+import { replacementLines, revertCommand, revertedContents } from '../replacement-text.ts';
 
 const PATH = '/cluster/volume-replacements';
 /** The only manager can be on the node that has lost power. */
@@ -27,23 +28,37 @@ export async function replaceContent(
 ): Promise<void> {
   const ID = newId(systemRandom);
   await repeat(() => engine.post(PATH, { ID, Volumes }).catch(explainOldVersion));
-  const showReasons = reasonPrinter();
-  const ended = await follow(OPERATION, async (show) => {
-    const found = (await engine.get<VolumeReplacementJson[]>(PATH)).find((one) => one.ID === ID);
-    if (found === undefined) throw new Error('the result of the replacement is no longer stored');
-    if (!isOpenPhase(found.Phase)) return found;
-    showReasons(found.Problem === '' ? [] : [printable(found.Progress)]);
-    show(printable(found.Progress));
-    return undefined;
-  });
+  const undo = revertCommand(Volumes);
+  const ended = await interruptible(
+    engine,
+    (signal) => followReplacement(engine, ID, signal),
+    `the replacement continues. To cancel or undo it, run "${undo}"`,
+  );
   for (const warning of ended.Warnings) warn(printable(warning));
   if (ended.Phase === 'failed') throw new Error(`no volume was changed: ${ended.Problem}`);
-  for (const line of replacementLines(ended, describe)) printLine(printable(line));
+  for (const line of replacementLines(ended, Volumes, describe)) printLine(printable(line));
   if (ended.Problem !== '') throw new Error(ended.Problem);
 }
 
+function followReplacement(engine: Engine, id: string, signal: AbortSignal) {
+  const showReasons = reasonPrinter();
+  return follow({ ...OPERATION, signal }, async (show) => {
+    const found = (await engine.get<VolumeReplacementJson[]>(PATH)).find(({ ID }) => ID === id);
+    if (found === undefined) throw new Error('the result of the replacement is no longer stored');
+    if (!isOpenPhase(found.Phase)) return found;
+    const isNotable = found.Problem !== '' || found.Phase === 'stopping';
+    showReasons(isNotable ? [printable(found.Progress)] : []);
+    show(printable(found.Progress));
+    return undefined;
+  });
+}
+
 /** Returns volumes to the content that their last replacement has set aside, or cancels one that has changed nothing yet. */
-export async function revertContent(engine: Engine, volumes: readonly string[]): Promise<void> {
+export async function revertContent(
+  engine: Engine,
+  volumes: readonly string[],
+  node: string | undefined,
+): Promise<void> {
   const all = await engine.get<VolumeReplacementJson[]>(PATH).catch(explainOldVersion);
   const namesOf = ({ Volumes }: VolumeReplacementJson) => Volumes.map(({ Volume }) => Volume);
   const open = all.filter(
@@ -55,7 +70,11 @@ export async function revertContent(engine: Engine, volumes: readonly string[]):
   }
   const others = volumes.filter((name) => !open.flatMap(namesOf).includes(name));
   if (others.length > 0)
-    await replaceContent(engine, revertedContents(all, others), () => 'has its previous content');
+    await replaceContent(
+      engine,
+      revertedContents(all, others, node),
+      () => 'has its previous content',
+    );
 }
 
 /** A `catch` handler for the routes that a daemon before 0.5.0 lacks. */

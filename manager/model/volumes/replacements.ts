@@ -12,6 +12,18 @@ export function openReplacements(view: Pick<ReadView, 'cluster'>): VolumeReplace
   return (view.cluster()?.volumeReplacements ?? []).filter(({ phase }) => isOpenPhase(phase));
 }
 
+/** Returns why none of these volumes can move or change its current copy now. */
+export function replacementObstacle(
+  view: Pick<ReadView, 'all'>,
+  volumes: readonly Readonly<{ volume: string }>[],
+): string | undefined {
+  const [cluster] = view.all('cluster');
+  const replaced = cluster?.volumeReplacements
+    .flatMap((one) => (isOpenPhase(one.phase) ? one.volumes : []))
+    .find(({ volume }) => volumes.some((one) => one.volume === volume));
+  return replaced && `the content of volume ${replaced.volume} is being replaced`;
+}
+
 /** Returns the actions that add or change replacements. */
 export function replacementActions(
   cluster: Cluster,

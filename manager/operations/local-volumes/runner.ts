@@ -66,6 +66,9 @@ export async function runLocalVolumes(
         : [];
       for (const { id } of [...own, ...moving, ...drained]) moves.request(id, 'now');
       for (const { id } of store.byKey('location', 'state', 'cleanup')) cleanups.request(id, 'now');
+    } else if (change.table === 'cluster') {
+      if (!sameValue(change.object.volumeReplacements, change.previous?.volumeReplacements))
+        for (const { id } of store.byKey('location', 'state', 'moving')) moves.request(id, 'now');
     } else if (change.table === 'service' && affectsMoves(change)) {
       for (const peer of peersOf(store, change.object)) requestFor(nameOf(peer), 'now');
     } else if (change.table === 'task') {

@@ -15,6 +15,7 @@ import {
   type LocationView,
   type VolumeSet,
 } from '../../model/volumes/locations/volume-set.ts';
+import { replacementObstacle } from '../../model/volumes/replacements.ts';
 import { isOnNode } from '../../scheduling/scheduler/usage.ts';
 import type { VolumeFacts } from './copier.ts';
 
@@ -41,6 +42,7 @@ export function nextStep(view: LocationView, set: VolumeSet): Step {
   const disrupted = (nodeId: string) => (isStopping ? undefined : disruptionText(view, nodeId));
   const obstacle =
     sourceObstacle(view, placed) ??
+    replacementObstacle(view, placed) ??
     placed
       .filter(({ nodeId }) => !leavesForReboot(set, view.get('node', nodeId)))
       .map(({ nodeId }) => disrupted(nodeId))

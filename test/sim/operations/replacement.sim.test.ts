@@ -2,7 +2,7 @@
 import test from 'ava';
 import { Client } from './client.ts';
 import { startWorkers } from './scripts/moves.ts';
-import { serviceSpec } from './specs.ts';
+import { restarted, serviceSpec } from './specs.ts';
 import { sourcesOf } from './world/tasks.ts';
 import type { World } from './world/world.ts';
 
@@ -93,4 +93,58 @@ test('a replacement fails if its node is removed, and the volumes can be filled 
   await world.until('the tasks', () => client.nodesOf('db').join() === node);
   await world.run(5_000);
   t.deepEqual(world.violations, []);
+});
+
+test('a move is refused during a replacement, and a drain moves the new content afterwards', async (t) => {
+  const { world, client, host } = await start(1);
+  const other = host.id === 'n0' ? 'n1' : 'n0';
+  world.behaviorOf = () => ({ pullMs: 50, readyMs: 50, stopMs: 8_000 });
+  await client.update('db', restarted);
+  await world.run(20_000);
+  await client.replaceVolumes({ id: ID, volumes: [{ volume: 'data' }] });
+  for (const action of ['move', 'use'])
+    await t.throwsAsync(client.changeLocation(action, 'files', other), {
+      message: /being replaced/,
+    });
+  await client.drain(host.id);
+  const record = () => world.store.get('location', 'data');
+  await world.until('the move to wait', () => /being replaced/.test(record()?.move?.problem ?? ''));
+  world.observers.push({
+    committed() {
+      if (record()?.nodeId === host.id && !record()?.move)
+        world.fail('data', 'the drain seems done');
+    },
+  });
+  await world.until(
+    'the move',
+    () => record()?.nodeId !== host.id && client.ready('db').length === 1,
+  );
+  t.is(phaseOf(world), 'done');
+  t.is(host.disk.setAside.length, 1);
+  t.deepEqual(world.violations, []);
+});
+
+test('copies on several nodes are replaced while their service has no task', async (t) => {
+  const world = await startWorkers();
+  const client = new Client(world);
+  await client.create('service', serviceSpec('web', 'web:1', { data: ['cache'], replicas: 0 }));
+  await client.replaceVolumes({
+    id: ID,
+    volumes: ['n0', 'n1'].map((node) => ({ volume: 'cache', node })),
+  });
+  await world.until('the end', () => phaseOf(world) === 'done');
+  t.is(world.store.count('location'), 0);
+});
+
+test('a node that the constraints exclude is refused', async (t) => {
+  const world = await startWorkers();
+  const client = new Client(world);
+  const task = { placement: { constraints: ['node.id==n1'] } };
+  await client.start(serviceSpec('db', 'db:1', { data: ['data'], task }));
+  await t.throwsAsync(
+    client.replaceVolumes({ id: ID, volumes: [{ volume: 'data', node: 'n0' }] }),
+    {
+      message: /constraints of service db exclude n0/,
+    },
+  );
 });

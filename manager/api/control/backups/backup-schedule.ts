@@ -96,7 +96,17 @@ export function backupStatusOf(
 
 /** Reports whether two schedules store their backups in the same place. */
 export function isSameTarget(one: BackupSchedule, other: BackupSchedule | undefined): boolean {
-  return one.target === other?.target && one.endpoint === other.endpoint;
+  const plain = (path: string) =>
+    path
+      .split('/')
+      .filter((part) => part !== '' && part !== '.')
+      .join('/');
+  return (
+    other !== undefined &&
+    (one.target === '') === (other.target === '') &&
+    plain(one.target) === plain(other.target) &&
+    plain(one.endpoint) === plain(other.endpoint)
+  );
 }
 
 /** Retention could delete the backups that a held service still needs. */

@@ -1,4 +1,5 @@
 // Validates and records a request to replace the content of local volumes. The leader's loop carries it out.
+
 import { dataKeyOf, nodeKeyOf, parseBackupName } from '../../../../shared/backups/names.ts';
 import type {
   ReplaceVolumesRequest,
@@ -6,6 +7,7 @@ import type {
 } from '../../../../shared/gen/shoal/v1/locations.ts';
 import {
   type Node,
+  NodeAvailability,
   ReplacedVolume,
   type VolumeLocation,
   VolumeReplacement,
@@ -16,7 +18,7 @@ import { isVolumeName, setAsideName } from '../../../../shared/model/volume/volu
 import { supports, unsupportedMessage } from '../../../../shared/version-gates/support.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { displayName, find } from '../../../model/find.ts';
-import { isDown } from '../../../model/nodes/node-state.ts';
+import { isDown, meets } from '../../../model/nodes/node-state.ts';
 import { runningReleases } from '../../../model/services/releases.ts';
 import { checkFeature } from '../../../model/version-gates.ts';
 import { nameOf, setOfLocation } from '../../../model/volumes/locations/volume-set.ts';
@@ -26,6 +28,7 @@ import {
   replacementActions,
 } from '../../../model/volumes/replacements.ts';
 import { runsOnce, usersOfReplaced } from '../../../safety/replaced-data.ts';
+import { volumesOf } from '../../../safety/written-data.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { contendedWrite } from '../contended-write.ts';
 import type { ControlDeps } from '../deps.ts';
@@ -99,7 +102,17 @@ function started(
     throw precondition(
       `the tasks of service ${once.serviceName} are not restarted: run "shoal service scale ${once.serviceName}=0" first, and scale it up afterwards`,
     );
-  return VolumeReplacement.fromPartial({ id, phase: 'filling', volumes, startedAtMs: nowMs });
+  const mounted = new Set([...view.all('service')].flatMap(({ spec }) => volumesOf(spec)));
+  const warnings = volumes.flatMap(({ volume, locationId }) =>
+    locationId !== '' || mounted.has(volume) ? [] : `no service uses volume ${volume}`,
+  );
+  return VolumeReplacement.fromPartial({
+    id,
+    phase: 'filling',
+    volumes,
+    warnings,
+    startedAtMs: nowMs,
+  });
 }
 
 function replacedVolume(view: ReadView, content: VolumeContent, nowMs: number): ReplacedVolume {
@@ -112,6 +125,7 @@ function replacedVolume(view: ReadView, content: VolumeContent, nowMs: number): 
   if (isDown(node)) throw precondition(`node ${nodeName} is down`);
   if (!supports(node.description?.features, 'volume-replacement'))
     throw precondition(unsupportedMessage(node, 'volume-replacement'));
+  if (location !== undefined) checkPlace(view, location, node);
   for (const name of [volume, fromVolume]) {
     const rival = view
       .byKey('location', 'volume', name)
@@ -132,6 +146,23 @@ function replacedVolume(view: ReadView, content: VolumeContent, nowMs: number): 
     previousNodeName: location?.nodeId === node.id ? '' : (location?.nodeName ?? ''),
     setAside: setAsideName(volume, nowMs, 1, 'seconds'),
   });
+}
+
+function checkPlace(view: ReadView, location: VolumeLocation, node: Node): void {
+  const { volume, nodeId, move } = location;
+  if (move?.toNodeId && !isDown(view.get('node', nodeId)))
+    throw precondition(`volume ${volume} is being moved: wait until that has ended`);
+  if (nodeId === node.id) return;
+  const name = displayName('node', node);
+  if (node.spec?.availability !== NodeAvailability.ACTIVE)
+    throw precondition(`node ${name} accepts no new tasks: choose another node with --node`);
+  const barred = setOfLocation(view, location).members.find(
+    ({ service }) => !meets(service.spec?.task?.placement?.constraints ?? [], node),
+  );
+  if (barred !== undefined)
+    throw precondition(
+      `the constraints of service ${nameOf(barred.service)} exclude ${name}: change them, or choose another node with --node`,
+    );
 }
 
 function checkContent(view: ReadView, { volume, backup, fromVolume }: VolumeContent): void {

@@ -34,6 +34,7 @@ import {
   setOfLocation,
   type VolumeSet,
 } from '../../../model/volumes/locations/volume-set.ts';
+import { replacementObstacle } from '../../../model/volumes/replacements.ts';
 import { grantStop } from '../../../safety/grant.ts';
 import { lossReason } from '../../../safety/home.ts';
 import { removeAction, updateAction } from '../../../store/tables.ts';
@@ -87,6 +88,9 @@ function changesOf(view: ReadView, request: ChangeVolumeLocationRequest, id: str
   const { action, volume } = request;
   if (volume === '') throw invalid('a volume name is required');
   const location = chosen(view, request);
+  const affected = location ? setOfLocation(view, location).locations : [request];
+  const obstacle = action === 'cancel' ? undefined : replacementObstacle(view, affected);
+  if (obstacle !== undefined) throw precondition(`${obstacle}: wait until that has ended`);
   if (action === 'use' || action === 'restored') {
     const node = find(view, 'node', request.node);
     if (isDown(node)) throw precondition(`node ${hostnameOf(view, node.id)} is down`);

@@ -27,7 +27,7 @@ export function resultOf(
   nowMs: number,
 ): Readonly<{ replacement: VolumeReplacement; actions: StoreAction[] }> {
   const replaced = swapped.flatMap(({ target, lost }) => (lost === undefined ? target : []));
-  const actions = replaced.flatMap((target) => recordActions(view, target, replacement.id, nowMs));
+  const actions = replaced.flatMap((target) => recordActions(view, target, replacement, nowMs));
   const losses = swapped.flatMap(({ target, lost }) =>
     lost === undefined ? [] : `volume ${target.volume} was not replaced, because ${lost}`,
   );
@@ -44,12 +44,16 @@ export function resultOf(
 function recordActions(
   view: ReadView,
   target: ReplacedVolume,
-  copyId: string,
+  { id: copyId, volumes }: VolumeReplacement,
   nowMs: number,
 ): StoreAction[] {
   const { volume, nodeId, locationId } = target;
   const onNode = view.byKey('location', 'volume', volume).filter((one) => one.nodeId === nodeId);
-  const own = view.get('location', locationId) ?? onNode[0] ?? firstRecord(view, target);
+  const isOnlyCopy = volumes.filter((one) => one.volume === volume).length === 1;
+  const own =
+    view.get('location', locationId) ??
+    onNode[0] ??
+    (isOnlyCopy ? firstRecord(view, target) : undefined);
   if (own === undefined) return [];
   const given = [own.nodeId, ...own.left.map((one) => one.nodeId)];
   const moved = relocated(view, withAbandoned(view, own, given, nowMs), {
@@ -57,10 +61,12 @@ function recordActions(
     copyId,
     start: CopyStart.KEEP,
   });
+  // A drain keeps waiting for the move that the replacement has delayed.
+  const move = own.nodeId === nodeId && !own.move?.toNodeId ? own.move : undefined;
   // The operator has chosen the content, so no other copy is reported as left.
   const cleanups = moved.cleanups.filter(({ kind }) => kind !== 'check');
   return [
-    ...locationActions([{ ...moved, left: [], cleanups }]),
+    ...locationActions([{ ...moved, left: [], cleanups, move }]),
     ...onNode.flatMap(({ id, meta }) =>
       id === own.id ? [] : removeAction('location', id, meta?.version),
     ),

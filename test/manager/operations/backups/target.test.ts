@@ -109,3 +109,13 @@ test('a target that refuses deletions keeps receiving backups, and prune removes
   t.deepEqual(status()?.prune, { requests: 1, removed: 3, error: '' });
   await stop();
 });
+
+test('another spelling of the target keeps its identity', async (t) => {
+  const { files, pass, change, stop } = await started({}, () => ({}));
+  await pass(HOUR_MS);
+  files.clear();
+  await change({ target: '//backups/./' });
+  await pass(2 * HOUR_MS);
+  t.is(files.size, 0);
+  await stop();
+});
