@@ -55,6 +55,7 @@ export const SLOWEST = [
   'test/e2e/provision.test.ts',
   'test/e2e/recovery.test.ts',
   'test/e2e/upgrade.test.ts',
+  'test/e2e/restore.test.ts',
   'test/e2e/tutorial.test.ts',
   'test/e2e/backups.test.ts',
   'test/e2e/image-sharing.test.ts',

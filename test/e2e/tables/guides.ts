@@ -195,6 +195,7 @@ const backups: Guide = {
       before: 'echo horse > passphrase.txt; shoal volume create uploads; shoal volume create data',
     },
     s3: { skip: 'It needs an object store.' },
+    '--stack shop --replace': { skip: 'restore.test.ts runs it.' },
     'ls --volume': { shows: /shoal-volume-\S+uploads@h1/ },
     '--from': { skip: 'The client does not have the directory of the managers.' },
     hold: { skip: 'It needs DRBD.' },
