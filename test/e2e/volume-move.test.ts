@@ -115,7 +115,7 @@ test.serial('--keep-data carries every logged write to a renamed volume and back
   // The task numbers its writes, and logs each one afterwards. It writes once more when it stops. It listens on the
   // image's port, because its stop would otherwise wait for the end of an import.
   const script =
-    'httpd; w() { n=$$(($$(cat /data/n || echo 0) + 1)); echo $$n >/data/n; echo wrote $$n; }; trap "w; exit" TERM; while :; do w; sleep 0.1; done';
+    'httpd; w() { n=$$(($$(cat /data/n || echo 0) + 1)); echo $$n >/data/n; echo wrote $$n; }; trap stop=1 TERM; until [ "$$stop" ]; do w; sleep 0.1; done; w';
   const deploy = async (volume: string, ...flags: string[]) => {
     const monitor = { monitor: '100ms' };
     const writer = {
