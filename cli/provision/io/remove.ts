@@ -11,6 +11,7 @@ import type { Engine } from '../../engine/io/engine.ts';
 import { resolveTarget } from '../../engine/io/resolve-target.ts';
 import { parseSshTarget, sshAddress } from '../../engine/io/ssh.ts';
 import { unsupportedFlag } from '../../engine/io/unsupported-flag.ts';
+import { follow } from '../../follow/io/follow.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { printLine, printNote, reasonPrinter, warn } from '../../output/io/output.ts';
 import { announceRemoval } from '../../output/io/removal.ts';
@@ -35,6 +36,7 @@ import { updateContext } from './stored-addresses.ts';
 
 /** A replacement that has waited for this long is reported, because the wait can last until the drain's deadline. */
 const QUIET_MS = 5_000;
+const LOST_POLL_MS = 1_000;
 
 export type RemoveOptions = Readonly<{
   force: boolean;
@@ -51,7 +53,7 @@ export async function removeNode(
   reference: string,
   options: RemoveOptions,
 ): Promise<void> {
-  const { force, withinMs, context } = options;
+  const { force, context } = options;
   const nodes = await connected.get<NodeJson[]>('/nodes');
   const { managers: listed = [], tie } = context === undefined ? {} : requireContext(context);
   const servers = tie?.servers ?? [];
@@ -71,39 +73,11 @@ export async function removeNode(
   announceRemoval(connected, `node ${name}`);
   const { engine, addresses } = await otherManager(connected, nodes, node, listed, own);
 
-  if (isUp) {
-    // A daemon of an earlier release would ignore the field.
-    if (options.allowDowntime && !(await previewRemoval(engine, ID)))
-      throw unsupportedFlag('--allow-downtime');
-    const tasks = await engine.get<TaskJson[]>('/tasks', { node: [ID] });
-    const candidates = addressesToTry(node, alias?.given ?? reference, listed, own);
-    const containers = await containersOf(connected, node, candidates, force);
-    const staying = async (moving: readonly VolumeLocationJson[]) => {
-      const overview = await engine.get<VolumeOverviewJson>('/cluster/volumes');
-      return [
-        ...stayingVolumes(node, overview, moving, containers),
-        ...stayingBinds(tasks, containers),
-      ];
-    };
-    // Check before the drain too, because it restarts some tasks without their volumes and deletes anonymous ones.
-    const before = await staying(await readLocations(engine, { node: ID }));
-    checkData(name, before, force);
-    // The moves of a drain that has already started are blockers too, and can be waiting for `allowDowntime`.
-    if (node.Spec.Availability !== 'drain') await waitForBlockers(engine, node, withinMs);
-    await drain(engine, node, options);
-    await waitForBlockers(engine, node, withinMs);
-    const after = (await staying([])).filter((line) => !before.includes(line));
-    checkData(name, after, force);
-  } else {
-    const held = (await readLocations(engine, { node: ID })).filter(({ NodeID }) => NodeID === ID);
-    const lines = held.map(({ Volume, Services }) =>
-      Services.length > 0 ? `volume ${Volume} of ${Services.join(', ')}` : `volume ${Volume}`,
-    );
-    if (lines.length > 0)
-      warn(
-        `the cluster gives up the data on ${name}:${indented(lines)}\n"shoal status" shows how to restore what a service waits for`,
-      );
-  }
+  const candidates = addressesToTry(node, alias?.given ?? reference, listed, own);
+  const empty = (signal?: AbortSignal) =>
+    emptyNode({ engine, connected, candidates }, node, options, signal);
+  if (isUp && !force) await empty();
+  else if (!isUp || !(await unlessLost(engine, ID, empty))) await warnAboutLoss(engine, node);
   await updateContext(context, (state) => withoutNode(state, ID, addresses));
   const wasManager = node.Spec.Role === 'manager' || node.ManagerStatus !== undefined;
   if (wasManager) await demote(engine, node);
@@ -111,6 +85,75 @@ export async function removeNode(
   await engine.remove(`/nodes/${ID}?force=1`);
   printLine(`${name} was removed from the cluster.`);
   if (wasManager) await warnAboutQuorum(engine);
+}
+
+/** Moves the tasks and the data off a node. `candidates` are the addresses at which its own daemon might respond. */
+async function emptyNode(
+  {
+    engine,
+    connected,
+    candidates,
+  }: Readonly<{ engine: Engine; connected: Engine; candidates: readonly string[] }>,
+  node: NodeJson,
+  options: RemoveOptions,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const { force, withinMs } = options;
+  const [ID, name] = [node.ID, hostnameOf(node)];
+  // A daemon of an earlier release would ignore the field.
+  if (options.allowDowntime && !(await previewRemoval(engine, ID)))
+    throw unsupportedFlag('--allow-downtime');
+  const tasks = await engine.get<TaskJson[]>('/tasks', { node: [ID] });
+  const containers = await containersOf(connected, node, candidates, force);
+  const staying = async (moving: readonly VolumeLocationJson[]) => {
+    const overview = await engine.get<VolumeOverviewJson>('/cluster/volumes');
+    return [
+      ...stayingVolumes(node, overview, moving, containers),
+      ...stayingBinds(tasks, containers),
+    ];
+  };
+  // Check before the drain too, because it restarts some tasks without their volumes and deletes anonymous ones.
+  const before = await staying(await readLocations(engine, { node: ID }));
+  checkData(name, before, force);
+  // The moves of a drain that has already started are blockers too, and can be waiting for `allowDowntime`.
+  if (node.Spec.Availability !== 'drain') await waitForBlockers(engine, node, withinMs, signal);
+  await drain(engine, node, options, signal);
+  await waitForBlockers(engine, node, withinMs, signal);
+  const after = (await staying([])).filter((line) => !before.includes(line));
+  checkData(name, after, force);
+}
+
+/** Returns false as soon as the node is down. A node counts as ready for a while after its failure, and after an election. */
+async function unlessLost(
+  engine: Engine,
+  nodeId: string,
+  work: (signal: AbortSignal) => Promise<void>,
+): Promise<boolean> {
+  const [lost, ended] = [new AbortController(), new AbortController()];
+  const operation = { subject: 'the node', check: 'shoal node ls', signal: ended.signal };
+  const watching = follow({ ...operation, intervalMs: LOST_POLL_MS, isSilent: true }, async () => {
+    const { Status } = await engine.get<NodeJson>(`/nodes/${nodeId}`);
+    return Status.State === 'down' || undefined;
+  }).then(() => lost.abort());
+  // Without the node's state, only the work decides.
+  const [result] = await Promise.allSettled([
+    work(lost.signal).finally(() => ended.abort()),
+    watching,
+  ]);
+  if (result.status === 'rejected' && !lost.signal.aborted) throw result.reason;
+  return result.status === 'fulfilled';
+}
+
+async function warnAboutLoss(engine: Engine, node: NodeJson): Promise<void> {
+  const [ID, name] = [node.ID, hostnameOf(node)];
+  const held = (await readLocations(engine, { node: ID })).filter(({ NodeID }) => NodeID === ID);
+  const lines = held.map(({ Volume, Services }) =>
+    Services.length > 0 ? `volume ${Volume} of ${Services.join(', ')}` : `volume ${Volume}`,
+  );
+  if (lines.length > 0)
+    warn(
+      `the cluster gives up the data on ${name}:${indented(lines)}\n"shoal status" shows how to restore what a service waits for`,
+    );
 }
 
 /** Returns a reference as an SSH address, both as it is written and as `node add` would store it. */
@@ -200,10 +243,16 @@ function checkData(name: string, staying: readonly string[], force: boolean): vo
 }
 
 /** Waits until nothing delays the removal of a node, and prints what does. Throws if something still does after `withinMs`. */
-async function waitForBlockers(engine: Engine, node: NodeJson, withinMs: number): Promise<void> {
+async function waitForBlockers(
+  engine: Engine,
+  node: NodeJson,
+  withinMs: number,
+  signal: AbortSignal | undefined,
+): Promise<void> {
   const showReasons = reasonPrinter();
   const endMs = performance.now() + withinMs;
   await waitFor(`the blockers of ${hostnameOf(node)}`, withinMs, async () => {
+    signal?.throwIfAborted();
     const obstacle = (await previewRemoval(engine, node.ID))?.obstacle ?? '';
     if (obstacle === '') return true;
     if (performance.now() >= endMs)
@@ -217,6 +266,7 @@ async function drain(
   engine: Engine,
   node: NodeJson,
   { withinMs, force, allowDowntime }: RemoveOptions,
+  signal: AbortSignal | undefined,
 ): Promise<void> {
   const { ID } = node;
   printNote(`draining ${hostnameOf(node)}\n`);
@@ -235,7 +285,7 @@ async function drain(
     KeepVolumes: false,
     ...(allowDowntime && { AllowDowntime: true }),
   }));
-  const blocked = await waitForVolumes(engine, ID, withinMs);
+  const blocked = await waitForVolumes(engine, ID, withinMs, signal);
   if ((await engine.get<NodeJson>(`/nodes/${ID}`)).Spec.Availability !== 'drain') {
     throw new Error(`the drain of ${hostnameOf(node)} was cancelled`);
   }
@@ -245,10 +295,11 @@ async function drain(
       `cannot remove ${hostnameOf(node)}, because ${blocked.text}\nThe node stays drained`,
     );
   // The tasks of a volume that cannot move stay on the node until it is removed.
-  if (blocked === undefined) await waitForDrain(engine, ID, withinMs);
+  if (blocked === undefined) await waitForDrain(engine, ID, withinMs, signal);
   else refuseUnlessForced(blocked.text);
   // Until the node has marked the source of a move as outdated, that copy looks like data that stays.
   await waitFor('the node to mark its outdated volumes', withinMs, async () => {
+    signal?.throwIfAborted();
     const locations = await readLocations(engine, {});
     return !locations.some(({ PendingCleanups }) => PendingCleanups.includes(ID));
   });

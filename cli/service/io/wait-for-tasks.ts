@@ -19,8 +19,13 @@ type Remaining = Readonly<{ tasks: number; reasons: readonly string[] }>;
 const isLive = ({ Status }: TaskJson) => !isEnded(Status.State);
 
 /** Waits until no task is left on a node, and shows the progress. */
-export function waitForDrain(engine: Engine, nodeId: string, withinMs: number): Promise<void> {
-  return untilNone(drainOf(nodeId), withinMs + STOP_TIMEOUT_MS, async () => {
+export function waitForDrain(
+  engine: Engine,
+  nodeId: string,
+  withinMs: number,
+  signal?: AbortSignal,
+): Promise<void> {
+  return untilNone({ ...drainOf(nodeId), signal }, withinMs + STOP_TIMEOUT_MS, async () => {
     const tasks = await engine.get<TaskJson[]>('/tasks', { node: [nodeId] });
     return withMoveProblems(engine, tasks.filter(isLive));
   });

@@ -44,16 +44,22 @@ export async function waitForVolumes(
   engine: Engine,
   nodeId: string,
   withinMs: number,
+  signal?: AbortSignal,
 ): Promise<BlockedMove | undefined> {
   let endMs = performance.now() + withinMs;
   let count = 0;
-  const last = await followMoves(engine, { node: nodeId }, (locations) => {
-    const moves = locations.flatMap(({ Move }) => Move ?? []);
-    if (moves.length === 0) return true;
-    if (moves.length < count) endMs = performance.now() + withinMs;
-    count = moves.length;
-    return performance.now() >= endMs && moves.every(({ Problem }) => Problem !== '');
-  });
+  const last = await followMoves(
+    engine,
+    { node: nodeId },
+    (locations) => {
+      const moves = locations.flatMap(({ Move }) => Move ?? []);
+      if (moves.length === 0) return true;
+      if (moves.length < count) endMs = performance.now() + withinMs;
+      count = moves.length;
+      return performance.now() >= endMs && moves.every(({ Problem }) => Problem !== '');
+    },
+    signal,
+  );
   const blocked = last.flatMap((location) => {
     const text = moveLine(location);
     const needsDowntime = isAvailabilityRefusal(moveJsonReason(location.Move));
