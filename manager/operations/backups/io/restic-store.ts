@@ -81,12 +81,13 @@ export class ResticStore implements BackupStore {
     if (!(await this.#removeStaleLocks(signal))) return 'locked';
     const [forgotten] = await Promise.allSettled([this.#repository.forget(ids, signal)]);
     this.#listing = undefined;
-    this.#removed.clear();
     const { snapshots, problem } = await this.#list(signal);
     if (problem !== undefined)
       throw new ShoalError('unavailable', `${problem}: run "restic check"`);
     // The repository can be read, so it has refused the removal, or another process holds a lock.
-    if (snapshots.some(({ id }) => ids.includes(id))) return 'locked';
+    // restic 0.14 reports the short ID of a snapshot that it has just stored.
+    if (snapshots.some(({ id }) => ids.some((one) => id.startsWith(one)))) return 'locked';
+    this.#removed.clear();
     if (forgotten.status === 'rejected') throw forgotten.reason;
     try {
       await this.#repository.prune(signal);
