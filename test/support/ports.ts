@@ -3,7 +3,7 @@ import { createServer, type Server } from 'node:net';
 
 /**
  * Test ports are below Linux's ephemeral range (net.ipv4.ip_local_port_range starts at 32768). They are divided into
- * blocks, because test files run in parallel and each reserves its own block.
+ * blocks, because test files run in parallel and each reserves its own blocks.
  */
 const FROM = 10_000;
 const BLOCK = 100;
@@ -17,11 +17,11 @@ let given = 0;
  * meantime.
  */
 export async function freePort(): Promise<number> {
-  block ??= takeBlock();
-  const first = await block;
   for (;;) {
-    given = (given % (BLOCK - 1)) + 1;
-    const port = first + given;
+    // No port is given twice, because its first user may not be listening yet.
+    const offset = (given++ % (BLOCK - 1)) + 1;
+    if (offset === 1 || block === undefined) block = takeBlock();
+    const port = (await block) + offset;
     const server = createServer();
     if (!(await listens(server, port))) continue;
     await new Promise((resolve) => server.close(resolve));

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingHttpHeaders } from 'node:http';
 import type { ExecutionContext } from 'ava';
 import { WebSocket, WebSocketServer } from 'ws';
+import { Limiter } from '../../../../../shared/async/limiter.ts';
 import { certificatesOf } from '../../../../support/certificates.ts';
 import { freePort } from '../../../../support/ports.ts';
 import { RealProxy, type Reply } from './real-proxy.ts';
@@ -17,11 +18,29 @@ export function echoOf({ status, body }: Reply): Echo {
   return JSON.parse(body);
 }
 
+/** Dozens of proxies that start together make each other's requests time out. */
+const running = new Limiter(6);
+const admitted = new WeakSet<ExecutionContext>();
+
+/** Waits until the test can run, and keeps its place until it has ended. */
+async function admit(t: ExecutionContext): Promise<void> {
+  if (admitted.has(t)) return;
+  admitted.add(t);
+  const [started, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  t.teardown(() => ended.resolve());
+  void running.run(() => {
+    started.resolve();
+    return ended.promise;
+  });
+  await started.promise;
+}
+
 /** Starts a proxy and the tasks 1 to 4, which echo requests and WebSocket messages. `/hang` never responds. */
 export async function fixture(
   t: ExecutionContext,
   binary?: string,
 ): Promise<{ real: RealProxy; port: number }> {
+  await admit(t);
   const real = await RealProxy.create(binary);
   t.teardown(() => real.remove());
   const port = await freePort();
