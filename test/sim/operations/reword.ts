@@ -55,8 +55,15 @@ function shifted(text: string, distance: number): string {
 
 /** Returns every change of the store in a run, with its time and without its texts. */
 export function decisionsOf({ world }: Outcome): string[] {
-  const withoutText = (key: string, value: unknown) =>
-    typeof value === 'string' && (value.includes(' ') || key === 'textHash') ? 'text' : value;
+  const withoutText = (key: string, value: unknown) => {
+    if (typeof value !== 'string') return value;
+    if (value.includes(' ') || key === 'textHash') return 'text';
+    if (!value.startsWith('{') || !value.includes('"details"')) return value;
+    // The details of a refusal are listed in the order of their texts.
+    return JSON.parse(value, (field, parsed) =>
+      field === 'details' ? parsed.map((one: unknown) => JSON.stringify(one)).sort() : parsed,
+    );
+  };
   return world.journal
     .commits()
     .flatMap(({ atMs, changes }) =>

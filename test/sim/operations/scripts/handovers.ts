@@ -49,6 +49,22 @@ export const HANDOVER_STORIES = {
     await steps.release([writer('db', 'data')]);
     await steps.refused(steps.deploy([writer('postgres', 'data')], { keeps: true }), /--prune/);
   },
+  'a service is renamed during a recovery': async (steps) => {
+    const { world } = steps;
+    await steps.release([writer('db', 'data', { task: {} })]);
+    await steps.backUp();
+    await world.run(10_000);
+    const backup = world.backups.newestState();
+    if (backup === undefined) return steps.expect(false, 'there is no backup');
+    for (const host of world.hosts) host.destroy();
+    await world.run(5_000);
+    world.restore(backup, 1);
+    await world.run(5_000);
+    await steps.refused(
+      steps.deploy([writer('postgres', 'data', { task: {} })]),
+      /not be restored/,
+    );
+  },
   'a new service takes over a volume on a drained node': async (steps) => {
     await steps.release([writer('db', 'data', { task: {} }), web('web:1')]);
     const [id = ''] = steps.nodesOf('shop_db');
