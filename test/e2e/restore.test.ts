@@ -1,5 +1,6 @@
 // Runs the remedies about data and the quorum on real hosts, with real PostgreSQL: the guide for databases, a restore in
 // place during a power cut, and the loss of a node and of the majority.
+
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -7,8 +8,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
+import { DashboardServer } from '../../cli/dashboard/io/dashboard-server.ts';
+import { Engine } from '../../cli/engine/io/engine.ts';
 import type { VolumeReplacementJson } from '../../shared/docker/api/volume-replacement.ts';
+import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
 import { choicesOf, remedyIn } from '../support/remedies.ts';
+import { opened, row } from '../web/jobs/job.ts';
 import { BOUNDS, IMAGE, IMAGE_TAR, TestCluster, until } from './support/cluster.ts';
 import { createDisk } from './support/disks.ts';
 import { followGuide } from './support/guide.ts';
@@ -174,7 +179,7 @@ test.serial('one command returns a stack to a backup, also if the power fails', 
   t.is(await content(), TUESDAY);
 });
 
-test.serial('the refusals to fill or remove a volume name commands that work', async (t) => {
+test.serial('one volume is restored through the client, and emptied', async (t) => {
   const [backup] = /shoal-volume-\w+-shop_cache@\S+/.exec(await ok('ls backups')) ?? [];
   const refusal = await run(
     `SHOAL_PASSPHRASE='a test passphrase' shoal backup restore ${backup} --node h2`,
@@ -186,6 +191,23 @@ END`);
   t.is(await content(), 'monday tuesday\nmonday tuesday / monday');
   t.regex(await ok('shoal volume empty shop_cache'), /is empty/);
   t.is(await content(), 'monday tuesday\nmonday tuesday /');
+});
+
+test.serial('the dashboard lists the backups of a volume, and restores one', async (t) => {
+  const server = await DashboardServer.open(new Engine(`unix://${cluster.host(1).socket}`));
+  t.teardown(() => server.close());
+  const browser = await openBrowser();
+  t.teardown(() => browser.close());
+  const page = await browser.newPage();
+  page.setDefaultTimeout(BROWSER_WITHIN_MS);
+  await page.goto(server.url);
+  await page.getByRole('link', { name: 'Backups' }).click();
+  const volume = row(page, 'backups of volumes', 'shop_cache').filter({ hasNotText: 'outdated' });
+  await volume.getByRole('button', { name: 'Backups…' }).click();
+  await opened(page, 'Backups of shop_cache').getByRole('button', { name: 'Restore…' }).click();
+  await opened(page, 'Restore shop_cache').getByRole('button', { name: 'Restore' }).click();
+  await page.getByRole('status').getByText('Restored shop_cache').waitFor();
+  t.is(await content(), 'monday tuesday\nmonday tuesday / monday');
 });
 
 test.serial('a site that fails every request is critical after its third visitor', async (t) => {
