@@ -174,11 +174,15 @@ export class Mover {
       return;
     }
     const volumes = await this.#measure(set, attempt.signal);
-    const verdicts = evaluateNodes(store, set, clock.now()).filter(({ node }) =>
+    const candidates = evaluateNodes(store, set, clock.now()).filter(({ node }) =>
       move.isRequested
         ? node.id === move.toNodeId
         : set.locations.some(({ nodeId }) => nodeId !== node.id),
     );
+    // A volume that other containers use cannot move, but the rest of the set can join it.
+    const verdicts = candidates.filter(({ node }) => !usageObstacle(volumes, node.id));
+    const obstacle = usageObstacle(volumes, '');
+    if (obstacle && !verdicts.some(({ refusal }) => !refusal)) throw new Error(obstacle);
     const wanted = { set, volumes, need };
     const toNodeId = await chooseDestination(this.#deps, wanted, verdicts, attempt.signal);
     await this.#changeMove(attempt, ({ id }) => ({
@@ -250,8 +254,10 @@ export class Mover {
   /** Throws if stopping the tasks would only interrupt them. */
   async #checkBeforeStop(attempt: Attempt): Promise<void> {
     const { store, clock } = this.#deps;
-    await this.#measure(this.#required(attempt).set, attempt.signal);
+    const volumes = await this.#measure(this.#required(attempt).set, attempt.signal);
     const { set, move } = this.#required(attempt);
+    const obstacle = usageObstacle(volumes, move.toNodeId);
+    if (obstacle !== undefined) throw new Error(obstacle);
     const { refusal } =
       evaluateNodes(store, set, clock.now()).find(({ node }) => node.id === move.toNodeId) ?? {};
     if (refusal !== undefined) throw new Error(`${hostnameOf(store, move.toNodeId)}: ${refusal}`);
@@ -321,25 +327,19 @@ export class Mover {
     await copier.copy(pass, onProgress, attempt.signal).finally(() => reporting);
   }
 
-  /** Returns the sizes of the volumes. Throws if a container that the move would not stop uses one of them. */
-  async #measure(set: VolumeSet, signal: AbortSignal): Promise<Sized[]> {
+  async #measure(set: VolumeSet, signal: AbortSignal): Promise<Measured[]> {
     const { store, copier } = this.#deps;
-    const sized: Sized[] = [];
+    const measured: Measured[] = [];
     for (const location of placedLocations(set)) {
       const facts = await copier.inspect(location.nodeId, location.volume, signal);
       const others = facts.runningContainers.filter(({ taskId }) => {
         const task = store.get('task', taskId);
         return !set.members.some(({ service }) => service.id === task?.serviceId);
       });
-      if (others.length > 0) {
-        const names = others.map(({ name }) => name).join(', ');
-        throw new Error(
-          `other containers on ${location.nodeName} use it: stop them first: ${names}`,
-        );
-      }
-      sized.push({ location, bytes: hasData(location, facts) ? facts.usedBytes : 0 });
+      const bytes = hasData(location, facts) ? facts.usedBytes : 0;
+      measured.push({ location, bytes, otherUsers: others.map(({ name }) => name) });
     }
-    return sized;
+    return measured;
   }
 
   #fitsAtHome(set: VolumeSet): boolean {
@@ -430,6 +430,9 @@ export class Mover {
 type Attempt = Readonly<{ id: string; moveId: string; signal: AbortSignal; outer: AbortSignal }>;
 type Current = Readonly<{ set: VolumeSet; move: LocationMove }>;
 
+/** `otherUsers` are the running containers that use the volume, and that the move would not stop. */
+type Measured = Sized & Readonly<{ otherUsers: readonly string[] }>;
+
 /** Changed records, and other actions of their transaction. */
 type Changes = Readonly<{ locations: readonly VolumeLocation[]; actions?: readonly StoreAction[] }>;
 
@@ -442,6 +445,15 @@ function withMove(
 ): VolumeLocation[] {
   return locations.flatMap((one) =>
     one.move ? [{ ...one, move: { ...one.move, ...change(one) } }] : [],
+  );
+}
+
+/** Returns why a volume cannot be copied to a node, if other containers use it. */
+function usageObstacle(volumes: readonly Measured[], toNodeId: string): string | undefined {
+  const used = volumes.find((one) => one.location.nodeId !== toNodeId && one.otherUsers.length > 0);
+  return (
+    used &&
+    `other containers on ${used.location.nodeName} use it: stop them first: ${used.otherUsers.join(', ')}`
   );
 }
 

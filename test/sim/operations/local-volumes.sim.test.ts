@@ -375,3 +375,25 @@ test('a task keeps running while the destination of its volume cannot fetch its 
   for (const node of NODES) world.host(node).canPull = true;
   await world.until('the move', () => client.ready('db')[0]?.nodeId === 'n0');
 });
+
+for (const [own, shared] of [
+  ['n0', 'n1'],
+  ['n1', 'n0'],
+] as const) {
+  test(`a volume on ${own} joins one on ${shared} that the replicas of another service use`, async (t) => {
+    const { world, client } = await start();
+    const labels = policy('follow');
+    await addService(client, 'db', { data: ['data'], labels, task: on(shared) });
+    await addService(client, 'web', { data: ['cache'], labels, task: on(own) });
+    await world.run(2_000);
+    await client.update('db', (spec) => withReplicas(spec, 2));
+    const { task } = serviceSpec('web', 'db:1', { data: ['cache', 'data'] });
+    const mounts = task?.container?.mounts.map((one) => ({ ...one, readOnly: true }));
+    await client.update('web', (spec) => ({
+      ...spec,
+      task: TaskSpec.fromPartial({ ...task, container: { ...task?.container, mounts } }),
+    }));
+    await world.run(30_000);
+    t.deepEqual([client.nodesOf('web'), record(world, 'cache')?.nodeId], [[shared], shared]);
+  });
+}
