@@ -1,8 +1,10 @@
 // Describes a finished replacement of volumes' content, and derives the one that undoes it.
+
 import type {
   VolumeContentJson,
   VolumeReplacementJson,
 } from '../../shared/docker/api/volume-replacement.ts';
+import { nameBeforeSetAside } from '../../shared/model/volume/volume-name.ts';
 
 type Replaced = VolumeReplacementJson['Volumes'][number];
 
@@ -31,6 +33,15 @@ export function revertCommand(requested: readonly VolumeContentJson[]): string {
   return `shoal volume revert ${[...names].join(' ')}${node && others.length === 0 ? ` --node ${node}` : ''}`;
 }
 
+/** Reports whether a replaced volume has one of the names, and is on the node if one is given. */
+export function isSelected(
+  { Volume, NodeID, NodeName }: Replaced,
+  names: readonly string[],
+  node: string | undefined,
+): boolean {
+  return names.includes(Volume) && (node === undefined || [NodeID, NodeName].includes(node));
+}
+
 /** Returns the contents that the volumes had before their last replacement. `all` has the oldest replacement first. */
 export function revertedContents(
   all: readonly VolumeReplacementJson[],
@@ -38,10 +49,9 @@ export function revertedContents(
   node: string | undefined,
 ): VolumeContentJson[] {
   return [...new Set(volumes)].flatMap((name) => {
-    const isOwn = ({ Volume, NodeID, NodeName }: Replaced) =>
-      Volume === name && (node === undefined || [NodeID, NodeName].includes(node));
+    const isOwn = (one: Replaced) => isSelected(one, [name], node);
     const last = all.findLast(({ Phase, Volumes }) => Phase !== 'failed' && Volumes.some(isOwn));
-    const original = /^(.+)-outdated-\d{8}[\d-]*$/.exec(name)?.[1];
+    const original = nameBeforeSetAside(name);
     if (last === undefined && original !== undefined)
       return { Volume: original, Node: node, FromVolume: name };
     if (last === undefined)

@@ -14,7 +14,12 @@ import { follow } from '../../follow/io/follow.ts';
 import { interruptible } from '../../follow/io/interruptible.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { printLine, reasonPrinter, warn } from '../../output/io/output.ts';
-import { replacementLines, revertCommand, revertedContents } from '../replacement-text.ts';
+import {
+  isSelected,
+  replacementLines,
+  revertCommand,
+  revertedContents,
+} from '../replacement-text.ts';
 
 const PATH = '/cluster/volume-replacements';
 /** The only manager can be on the node that has lost power. */
@@ -62,7 +67,8 @@ export async function revertContent(
   const all = await engine.get<VolumeReplacementJson[]>(PATH).catch(explainOldVersion);
   const namesOf = ({ Volumes }: VolumeReplacementJson) => Volumes.map(({ Volume }) => Volume);
   const open = all.filter(
-    (one) => isCancellablePhase(one.Phase) && namesOf(one).some((name) => volumes.includes(name)),
+    (one) =>
+      isCancellablePhase(one.Phase) && one.Volumes.some((each) => isSelected(each, volumes, node)),
   );
   for (const one of open) {
     await repeat(() => engine.post(PATH, { ID: one.ID, Cancel: true }));

@@ -1,5 +1,7 @@
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/;
 const MAX_NAME_LENGTH = 200; // A volume name becomes a directory name, which is limited to 255 bytes.
+/** A longer name is cut when its volume is set aside, so that the suffix fits. */
+const MAX_KEPT_LENGTH = 170;
 
 /** Reports whether a volume name is valid. A valid name is a single path component and cannot be `..`. */
 export function isVolumeName(name: string): boolean {
@@ -13,9 +15,14 @@ export function setAsideName(
   attempt: number,
   precision?: 'seconds',
 ): string {
-  // The suffix must fit within the maximum length of a volume name.
   const suffix = setAsideSuffix(nowMs, precision);
-  return `${name.slice(0, 170)}${suffix}${attempt > 1 ? `-${attempt}` : ''}`;
+  return `${name.slice(0, MAX_KEPT_LENGTH)}${suffix}${attempt > 1 ? `-${attempt}` : ''}`;
+}
+
+/** Returns the name that a set-aside volume had, or undefined if the name is not that of such a volume. */
+export function nameBeforeSetAside(name: string): string | undefined {
+  const original = /^(.+)-outdated-\d{8}[\d-]*$/.exec(name)?.[1];
+  return original !== undefined && original.length < MAX_KEPT_LENGTH ? original : undefined;
 }
 
 export function setAsideSuffix(nowMs: number, precision?: 'seconds'): string {

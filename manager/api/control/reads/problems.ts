@@ -10,6 +10,7 @@ import { problemId, problemOf, type Subject } from '../../../../shared/problems/
 import { shoalVersionOf, supports } from '../../../../shared/version-gates/support.ts';
 import { displayName } from '../../../model/find.ts';
 import { managerWithoutAlerts } from '../../../model/version-gates.ts';
+import { hostnameOf } from '../../../model/volumes/claims.ts';
 import type { Consensus, ConsensusStatus, MemberStatus } from '../../../raft/client/consensus.ts';
 import { DISK_FULL_MESSAGE } from '../../../raft/node/full-disk.ts';
 import type { ReadView } from '../../../store/types.ts';
@@ -73,10 +74,7 @@ export function listProblems(
 
 /** Without a leader, a manager knows the lost ones only if there are at most two others: any of them would give it a quorum. */
 function quorumRemedy(view: ReadView, { members, raftId }: ConsensusStatus): string {
-  const nameOf = ({ member }: MemberStatus) => {
-    const node = view.get('node', member.nodeId);
-    return node ? displayName('node', node) : member.nodeId;
-  };
+  const nameOf = ({ member }: MemberStatus) => hostnameOf(view, member.nodeId);
   const self = members.find(({ member }) => member.raftId === raftId);
   const others = members
     .filter((one) => one !== self && !one.learner)
