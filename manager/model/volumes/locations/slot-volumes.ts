@@ -52,7 +52,8 @@ export function hasPlainVolumes(task: TaskSpec | undefined): boolean {
   return plainSources(task).length > 0;
 }
 
-function plainSources(task: TaskSpec | undefined): string[] {
+/** Returns the names or templates of the named local volumes without driver options that a task mounts. */
+export function plainSources(task: TaskSpec | undefined): string[] {
   const mounts = task?.container?.mounts ?? [];
   return mounts.flatMap(({ type, source, volume }) => {
     if (type !== 'volume' || source === '') return [];

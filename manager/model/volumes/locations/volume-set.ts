@@ -18,6 +18,7 @@ import {
   hasOneSlot,
   hasPlainVolumes,
   placementGroupOf,
+  plainSources,
   slotCount,
   slotVolumes,
 } from './slot-volumes.ts';
@@ -160,14 +161,40 @@ export function locate(
   const { service } = member;
   const records = [...view.byKey('location', 'volume', volume)].sort(byId);
   const names = new Set(peersOf(view, service).map(nameOf));
-  return (
+  const own =
     records.find(({ services }) => services.some((name) => names.has(name))) ??
-    fromHistory(view, member, volume, records) ??
+    fromHistory(view, member, volume, records);
+  if (own !== undefined || hasCopyAtHome(view, member, records)) return own;
+  return (
     unusedRecord(view, member, records) ??
     (policyOf(service) === 'follow'
       ? records.find(({ nodeId }) => canRunOn(view, service, nodeId))
       : undefined)
   );
+}
+
+/**
+ * Reports whether the service of a record now has several replicas, each with the copy of its node, and one of them
+ * runs where the member's own data is. That copy is as good as the recorded one, and needs no move.
+ */
+function hasCopyAtHome(
+  view: LocationView,
+  { service, volumes }: Member,
+  records: readonly VolumeLocation[],
+): boolean {
+  const replicas = records
+    .filter((record) => mounters(view, record).length === 0)
+    .flatMap(({ services, volume }) =>
+      services
+        .flatMap((name) => view.byName('service', name) ?? [])
+        .flatMap(({ id }) => [...view.tasksOfService(id)])
+        .filter((task) => isActive(task) && plainSources(task.spec).includes(volume)),
+    );
+  if (replicas.length === 0) return false;
+  return volumes
+    .flatMap((volume) => view.byKey('location', 'volume', volume))
+    .filter(({ services }) => services.includes(nameOf(service)))
+    .some((home) => replicas.some(({ nodeId }) => nodeId === home.nodeId));
 }
 
 /** Returns a record that no slot uses. Among the copies of several replicas, a slot gets the one on its own node. */
