@@ -96,6 +96,7 @@ export const CSI_TYPE_LABEL = 'shoal.csi.type';
 export const CSI_SOCKET_LABEL = 'shoal.csi.socket';
 export const CSI_FENCING_LABEL = 'shoal.csi.fencing';
 export const VOLUME_BACKUP_LABEL = 'shoal.backup';
+export const VOLUME_REPLICATE_LABEL = 'shoal.volume.replicate';
 export const VOLUME_WATCHDOG_LABEL = 'shoal.volume.watchdog';
 export const VOLUME_EXISTING_NAME_LABEL = 'shoal.volume.existing-name';
 export const VOLUME_EXISTING_ID_LABEL = 'shoal.volume.existing-id';
@@ -108,6 +109,9 @@ export const SUPERSEDED_LABEL = 'shoal.superseded';
 
 export const POOL_HOST_LABEL = 'shoal.pool-host';
 export const SSH_ADDRESS_LABEL = 'shoal.ssh-address';
+export const PUBLIC_ADDRESS_LABEL = 'shoal.public-address';
+export const REPLACES_LABEL = 'shoal.replaces';
+export const RESTORED_LABEL = 'shoal.restored';
 export const PRIVATE_NETWORK_LABEL = 'shoal.private-network';
 export const PRIVATE_ADDRESS_LABEL = 'shoal.private-address';
 export const RECOVERY_MOUNT_LABEL = 'io.shoal.recovery-mount';

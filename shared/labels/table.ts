@@ -369,6 +369,12 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     description:
       "[Delays the reboot, upgrade and removal](blockers.md) of the node, or of the nodes that run the service's tasks.",
   },
+  [names.PUBLIC_ADDRESS_LABEL]: {
+    ...setting('placement', 'node'),
+    format: 'IPv4 and IPv6 addresses, separated by commas, or `none`',
+    default: 'The advertised address or the SSH address, if that is public',
+    description: 'The addresses that [DNS records](../guides/dns.md) have for the node.',
+  },
   [names.PLACE_VOLUME_LABEL]: {
     ...setting('placement', 'service'),
     format: '`follow`, `prefer`, `require` or `ignore`',
@@ -586,6 +592,14 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: '`true` or a host name',
     description: 'Records the value of `x-single-node` in the Compose file.',
   },
+  [names.VOLUME_REPLICATE_LABEL]: {
+    topic: 'internal',
+    objects: ['volume'],
+    setBy: 'stack deploy',
+    format: '`true`',
+    description:
+      'Marks a volume of `x-replicate`. It grows automatically, and its copies follow the services that mount it.',
+  },
   [names.STACK_MEANING_LABEL]: {
     topic: 'internal',
     objects: ['service'],
@@ -753,6 +767,21 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     setBy: 'Shoal',
     format: "An IPv4 address of one of the node's interfaces",
     description: "The node's address in the network that `shoal.private-network` names.",
+  },
+  [names.REPLACES_LABEL]: {
+    topic: 'internal',
+    objects: ['node'],
+    setBy: 'Shoal',
+    format: '`ID:ROLE`',
+    description: 'Names the old node until `node replace` has finished.',
+  },
+  [names.RESTORED_LABEL]: {
+    topic: 'internal',
+    objects: ['node'],
+    setBy: 'Shoal',
+    format: 'Names of volumes, separated by commas',
+    description:
+      'Marks a server that has returned from a snapshot. Remove it to end the problem `node-restored`.',
   },
   [names.SSH_ADDRESS_LABEL]: {
     topic: 'internal',

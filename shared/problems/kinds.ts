@@ -175,14 +175,32 @@ const TABLE = {
       'The node is [down](liveness.md), unless a plan is rebooting it. It is a warning if the node is drained, or has left the cluster.',
     delayMs: 0,
     remedy:
-      'check the host, its network and "systemctl status shoald". If the host is gone for good, run "shoal node rm --force NAME"',
+      'check the host, its network and "systemctl status shoald". If the host is gone for good, run "shoal node replace NAME root@SERVER" or "shoal node rm --force NAME"',
   },
   'manager-unreachable': {
     subject: 'node',
     severity: 'warning',
-    condition: "The node is not down, but its manager does not answer the leader's Raft messages.",
+    condition:
+      "The node is not down, but its manager does not acknowledge the leader's Raft entries.",
     delayMs: 30 * SECOND,
     remedy: 'run "shoal doctor" on NAME, and read the log of its shoald',
+  },
+  'node-duplicated': {
+    subject: 'node',
+    severity: 'warning',
+    condition:
+      "A [clone](../guides/lost-server.md#clones-and-snapshots) of the node's server runs. It gets no tasks. The problem ends three minutes after the clone was last seen.",
+    delayMs: 0,
+    remedy: 'delete the clone, or run "shoal node leave --force" on the clone',
+  },
+  'node-restored': {
+    subject: 'node',
+    severity: 'critical',
+    condition:
+      "The node's disk has [returned to an earlier state](../guides/lost-server.md#clones-and-snapshots). It is a warning if the node has no volume.",
+    delayMs: 0,
+    remedy:
+      'check the data, look for a newer backup with "shoal backup ls", and then run "shoal node label NAME --rm shoal.restored"',
   },
   'join-incomplete': {
     subject: 'node',
@@ -266,6 +284,14 @@ const TABLE = {
     delayMs: 30 * SECOND,
     remedy: 'run "shoal volume inspect NAME"',
   },
+  'writes-stalled': {
+    subject: 'volume',
+    severity: 'critical',
+    condition:
+      'A replicated volume has had requests in flight for a minute, and has completed none of them.',
+    delayMs: 0,
+    remedy: 'restart the host of its primary copy',
+  },
   'volume-nearly-full': {
     subject: 'volume',
     severity: 'warning',
@@ -335,6 +361,14 @@ const TABLE = {
     delayMs: 30 * SECOND,
     remedy:
       'make a node meet the constraints of the proxies, or run "shoal route proxy update --constraint=" to remove them',
+  },
+  'dns-failing': {
+    subject: 'cluster',
+    severity: 'warning',
+    condition:
+      'The leader cannot keep the [DNS records](../guides/dns.md) of a host name in its zones, or a restore has suspended that. It is critical while they can have the address of a node that is down.',
+    delayMs: 20 * SECOND,
+    remedy: 'run "shoal dns ls"',
   },
   'backup-failed': {
     subject: 'cluster',

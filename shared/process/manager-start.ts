@@ -30,6 +30,9 @@ export type ManagerStart = Readonly<{
   mode: ManagerMode;
 }>;
 
+/** The IP addresses that an operator has given for managers, by node id. They precede those in the Raft log. */
+export type MovedPeers = Readonly<Record<string, string>>;
+
 export type ManagerMode =
   /** Start as the first manager of a new cluster. */
   | Readonly<{ kind: 'bootstrap'; bootstrap: ClusterBootstrap }>
@@ -37,7 +40,7 @@ export type ManagerMode =
    * Resume from the Raft log. If there is no log, or this manager was removed from the Raft group, ask a manager in
    * `remotes` (host:port) to add this one.
    */
-  | Readonly<{ kind: 'run'; remotes: readonly string[] }>
+  | Readonly<{ kind: 'run'; remotes: readonly string[]; movedPeers?: MovedPeers }>
   /** Start as the first manager of a cluster that is restored from a backup. */
   | Readonly<{ kind: 'restore'; restore: ClusterRestore }>
   /** Resume from the Raft log as the only member, because the other managers are permanently lost. */

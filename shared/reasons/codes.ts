@@ -184,6 +184,7 @@ export const FIELDS = {
   'volume-not-empty': { volume: 'string', isClusterVolume: 'boolean?' },
   /** `volumes` has the names of the cluster volumes that use the secret. Without it, the backup schedule uses the secret. */
   'secret-retained': { secret: 'string', volumes: 'string?', count: 'number?' },
+  'secret-of-dns': { secret: 'string' },
 
   // The pause of a volume's tasks for a backup.
   'pause-waiting': { volume: 'string', cause: 'reason' },

@@ -31,6 +31,7 @@ import {
   PLACE_GROUP_LABEL,
   PLACE_GROUP_RESERVE_LABEL,
   PLACE_VOLUME_LABEL,
+  VOLUME_REPLICATE_LABEL,
 } from '../labels/names.ts';
 import { needsRoute } from '../model/autoscale/autoscale.ts';
 import { specInLabels } from '../model/autoscale/labels.ts';
@@ -667,6 +668,21 @@ const TABLE = {
     since: '0.5.0',
     // An older leader would start tasks between the replacements of two volumes.
     detect: {},
+    requiredInLog: true,
+  },
+  'volume-conversion': {
+    title: 'x-replicate',
+    usage:
+      '`x-replicate`, and the replacement of the content of a replicated volume. The node that has the data needs it too.',
+    since: '0.5.0',
+    detect: { volume: ({ labels }) => VOLUME_REPLICATE_LABEL in labels },
+    requiredInLog: true,
+  },
+  'dns-records': {
+    title: 'DNS records',
+    usage: '`shoal dns enable`',
+    since: '0.5.0',
+    detect: { cluster: ({ dns }) => dns?.provider && dns },
     requiredInLog: true,
   },
   'backup-targets': {

@@ -4,6 +4,8 @@
 export const CLUSTER_HEADER = 'shoal-cluster';
 /** Asks for the daemon's identity in a ping response. Other clients get the same headers as from Docker. */
 export const IDENTIFY_HEADER = 'shoal-identify';
+/** The `Swarm` header, in the response to such a request, of a manager that does not follow a leader. */
+export const DETACHED_MANAGER = 'active/detached';
 const NODE_HEADER = 'shoal-node';
 const MANAGERS_HEADER = 'shoal-managers';
 /** The status of the response to a request for another cluster. Such a request has no effect. */

@@ -36,6 +36,8 @@ export type VolumeSeriesJson = Readonly<{
   OtherDataKeys: readonly string[];
   /** The nodes on which a failover left data of this volume behind. */
   LeftNodeKeys: readonly string[];
+  /** Set if the volume continues the series of the replicated volume that it was converted from. */
+  WasReplicated?: true;
   /** The nodes whose copy a move has outdated. Older managers omit this field and the next one. */
   MovedNodeKeys?: readonly string[];
   /** The copies with data of their own that services no longer use. */

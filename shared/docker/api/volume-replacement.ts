@@ -4,6 +4,12 @@ export type VolumeContentJson = Readonly<{
   Node?: string | undefined;
   Backup?: string;
   FromVolume?: string;
+  /** Changes the kind of the volume, and keeps its content. */
+  ConvertTo?: 'replicated' | 'local';
+  /** The settings of a volume that becomes replicated. */
+  Labels?: Readonly<Record<string, string>>;
+  SizeBytes?: number;
+  LimitBytes?: number;
 }>;
 
 /** An entry in the response of `GET /cluster/volume-replacements`. */

@@ -4,6 +4,7 @@ import { ClusterSpec, type ImagePolicy } from '../../gen/shoal/v1/objects.ts';
 import { DATA_PATH_PORT } from '../../process/manager-start.ts';
 import { sameValue } from '../equal.ts';
 import { checkAcmeSettings } from '../http/acme.ts';
+import { checkDnsSettings } from '../http/dns-settings.ts';
 import { checkIngressSettings } from '../http/ingress-settings.ts';
 import { isImagePattern } from '../image/image-pattern.ts';
 import { checkLabels } from '../labels.ts';
@@ -62,6 +63,7 @@ export function completeClusterSpec(given: ClusterSpec, before: ClusterSpec): Cl
     hostPool: given.hostPool ?? before.hostPool,
     httpIngress: given.httpIngress ?? before.httpIngress,
     acme: given.acme ?? before.acme,
+    dns: given.dns ?? before.dns,
     drill: before.drill,
     addressRanges: given.addressRanges ?? before.addressRanges,
     mesh: (given.mesh ?? before.mesh) || undefined,
@@ -81,6 +83,7 @@ export function checkClusterSpec(spec: ClusterSpec, before: ClusterSpec): void {
   if (!sameValue(spec.addressRanges, before.addressRanges))
     throw invalid('the address ranges cannot be changed after the cluster has been created');
   checkLabels('labels', spec.labels);
+  if (spec.dns?.provider) checkDnsSettings(spec.dns);
   if (spec.dispatcherHeartbeatNs < 0) {
     throw invalid('heartbeat time period cannot be a negative duration');
   }

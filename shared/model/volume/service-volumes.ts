@@ -86,7 +86,11 @@ function usesCopyOn(node: Node, spec: ServiceSpec, records: readonly VolumeLocat
   return meetsConstraints(parseConstraints(spec.task?.placement?.constraints ?? []), node);
 }
 
-function useOf({ name: service, labels }: ServiceSpec, mount: Mount, volume: string): VolumeUse {
+export function useOf(
+  { name: service, labels }: ServiceSpec,
+  mount: Mount,
+  volume: string,
+): VolumeUse {
   const stack = labels[STACK_LABEL] ?? '';
   const kind = volumeKindOf(mount);
   if (kind === 'anonymous' || kind === 'image')

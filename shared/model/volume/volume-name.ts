@@ -19,6 +19,11 @@ export function setAsideName(
   return `${name.slice(0, MAX_KEPT_LENGTH)}${suffix}${attempt > 1 ? `-${attempt}` : ''}`;
 }
 
+/** Returns the name of the volume that receives the new content of another one. */
+export function stagedName(name: string, id: string): string {
+  return `${name.slice(0, MAX_KEPT_LENGTH)}-new-${id.slice(-8)}`;
+}
+
 /** Returns the name that a set-aside volume had, or undefined if the name is not that of such a volume. */
 export function nameBeforeSetAside(name: string): string | undefined {
   const original = /^(.+)-outdated-\d{8}[\d-]*$/.exec(name)?.[1];

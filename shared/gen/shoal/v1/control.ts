@@ -58,7 +58,12 @@ import {
   VolumeReplacement,
 } from "./objects.ts";
 import { ChangeOneOffTaskRequest, ChangeOneOffTaskResponse } from "./one_off.ts";
-import { ListOperationsRequest, ListOperationsResponse } from "./operations.ts";
+import {
+  ListOperationsRequest,
+  ListOperationsResponse,
+  ListServerLossRequest,
+  ListServerLossResponse,
+} from "./operations.ts";
 import { ChangeRecoveryRequest, ChangeRecoveryResponse } from "./recovery.ts";
 import {
   CancelReleaseRequest,
@@ -486,6 +491,9 @@ export interface VolumeAction {
     /** The id or name of a node that is known to be off, whose claim is released. */
     { $case: "detach"; value: string }
     | { $case: "promote"; value: VolumePromotion }
+    | //
+    /** The size in bytes beyond which the volume is not expanded. 0 removes the limit. */
+    { $case: "limit"; value: number }
     | undefined;
 }
 
@@ -4482,6 +4490,9 @@ export const VolumeAction: MessageFns<VolumeAction> = {
       case "promote":
         VolumePromotion.encode(message.kind.value, writer.uint32(42).fork()).join();
         break;
+      case "limit":
+        writer.uint32(48).int64(message.kind.value);
+        break;
     }
     return writer;
   },
@@ -4539,6 +4550,14 @@ export const VolumeAction: MessageFns<VolumeAction> = {
             message.kind = { $case: "promote", value: VolumePromotion.decode(reader, reader.uint32()) };
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.kind = { $case: "limit", value: longToNumber(reader.int64()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4584,6 +4603,12 @@ export const VolumeAction: MessageFns<VolumeAction> = {
       case "promote": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "promote", value: VolumePromotion.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "limit": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "limit", value: object.kind.value };
         }
         break;
       }
@@ -6484,6 +6509,18 @@ export const ControlService = {
       Buffer.from(ListOperationsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ListOperationsResponse => ListOperationsResponse.decode(value),
   },
+  /** Returns for each stack the servers whose loss would stop it. */
+  listServerLoss: {
+    path: "/shoal.v1.Control/ListServerLoss" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListServerLossRequest): Buffer =>
+      Buffer.from(ListServerLossRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ListServerLossRequest => ListServerLossRequest.decode(value),
+    responseSerialize: (value: ListServerLossResponse): Buffer =>
+      Buffer.from(ListServerLossResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ListServerLossResponse => ListServerLossResponse.decode(value),
+  },
 } as const;
 
 export interface ControlServer extends UntypedServiceImplementation {
@@ -6581,6 +6618,8 @@ export interface ControlServer extends UntypedServiceImplementation {
   changeOneOffTask: handleUnaryCall<ChangeOneOffTaskRequest, ChangeOneOffTaskResponse>;
   /** Returns the releases, updates, drains and other operations that are in progress. */
   listOperations: handleUnaryCall<ListOperationsRequest, ListOperationsResponse>;
+  /** Returns for each stack the servers whose loss would stop it. */
+  listServerLoss: handleUnaryCall<ListServerLossRequest, ListServerLossResponse>;
 }
 
 export interface ControlClient extends Client {
@@ -7279,6 +7318,22 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ListOperationsResponse) => void,
+  ): ClientUnaryCall;
+  /** Returns for each stack the servers whose loss would stop it. */
+  listServerLoss(
+    request: ListServerLossRequest,
+    callback: (error: ServiceError | null, response: ListServerLossResponse) => void,
+  ): ClientUnaryCall;
+  listServerLoss(
+    request: ListServerLossRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ListServerLossResponse) => void,
+  ): ClientUnaryCall;
+  listServerLoss(
+    request: ListServerLossRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ListServerLossResponse) => void,
   ): ClientUnaryCall;
 }
 

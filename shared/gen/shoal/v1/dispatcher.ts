@@ -24,6 +24,7 @@ import { AcmeChallenge, HostCertificate, HttpIngressSettings, ServiceRoutes } fr
 import { LogPublication, LogPublicationEnd, LogSubscription } from "./logs.ts";
 import {
   Config,
+  DuplicateServer,
   ImagePolicy,
   MeshPhase,
   Network,
@@ -37,6 +38,32 @@ import {
 } from "./objects.ts";
 import { ReplicationProposal, ReplicationVerdict } from "./replication.ts";
 import { TaskStatusChange } from "./store.ts";
+
+export interface CheckInRequest {
+  bootId: string;
+  /** A counter that is on the caller's disk, for the manager to remember. 0 while the caller is not admitted. */
+  counter: number;
+}
+
+export interface CheckInResponse {
+  /** The highest counter of another incarnation. */
+  highest: number;
+  /** Set while another incarnation has a session that is not overdue. It changes with each of its messages. */
+  rivalHeardMs?: number | undefined;
+  hasLeader: boolean;
+  /** The IP address from which the call came. */
+  callerAddress: string;
+}
+
+export interface CopiedDisk {
+  /** Absent if the caller has taken the place of the earlier incarnation. The leader sets the time. */
+  duplicate?: DuplicateServer | undefined;
+}
+
+export interface CopiedDiskResponse {
+  /** True if the other managers have a quorum, so that the caller's manager can discard its log. */
+  mayRejoin: boolean;
+}
 
 export interface VolumeReport {
   volumeId: string;
@@ -659,6 +686,276 @@ export interface LogSubscriptionChange {
   /** The node's tasks that match the subscription. */
   taskIds: string[];
 }
+
+function createBaseCheckInRequest(): CheckInRequest {
+  return { bootId: "", counter: 0 };
+}
+
+export const CheckInRequest: MessageFns<CheckInRequest> = {
+  encode(message: CheckInRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.bootId !== "") {
+      writer.uint32(10).string(message.bootId);
+    }
+    if (message.counter !== 0) {
+      writer.uint32(16).int64(message.counter);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckInRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckInRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.bootId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.counter = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CheckInRequest>): CheckInRequest {
+    return CheckInRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CheckInRequest>): CheckInRequest {
+    const message = createBaseCheckInRequest();
+    message.bootId = object.bootId ?? "";
+    message.counter = object.counter ?? 0;
+    return message;
+  },
+};
+
+function createBaseCheckInResponse(): CheckInResponse {
+  return { highest: 0, rivalHeardMs: undefined, hasLeader: false, callerAddress: "" };
+}
+
+export const CheckInResponse: MessageFns<CheckInResponse> = {
+  encode(message: CheckInResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.highest !== 0) {
+      writer.uint32(8).int64(message.highest);
+    }
+    if (message.rivalHeardMs !== undefined) {
+      writer.uint32(16).int64(message.rivalHeardMs);
+    }
+    if (message.hasLeader !== false) {
+      writer.uint32(24).bool(message.hasLeader);
+    }
+    if (message.callerAddress !== "") {
+      writer.uint32(34).string(message.callerAddress);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckInResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckInResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.highest = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.rivalHeardMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.hasLeader = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.callerAddress = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CheckInResponse>): CheckInResponse {
+    return CheckInResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CheckInResponse>): CheckInResponse {
+    const message = createBaseCheckInResponse();
+    message.highest = object.highest ?? 0;
+    message.rivalHeardMs = object.rivalHeardMs ?? undefined;
+    message.hasLeader = object.hasLeader ?? false;
+    message.callerAddress = object.callerAddress ?? "";
+    return message;
+  },
+};
+
+function createBaseCopiedDisk(): CopiedDisk {
+  return { duplicate: undefined };
+}
+
+export const CopiedDisk: MessageFns<CopiedDisk> = {
+  encode(message: CopiedDisk, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.duplicate !== undefined) {
+      DuplicateServer.encode(message.duplicate, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CopiedDisk {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCopiedDisk();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.duplicate = DuplicateServer.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CopiedDisk>): CopiedDisk {
+    return CopiedDisk.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CopiedDisk>): CopiedDisk {
+    const message = createBaseCopiedDisk();
+    message.duplicate = (object.duplicate !== undefined && object.duplicate !== null)
+      ? DuplicateServer.fromPartial(object.duplicate)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseCopiedDiskResponse(): CopiedDiskResponse {
+  return { mayRejoin: false };
+}
+
+export const CopiedDiskResponse: MessageFns<CopiedDiskResponse> = {
+  encode(message: CopiedDiskResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.mayRejoin !== false) {
+      writer.uint32(8).bool(message.mayRejoin);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CopiedDiskResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCopiedDiskResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.mayRejoin = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CopiedDiskResponse>): CopiedDiskResponse {
+    return CopiedDiskResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CopiedDiskResponse>): CopiedDiskResponse {
+    const message = createBaseCopiedDiskResponse();
+    message.mayRejoin = object.mayRejoin ?? false;
+    return message;
+  },
+};
 
 function createBaseVolumeReport(): VolumeReport {
   return { volumeId: "", generation: 0, result: undefined };
@@ -5944,6 +6241,26 @@ export const DispatcherService = {
     responseSerialize: (value: ReplicationVerdict): Buffer => Buffer.from(ReplicationVerdict.encode(value).finish()),
     responseDeserialize: (value: Buffer): ReplicationVerdict => ReplicationVerdict.decode(value),
   },
+  /** Returns what this manager knows about the other incarnations of the calling node. It needs no leader. */
+  checkIn: {
+    path: "/shoal.v1.Dispatcher/CheckIn" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: CheckInRequest): Buffer => Buffer.from(CheckInRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): CheckInRequest => CheckInRequest.decode(value),
+    responseSerialize: (value: CheckInResponse): Buffer => Buffer.from(CheckInResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): CheckInResponse => CheckInResponse.decode(value),
+  },
+  /** Records that the caller is a second server with a node's identity, or that its disk has lost writes. */
+  reportCopiedDisk: {
+    path: "/shoal.v1.Dispatcher/ReportCopiedDisk" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: CopiedDisk): Buffer => Buffer.from(CopiedDisk.encode(value).finish()),
+    requestDeserialize: (value: Buffer): CopiedDisk => CopiedDisk.decode(value),
+    responseSerialize: (value: CopiedDiskResponse): Buffer => Buffer.from(CopiedDiskResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): CopiedDiskResponse => CopiedDiskResponse.decode(value),
+  },
 } as const;
 
 export interface DispatcherServer extends UntypedServiceImplementation {
@@ -5980,6 +6297,10 @@ export interface DispatcherServer extends UntypedServiceImplementation {
   renewVolumeLeases: handleUnaryCall<VolumeLeaseRequest, VolumeLeases>;
   /** Proposes a change to a replicated volume of which the calling node holds a copy. */
   proposeReplication: handleUnaryCall<ReplicationProposal, ReplicationVerdict>;
+  /** Returns what this manager knows about the other incarnations of the calling node. It needs no leader. */
+  checkIn: handleUnaryCall<CheckInRequest, CheckInResponse>;
+  /** Records that the caller is a second server with a node's identity, or that its disk has lost writes. */
+  reportCopiedDisk: handleUnaryCall<CopiedDisk, CopiedDiskResponse>;
 }
 
 export interface DispatcherClient extends Client {
@@ -6186,6 +6507,38 @@ export interface DispatcherClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ReplicationVerdict) => void,
+  ): ClientUnaryCall;
+  /** Returns what this manager knows about the other incarnations of the calling node. It needs no leader. */
+  checkIn(
+    request: CheckInRequest,
+    callback: (error: ServiceError | null, response: CheckInResponse) => void,
+  ): ClientUnaryCall;
+  checkIn(
+    request: CheckInRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: CheckInResponse) => void,
+  ): ClientUnaryCall;
+  checkIn(
+    request: CheckInRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: CheckInResponse) => void,
+  ): ClientUnaryCall;
+  /** Records that the caller is a second server with a node's identity, or that its disk has lost writes. */
+  reportCopiedDisk(
+    request: CopiedDisk,
+    callback: (error: ServiceError | null, response: CopiedDiskResponse) => void,
+  ): ClientUnaryCall;
+  reportCopiedDisk(
+    request: CopiedDisk,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: CopiedDiskResponse) => void,
+  ): ClientUnaryCall;
+  reportCopiedDisk(
+    request: CopiedDisk,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: CopiedDiskResponse) => void,
   ): ClientUnaryCall;
 }
 

@@ -69,6 +69,17 @@ export interface VolumeContent {
   node: string;
   backup: string;
   fromVolume: string;
+  /** `replicated` or `local` converts the volume to that kind, and keeps its content. */
+  convertTo: string;
+  /** The settings of a volume that becomes replicated. A size of 0 is derived from the content. */
+  labels: { [key: string]: string };
+  sizeBytes: number;
+  limitBytes: number;
+}
+
+export interface VolumeContent_LabelsEntry {
+  key: string;
+  value: string;
 }
 
 export interface ListBackupsRequest {
@@ -558,7 +569,7 @@ export const ReplaceVolumesRequest: MessageFns<ReplaceVolumesRequest> = {
 };
 
 function createBaseVolumeContent(): VolumeContent {
-  return { volume: "", node: "", backup: "", fromVolume: "" };
+  return { volume: "", node: "", backup: "", fromVolume: "", convertTo: "", labels: {}, sizeBytes: 0, limitBytes: 0 };
 }
 
 export const VolumeContent: MessageFns<VolumeContent> = {
@@ -574,6 +585,18 @@ export const VolumeContent: MessageFns<VolumeContent> = {
     }
     if (message.fromVolume !== "") {
       writer.uint32(34).string(message.fromVolume);
+    }
+    if (message.convertTo !== "") {
+      writer.uint32(42).string(message.convertTo);
+    }
+    globalThis.Object.entries(message.labels).forEach(([key, value]: [string, string]) => {
+      VolumeContent_LabelsEntry.encode({ key: key as any, value }, writer.uint32(50).fork()).join();
+    });
+    if (message.sizeBytes !== 0) {
+      writer.uint32(56).int64(message.sizeBytes);
+    }
+    if (message.limitBytes !== 0) {
+      writer.uint32(64).int64(message.limitBytes);
     }
     return writer;
   },
@@ -623,6 +646,41 @@ export const VolumeContent: MessageFns<VolumeContent> = {
             message.fromVolume = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.convertTo = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            const entry6 = VolumeContent_LabelsEntry.decode(reader, reader.uint32());
+            if (entry6.value !== undefined) {
+              message.labels[entry6.key] = entry6.value;
+            }
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.sizeBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.limitBytes = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -644,6 +702,85 @@ export const VolumeContent: MessageFns<VolumeContent> = {
     message.node = object.node ?? "";
     message.backup = object.backup ?? "";
     message.fromVolume = object.fromVolume ?? "";
+    message.convertTo = object.convertTo ?? "";
+    message.labels = (globalThis.Object.entries(object.labels ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.sizeBytes = object.sizeBytes ?? 0;
+    message.limitBytes = object.limitBytes ?? 0;
+    return message;
+  },
+};
+
+function createBaseVolumeContent_LabelsEntry(): VolumeContent_LabelsEntry {
+  return { key: "", value: "" };
+}
+
+export const VolumeContent_LabelsEntry: MessageFns<VolumeContent_LabelsEntry> = {
+  encode(message: VolumeContent_LabelsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeContent_LabelsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeContent_LabelsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeContent_LabelsEntry>): VolumeContent_LabelsEntry {
+    return VolumeContent_LabelsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeContent_LabelsEntry>): VolumeContent_LabelsEntry {
+    const message = createBaseVolumeContent_LabelsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };
@@ -766,6 +903,17 @@ type DeepPartial<T> = T extends Builtin ? T
   : T extends { $case: string; value: unknown } ? { $case: T["$case"]; value?: DeepPartial<T["value"]> }
   : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
   : Partial<T>;
+
+function longToNumber(int64: { toString(): string }): number {
+  const num = globalThis.Number(int64);
+  if (num > globalThis.Number.MAX_SAFE_INTEGER) {
+    throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
+  }
+  if (num < globalThis.Number.MIN_SAFE_INTEGER) {
+    throw new globalThis.Error("Value is smaller than Number.MIN_SAFE_INTEGER");
+  }
+  return num;
+}
 
 interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;

@@ -6,6 +6,7 @@ import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
 import { unpooled } from "../../../unpooled.ts";
 import { AutoscaleSpec, LoadModel, ScaleMemory, ScaleRecord } from "./autoscale.ts";
 import { AcmeOrder, AcmeSettings, CertificateFailure, IssuedCertificate, OrderAttempt } from "./certificates.ts";
+import { DnsSettings, DnsStatus } from "./dns.ts";
 import { HttpIngressSettings } from "./ingress.ts";
 import { Maintenance, MaintenanceReport, NodeMaintenance } from "./maintenance.ts";
 import { Recovery, RecoveryHold } from "./recovery.ts";
@@ -1013,12 +1014,30 @@ export interface NodeDescription {
     | MaintenanceReport
     | undefined;
   /** Why a new node is not admitted yet. While it is set, the node receives no tasks. Absent before version 0.4.0. */
-  joinProblem?: string | undefined;
+  joinProblem?:
+    | string
+    | undefined;
+  /** Absent before version 0.5.0, and if the node cannot write to its disk. */
+  incarnation?: Incarnation | undefined;
 }
 
 export interface NodeDescription_EngineLabelsEntry {
   key: string;
   value: string;
+}
+
+/** One boot of a node's server. A copy of its disk has the same identity, but starts another incarnation. */
+export interface Incarnation {
+  bootId: string;
+  /** Higher than the counters of all earlier incarnations that the managers knew. */
+  since: number;
+}
+
+/** A second server that has the identity of a node. */
+export interface DuplicateServer {
+  hostname: string;
+  address: string;
+  seenAtMs: number;
 }
 
 export interface MeshMember {
@@ -1164,6 +1183,7 @@ export interface Node {
     | undefined;
   /** Set by the leader once a maintenance plan has reached the node. It does not change the availability. */
   maintenance?: NodeMaintenance | undefined;
+  duplicate?: DuplicateServer | undefined;
 }
 
 export interface IpamConfig {
@@ -1294,6 +1314,8 @@ export interface VolumeLocation {
   moveError: string;
   /** The copies with data of their own that services no longer use, oldest first. Retention keeps the last backup of each. */
   abandoned: AbandonedCopy[];
+  /** True if the volume was converted from a replicated one, whose series of backups it continues. */
+  wasReplicated?: boolean | undefined;
 }
 
 export interface AbandonedCopy {
@@ -1337,6 +1359,14 @@ export interface ReplacedVolume {
   isFilled: boolean;
   /** The name of the previous content. Once the replacement is done, it is empty if there was none. */
   setAside: string;
+  /** Set if the new content is a replicated volume. `required_bytes` is its minimum size. */
+  spec?:
+    | VolumeSpec
+    | undefined;
+  /** The id of that volume, once it exists. It has another name until the replacement is done. */
+  stagedId: string;
+  /** If true, the new content is a copy of the present one, and only the kind of the volume changes. */
+  isConversion: boolean;
 }
 
 export interface LeftCopy {
@@ -1402,7 +1432,11 @@ export interface Volume {
     | boolean
     | undefined;
   /** The topology of the node whose controller received the pending CreateVolume call. */
-  createTopology?: Topology | undefined;
+  createTopology?:
+    | Topology
+    | undefined;
+  /** The id of the replacement that fills this volume. The volume is deleted if that replacement fails. */
+  stagedFor?: string | undefined;
 }
 
 /**
@@ -1505,7 +1539,11 @@ export interface ClusterSpec {
     | boolean
     | undefined;
   /** Set when the cluster is created, and never changed. Absent if all ranges have their defaults. */
-  addressRanges?: AddressRangeSettings | undefined;
+  addressRanges?:
+    | AddressRangeSettings
+    | undefined;
+  /** If absent in a request, the stored value is kept. */
+  dns?: DnsSettings | undefined;
 }
 
 export interface ClusterSpec_LabelsEntry {
@@ -1825,6 +1863,7 @@ export interface Cluster {
     | undefined;
   /** The replacements in progress and the last finished ones, oldest first. */
   volumeReplacements: VolumeReplacement[];
+  dns?: DnsStatus | undefined;
 }
 
 /** The delivery progress of an event sink, written by the leader. Its id is that of the config that defines the sink. */
@@ -9269,6 +9308,7 @@ function createBaseNodeDescription(): NodeDescription {
     addressCollision: undefined,
     maintenance: undefined,
     joinProblem: undefined,
+    incarnation: undefined,
   };
 }
 
@@ -9369,6 +9409,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.joinProblem !== undefined) {
       writer.uint32(722).string(message.joinProblem);
+    }
+    if (message.incarnation !== undefined) {
+      Incarnation.encode(message.incarnation, writer.uint32(802).fork()).join();
     }
     return writer;
   },
@@ -9645,6 +9688,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.joinProblem = reader.string();
             continue;
           }
+          case 100: {
+            if (tag !== 802) {
+              break;
+            }
+
+            message.incarnation = Incarnation.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9720,6 +9771,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
       ? MaintenanceReport.fromPartial(object.maintenance)
       : undefined;
     message.joinProblem = object.joinProblem ?? undefined;
+    message.incarnation = (object.incarnation !== undefined && object.incarnation !== null)
+      ? Incarnation.fromPartial(object.incarnation)
+      : undefined;
     return message;
   },
 };
@@ -9787,6 +9841,152 @@ export const NodeDescription_EngineLabelsEntry: MessageFns<NodeDescription_Engin
     const message = createBaseNodeDescription_EngineLabelsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseIncarnation(): Incarnation {
+  return { bootId: "", since: 0 };
+}
+
+export const Incarnation: MessageFns<Incarnation> = {
+  encode(message: Incarnation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.bootId !== "") {
+      writer.uint32(10).string(message.bootId);
+    }
+    if (message.since !== 0) {
+      writer.uint32(16).int64(message.since);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Incarnation {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseIncarnation();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.bootId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.since = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Incarnation>): Incarnation {
+    return Incarnation.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Incarnation>): Incarnation {
+    const message = createBaseIncarnation();
+    message.bootId = object.bootId ?? "";
+    message.since = object.since ?? 0;
+    return message;
+  },
+};
+
+function createBaseDuplicateServer(): DuplicateServer {
+  return { hostname: "", address: "", seenAtMs: 0 };
+}
+
+export const DuplicateServer: MessageFns<DuplicateServer> = {
+  encode(message: DuplicateServer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.hostname !== "") {
+      writer.uint32(10).string(message.hostname);
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.seenAtMs !== 0) {
+      writer.uint32(24).int64(message.seenAtMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DuplicateServer {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDuplicateServer();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.hostname = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.seenAtMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DuplicateServer>): DuplicateServer {
+    return DuplicateServer.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DuplicateServer>): DuplicateServer {
+    const message = createBaseDuplicateServer();
+    message.hostname = object.hostname ?? "";
+    message.address = object.address ?? "";
+    message.seenAtMs = object.seenAtMs ?? 0;
     return message;
   },
 };
@@ -10855,6 +11055,7 @@ function createBaseNode(): Node {
     certificateKeyDigest: "",
     mesh: undefined,
     maintenance: undefined,
+    duplicate: undefined,
   };
 }
 
@@ -10889,6 +11090,9 @@ export const Node: MessageFns<Node> = {
     }
     if (message.maintenance !== undefined) {
       NodeMaintenance.encode(message.maintenance, writer.uint32(562).fork()).join();
+    }
+    if (message.duplicate !== undefined) {
+      DuplicateServer.encode(message.duplicate, writer.uint32(642).fork()).join();
     }
     return writer;
   },
@@ -10986,6 +11190,14 @@ export const Node: MessageFns<Node> = {
             message.maintenance = NodeMaintenance.decode(reader, reader.uint32());
             continue;
           }
+          case 80: {
+            if (tag !== 642) {
+              break;
+            }
+
+            message.duplicate = DuplicateServer.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -11022,6 +11234,9 @@ export const Node: MessageFns<Node> = {
       : undefined;
     message.maintenance = (object.maintenance !== undefined && object.maintenance !== null)
       ? NodeMaintenance.fromPartial(object.maintenance)
+      : undefined;
+    message.duplicate = (object.duplicate !== undefined && object.duplicate !== null)
+      ? DuplicateServer.fromPartial(object.duplicate)
       : undefined;
     return message;
   },
@@ -12318,6 +12533,7 @@ function createBaseVolumeLocation(): VolumeLocation {
     cleanups: [],
     moveError: "",
     abandoned: [],
+    wasReplicated: undefined,
   };
 }
 
@@ -12364,6 +12580,9 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
     }
     for (const v of message.abandoned) {
       AbandonedCopy.encode(v!, writer.uint32(114).fork()).join();
+    }
+    if (message.wasReplicated !== undefined) {
+      writer.uint32(120).bool(message.wasReplicated);
     }
     return writer;
   },
@@ -12493,6 +12712,14 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
             message.abandoned.push(AbandonedCopy.decode(reader, reader.uint32()));
             continue;
           }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.wasReplicated = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12526,6 +12753,7 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
     message.cleanups = object.cleanups?.map((e) => CopyCleanup.fromPartial(e)) || [];
     message.moveError = object.moveError ?? "";
     message.abandoned = object.abandoned?.map((e) => AbandonedCopy.fromPartial(e)) || [];
+    message.wasReplicated = object.wasReplicated ?? undefined;
     return message;
   },
 };
@@ -12735,6 +12963,9 @@ function createBaseReplacedVolume(): ReplacedVolume {
     previousNodeName: "",
     isFilled: false,
     setAside: "",
+    spec: undefined,
+    stagedId: "",
+    isConversion: false,
   };
 }
 
@@ -12766,6 +12997,15 @@ export const ReplacedVolume: MessageFns<ReplacedVolume> = {
     }
     if (message.setAside !== "") {
       writer.uint32(74).string(message.setAside);
+    }
+    if (message.spec !== undefined) {
+      VolumeSpec.encode(message.spec, writer.uint32(82).fork()).join();
+    }
+    if (message.stagedId !== "") {
+      writer.uint32(90).string(message.stagedId);
+    }
+    if (message.isConversion !== false) {
+      writer.uint32(96).bool(message.isConversion);
     }
     return writer;
   },
@@ -12855,6 +13095,30 @@ export const ReplacedVolume: MessageFns<ReplacedVolume> = {
             message.setAside = reader.string();
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.spec = VolumeSpec.decode(reader, reader.uint32());
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.stagedId = reader.string();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.isConversion = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12881,6 +13145,11 @@ export const ReplacedVolume: MessageFns<ReplacedVolume> = {
     message.previousNodeName = object.previousNodeName ?? "";
     message.isFilled = object.isFilled ?? false;
     message.setAside = object.setAside ?? "";
+    message.spec = (object.spec !== undefined && object.spec !== null)
+      ? VolumeSpec.fromPartial(object.spec)
+      : undefined;
+    message.stagedId = object.stagedId ?? "";
+    message.isConversion = object.isConversion ?? false;
     return message;
   },
 };
@@ -13231,6 +13500,7 @@ function createBaseVolume(): Volume {
     snapshots: [],
     createStarted: undefined,
     createTopology: undefined,
+    stagedFor: undefined,
   };
 }
 
@@ -13265,6 +13535,9 @@ export const Volume: MessageFns<Volume> = {
     }
     if (message.createTopology !== undefined) {
       Topology.encode(message.createTopology, writer.uint32(178).fork()).join();
+    }
+    if (message.stagedFor !== undefined) {
+      writer.uint32(186).string(message.stagedFor);
     }
     return writer;
   },
@@ -13362,6 +13635,14 @@ export const Volume: MessageFns<Volume> = {
             message.createTopology = Topology.decode(reader, reader.uint32());
             continue;
           }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.stagedFor = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13397,6 +13678,7 @@ export const Volume: MessageFns<Volume> = {
     message.createTopology = (object.createTopology !== undefined && object.createTopology !== null)
       ? Topology.fromPartial(object.createTopology)
       : undefined;
+    message.stagedFor = object.stagedFor ?? undefined;
     return message;
   },
 };
@@ -13719,6 +14001,7 @@ function createBaseClusterSpec(): ClusterSpec {
     tokenApi: undefined,
     dashboard: undefined,
     addressRanges: undefined,
+    dns: undefined,
   };
 }
 
@@ -13798,6 +14081,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     }
     if (message.addressRanges !== undefined) {
       AddressRangeSettings.encode(message.addressRanges, writer.uint32(402).fork()).join();
+    }
+    if (message.dns !== undefined) {
+      DnsSettings.encode(message.dns, writer.uint32(562).fork()).join();
     }
     return writer;
   },
@@ -14018,6 +14304,14 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
             message.addressRanges = AddressRangeSettings.decode(reader, reader.uint32());
             continue;
           }
+          case 70: {
+            if (tag !== 562) {
+              break;
+            }
+
+            message.dns = DnsSettings.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -14082,6 +14376,7 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     message.addressRanges = (object.addressRanges !== undefined && object.addressRanges !== null)
       ? AddressRangeSettings.fromPartial(object.addressRanges)
       : undefined;
+    message.dns = (object.dns !== undefined && object.dns !== null) ? DnsSettings.fromPartial(object.dns) : undefined;
     return message;
   },
 };
@@ -16459,6 +16754,7 @@ function createBaseCluster(): Cluster {
     recovery: undefined,
     maintenance: undefined,
     volumeReplacements: [],
+    dns: undefined,
   };
 }
 
@@ -16502,6 +16798,9 @@ export const Cluster: MessageFns<Cluster> = {
     }
     for (const v of message.volumeReplacements) {
       VolumeReplacement.encode(v!, writer.uint32(642).fork()).join();
+    }
+    if (message.dns !== undefined) {
+      DnsStatus.encode(message.dns, writer.uint32(722).fork()).join();
     }
     return writer;
   },
@@ -16623,6 +16922,14 @@ export const Cluster: MessageFns<Cluster> = {
             message.volumeReplacements.push(VolumeReplacement.decode(reader, reader.uint32()));
             continue;
           }
+          case 90: {
+            if (tag !== 722) {
+              break;
+            }
+
+            message.dns = DnsStatus.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -16665,6 +16972,7 @@ export const Cluster: MessageFns<Cluster> = {
       ? Maintenance.fromPartial(object.maintenance)
       : undefined;
     message.volumeReplacements = object.volumeReplacements?.map((e) => VolumeReplacement.fromPartial(e)) || [];
+    message.dns = (object.dns !== undefined && object.dns !== null) ? DnsStatus.fromPartial(object.dns) : undefined;
     return message;
   },
 };

@@ -25,6 +25,35 @@ export interface Operation {
   startedAtMs: number;
 }
 
+export interface ListServerLossRequest {
+  /** Empty for all stacks. */
+  stack: string;
+}
+
+export interface ListServerLossResponse {
+  stacks: StackServerLoss[];
+}
+
+/** What the loss of one server would do to a stack. */
+export interface StackServerLoss {
+  stack: string;
+  /** Empty if the stack survives the loss of any one server. */
+  servers: CriticalServer[];
+  /** The step that improves the result most. Empty if there is none. */
+  advice: string;
+}
+
+export interface CriticalServer {
+  nodeId: string;
+  hostname: string;
+  /** The services that would stop until someone acts. */
+  services: string[];
+  /** The volumes and host paths that only this server has. */
+  data: string[];
+  /** The time of the oldest of their last backups. 0 if one of them has none. */
+  backupAtMs: number;
+}
+
 function createBaseListOperationsRequest(): ListOperationsRequest {
   return { stale: false };
 }
@@ -234,6 +263,298 @@ export const Operation: MessageFns<Operation> = {
     message.subjectName = object.subjectName ?? "";
     message.progress = object.progress ?? "";
     message.startedAtMs = object.startedAtMs ?? 0;
+    return message;
+  },
+};
+
+function createBaseListServerLossRequest(): ListServerLossRequest {
+  return { stack: "" };
+}
+
+export const ListServerLossRequest: MessageFns<ListServerLossRequest> = {
+  encode(message: ListServerLossRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stack !== "") {
+      writer.uint32(10).string(message.stack);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListServerLossRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListServerLossRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListServerLossRequest>): ListServerLossRequest {
+    return ListServerLossRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ListServerLossRequest>): ListServerLossRequest {
+    const message = createBaseListServerLossRequest();
+    message.stack = object.stack ?? "";
+    return message;
+  },
+};
+
+function createBaseListServerLossResponse(): ListServerLossResponse {
+  return { stacks: [] };
+}
+
+export const ListServerLossResponse: MessageFns<ListServerLossResponse> = {
+  encode(message: ListServerLossResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.stacks) {
+      StackServerLoss.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListServerLossResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListServerLossResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stacks.push(StackServerLoss.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListServerLossResponse>): ListServerLossResponse {
+    return ListServerLossResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ListServerLossResponse>): ListServerLossResponse {
+    const message = createBaseListServerLossResponse();
+    message.stacks = object.stacks?.map((e) => StackServerLoss.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseStackServerLoss(): StackServerLoss {
+  return { stack: "", servers: [], advice: "" };
+}
+
+export const StackServerLoss: MessageFns<StackServerLoss> = {
+  encode(message: StackServerLoss, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stack !== "") {
+      writer.uint32(10).string(message.stack);
+    }
+    for (const v of message.servers) {
+      CriticalServer.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.advice !== "") {
+      writer.uint32(26).string(message.advice);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StackServerLoss {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStackServerLoss();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.servers.push(CriticalServer.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.advice = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StackServerLoss>): StackServerLoss {
+    return StackServerLoss.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StackServerLoss>): StackServerLoss {
+    const message = createBaseStackServerLoss();
+    message.stack = object.stack ?? "";
+    message.servers = object.servers?.map((e) => CriticalServer.fromPartial(e)) || [];
+    message.advice = object.advice ?? "";
+    return message;
+  },
+};
+
+function createBaseCriticalServer(): CriticalServer {
+  return { nodeId: "", hostname: "", services: [], data: [], backupAtMs: 0 };
+}
+
+export const CriticalServer: MessageFns<CriticalServer> = {
+  encode(message: CriticalServer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.hostname !== "") {
+      writer.uint32(18).string(message.hostname);
+    }
+    for (const v of message.services) {
+      writer.uint32(26).string(v!);
+    }
+    for (const v of message.data) {
+      writer.uint32(34).string(v!);
+    }
+    if (message.backupAtMs !== 0) {
+      writer.uint32(40).int64(message.backupAtMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CriticalServer {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCriticalServer();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.hostname = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.services.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.data.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.backupAtMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CriticalServer>): CriticalServer {
+    return CriticalServer.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CriticalServer>): CriticalServer {
+    const message = createBaseCriticalServer();
+    message.nodeId = object.nodeId ?? "";
+    message.hostname = object.hostname ?? "";
+    message.services = object.services?.map((e) => e) || [];
+    message.data = object.data?.map((e) => e) || [];
+    message.backupAtMs = object.backupAtMs ?? 0;
     return message;
   },
 };

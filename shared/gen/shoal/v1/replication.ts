@@ -45,6 +45,8 @@ export interface Replication {
   errors: { [key: string]: string };
   /** True if the link runs through WireGuard. It never changes back to false. */
   encrypted: boolean;
+  /** The primary's last report. A change does not increment `epoch`. */
+  usage?: ReplicationUsage | undefined;
 }
 
 export interface Replication_AddressesEntry {
@@ -57,6 +59,14 @@ export interface Replication_ErrorsEntry {
   value: string;
 }
 
+export interface ReplicationUsage {
+  nodeId: string;
+  /** The rounded use of the file system, or 0 while the volume has enough free space. Inodes count by their share. */
+  usedBytes: number;
+  /** True while the device has requests in flight, and has completed none for a minute. */
+  isStalled: boolean;
+}
+
 /** Whether a node can hold copies of replicated volumes. */
 export interface ReplicationSupport {
   /** Why it cannot, as a message for the administrator. Empty if it can. */
@@ -64,6 +74,8 @@ export interface ReplicationSupport {
   freeBytes: number;
   /** True if the node can encrypt the link with WireGuard. */
   wireguard: boolean;
+  /** Set if the copies are files. The value is the part of `free_bytes` that automatic sizes leave unused. */
+  reservedBytes?: number | undefined;
 }
 
 /** A change that the calling node proposes. See shared/replication/README.md. */
@@ -71,10 +83,12 @@ export interface ReplicationProposal {
   volumeId: string;
   /** The epoch that the node read before it observed its copy. */
   epoch: number;
-  /** A `Proposal` of shared/replication/types.ts, or `error` to set only the node's entry in `Replication.errors`. */
+  /** A `Proposal` of shared/replication/types.ts, `error` to set only the node's entry in `Replication.errors`, or `usage`. */
   kind: string;
   /** For the kind `error`. An empty string clears the entry. */
   error: string;
+  /** For the kind `usage`. */
+  usage?: ReplicationUsage | undefined;
 }
 
 export interface ReplicationVerdict {
@@ -109,6 +123,7 @@ function createBaseReplication(): Replication {
     addresses: {},
     errors: {},
     encrypted: false,
+    usage: undefined,
   };
 }
 
@@ -176,6 +191,9 @@ export const Replication: MessageFns<Replication> = {
     });
     if (message.encrypted !== false) {
       writer.uint32(168).bool(message.encrypted);
+    }
+    if (message.usage !== undefined) {
+      ReplicationUsage.encode(message.usage, writer.uint32(178).fork()).join();
     }
     return writer;
   },
@@ -367,6 +385,14 @@ export const Replication: MessageFns<Replication> = {
             message.encrypted = reader.bool();
             continue;
           }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.usage = ReplicationUsage.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -421,6 +447,9 @@ export const Replication: MessageFns<Replication> = {
       {},
     );
     message.encrypted = object.encrypted ?? false;
+    message.usage = (object.usage !== undefined && object.usage !== null)
+      ? ReplicationUsage.fromPartial(object.usage)
+      : undefined;
     return message;
   },
 };
@@ -559,8 +588,87 @@ export const Replication_ErrorsEntry: MessageFns<Replication_ErrorsEntry> = {
   },
 };
 
+function createBaseReplicationUsage(): ReplicationUsage {
+  return { nodeId: "", usedBytes: 0, isStalled: false };
+}
+
+export const ReplicationUsage: MessageFns<ReplicationUsage> = {
+  encode(message: ReplicationUsage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.usedBytes !== 0) {
+      writer.uint32(16).int64(message.usedBytes);
+    }
+    if (message.isStalled !== false) {
+      writer.uint32(24).bool(message.isStalled);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReplicationUsage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReplicationUsage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.usedBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isStalled = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReplicationUsage>): ReplicationUsage {
+    return ReplicationUsage.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReplicationUsage>): ReplicationUsage {
+    const message = createBaseReplicationUsage();
+    message.nodeId = object.nodeId ?? "";
+    message.usedBytes = object.usedBytes ?? 0;
+    message.isStalled = object.isStalled ?? false;
+    return message;
+  },
+};
+
 function createBaseReplicationSupport(): ReplicationSupport {
-  return { problem: "", freeBytes: 0, wireguard: false };
+  return { problem: "", freeBytes: 0, wireguard: false, reservedBytes: undefined };
 }
 
 export const ReplicationSupport: MessageFns<ReplicationSupport> = {
@@ -573,6 +681,9 @@ export const ReplicationSupport: MessageFns<ReplicationSupport> = {
     }
     if (message.wireguard !== false) {
       writer.uint32(24).bool(message.wireguard);
+    }
+    if (message.reservedBytes !== undefined) {
+      writer.uint32(32).int64(message.reservedBytes);
     }
     return writer;
   },
@@ -614,6 +725,14 @@ export const ReplicationSupport: MessageFns<ReplicationSupport> = {
             message.wireguard = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.reservedBytes = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -634,12 +753,13 @@ export const ReplicationSupport: MessageFns<ReplicationSupport> = {
     message.problem = object.problem ?? "";
     message.freeBytes = object.freeBytes ?? 0;
     message.wireguard = object.wireguard ?? false;
+    message.reservedBytes = object.reservedBytes ?? undefined;
     return message;
   },
 };
 
 function createBaseReplicationProposal(): ReplicationProposal {
-  return { volumeId: "", epoch: 0, kind: "", error: "" };
+  return { volumeId: "", epoch: 0, kind: "", error: "", usage: undefined };
 }
 
 export const ReplicationProposal: MessageFns<ReplicationProposal> = {
@@ -655,6 +775,9 @@ export const ReplicationProposal: MessageFns<ReplicationProposal> = {
     }
     if (message.error !== "") {
       writer.uint32(34).string(message.error);
+    }
+    if (message.usage !== undefined) {
+      ReplicationUsage.encode(message.usage, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -704,6 +827,14 @@ export const ReplicationProposal: MessageFns<ReplicationProposal> = {
             message.error = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.usage = ReplicationUsage.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -725,6 +856,9 @@ export const ReplicationProposal: MessageFns<ReplicationProposal> = {
     message.epoch = object.epoch ?? 0;
     message.kind = object.kind ?? "";
     message.error = object.error ?? "";
+    message.usage = (object.usage !== undefined && object.usage !== null)
+      ? ReplicationUsage.fromPartial(object.usage)
+      : undefined;
     return message;
   },
 };

@@ -1,0 +1,16 @@
+/** An entry in the response of `GET /cluster/server-loss`. */
+export type ServerLossJson = Readonly<{
+  Stack: string;
+  /** The servers whose loss would stop the stack until someone acts, with the most data first. */
+  Servers: readonly Readonly<{
+    NodeID: string;
+    Hostname: string;
+    Services: readonly string[];
+    /** The volumes and host paths that only this server has. */
+    Data: readonly string[];
+    /** The time of the oldest of their last backups. Absent if one of them has none. */
+    BackupAt?: string;
+  }>[];
+  /** The step that improves the result most. Empty if there is none. */
+  Advice: string;
+}>;
