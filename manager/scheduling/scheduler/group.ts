@@ -1,17 +1,32 @@
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
+import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import { needsInbound } from '../../model/nodes/outward-only.ts';
-import { otherMembersOf } from '../../model/services/availability-group.ts';
+import { availabilityGroupOf, otherMembersOf } from '../../model/services/availability-group.ts';
 import { networkNeeds } from '../../model/services/network-needs.ts';
+import { replicaTasks } from '../../model/services/replica-tasks.ts';
+import { isUpdating } from '../../model/services/service-policy.ts';
 import { hostnameOf, needsPlugin } from '../../model/volumes/claims.ts';
 import { drillObstacle, drillTask, isDrill } from '../../model/volumes/drill.ts';
-import { placementGroupOf } from '../../model/volumes/locations/slot-volumes.ts';
-import { isActive, setOfTask, type VolumeSet } from '../../model/volumes/locations/volume-set.ts';
+import {
+  hasOneSlot,
+  placementGroupOf,
+  slotVolumes,
+} from '../../model/volumes/locations/slot-volumes.ts';
+import {
+  isActive,
+  nameOf,
+  setOfTask,
+  type VolumeSet,
+} from '../../model/volumes/locations/volume-set.ts';
 import { carryHoldOf } from '../../safety/carried-data.ts';
 import { type Home, homeOf } from '../../safety/home.ts';
 import { replacementHoldOf } from '../../safety/replaced-data.ts';
+import { labelFilterKey } from '../../store/indexes.ts';
 import type { ReadView } from '../../store/types.ts';
 import { affinityRulesOf } from './affinity.ts';
 import type { FilterOptions } from './filters.ts';
@@ -48,7 +63,32 @@ export function groupOf(
   ];
   const ignoresDrain = home.kind === 'node' && home.ignoresDrain;
   const homeNodeId = home.kind === 'node' ? home.nodeId : undefined;
-  return { ...group, local: { set, home }, setFilters, ignoresDrain, homeNodeId };
+  const isNew = home.kind === 'anywhere' && set.locations.length === 0;
+  const stackData = isNew ? stackDataOf(store, service, set) : undefined;
+  return { ...group, local: { set, home }, setFilters, ignoresDrain, homeNodeId, stackData };
+}
+
+/** Applies to a single-replica service of a Compose file that has no placement preference. */
+function stackDataOf(store: ReadView, service: Service, set: VolumeSet): Group['stackData'] {
+  const isSingle = (one: Service) =>
+    hasOneSlot(one.spec) &&
+    hasComposeLifecycle(one.spec?.labels) &&
+    availabilityGroupOf(one) === undefined;
+  const stack = service.spec?.labels[STACK_LABEL];
+  const spreads = service.spec?.task?.placement?.spreadOver.length;
+  const hasVolumes = set.members.some(({ volumes }) => volumes.length > 0);
+  if (!stack || spreads || !hasVolumes || !isSingle(service)) return undefined;
+  const [nodeId] = store
+    .byKey('service', 'label', labelFilterKey(`${STACK_LABEL}=${stack}`))
+    .filter(isSingle)
+    .flatMap((other) =>
+      slotVolumes(other, other.spec?.task, 1)
+        .flatMap((volume) => store.byKey('location', 'volume', volume))
+        .filter(({ services }) => services.includes(nameOf(other))),
+    )
+    .flatMap((record) => record.nodeId || [])
+    .sort();
+  return { stack, nodeId };
 }
 
 /** A fallback task takes no capacity on a node that has returned, until the node reports that the kept task has exited. */
@@ -97,6 +137,7 @@ export function separateGroupOf(
         .find(Boolean),
     heldAtVolume: new Set(tasks.filter((task) => isHeld(store, task)).map(({ id }) => id)),
     relievedNodeIds: relievedNodes(store, tasks),
+    outgoing: service && outgoingTasks(store, service),
     ...(clusterMounts(first.spec).length > 0 && {
       storage: store,
       isMoving: store.get('service', first.serviceId)?.moves !== undefined,
@@ -117,6 +158,19 @@ function relievedNodes(store: ReadView, tasks: readonly [Task, ...Task[]]): stri
     .flatMap((id) => store.get('task', id) ?? [])
     .filter((old) => slots.has(old.slot) && isOnNode(old) && isWanted(old.desiredState))
     .map(({ nodeId }) => nodeId);
+}
+
+/** Counts by node the tasks that an update keeps until the newer task of their slot runs. */
+function outgoingTasks(store: ReadView, service: Service): Map<string, number> | undefined {
+  if (!isUpdating(service)) return undefined;
+  const wanted = replicaTasks(store, service.id).filter((task) => task.slot > 0 && isActive(task));
+  const moved = service.moves?.taskIds ?? [];
+  const outgoing = new Map<string, number>();
+  for (const slot of Map.groupBy(wanted, (task) => task.slot).values()) {
+    for (const { id, nodeId } of slot.sort(newestFirst).slice(1).filter(isOnNode))
+      if (!moved.includes(id)) outgoing.set(nodeId, (outgoing.get(nodeId) ?? 0) + 1);
+  }
+  return outgoing;
 }
 
 function isHeld(store: ReadView, { volumeNodeId, serviceId, slot }: Task): boolean {

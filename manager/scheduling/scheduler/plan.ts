@@ -42,6 +42,10 @@ export type Group = Readonly<{
    * old tasks as already gone.
    */
   relievedNodeIds?: readonly string[];
+  /** By node, the number of the service's tasks that stop once their replacements run. The spread does not count them. */
+  outgoing?: ReadonlyMap<string, number> | undefined;
+  /** Set if the task creates local volumes for a stack. `nodeId` is where the stack already has some. */
+  stackData?: Readonly<{ stack: string; nodeId: string | undefined }> | undefined;
   /** The volume move in progress. Tasks whose volumes are on its source node wait until the copy has finished. */
   volumeMove?: VolumeMove | undefined;
   /** Set if the tasks would write to data that is carried over to another volume. */
@@ -80,18 +84,19 @@ export function candidateOf(
   cluster: ClusterView,
   node: Node,
   usage: NodeUsage,
-  group: Pick<Group, 'key' | 'serviceId' | 'memberIds'>,
+  group: Pick<Group, 'key' | 'serviceId' | 'memberIds' | 'outgoing'>,
 ): Candidate {
   const failing = cluster.failures(node.id, group.key) >= FAILURES_TO_AVOID;
-  return rankOf(node, usage, spreadCount(usage, group), failing);
+  return rankOf(node, usage, spreadCount(node.id, usage, group), failing);
 }
 
 /** Returns the number of a node's tasks that belong to the service or to its availability group. */
 function spreadCount(
+  nodeId: string,
   { tasksOfService }: NodeUsage,
-  { serviceId, memberIds }: Pick<Group, 'serviceId' | 'memberIds'>,
+  { serviceId, memberIds, outgoing }: Pick<Group, 'serviceId' | 'memberIds' | 'outgoing'>,
 ): number {
-  const own = tasksOfService.get(serviceId) ?? 0;
+  const own = Math.max(0, (tasksOfService.get(serviceId) ?? 0) - (outgoing?.get(nodeId) ?? 0));
   return memberIds?.reduce((sum, id) => sum + (tasksOfService.get(id) ?? 0), own) ?? own;
 }
 
@@ -106,6 +111,8 @@ export class Planner {
   readonly #indexes: NodeIndexes;
   /** The nodes that have received tasks in this round, by service id. */
   readonly #addedTo = new Map<string, string[]>();
+  /** The node on which this round has created local volumes, by stack. */
+  readonly #dataNodes = new Map<string, string>();
   /** The cluster volumes that this round has placed. */
   #ledger: VolumeLedger | undefined;
 
@@ -146,6 +153,7 @@ export class Planner {
   /** Discards the round's placements and reservations. Placements reach the cluster when they are committed. */
   endRound(): void {
     this.#addedTo.clear();
+    this.#dataNodes.clear();
     this.#ledger = undefined;
     for (const nodeId of this.#cluster.reset()) this.#indexes.nodeChanged(nodeId);
   }
@@ -187,8 +195,29 @@ export class Planner {
         return decision === undefined;
       });
     }
-    if (tasks.length > 0) this.#placeAnywhere(group, tasks, filters, decisions);
+    if (tasks.length > 0) this.#placeNearData(group, tasks, filters, decisions);
     return decisions;
+  }
+
+  /** Keeps the local volumes of a stack on one node if they fit, so that the loss of another node does not stop it. */
+  #placeNearData(
+    group: Group,
+    tasks: readonly Task[],
+    filters: readonly Filter[],
+    decisions: Decision[],
+  ): void {
+    const { stackData } = group;
+    const [task, second] = tasks;
+    if (stackData === undefined || task === undefined || second !== undefined) {
+      this.#placeAnywhere(group, tasks, filters, decisions);
+      return;
+    }
+    const { stack, nodeId = this.#dataNodes.get(stack) } = stackData;
+    const near = this.#follow(group, task, nodeId, filters);
+    if (near === undefined) this.#placeAnywhere(group, tasks, filters, decisions);
+    else decisions.push(near);
+    const last = decisions.at(-1);
+    if (nodeId === undefined && last?.kind === 'assign') this.#dataNodes.set(stack, last.nodeId);
   }
 
   #ledgerOf({ storage, ledger }: Group): VolumeLedger | undefined {
@@ -197,7 +226,7 @@ export class Planner {
     return this.#ledger;
   }
 
-  /** Places a task on the node where its cluster volumes are still attached, if the task fits there. */
+  /** Places a task on the node that its volumes favor, if the task fits there. */
   #follow(
     group: Group,
     task: Task,
@@ -314,7 +343,7 @@ export class Planner {
         decisions.push(this.#assign(group, task, node));
         for (const filter of spreading) filter.placed?.(node);
         const seen = this.#infoOf(node);
-        rerank(candidate, seen.usage, spreadCount(seen.usage, group));
+        rerank(candidate, seen.usage, spreadCount(node.id, seen.usage, group));
         return passesAll(changing, seen);
       });
     }
@@ -334,6 +363,10 @@ export class Planner {
       for (const id of group.relievedNodeIds ?? []) {
         const node = this.#cluster.node(id);
         if (node !== undefined) index.addTo(tasksIn, node, -1);
+      }
+      for (const [id, count] of group.outgoing ?? []) {
+        const node = this.#cluster.node(id);
+        if (node !== undefined) index.addTo(tasksIn, node, -count);
       }
     }
     const remaining = filters.filter((filter) => !filter.isStatic);
