@@ -3,7 +3,9 @@ import type { TLSSocket } from 'node:tls';
 import { messageOf } from '../../../shared/errors.ts';
 import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../../shared/log.ts';
+import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
+import type { MovedPeers } from '../../../shared/process/manager-start.ts';
 import { DroppedRoots } from '../../../shared/rpc/io/dropped-roots.ts';
 import { encodeMessage } from '../core/codec.ts';
 import type { SnapshotBody } from '../core/durable-log.ts';
@@ -31,6 +33,7 @@ export type PeerTransportOptions = Readonly<{
   listen: string;
   /** The host:port at which peers can reach this member. Defaults to its address in the Raft membership. */
   advertise?: string | undefined;
+  movedPeers?: MovedPeers | undefined;
   identity: IdentitySource;
   log: Log;
 }>;
@@ -65,12 +68,15 @@ export class TlsPeerTransport implements PeerTransport {
    * because committing a new address may require the vote of the member that moved.
    */
   readonly #moved = new Map<RaftId, string>();
+  /** The addresses from the operator that have not been applied yet. */
+  readonly #hints: Map<string, string>;
   #self: RaftId | undefined;
   #events: TransportEvents | undefined;
   #ticking: NodeJS.Timeout | undefined;
 
   constructor(options: PeerTransportOptions) {
     this.#options = options;
+    this.#hints = new Map(Object.entries(options.movedPeers ?? {}));
     this.#server = new PeerServer(options.identity, options.log);
     this.#droppedRoots = new DroppedRoots(options.identity, () => this.#partFromDropped());
   }
@@ -137,6 +143,12 @@ export class TlsPeerTransport implements PeerTransport {
 
   setPeers(peers: ReadonlyMap<RaftId, RaftMember>): void {
     this.#peers = peers;
+    for (const [id, { nodeId, raftAddress }] of peers) {
+      const host = this.#hints.get(nodeId);
+      if (host === undefined || raftAddress === '') continue;
+      this.#moved.set(id, joinHostPort(host, parseAddress(raftAddress).port));
+      this.#hints.delete(nodeId);
+    }
     for (const id of peers.keys()) this.#introduced.delete(id);
     for (const [id, address] of this.#moved) {
       const member = peers.get(id);

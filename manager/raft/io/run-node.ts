@@ -1,6 +1,7 @@
 import { systemClock, systemRandom } from '../../../shared/io/system.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
+import type { MovedPeers } from '../../../shared/process/manager-start.ts';
 import { RaftNode } from '../node/node.ts';
 import type { NodeConfig } from '../node/node-start.ts';
 import type { Pulse } from '../node/ports.ts';
@@ -14,6 +15,7 @@ export type RunOptions = Readonly<{
   kek: Uint8Array | undefined;
   listen: string;
   advertise: string | undefined;
+  movedPeers?: MovedPeers | undefined;
   config: NodeConfig;
   identity: IdentitySource;
   log: Log;
@@ -29,8 +31,8 @@ export async function runNode(
   const storage = openLog(options.directory, options.kek);
   let transport: TlsPeerTransport | undefined;
   try {
-    const { listen, advertise, identity, log, config, pulse } = options;
-    transport = new TlsPeerTransport({ listen, advertise, identity, log });
+    const { listen, advertise, movedPeers, identity, log, config, pulse } = options;
+    transport = new TlsPeerTransport({ listen, advertise, movedPeers, identity, log });
     await transport.listen();
     const node = new RaftNode(config, {
       storage,

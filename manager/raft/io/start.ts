@@ -4,6 +4,7 @@ import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import { systemClock } from '../../../shared/io/system.ts';
 import type { Log, LogLevel } from '../../../shared/log.ts';
 import type { IdentitySource, TlsIdentity } from '../../../shared/pki/identity.ts';
+import type { MovedPeers } from '../../../shared/process/manager-start.ts';
 import type { StateMachine } from '../client/consensus.ts';
 import { ConsensusClient } from '../client/consensus-client.ts';
 import { type CompactionPolicy, DEFAULT_COMPACTION } from '../node/compaction.ts';
@@ -33,6 +34,7 @@ export type ConsensusOptions = Readonly<{
   listen: string;
   /** The host:port at which peers can reach this member. Defaults to its address in the Raft membership. */
   advertise?: string;
+  movedPeers?: MovedPeers | undefined;
   identity: IdentitySource;
   start: ConsensusStart;
   stateMachine: StateMachine;
@@ -51,6 +53,7 @@ export type WorkerInput = Readonly<{
   kek: Uint8Array | undefined;
   listen: string;
   advertise: string | undefined;
+  movedPeers: MovedPeers | undefined;
   identity: TlsIdentity;
   logLevel: LogLevel;
   pulse: SharedArrayBuffer;
@@ -81,6 +84,7 @@ export async function startWorkerConsensus(
     kek: options.kek,
     listen: options.listen,
     advertise: options.advertise,
+    movedPeers: options.movedPeers,
     identity: options.identity.current(),
     logLevel: options.logLevel ?? 'info',
     pulse: pulse.memory,
@@ -139,6 +143,7 @@ export async function startInlineConsensus(options: ConsensusOptions): Promise<C
       kek: options.kek,
       listen: options.listen,
       advertise: options.advertise,
+      movedPeers: options.movedPeers,
       config: configOf(options),
       identity: options.identity,
       log: options.log,

@@ -33,6 +33,7 @@ async function start(): Promise<void> {
       kek: input.kek,
       listen: input.listen,
       advertise: input.advertise,
+      movedPeers: input.movedPeers,
       config: await config.promise,
       identity,
       log: consoleLog(input.logLevel, { part: 'raft' }),

@@ -2,7 +2,7 @@ import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import { isMember } from '../core/conf-change.ts';
 import type { RaftCore } from '../core/core.ts';
 import type { MemoryLog } from '../core/memory-log.ts';
-import type { Entry, RaftId } from '../core/types.ts';
+import type { Entry, Message, RaftId } from '../core/types.ts';
 import { neededFrom } from './compaction.ts';
 import { idOf, type MemberRegistry, reachable } from './members.ts';
 import type { PeerTransport } from './ports.ts';
@@ -15,14 +15,25 @@ export type PeersPorts = Readonly<{
   transport: PeerTransport;
   /** The members that the leader listed when this node joined. */
   joinedWith: readonly RaftMember[];
-  /** A member is active if it sent a message within this many ticks. */
+  /** A member is active if it has replied within this many ticks, and keeps up with the log. */
   activeTicks: number;
 }>;
+
+const REPLIES: readonly Message['type'][] = [
+  'append-reply',
+  'heartbeat-reply',
+  'vote-reply',
+  'pre-vote-reply',
+];
+/** A member that answers heartbeats, but has acknowledged no missing entry in this many samples, is not active. */
+const MAX_STALLS = 10;
 
 /** Maintains the set of peers to connect to and tracks which of them are active. */
 export class NodePeers {
   readonly #ports: PeersPorts;
   readonly #lastContactTick = new Map<RaftId, number>();
+  /** For each member, its position at the last sample, and for how many samples it has acknowledged nothing new. */
+  #positions = new Map<RaftId, Readonly<{ match: number; stalls: number }>>();
   #ticks = 0;
 
   constructor(ports: PeersPorts) {
@@ -31,14 +42,25 @@ export class NodePeers {
 
   tick(): void {
     this.#ticks++;
+    if (this.#ticks % this.#ports.activeTicks !== 0) return;
+    const { progress, commit } = this.#ports.raft.status();
+    this.#positions = new Map(
+      progress.map(({ id, match, state }) => {
+        const before = this.#positions.get(id);
+        const isStalled = match < commit && match === before?.match && state !== 'snapshot';
+        return [id, { match, stalls: isStalled ? before.stalls + 1 : 0 }];
+      }),
+    );
   }
 
-  heard(from: RaftId): void {
-    this.#lastContactTick.set(from, this.#ticks);
+  /** Only a reply shows that the member also receives this node's messages. */
+  heard({ from, type }: Message): void {
+    if (REPLIES.includes(type)) this.#lastContactTick.set(from, this.#ticks);
   }
 
   isActive(id: RaftId): boolean {
     const contactTick = this.#lastContactTick.get(id);
+    if ((this.#positions.get(id)?.stalls ?? 0) >= MAX_STALLS) return false;
     return contactTick !== undefined && this.#ticks - contactTick <= this.#ports.activeTicks;
   }
 

@@ -233,14 +233,13 @@ export class RaftNode {
   // ---- Inputs: peer messages, incoming snapshots and ticks ----
 
   #step(message: Message): void {
-    this.#peers.heard(message.from);
+    this.#peers.heard(message);
     if (this.#parked !== undefined) return; // while the disk is full, treat the message as lost
     if (message.type === 'heartbeat-reply') this.#sender.heartbeatReplied(message);
     this.#turns.guard(() => this.#raft.step(message));
   }
 
   #receiveSnapshot(message: SnapshotRequest): SnapshotSink {
-    this.#peers.heard(message.from);
     return this.#ports.storage.beginSnapshot(message.snapshot);
   }
 
