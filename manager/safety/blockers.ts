@@ -13,7 +13,8 @@ import { BLOCK_MAINTENANCE_LABEL, STACK_LABEL } from '../../shared/labels/names.
 import { runsToCompletion } from '../../shared/model/jobs/jobs.ts';
 import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { reasonText } from '../../shared/reasons/text.ts';
-import { disruptionOf } from '../model/nodes/node-state.ts';
+import { disruptionOf, isDrained } from '../model/nodes/node-state.ts';
+import { dnsWait } from '../model/routes/dns.ts';
 import { isUpdating, restartPolicyOf } from '../model/services/service-policy.ts';
 import { leavesForReboot } from '../model/volumes/locations/placed.ts';
 import { isActive, nameOf, setOfLocation } from '../model/volumes/locations/volume-set.ts';
@@ -234,6 +235,17 @@ export const BLOCKERS: readonly Blocker[] = [
       view.cluster()?.recovery?.isFinished === false
         ? 'a recovery is in progress (finish it with "shoal backup recover")'
         : undefined,
+  },
+  {
+    name: 'DNS',
+    condition:
+      'The node is drained and up, and its address can still be in [DNS records](../guides/dns.md) or caches. A reboot waits for that after its tasks have moved.',
+    remedy: 'Wait for one TTL, or run `shoal dns disable`.',
+    delays: ['removal'],
+    isTemporary: true,
+    until: 'begin',
+    reason: ({ view, node }) =>
+      isDrained(node) && node.status?.state === NodeState.READY ? dnsWait(view, node) : undefined,
   },
   {
     name: 'Quorum',

@@ -3,7 +3,7 @@
 # Fetches the programs and earlier releases that the tests need. With --unprivileged, omits those that only run as root.
 set -euo pipefail
 cd "$(dirname "$0")"
-scripts=(programs actionlint docker-clients haproxy-versions ntfy pebble prometheus restic)
+scripts=(programs actionlint docker-clients haproxy-versions name-servers ntfy pebble prometheus restic)
 [ "${1:-}" = --unprivileged ] || scripts+=(containerd-versions docker-daemon etcd openssh uutils)
 {
   printf '%s.sh\n' "${scripts[@]}"

@@ -124,6 +124,9 @@ export async function removeFile(
       secret: spec?.name ?? '',
     });
   }
+  const dns = store.cluster()?.spec?.dns;
+  if (kind === 'secret' && dns?.provider && dns.secret === spec?.name)
+    throw new ReasonError('invalid-argument', { code: 'secret-of-dns', secret: dns.secret });
   await writer.write([removeAction(kind, id)], signal);
 }
 

@@ -7,7 +7,7 @@ import { type CertificateBundle, coversHost } from '../../../shared/pki/bundle.t
 import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { AccountReplaced, type Accounts } from './account.ts';
-import { changeTxtRecord } from './dns-challenge.ts';
+import { type ChallengeDeps, changeTxtRecord } from './dns-challenge.ts';
 import { needsDns } from './plan-host.ts';
 import {
   type OrderFailure,
@@ -20,7 +20,6 @@ import {
   type AcmeClient,
   AcmeError,
   type CertificateTools,
-  type DnsProgram,
   isRejection,
   type RemoteChallenge,
   type RemoteOrder,
@@ -35,9 +34,9 @@ const STALL_MS = 120_000;
 const VALIDATION_MS = 5_000;
 
 export type OrderDeps = LeaderDeps &
+  ChallengeDeps &
   Readonly<{
     tools: CertificateTools;
-    dnsProgram: DnsProgram | undefined;
     /** Waits for the live proxies to apply a store index. Returns false if it timed out for a healthy node. */
     awaitProxies(index: number, signal: AbortSignal): Promise<boolean>;
   }>;
@@ -154,7 +153,7 @@ class OrderRun {
     const index = await this.#store(challenge);
     if (type === 'dns-01') {
       const request = { action: 'present', host, value: challenge.response } as const;
-      const error = await changeTxtRecord(this.#deps.dnsProgram, request, signal);
+      const error = await changeTxtRecord(this.#deps, request, signal);
       if (error !== undefined) throw new Error(error);
     } else if (!(await this.#deps.awaitProxies(index, signal))) {
       return false;

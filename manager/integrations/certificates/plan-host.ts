@@ -22,7 +22,7 @@ export type HostFacts = Readonly<{
   settings: AcmeSettings | undefined;
   ingressCa: CertificateIssuer | undefined;
   reserved: ReadonlySet<string>;
-  hasDnsProgram: boolean;
+  canAnswerDns(host: string): boolean;
   nowMs: number;
   random: Random;
   tools: CertificateTools;
@@ -190,8 +190,8 @@ function obstacleOf(host: string, settings: AcmeSettings, facts: HostFacts): str
   if (!isPublicName(host) && isLetsEncrypt(settings.directory)) {
     return "Let's Encrypt does not issue certificates for private names: use a public domain or a certificate secret";
   }
-  if (needsDns(host, settings) && !facts.hasDnsProgram) {
-    return 'the name needs a DNS-01 challenge, but acme-dns-program is not configured on the leader: set it in the shoald.yaml of each manager';
+  if (needsDns(host, settings) && !facts.canAnswerDns(host)) {
+    return 'the name needs a DNS-01 challenge, but acme-dns-program is not configured on the leader: run "shoal dns enable" for its zone, or set the program in the shoald.yaml of each manager';
   }
   return undefined;
 }

@@ -10,7 +10,7 @@ import { acmeSettingsOf, CERTIFICATES_FEATURE } from '../../model/routes/certifi
 import { requireAction } from '../../store/tables.ts';
 import type { Change, ChangeBatch } from '../../store/types.ts';
 import { Accounts } from './account.ts';
-import { removeTxtRecord } from './dns-challenge.ts';
+import { challengeProvider, removeTxtRecord } from './dns-challenge.ts';
 import { declaredHosts, reservedNames } from './names.ts';
 import { type OrderDeps, runOrder } from './order.ts';
 import { isOrderActive, MAX_ACTIVE_ORDERS, planCertificates } from './plan.ts';
@@ -83,7 +83,7 @@ class CertificateLoop implements LoopBody {
       view: store,
       hosts: this.#hosts,
       reserved: this.#reserved ?? new Set(),
-      hasDnsProgram: dnsProgram !== undefined,
+      canAnswerDns: (host) => (dnsProgram ?? challengeProvider(store, host)) !== undefined,
       nowMs,
       random,
       tools,

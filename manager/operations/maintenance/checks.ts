@@ -14,6 +14,7 @@ import { isTrusted } from '../../../shared/replication/record.ts';
 import { displayName } from '../../model/find.ts';
 import type { Presence } from '../../model/loop/presence.ts';
 import { meets, takesNewTasks } from '../../model/nodes/node-state.ts';
+import { dnsWait } from '../../model/routes/dns.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { isReplicatedService, rebootEffect } from '../../model/volumes/reboot.ts';
 import type { MemberStatus } from '../../raft/client/consensus.ts';
@@ -45,6 +46,8 @@ export type Checks = Readonly<{
    * those with an unwritten volume that cannot move.
    */
   immovable(node: Node): string[];
+  /** Checks that visitors no longer get the node's address from DNS. */
+  unwithdrawn(node: Node): string | undefined;
   /** Checks that no task is left on the node, and that it has released its cluster volumes. */
   unstopped(node: Node): string | undefined;
   /** Checks that the node's manager and its copies of replicated volumes have caught up. */
@@ -116,6 +119,7 @@ export function checksOf(
       );
       return [...new Set(stuck.map(({ service }) => service.id))];
     },
+    unwithdrawn: (node) => dnsWait(view, node),
     unstopped(node) {
       const [task] = tasksOn(node);
       if (task !== undefined) return waitingFor(task, 'stop');

@@ -26,6 +26,8 @@ const SETTLE_MS = 2_000;
 const UNSAFE_LIMIT_MS = 20_000;
 /** Time for another node to accept the replacement of a task with a bind mount. After that, the task restarts in place. */
 const BIND_LIMIT_MS = 15_000;
+/** Longer than the longest TTL. */
+const DNS_LIMIT_MS = 10 * 60_000;
 const MAX_TEXT = 400;
 const UNLOCK_HINT = ' (autolock is enabled: run "shoal node unlock --key-file FILE" on it)';
 
@@ -78,6 +80,8 @@ export function stepNode(node: Node, record: NodeMaintenance, context: Context):
         return { ...record, pinnedServiceIds: [...record.pinnedServiceIds, ...immovable] };
       const note = checks.unmoved(node) ?? checks.unready(record) ?? block?.reason;
       if (note !== undefined) return waitFor(note, timeoutMs);
+      const resolved = checks.unwithdrawn(node);
+      if (resolved !== undefined) return waitFor(resolved, Math.max(timeoutMs, DNS_LIMIT_MS));
       if (elapsedMs('phase') >= context.lbDelayMs) return enter(record, 'stopping');
       return { ...record, note: `waiting ${durationText(context.lbDelayMs)} for load balancers` };
     }

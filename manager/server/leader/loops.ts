@@ -1,5 +1,6 @@
 import type { Autoscaler } from '../../autoscaler/autoscaler.ts';
 import { type CertificateDeps, runCertificates } from '../../integrations/certificates/runner.ts';
+import { type DnsDeps, runDns } from '../../integrations/dns/runner.ts';
 import { type EventsDeps, runEvents } from '../../integrations/events/runner.ts';
 import { runCanaryAnalysis } from '../../integrations/traffic/canary-loop.ts';
 import type { TrafficMonitor } from '../../integrations/traffic/monitor.ts';
@@ -48,6 +49,7 @@ export type SharedComponents = Pick<RunnerDeps, 'control' | 'audit'> &
 export type LeaderPorts = SharedComponents &
   BackupsDeps &
   VerificationDeps &
+  DnsDeps &
   EventsDeps &
   HostPoolDeps &
   MoverDeps &
@@ -55,7 +57,7 @@ export type LeaderPorts = SharedComponents &
   Readonly<{
     consensus: Pick<Consensus, 'status' | 'onStatus'>;
     controller: CsiController;
-    certificates: Omit<CertificateDeps, keyof LeaderDeps>;
+    certificates: Omit<CertificateDeps, keyof LeaderDeps | 'openDns'>;
   }>;
 
 /** Returns every loop that runs on the leader. A loop that is added here also runs in `test/sim/operations`. */
@@ -89,6 +91,7 @@ export function leaderLoops(ports: LeaderPorts): readonly LeaderLoop[] {
         { ...ports, ...ports.certificates, log: log.with({ part: 'certificates' }) },
         signal,
       ),
+    dns: (signal) => runDns({ ...ports, log: log.with({ part: 'dns' }) }, signal),
     'abandoned-joins': (signal) => runAbandonedJoins(ports, signal),
     problems: (signal) => runProblems(ports, signal),
   };

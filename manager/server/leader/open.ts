@@ -6,6 +6,7 @@ import { systemClock as clock, systemRandom as random } from '../../../shared/io
 import { rootDigest } from '../../../shared/pki/io/x509.ts';
 import { resolve } from '../../../shared/process/open.ts';
 import { certificatePorts } from '../../integrations/certificates/io/ports.ts';
+import { dnsPorts } from '../../integrations/dns/io/open.ts';
 import { sinkOpener } from '../../integrations/events/io/sinks.ts';
 import { nodeClient } from '../../integrations/outbound/io/node-get.ts';
 import { operatorProgram } from '../../integrations/outbound/io/operator-program.ts';
@@ -55,6 +56,7 @@ export function openLeader({ start, log }: ManagerContext) {
     seal: sealBackup,
     verify: verifyBackup,
     verifyImages,
+    ...dnsPorts(deps, start),
     certificates: certificatePorts(deps, start, services.liveness),
   });
 

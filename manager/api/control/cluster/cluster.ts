@@ -16,6 +16,7 @@ import { UNLOCK_KEY_BYTES } from '../../../../shared/pki/unlock-key.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { outOfSequence } from '../../../model/errors.ts';
 import { knownRootsPem, signingRoot } from '../../../model/nodes/trust.ts';
+import { checkDnsSecret } from '../../../model/routes/dns-credentials.ts';
 import { checkVersionGates } from '../../../model/version-gates.ts';
 import { checkDrillSpec } from '../../../model/volumes/drill.ts';
 import { updateAction } from '../../../store/tables.ts';
@@ -68,6 +69,7 @@ export async function updateCluster(
   checkClusterSpec(spec, before);
   checkProxySettings(store, spec);
   checkEabSecret(store, spec.acme);
+  checkDnsSecret(store, spec.dns);
   const backupStatus = backupStatusOf(stored, spec, store, clock.now());
   const required = checkVersionGates(store, 'cluster', spec, before);
   checkMeshSwitch(store, spec, before);

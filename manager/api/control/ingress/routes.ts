@@ -6,6 +6,7 @@ import type { HttpRoute } from '../../../../shared/gen/shoal/v1/ingress.ts';
 import type { ClusterSpec, Service, ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { HTTP_PREFIX } from '../../../../shared/labels/names.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
+import { zoneOf } from '../../../../shared/model/http/dns-settings.ts';
 import { isWildcard, wildcardOf } from '../../../../shared/model/http/host-name.ts';
 import { parseHtpasswd } from '../../../../shared/model/http/htpasswd.ts';
 import { ingressSettingsOf } from '../../../../shared/model/http/ingress-settings.ts';
@@ -59,6 +60,7 @@ export function checkRoutes(
       if (inScope !== undefined) {
         checkHostScope(view, host, inScope);
         checkNotDefault(view, host);
+        checkDelegated(view, host);
       }
       checkUnrouted(view, host + path);
     }
@@ -187,6 +189,19 @@ function checkHostScope(view: ReadView, host: string, inScope: NonNullable<InSco
   throw new ShoalError(
     'permission-denied',
     `the host name ${host} overlaps with a route outside the scope of this user or token: use another name, or ask an administrator`,
+  );
+}
+
+/** A new name in a zone that the leader keeps would get records and certificates. The caller has checked the scope. */
+function checkDelegated(view: ReadView, host: string): void {
+  const dns = view.cluster()?.spec?.dns;
+  if (!dns?.provider || zoneOf(dns, host) === undefined) return;
+  const isAllowed = (name: string) =>
+    dns.delegated.includes(name) || view.countByKey('service', 'route', name) > 0;
+  if ([host, wildcardOf(host) ?? host].some(isAllowed)) return;
+  throw new ShoalError(
+    'permission-denied',
+    `the host name ${host} would get DNS records, which this user or token cannot create: ask an administrator to run "shoal dns enable --delegate '${host}'"`,
   );
 }
 

@@ -1,16 +1,14 @@
 import type { Agent, IncomingHttpHeaders } from 'node:http';
 import { messageOf } from '../../../../shared/errors.ts';
-import { CONNECT_LIMITS, openConnection } from '../../../../shared/io/connect.ts';
-import { createAgent, readLimited, sendRequest } from '../../../../shared/io/http-request.ts';
+import { readLimited, sendRequest } from '../../../../shared/io/http-request.ts';
 import { asObject, asString } from '../../../../shared/json/fields.ts';
-import { type ProxySettings, proxyFor } from '../../../../shared/model/network/http-proxy.ts';
+import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
 import { retryAfterMs } from '../../../../shared/net/retry-after.ts';
 import { SHOAL_VERSION } from '../../../../shared/version.ts';
-import { tlsOptions } from '../../outbound/io/tls.ts';
+import { proxiedAgent } from '../../outbound/io/proxied-agent.ts';
 import { AcmeError } from '../types.ts';
 
 const TIMEOUT_MS = 60_000;
-const KEEP_ALIVE_MS = 2_000;
 const MAX_RESPONSE_BYTES = 1 << 20;
 const MAX_URL_LENGTH = 2_000;
 
@@ -27,24 +25,7 @@ export class AcmeTransport {
 
   constructor(caPem: string, proxies: ProxySettings, signal: AbortSignal) {
     this.#signal = signal;
-    this.#agent = createAgent(true, { keepAlive: true, timeout: KEEP_ALIVE_MS });
-    const connect = async (host: string, port: number) => {
-      const proxy = proxyFor(
-        new URL(`https://${host.includes(':') ? `[${host}]` : host}:${port}`),
-        proxies,
-      );
-      // Do not quote the proxy URL, because it can contain a password.
-      if (proxy !== undefined && !URL.canParse(proxy))
-        throw new Error('the proxy address is not a valid URL');
-      const tls = tlsOptions(host, { ca: caPem, certificate: '' });
-      const via = proxy === undefined ? undefined : new URL(proxy);
-      return openConnection({ host, port, secure: true }, via, tls, CONNECT_LIMITS);
-    };
-    this.#agent.createConnection = ({ host, port }, callback) => {
-      const done = callback as (error: Error | null, socket?: unknown) => void;
-      connect(host ?? '', Number(port)).then((socket) => done(null, socket), done);
-      return undefined;
-    };
+    this.#agent = proxiedAgent(caPem, proxies);
   }
 
   /** Returns the response, with its JSON parsed. Throws if there is no response. */

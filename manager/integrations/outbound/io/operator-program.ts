@@ -10,6 +10,9 @@ const MAX_OUTPUT_BYTES = 16 * 1024;
 const MAX_LINES = 50;
 const MAX_LINE_LENGTH = 300;
 
+/** With `onOutput`, the standard output is a result, and is not logged. */
+type ProgramInput = Readonly<{ text: string; secret: string; onOutput?: (stdout: string) => void }>;
+
 /**
  * Runs the operator's executable at `path` without a shell, with the action as its only argument and the input on stdin.
  * `title` names the program in the log. A call resolves with an error message, or with undefined on success.
@@ -18,7 +21,7 @@ export function operatorProgram(title: string, path: string, log: Log, withinMs 
   return {
     async call(
       action: string,
-      { text, secret }: Readonly<{ text: string; secret: string }>,
+      { text, secret, onOutput }: ProgramInput,
       signal: AbortSignal,
     ): Promise<string | undefined> {
       const linesOf = (output: string) => {
@@ -44,7 +47,8 @@ export function operatorProgram(title: string, path: string, log: Log, withinMs 
           onKilled: logOutput,
           signal,
         });
-        logOutput(result);
+        onOutput?.(result.stdout);
+        logOutput(onOutput ? { ...result, stdout: '' } : result);
         if (result.status === 0) return undefined;
         return linesOf(result.stderr).at(-1) ?? exitReason(result);
       } catch (error) {

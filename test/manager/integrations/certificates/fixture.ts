@@ -10,6 +10,7 @@ import { type Cluster, ClusterSpec } from '../../../../shared/gen/shoal/v1/objec
 import { silentLog } from '../../../../shared/log.ts';
 import { createRootCa } from '../../../../shared/pki/io/x509.ts';
 import { clusterFixture, secretFixture, serviceFixture } from '../../../support/objects.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
 import { storeFixture } from '../../../support/store.ts';
 
 /** Returns a store with a cluster, and functions that change it as the control API would. */
@@ -62,6 +63,7 @@ export async function certificateFixture(nowMs?: number) {
           log: silentLog,
           tools: certificateTools,
           dnsProgram: undefined,
+          openDns: () => partialFake({}),
           awaitProxies: async () => true,
           openAcme: () => Promise.reject(new Error('the test has no ACME server')),
           ...deps,

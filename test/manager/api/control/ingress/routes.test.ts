@@ -431,3 +431,14 @@ test('a new route is rejected only if no proxy node has a supported HAProxy', as
   });
   await t.notThrowsAsync((await setUp({ node: [old, node('h2')] })).createService(spec));
 });
+
+test('a user with a scope gets DNS records only for delegated names', async (t) => {
+  const { store, createAsTeam, updateCluster } = await setUp();
+  const dns = { provider: 'program', zones: ['x.test'], ttlSeconds: 60, delegated: ['*.a.x.test'] };
+  const { meta, spec } = store.cluster() ?? {};
+  await updateCluster({ version: meta?.version ?? 0, spec: { ...spec, dns } });
+  for (const host of ['mail.x.test', 'x.test', 'deep.pr1.a.x.test'])
+    await t.throwsAsync(createAsTeam('a_web', route(host)), { message: /--delegate/ }, host);
+  await createAsTeam('a_web', route('pr1.a.x.test'));
+  await createAsTeam('a_other', route('y.test'));
+});

@@ -1,0 +1,107 @@
+import { randomInt } from 'node:crypto';
+import { connect } from 'node:net';
+import type { Clock } from '../../../../shared/clock.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import { formatIp } from '../../../../shared/model/network/cidr.ts';
+import type { Address } from '../../../../shared/net/address.ts';
+import type { TsigKey } from '../../../model/routes/dns-credentials.ts';
+import type { AddressType, DnsProvider, Name } from '../provider.ts';
+import { parseResponse, query, type Response, record, sign, TYPES, update } from './dns-message.ts';
+
+export type Rfc2136Options = Readonly<{
+  server: Address;
+  key: TsigKey;
+  ttlSeconds: number;
+  clock: Pick<Clock, 'now'>;
+}>;
+
+const TIMEOUT_MS = 8_000;
+const CAUSES: Readonly<Record<string, string>> = {
+  BADKEY: 'it does not know the key, or the key may not change the zone',
+  BADSIG: 'it has another secret for the key',
+  BADTIME: 'its clock and that of the leader differ by more than five minutes',
+  NOTAUTH:
+    'it does not know the key, it is not the primary server of the zone, or the key may not change the zone',
+  REFUSED: 'it does not serve the zone, or the key may not change the record',
+};
+
+/** Returns a provider that sends signed queries and updates to the zone's primary server, over TCP. */
+export function rfc2136Provider({ server, key, ttlSeconds, clock }: Rfc2136Options): DnsProvider {
+  const ask = async (message: Buffer, signal: AbortSignal): Promise<Response> => {
+    const { signed, mac } = sign(message, key, clock.now());
+    const response = parseResponse(await exchange(server, signed, signal), key, mac);
+    const subject = `the name server ${server.host}`;
+    if (response === undefined) throw new Error(`${subject} has sent a malformed response`);
+    const { code, isAuthentic } = response;
+    if (code !== 'NOERROR' && code !== 'NXDOMAIN')
+      throw new Error(`${subject} answers ${code}${CAUSES[code] ? `: ${CAUSES[code]}` : ''}`);
+    if (!isAuthentic) throw new Error(`${subject} has not signed its response with the key`);
+    return response;
+  };
+  const id = () => randomInt(2 ** 16);
+  const change = async ({ zone }: Name, changes: readonly Buffer[], signal: AbortSignal) => {
+    await ask(update(id(), zone, [], changes), signal);
+  };
+  const lookUp = async ({ zone, host }: Name, type: AddressType, signal: AbortSignal) => {
+    const { isAuthoritative, answers } = await ask(query(id(), host, type), signal);
+    if (!isAuthoritative)
+      throw new Error(`the name server ${server.host} does not have it in ${zone}`);
+    return answers;
+  };
+  return {
+    async read(name, signal) {
+      // Unlike a query, a prerequisite ignores wildcards. It also shows that the key may send updates.
+      const isInUse = record(name.host, ['ANY', 'ANY']);
+      const { code } = await ask(update(id(), name.zone, [isInUse], []), signal);
+      if (code === 'NXDOMAIN') return { A: [], AAAA: [], isAlias: false };
+      const answers = [
+        ...(await lookUp(name, 'A', signal)),
+        ...(await lookUp(name, 'AAAA', signal)),
+      ];
+      const of = (type: AddressType, family: 4 | 6) =>
+        answers
+          .filter((answer) => answer.type === TYPES[type])
+          .map(({ data }) => formatIp({ family, value: BigInt(`0x0${data.toString('hex')}`) }));
+      const isAlias = answers.some(({ type }) => type === TYPES.CNAME);
+      return { A: of('A', 4), AAAA: of('AAAA', 6), isAlias };
+    },
+    write(name, type, values, signal) {
+      const added = values.map((value) => record(name.host, [type, 'IN'], ttlSeconds, value));
+      return change(name, [record(name.host, [type, 'ANY']), ...added], signal);
+    },
+    changeText(name, value, isAdded, signal) {
+      const text = record(
+        name.host,
+        ['TXT', isAdded ? 'IN' : 'NONE'],
+        isAdded ? ttlSeconds : 0,
+        value,
+      );
+      return change(name, [text], signal);
+    },
+  };
+}
+
+async function exchange(
+  { host, port }: Address,
+  message: Buffer,
+  signal: AbortSignal,
+): Promise<Buffer> {
+  const timeout = AbortSignal.timeout(TIMEOUT_MS);
+  const socket = connect({ host, port, signal: AbortSignal.any([signal, timeout]) });
+  let received = Buffer.alloc(0);
+  try {
+    socket.write(Buffer.concat([Buffer.of(message.length >> 8, message.length & 255), message]));
+    for await (const chunk of socket) {
+      received = Buffer.concat([received, chunk as Buffer]);
+      const end = received.length < 2 ? Infinity : 2 + received.readUInt16BE(0);
+      if (received.length >= end) return received.subarray(2, end);
+    }
+    throw new Error('it has closed the connection');
+  } catch (cause) {
+    signal.throwIfAborted();
+    const reason = timeout.aborted ? `no response in ${TIMEOUT_MS / 1000} s` : messageOf(cause);
+    throw new Error(`cannot reach the name server ${host} on ${port}/tcp: ${reason}`, { cause });
+  } finally {
+    socket.destroy();
+  }
+}

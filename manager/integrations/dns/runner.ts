@@ -1,0 +1,48 @@
+import { sleepOrAbort } from '../../../shared/clock.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
+import { WakeSignal } from '../../model/loop/wake-signal.ts';
+import { ANY_ROUTE } from '../../store/route-keys.ts';
+import { Keeper, type KeeperDeps } from './keeper.ts';
+import { type LookupDeps, StaleNames } from './stale-names.ts';
+
+export type DnsDeps = KeeperDeps & LookupDeps;
+
+const PAUSE_MS = 500;
+const RETRY_MS = 2_000;
+
+/** Runs the leader loop that keeps the DNS records of the routes, until `signal` aborts. */
+export async function runDns(deps: DnsDeps, signal: AbortSignal): Promise<void> {
+  await Promise.all(
+    [new Keeper(deps), new StaleNames(deps)].map((part) => repeat(deps, part, signal)),
+  );
+}
+
+/** Runs a pass after each relevant change, and at the time that the last pass has returned. */
+async function repeat(
+  { store, clock, log }: LeaderDeps,
+  part: Readonly<{ pass(signal: AbortSignal): Promise<number> }>,
+  signal: AbortSignal,
+): Promise<void> {
+  const wake = new WakeSignal();
+  const unsubscribe = store.onCommit(({ changes }) => {
+    const { spec, dns } = store.cluster() ?? {};
+    if (!spec?.dns?.provider && !dns && store.countByKey('service', 'route', ANY_ROUTE) === 0)
+      return;
+    if (changes.some(({ table }) => table === 'cluster' || table === 'node' || table === 'service'))
+      wake.notify();
+  });
+  while (!signal.aborted) {
+    const dueAtMs = await part.pass(signal).catch((error: unknown) => {
+      if (!signal.aborted)
+        log.warn('cannot store the state of DNS records', { error: messageOf(error) });
+      return clock.monotonicMs() + RETRY_MS;
+    });
+    const delayMs = Math.max(0, dueAtMs - clock.monotonicMs());
+    const timer = delayMs === Infinity ? undefined : clock.after(delayMs, () => wake.notify());
+    await wake.wait(signal);
+    timer?.cancel();
+    await sleepOrAbort(clock, PAUSE_MS, signal);
+  }
+  unsubscribe();
+}

@@ -1,0 +1,60 @@
+// The addresses that the DNS records of the routes should have, and what a planned stop of a node waits for.
+
+import type { DnsSettings } from '../../../shared/gen/shoal/v1/dns.ts';
+import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isCordoned, phaseOf } from '../../../shared/maintenance/plan.ts';
+import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
+import { publicAddressesOf } from '../../../shared/model/node/public-addresses.ts';
+import { ANY_ROUTE } from '../../store/route-keys.ts';
+import type { ReadView } from '../../store/types.ts';
+import { isDrained, isJoining } from '../nodes/node-state.ts';
+import { proxyNodeFilter } from './routes.ts';
+
+/** Keeps a response small enough for UDP. */
+const MAX_NODES = 12;
+
+/** Returns the settings if the leader may change records. */
+export function activeDns(view: Pick<ReadView, 'cluster'>): DnsSettings | undefined {
+  const { dns, drill } = view.cluster()?.spec ?? {};
+  return dns?.provider && !dns.suspended && !drill ? dns : undefined;
+}
+
+export function routedHosts(view: ReadView): string[] {
+  const routes = view
+    .byKey('service', 'route', ANY_ROUTE)
+    .flatMap(({ spec }) => routesOfSpec(spec));
+  return [...new Set(routes.flatMap(({ hosts }) => hosts))].sort();
+}
+
+/** Returns the nodes that should receive visitors. Those that are about to stop count only if there is no other. */
+export function servingNodes(view: ReadView): Node[] {
+  const runsProxy = proxyNodeFilter(view);
+  const serving = [...view.sorted('node')].filter((node) => {
+    const { proxyProblem, haproxyProblem } = node.description ?? {};
+    const isUp = node.status?.state === NodeState.READY && !isJoining(node);
+    const isReachable = publicAddressesOf(node).length > 0;
+    return isUp && isReachable && runsProxy(node) && !proxyProblem && !haproxyProblem;
+  });
+  const isRebooting = (node: Node) =>
+    isCordoned(node) ||
+    (node.maintenance?.kind === 'reboot' && phaseOf(node.maintenance) === 'verifying');
+  const steady = serving.filter((node) => !isRebooting(node));
+  const choices = [steady.filter((node) => !isDrained(node)), steady, serving];
+  return (choices.find(({ length }) => length > 0) ?? []).slice(0, MAX_NODES);
+}
+
+/** Returns why visitors can still get the address of a node that has been told to stop, or undefined. */
+export function dnsWait(view: ReadView, node: Node): string | undefined {
+  const settings = activeDns(view);
+  const { published = [], withdrawn = [], names = [], error } = view.cluster()?.dns ?? {};
+  if (settings === undefined || !names.some(({ origin }) => origin !== '')) return undefined;
+  const wanted = servingNodes(view).flatMap(publicAddressesOf);
+  const address = publicAddressesOf(node).find(
+    (one) => [...published, ...withdrawn].includes(one) && !wanted.includes(one),
+  );
+  if (address === undefined || wanted.length === 0) return undefined;
+  const isFailing = error || names.some(({ origin, problem }) => origin !== '' && problem !== '');
+  return isFailing
+    ? `the address ${address} cannot be removed from DNS (see "shoal dns ls")`
+    : `the address ${address} stays in DNS caches for up to ${settings.ttlSeconds} s`;
+}
