@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { ShoalError } from '../../shared/errors.ts';
 import { DamagedFileError, ifDamaged } from '../../shared/io/state-file.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
+import { IdentityHolder } from '../../shared/pki/identity.ts';
 import { provide, resolve, token } from '../../shared/process/open.ts';
 import { TASKS_PROTOCOL } from '../../shared/rpc/tasks-protocol.ts';
 import { VOLUME_COPY_PROTOCOL } from '../../shared/volumes/copy-protocol.ts';
@@ -44,6 +45,7 @@ import {
   restoreClusterIdentity,
 } from './node/io/enroll.ts';
 import { NodeStore } from './node/io/node-store.ts';
+import { openIncarnation } from './node/io/open-incarnation.ts';
 import { startMember } from './node/io/start-member.ts';
 import { describeNode, type HostParts, nodeRanges, removeTasks } from './node/io/task-runtime.ts';
 import { NodeMembership } from './node/membership.ts';
@@ -102,6 +104,10 @@ async function resume(context: DaemonContext, saved: SavedMembership): Promise<N
     context.log.warn('this node is locked: unlock it with shoal node unlock --key-file FILE');
   }
   context.lifetime.defer(() => membership.close());
+  const requiredMember = () => {
+    if (membership.member !== undefined) return membership.member;
+    throw new ShoalError('unavailable', 'this node is not in a cluster');
+  };
   return {
     membership,
     hostUsers: () => store.hostUsers,
@@ -110,12 +116,8 @@ async function resume(context: DaemonContext, saved: SavedMembership): Promise<N
     identity: () => membership.member?.identity,
     volumeUsage: async (volumeId) => membership.member?.volumeUsage(volumeId),
     storedIdentity: async () => (await store.load())?.identity,
-    async fetchMoveImage(taskId, signal) {
-      const { member } = membership;
-      if (member === undefined)
-        throw new ShoalError('unavailable', 'this node is not in a cluster');
-      await member.fetchMoveImage(taskId, signal);
-    },
+    fetchMoveImage: async (taskId, signal) => requiredMember().fetchMoveImage(taskId, signal),
+    claimedPath: async (volumeId, signal) => requiredMember().claimedPath(volumeId, signal),
     meshPeers: () => membership.member?.meshPeers(),
     inboundProblem: (signal) => membership.member?.inboundProblem(signal),
   };
@@ -175,6 +177,15 @@ function createMembership(context: DaemonContext): NodeMembership {
     stopManager: () => stopLeftoverManager(context),
     removeTasks: (record) => removeTasks(host, record),
     removeTaskLogs: () => resolve(KEPT_LOGS).clear(),
+    openIncarnation: ({ nodeId, managers }, identity) =>
+      openIncarnation({
+        nodeId,
+        store,
+        runDir: paths.runDir,
+        identity: new IdentityHolder(identity),
+        targets: () => managers.map(({ address }) => address),
+        log,
+      }),
     startMember: (record, identity, mode) =>
       startMember(
         {
@@ -194,6 +205,7 @@ function createMembership(context: DaemonContext): NodeMembership {
             accept: (socket, nodeId) => resolve(VOLUME_SENDER).accept(socket, nodeId),
           },
           onRemoved: () => membership.onRemoved(),
+          restart: () => membership.restart(),
         },
         record,
         identity,

@@ -36,13 +36,13 @@ export function resolveAdvertised(
 /**
  * Returns the address to advertise after a restart. `recorded` is the previous one.
  *
- * The daemon's flag takes precedence if it has changed. Otherwise, the recorded address is kept if it was requested
- * explicitly or if the host still has it. If neither applies, the address is resolved again in the same way as
- * originally.
+ * The daemon's flag takes precedence if it has changed. Otherwise, the recorded address is kept if the host still has
+ * it. If its interface has got another one instead, that one is used. An address that was requested explicitly and was
+ * on no interface stays, and any other is resolved again in the same way as originally.
  */
 export function currentAdvertiseAddress(
   recorded: string,
-  found: Readonly<{ asked: string; flag: string }> | undefined,
+  found: Readonly<{ asked: string; flag: string; device?: string | undefined }> | undefined,
   flag: string,
   interfaces: readonly InterfaceAddress[],
 ): string {
@@ -50,6 +50,18 @@ export function currentAdvertiseAddress(
   if (flag !== '' && flag !== found.flag) return resolveAdvertised(flag, interfaces);
   const requested = found.asked || flag;
   const isNamed = requested !== '' && !interfaces.some(({ name }) => name === requested);
-  if (isNamed || interfaces.some(({ address }) => address === recorded)) return recorded;
-  return resolveAdvertised(requested, interfaces);
+  if (interfaces.some(({ address }) => address === recorded)) return recorded;
+  const successor = interfaces.find(
+    ({ address }) => deviceOf(address, interfaces) === (found.device ?? ''),
+  );
+  return successor?.address ?? (isNamed ? recorded : resolveAdvertised(requested, interfaces));
+}
+
+/** Returns the interface whose only address is `address`. A second address can be one that moves between hosts. */
+export function deviceOf(
+  address: string,
+  interfaces: readonly InterfaceAddress[],
+): string | undefined {
+  const { name } = interfaces.find((one) => one.address === address && !one.internal) ?? {};
+  return interfaces.filter((one) => one.name === name).length === 1 ? name : undefined;
 }

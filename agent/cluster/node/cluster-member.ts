@@ -24,6 +24,7 @@ import type { TaskManager } from '../task/manager.ts';
 import type { ClusterVolumes } from '../volumes/cluster-volumes.ts';
 import type { Admission } from './admission.ts';
 import type { InboundMonitor } from './inbound.ts';
+import type { Watch } from './incarnation.ts';
 import type { Member } from './membership-ports.ts';
 import type { MoveImages } from './move-images.ts';
 import type { QuorumView } from './quorum.ts';
@@ -67,7 +68,7 @@ export type ClusterMemberDeps = Readonly<{
   /** The address at which the agent opens a session to the manager that `createManager` creates. */
   localTarget: string;
   identity: IdentityHolder;
-  session: Session & { start(): void; moveToLocal(): void };
+  session: Session & { start(): void; moveToLocal(): void; readonly manager: string | undefined };
   managers: ManagerDirectory;
   tasks: TaskManager;
   dataPlane: DataPlane;
@@ -75,7 +76,7 @@ export type ClusterMemberDeps = Readonly<{
     ProxyController,
     'adopt' | 'onApplied' | 'isSettled' | 'problem' | 'remove' | 'close'
   >;
-  volumes: Pick<ClusterVolumes, 'assignments' | 'usage' | 'releaseAll' | 'close'>;
+  volumes: Pick<ClusterVolumes, 'assignments' | 'claimedPath' | 'usage' | 'releaseAll' | 'close'>;
   /** Returns the images of the tasks that would fail over to this node. */
   standbyImages(): readonly string[];
   moveImages: Pick<MoveImages, 'fetch' | 'references'>;
@@ -105,6 +106,11 @@ export type ClusterMemberDeps = Readonly<{
   setUnlockKey(key: Uint8Array | undefined): Promise<void>;
   /** Asks a manager for a new certificate and saves it. */
   renew(signal: AbortSignal): Promise<TlsIdentity>;
+  /** Calls `onAdmitted` once this server may open a session, and ends with the signal. See `incarnation.ts`. */
+  watchIncarnation(
+    events: Pick<Watch, 'refused' | 'onAdmitted'>,
+    signal: AbortSignal,
+  ): Promise<void>;
   /** Called when the cluster has removed this node. */
   onRemoved(): void;
   /** Saves the node's membership record for the next start of the daemon. */
@@ -129,6 +135,7 @@ export async function removeTasksAndVolumes(
   await removed;
   await volumes.close();
 }
+const LEADER_PROBE_MS = 1_000;
 const POLL_MS = 20;
 const LISTEN_POLL_MS = 5;
 const LISTEN_TIMEOUT_MS = 2_000;
@@ -148,6 +155,7 @@ export class ClusterMember implements Member {
   #hasSession = false;
   #connected = Promise.withResolvers<void>();
   #demoted = Promise.withResolvers<void>();
+  #onSuperseded: (() => void) | undefined;
   #background: Promise<unknown> | undefined;
 
   constructor(deps: ClusterMemberDeps) {
@@ -200,6 +208,7 @@ export class ClusterMember implements Member {
       },
       onRemoved: () => member().#deps.onRemoved(),
       refused: () => member().#deps.certificates.refused(),
+      superseded: () => member().#onSuperseded?.(),
     };
   }
 
@@ -236,7 +245,16 @@ export class ClusterMember implements Member {
       [
         certificates.run(signal),
         this.#roles.run(signal),
-        this.#managerStarted.then(() => session.start()),
+        this.#managerStarted.then(() => {
+          const refused = () =>
+            new Promise<void>((resolve) => {
+              this.#onSuperseded = resolve;
+            });
+          return this.#deps.watchIncarnation(
+            { refused, onAdmitted: () => session.start() },
+            signal,
+          );
+        }),
         this.#managerStarted.then(() => this.#followUnlockKey(signal)),
         this.#deps.followHost(signal),
         this.#checkPaths(signal),
@@ -293,6 +311,13 @@ export class ClusterMember implements Member {
 
   async clusterInfo(signal: AbortSignal): Promise<ClusterInfo | undefined> {
     return this.#manager?.clusterInfo(signal);
+  }
+
+  async isFollowingLeader(signal: AbortSignal): Promise<boolean> {
+    // A manager ends its sessions when it has lost the leader.
+    if (this.#deps.session.manager === this.#deps.localTarget) return true;
+    const limit = AbortSignal.any([signal, AbortSignal.timeout(LEADER_PROBE_MS)]);
+    return this.#isVoter(limit).catch(() => false);
   }
 
   async quorum(signal: AbortSignal): Promise<QuorumView | undefined> {
@@ -355,6 +380,10 @@ export class ClusterMember implements Member {
   clusterVolumePresence() {
     if (this.#record.hasClusterVolumes !== false) return 'possible';
     return this.#hasSession ? 'none' : 'none-before';
+  }
+
+  claimedPath(volumeId: string, signal: AbortSignal): Promise<string> {
+    return this.#deps.volumes.claimedPath(volumeId, this.#deps.clock, signal);
   }
 
   volumeUsage(volumeId: string) {

@@ -15,6 +15,7 @@ import type { VolumeSpace } from '../../containers/volume/cluster-mounts.ts';
 import type { FoundImage } from '../../image/found-image.ts';
 import type { MeshPeerStatus } from '../../network/model/mesh.ts';
 import type { InterfaceAddress } from './address.ts';
+import type { IncarnationKeeper } from './incarnation.ts';
 import type { QuorumView } from './quorum.ts';
 import type { NodeRecord } from './record.ts';
 
@@ -40,6 +41,8 @@ export interface Member {
   /** Returns the CPU time that the manager process, and the daemon of a new node, have used or waited for. */
   demandMs(): number;
   clusterInfo(signal: AbortSignal): Promise<ClusterInfo | undefined>;
+  /** Reports whether this host's manager receives and acknowledges the leader's entries. */
+  isFollowingLeader(signal: AbortSignal): Promise<boolean>;
   /** Returns the cluster's view of its managers, or undefined if this host is not a manager. */
   quorum(signal: AbortSignal): Promise<QuorumView | undefined>;
   /** Resolves when the node has stopped its manager and recorded the worker role. */
@@ -50,6 +53,8 @@ export interface Member {
   taskImages(): readonly string[];
   /** Fetches the image of a task whose local volumes are moving to this node. */
   fetchMoveImage(taskId: string, signal: AbortSignal): Promise<void>;
+  /** Waits until a cluster volume that this node has claimed is mounted, and returns the directory of its files. */
+  claimedPath(volumeId: string, signal: AbortSignal): Promise<string>;
   /** Returns the cluster networks that this host uses. */
   networks(): readonly Network[];
   /** Returns the hosts that take part in an overlay network that this host uses. */
@@ -92,8 +97,13 @@ export interface MembershipStore {
   saveIdentity(identity: TlsIdentity): Promise<void>;
   /** Decrypts a locked TLS key. Throws `unauthenticated` if `key` is wrong. */
   unlock(key: Uint8Array): Promise<TlsIdentity>;
+  /** The file that marks a clone. */
+  readonly incarnationFile: string;
+  clearManager(): Promise<void>;
   clear(): Promise<void>;
 }
+
+type Examiner = Pick<IncarnationKeeper, 'check' | 'rejoined' | 'announceClone' | 'observed'>;
 
 export type InitialIdentity = Readonly<{
   nodeId: string;
@@ -143,5 +153,9 @@ export type MembershipDeps = Readonly<{
   removeTasks(record: NodeRecord): Promise<void>;
   /** Deletes the kept logs of tasks, which the users of the next cluster must not read. */
   removeTaskLogs(): Promise<void>;
+  openIncarnation(
+    record: NodeRecord,
+    identity: TlsIdentity,
+  ): Promise<Readonly<{ keeper: Examiner; close(): void }>>;
   startMember(record: NodeRecord, identity: TlsIdentity, mode: ManagerMode): Promise<Member>;
 }>;

@@ -21,6 +21,7 @@ import {
   CONTROL_PORT,
   DATA_PATH_PORT,
   type ManagerMode,
+  type MovedPeers,
 } from '../../../shared/process/manager-start.ts';
 import { LOCKED, NOT_A_MANAGER } from '../../api/engine/swarm-messages.ts';
 import type {
@@ -29,6 +30,7 @@ import type {
   JoinRequest,
   LocalNodeStatus,
   Membership,
+  ReaddressRequest,
   RestoreRequest,
 } from '../../api/engine/types.ts';
 import { StartLimit } from '../../host/process/start-limit.ts';
@@ -37,16 +39,19 @@ import {
   addressesOf,
   type HostAddresses,
   type NodeAddresses,
+  readdressed,
   requestedAddresses,
   withCurrentAddress,
 } from './addresses.ts';
 import { readBackup } from './backup.ts';
+import type { IncarnationKeeper } from './incarnation.ts';
 import type { Enrolment, Member, MembershipDeps } from './membership-ports.ts';
 import { leaveRefusal } from './quorum.ts';
 import { type NodeRecord, UNKNOWN_NODE } from './record.ts';
 
 const ALREADY_IN_SWARM =
   'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.';
+const NOT_ACTIVE = 'this node is not part of a swarm, or is locked';
 const NOT_LOCKED = 'swarm is not locked';
 const INVALID_KEY = 'swarm could not be unlocked: invalid key provided';
 const UNLOCK_TIMEOUT_MS = 10_000;
@@ -64,6 +69,7 @@ export class NodeMembership implements Membership {
   #damage: string | undefined;
   #busy = false;
   #handover: AbortController | undefined;
+  #clone: AbortController | undefined;
 
   constructor(deps: MembershipDeps) {
     this.#deps = deps;
@@ -73,17 +79,73 @@ export class NodeMembership implements Membership {
     return this.#member;
   }
 
-  /** Resumes the saved membership when the daemon starts. */
-  async resume(record: NodeRecord, identity: TlsIdentity): Promise<void> {
+  /** Resumes the saved membership when the daemon starts. `movedPeers` has the managers' new addresses by node id. */
+  async resume(record: NodeRecord, identity: TlsIdentity, movedPeers?: MovedPeers): Promise<void> {
+    const { store, stopManager, openIncarnation, log } = this.#deps;
     const remotes = record.managers.map(({ address }) => address);
-    const moved = withCurrentAddress(record, this.#host(), this.#deps.log);
-    if (moved !== record) {
-      // A manager that outlived the daemon still advertises the old address.
-      await this.#deps.stopManager();
-      await this.#deps.store.saveRecord(moved);
+    const { keeper, close } = await openIncarnation(record, identity);
+    const before = keeper.observed;
+    const verdict = await keeper.check(new AbortController().signal).finally(close);
+    const moved = withCurrentAddress(record, this.#host(), log, { before, now: keeper.observed });
+    if (verdict === 'clone') return this.#standDown(moved, keeper, close);
+    // A manager that outlived the daemon still has the old address or log.
+    if (moved.advertiseAddress !== record.advertiseAddress || verdict === 'rejoin')
+      await stopManager();
+    if (moved !== record) await store.saveRecord(moved);
+    if (verdict === 'rejoin') {
+      await store.clearManager();
+      await keeper.rejoined();
     }
-    this.#member = await this.#deps.startMember(moved, identity, { kind: 'run', remotes });
+    const mode = { kind: 'run', remotes, ...(movedPeers && { movedPeers }) } as const;
+    this.#member = await this.#deps.startMember(moved, identity, mode);
     this.#state = 'active';
+  }
+
+  /** A clone never takes over by itself, because the original can be merely rebooting, and has the newer data. */
+  async #standDown(
+    record: NodeRecord,
+    keeper: Pick<IncarnationKeeper, 'announceClone'>,
+    close: () => void,
+  ) {
+    const { store, hostname, log } = this.#deps;
+    this.#damage = `This server is a clone: another one with the identity of node ${record.nodeId} was running. Run "shoal node leave --force" here, and add this server as a new node. To use it instead of the other server, power that one off for good, remove ${store.incarnationFile}, and restart shoald.`;
+    this.#state = 'error';
+    log.error(this.#damage);
+    await this.#deps.stopManager();
+    await this.#deps.removeTasks(record);
+    this.#clone = new AbortController();
+    const { host } = splitHostPort(record.advertiseAddress, CONTROL_PORT);
+    void keeper.announceClone(hostname, host, this.#clone.signal).finally(close);
+  }
+
+  /** Stops the cluster's components and starts them again. Containers keep running. */
+  restart(change = (record: NodeRecord) => record, movedPeers?: MovedPeers): Promise<void> {
+    return this.#exclusively(async () => {
+      const member = this.#member;
+      if (member === undefined) throw new ShoalError('unavailable', this.#damage ?? NOT_ACTIVE);
+      const [record, identity] = [change(member.record), member.identity.current()];
+      await member.close();
+      this.#member = undefined;
+      try {
+        await this.#deps.store.saveRecord(record);
+        await this.resume(record, identity, movedPeers);
+      } catch (error) {
+        this.#damage = `the cluster's components did not start again: ${messageOf(error)}. Restart shoald`;
+        this.#state = 'error';
+        throw error;
+      }
+    }, true);
+  }
+
+  readdress({ advertiseAddress, managers }: ReaddressRequest): Promise<void> {
+    return this.restart(
+      (record) => readdressed(record, advertiseAddress, managers, this.#host()),
+      managers,
+    );
+  }
+
+  async isFollowingLeader(signal: AbortSignal): Promise<boolean> {
+    return (await this.#member?.isFollowingLeader(signal)) ?? false;
   }
 
   /** Enters the locked state at startup when the TLS key is encrypted. The node then waits for `unlock`. */
@@ -280,6 +342,7 @@ export class NodeMembership implements Membership {
         if (!force) throw new ShoalError('unavailable', this.#damage ?? LOCKED);
         // A manager process can outlive the daemon that started it.
         if (this.#damage !== undefined) await this.#deps.stopManager();
+        this.#clone?.abort();
         await this.#deps.removeTasks(this.#locked ?? UNKNOWN_NODE);
         await this.#deps.removeTaskLogs();
         await this.#deps.store.clear();
@@ -350,6 +413,7 @@ export class NodeMembership implements Membership {
 
   async close(): Promise<void> {
     this.#handover?.abort();
+    this.#clone?.abort();
     await this.#member?.close();
   }
 

@@ -25,9 +25,9 @@ export type NodeRecord = Readonly<{
   advertiseAddress: string;
   /**
    * The requested address and the daemon's `--advertise-addr` flag at the time `advertiseAddress` was chosen. Each
-   * is empty if it was not set.
+   * is empty if it was not set. `device` is the interface whose only address it was at the last start.
    */
-  advertise?: Readonly<{ asked: string; flag: string }>;
+  advertise?: Readonly<{ asked: string; flag: string; device?: string | undefined }>;
   /** The IP address at which this node receives VXLAN packets. */
   dataPathAddress: string;
   dataPathPort: number;

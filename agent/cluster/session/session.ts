@@ -71,6 +71,11 @@ export class AgentSession implements Session {
     this.#description = deps.description;
   }
 
+  /** The target of the open session. */
+  get manager(): string | undefined {
+    return this.#current?.wasWelcome ? this.#current.target : undefined;
+  }
+
   start(): void {
     this.#loop ??= this.#run();
   }
@@ -203,6 +208,7 @@ export class AgentSession implements Session {
             this.#noteLoss(session, error);
             if (error instanceof NodeRemovedError) handler.onRemoved?.();
             else if (isShoalError(error, 'unauthenticated')) handler.refused?.();
+            else if (isShoalError(error, 'already-exists')) handler.superseded?.();
           }
         }
         this.#current = undefined;

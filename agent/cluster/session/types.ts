@@ -32,6 +32,8 @@ export interface SessionHandler {
   onRemoved?(): void;
   /** Called on each connection attempt for which a manager rejects this node's certificate. */
   refused?(): void;
+  /** Called on each connection attempt for which a manager reports that another server has taken this node's place. */
+  superseded?(): void;
 }
 
 /**

@@ -252,6 +252,11 @@ export class TaskManager {
     return this.#runners.get(taskId)?.containerId;
   }
 
+  /** Reports whether an assigned task mounts a volume or a host path. */
+  hasVolumes(): boolean {
+    return this.#set.tasks().some(({ spec }) => spec?.container?.mounts.length);
+  }
+
   /** Returns the image references of all tasks on this host, as their services specify them. */
   images(): string[] {
     return [...this.#runners.values()].flatMap(({ task }) => task.spec?.container?.image ?? []);

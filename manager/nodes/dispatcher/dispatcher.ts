@@ -3,6 +3,8 @@ import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, NodeRemovedError, ShoalError } from '../../../shared/errors.ts';
 import type {
   AgentMessage,
+  CheckInRequest,
+  CheckInResponse,
   LogSubscriptionChange,
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type {
@@ -37,6 +39,7 @@ import { Admission } from './admission.ts';
 import type { Connections } from './busy-agents.ts';
 import { DrainRelease } from './drain-release.ts';
 import { EAGER_MAX_NODES, FanOut } from './fan-out.ts';
+import { Incarnations } from './incarnations.ts';
 import { LivenessReport } from './liveness-report.ts';
 import { SampleRelay } from './sample-relay.ts';
 import { ServiceImageFeed } from './service-images.ts';
@@ -94,6 +97,7 @@ export class Dispatcher {
   readonly #sessions = new Map<string, DispatcherSession>();
   readonly #sessionListeners = new Set<(nodeId: string, isOpen: boolean) => void>();
   readonly #admission: Admission;
+  readonly #incarnations: Incarnations;
   readonly #liveness: LivenessReport;
   readonly #drains: DrainRelease;
   readonly #unsubscribe: () => void;
@@ -116,6 +120,7 @@ export class Dispatcher {
     this.#fanOut = new FanOut({ store, clock, sessions: this.#sessions, drains: this.#drains });
     this.#images = new ServiceImageFeed(store);
     this.#admission = new Admission(clock);
+    this.#incarnations = new Incarnations(store);
     this.#liveness = new LivenessReport({
       ...deps,
       admission: this.#admission,
@@ -165,6 +170,22 @@ export class Dispatcher {
       signal.removeEventListener('abort', onAbort);
       this.#ended(session);
     }
+  }
+
+  /** Tells a node about its other incarnations. */
+  checkIn(nodeId: string, request: CheckInRequest): Omit<CheckInResponse, 'callerAddress'> {
+    const session = this.#sessions.get(nodeId);
+    const bootId = session?.hello?.description?.incarnation?.bootId ?? request.bootId;
+    const silentMs = stallAwareClock(this.#deps.clock).monotonicMs() - (session?.lastHeardMs ?? 0);
+    const isAlive = silentMs < MISSED_HEARTBEATS * this.#facts.heartbeatPeriodMs;
+    return {
+      highest: this.#incarnations.checkIn(nodeId, request),
+      rivalHeardMs:
+        session && bootId !== request.bootId && isAlive
+          ? Math.round(session.lastHeardMs)
+          : undefined,
+      hasLeader: this.#deps.consensus.status().leaderRaftId !== undefined,
+    };
   }
 
   /** Records a new connection from the network. Many of them indicate that agents are trying to open sessions. */
@@ -311,6 +332,12 @@ export class Dispatcher {
           session.close(new ShoalError('failed-precondition', why));
           return;
         }
+        if (
+          this.#incarnations.isSuperseded(session.nodeId, message.value.description?.incarnation)
+        ) {
+          session.close(superseded());
+          return;
+        }
         session.requestTopics(message.value.topics);
         session.receiveHello(message.value.address, message.value.description);
         this.#notifySessionListeners(session.nodeId, true);
@@ -384,7 +411,10 @@ export class Dispatcher {
       if (change.table !== 'node') continue;
       const session = this.#sessions.get(change.object.id);
       if (!isDown(change.object)) session?.isUp();
+      if (change.action === 'remove') this.#incarnations.forget(change.object.id);
+      const own = session?.hello?.description?.incarnation;
       if (change.action === 'remove') session?.close(new NodeRemovedError(change.object.id));
+      else if (this.#incarnations.isSuperseded(change.object.id, own)) session?.close(superseded());
       else if (session?.isDeparting && isDown(change.object)) session.close();
       else if (!sameForAgent(change.previous, change.object)) session?.scheduleUpdate();
     }
@@ -446,6 +476,14 @@ export class Dispatcher {
   #notifySessionListeners(nodeId: string, isOpen: boolean): void {
     for (const listener of this.#sessionListeners) listener(nodeId, isOpen);
   }
+}
+
+/** No other failure of a session has this code. */
+function superseded(): ShoalError {
+  return new ShoalError(
+    'already-exists',
+    "another server with this node's identity has taken its place",
+  );
 }
 
 function leaderless(): ShoalError {

@@ -27,6 +27,7 @@ import {
   ROOTS_FILE,
   readIdentity,
 } from '../../../../shared/pki/io/identity-files.ts';
+import type { SavedIncarnation } from '../incarnation.ts';
 import type { NodeRecord } from '../record.ts';
 
 const POLICY = objectWith({
@@ -51,6 +52,13 @@ const RECORD = objectWith({
     objectWith({ users: arrayOf(objectWith({ name: isString, role: isString })) }),
   ),
 });
+const INCARNATION = objectWith({
+  nodeId: isString,
+  bootId: isString,
+  since: isNumber,
+  counter: isNumber,
+});
+const INCARNATION_FILE = 'incarnation.json';
 /** Exists while the cluster has an image policy, so that damage to `node.json` cannot lift the policy. */
 const POLICY_MARKER = 'image-policy-required';
 
@@ -176,6 +184,18 @@ export class NodeStore {
     });
   }
 
+  get incarnationFile(): string {
+    return join(this.#dir, INCARNATION_FILE);
+  }
+
+  loadIncarnation(): Promise<SavedIncarnation | undefined> {
+    return readStateFile<SavedIncarnation>(this.incarnationFile, INCARNATION, 'remove it');
+  }
+
+  saveIncarnation(saved: SavedIncarnation): Promise<void> {
+    return replaceFile(this.incarnationFile, `${JSON.stringify(saved)}\n`);
+  }
+
   /** Deletes the manager's Raft log and snapshots. */
   async clearManager(): Promise<void> {
     await clearDurably(this.managerDir);
@@ -188,7 +208,14 @@ export class NodeStore {
   async clear(): Promise<void> {
     this.#unlockKey = undefined;
     this.#remember({});
-    for (const name of ['node.json', POLICY_MARKER, 'certificates', 'manager', 'tasks']) {
+    for (const name of [
+      'node.json',
+      INCARNATION_FILE,
+      POLICY_MARKER,
+      'certificates',
+      'manager',
+      'tasks',
+    ]) {
       await clearDurably(join(this.#dir, name));
     }
   }

@@ -50,13 +50,15 @@ import { pluginEndpoints } from '../../volumes/csi/plugin-endpoints.ts';
 import { HostReplication } from '../../volumes/replicated/io/host-replication.ts';
 import { managerCalls } from '../../volumes/replicated/io/managers.ts';
 import { Admission } from '../admission.ts';
-import { ClusterMember } from '../cluster-member.ts';
+import { ClusterMember, type ClusterMemberDeps } from '../cluster-member.ts';
 import { InboundMonitor } from '../inbound.ts';
+import { watchIncarnation } from '../incarnation.ts';
 import { MoveImages } from '../move-images.ts';
 import type { NodeRecord } from '../record.ts';
 import { CertificateRenewer } from '../renewal.ts';
 import { ServiceImageKeeper } from '../service-images.ts';
 import { checkInbound, checkOverlay } from './check-inbound.ts';
+import { hostInterfaces } from './description.ts';
 import { blobFetcher } from './fetch-blob.ts';
 import { secretFetcher } from './fetch-secret.ts';
 import { requireFreePorts } from './free-ports.ts';
@@ -65,12 +67,15 @@ import { ImageSharing, type ImageSharingDeps } from './image-sharing.ts';
 import { readInventory, withGpus } from './inventory.ts';
 import { localManager } from './local-manager.ts';
 import type { NodeStore } from './node-store.ts';
+import { openIncarnation } from './open-incarnation.ts';
 import { renewCertificate } from './renew.ts';
 import { createTaskRuntime, describeNode, type HostParts, nodeRanges } from './task-runtime.ts';
 import { clusterVolumeNames, servicesOfVolume } from './volume-queries.ts';
 
 /** Interval at which volume plugins, routes and the reboot marker are checked for changes. */
 const DRIVERS_MS = 10_000;
+/** Interval at which a node with data advances the counter of its incarnation. */
+const COUNTER_MS = 10_000;
 
 type MemberParts = HostParts &
   Readonly<{
@@ -87,6 +92,8 @@ type MemberParts = HostParts &
     nodeConnections: ImageSharingDeps['nodeConnections'];
     /** Ends the membership after the cluster has removed this node. */
     onRemoved: () => Promise<void>;
+    /** Starts the membership again, because this server has turned out to be a copy. */
+    restart: () => Promise<void>;
   }>;
 
 /** Creates and starts all components that this host needs because it is in a cluster. */
@@ -261,6 +268,7 @@ export async function startMember(
     nodeId: record.nodeId,
     tunnelRange: ranges.replication,
     settings: flags.replication,
+    pressure: flags.diskPressure,
     paths: parts.paths,
     identity,
     pull: ({ taskId, image, registryAuth: auth }, signal) =>
@@ -283,6 +291,37 @@ export async function startMember(
     clock,
   });
   const clusterVolumes = new ClusterVolumes([replication.loader, csi.loader], log);
+  const incarnation: Awaited<ReturnType<typeof openIncarnation>> = await openIncarnation({
+    nodeId: record.nodeId,
+    store,
+    runDir: parts.paths.runDir,
+    identity,
+    // The local manager is asked only whether there is a leader.
+    targets: () => (incarnation.keeper.report ? remotes() : directory.targets()),
+    log,
+  });
+  const watchDisk: ClusterMemberDeps['watchIncarnation'] = async (events, signal) => {
+    const { keeper } = incarnation;
+    const isTranslated = !hostInterfaces().some(({ address }) => address === advertised.host);
+    const intervalMs = () => {
+      const { role, hasClusterVolumes } = member.record;
+      const hasState = role === 'manager' || hasClusterVolumes || tasks.hasVolumes();
+      const isNeeded = remotes().length > 0 && (hasState || (isTranslated && !keeper.observed));
+      return isNeeded ? COUNTER_MS + 10 * directory.reconnectSpreadMs : undefined;
+    };
+    const onAdmitted = () => {
+      session.describe(description());
+      events.onAdmitted();
+    };
+    try {
+      await watchIncarnation(keeper, { ...events, onAdmitted, intervalMs, clock }, signal);
+    } finally {
+      incarnation.close();
+    }
+    parts
+      .restart()
+      .catch((error) => log.error('cannot restart the membership', { error: messageOf(error) }));
+  };
   let unwritten: NodeDescription['unwritten'];
   const description = () =>
     NodeDescription.fromPartial({
@@ -308,6 +347,7 @@ export async function startMember(
       diskPressure: parts.disk.pressure,
       diskWarning: parts.disk.warning,
       maintenance: maintenance.report,
+      incarnation: incarnation.keeper.report,
       ...(host.networkFeatures.includes('encrypted') && {
         wireguardKey: dataPlane.encryption.announced,
       }),
@@ -502,6 +542,7 @@ export async function startMember(
     publishLogs: (change) => publisher.handle(change),
     loadReporter,
     renew,
+    watchIncarnation: watchDisk,
     onRemoved: () => {
       parts.onRemoved().catch((error) =>
         log.error('failed to leave the cluster after this node was removed', {

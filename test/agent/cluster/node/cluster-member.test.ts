@@ -74,6 +74,7 @@ function sideOf(written: Role, certificate: Role, admission?: ClusterMemberDeps[
     createManager: () => partialFake<LocalManager>(manager),
     clearManager: note('clear manager'),
     localTarget: LOCAL,
+    watchIncarnation: async ({ onAdmitted }: { onAdmitted(): void }) => onAdmitted(),
     identity: new IdentityHolder({
       certificatePem: '',
       keyPem: '',
@@ -110,6 +111,7 @@ function sideOf(written: Role, certificate: Role, admission?: ClusterMemberDeps[
     volumes: {
       assignments: () => undefined,
       usage: async () => undefined,
+      claimedPath: async () => '',
       releaseAll: async () => undefined,
       close: async () => undefined,
     },

@@ -1,4 +1,5 @@
 import test from 'ava';
+import type { Verdict } from '../../../../agent/cluster/node/incarnation.ts';
 import { NodeMembership } from '../../../../agent/cluster/node/membership.ts';
 import type { Member, MembershipDeps } from '../../../../agent/cluster/node/membership-ports.ts';
 import type { NodeRecord } from '../../../../agent/cluster/node/record.ts';
@@ -28,6 +29,13 @@ function lockedNode() {
   return { node, done };
 }
 
+const keeperWith = (verdict: Verdict) => ({
+  check: async () => verdict,
+  rejoined: async () => undefined,
+  announceClone: async () => undefined,
+  observed: undefined,
+});
+
 /** Creates a node that is not in a cluster. It starts `side` when it joins one. */
 function newNode(member: Partial<Member> = {}, more: Partial<MembershipDeps> = {}) {
   const clock = new ManualClock();
@@ -45,6 +53,8 @@ function newNode(member: Partial<Member> = {}, more: Partial<MembershipDeps> = {
       saveIdentity: does('save identity'),
       unlock: does('unlock'),
       clear: does('clear'),
+      clearManager: does('clear manager'),
+      incarnationFile: 'incarnation.json',
     },
     clock,
     log: silentLog,
@@ -65,6 +75,7 @@ function newNode(member: Partial<Member> = {}, more: Partial<MembershipDeps> = {
     stopManager: does('end manager'),
     removeTasks: does('end tasks'),
     removeTaskLogs: does('remove logs'),
+    openIncarnation: async () => ({ keeper: keeperWith('admitted'), close: () => undefined }),
     startMember: does(
       'start',
       partialFake<Member>({

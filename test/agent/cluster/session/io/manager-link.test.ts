@@ -47,6 +47,8 @@ async function start(t: ExecutionContext) {
     detachNetwork: handleUnary(async () => ({})),
     proposeReplication: handleUnary(() => ({ accepted: false, reason: '' })),
     reportVolume: handleUnary(() => ({})),
+    checkIn: handleUnary(() => ({ highest: 0, hasLeader: true, callerAddress: '' })),
+    reportCopiedDisk: handleUnary(() => ({ mayRejoin: false })),
     renewVolumeLeases: handleUnary(() => ({ leases: [] })),
     listVolumeUsers: handleUnary(() => ({ services: [] })),
     matchVolumeNames: handleUnary(() => ({ names: [] })),
