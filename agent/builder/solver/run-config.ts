@@ -69,7 +69,8 @@ export function runConfig(
     capabilityDrop: [],
     sysctls: attachment.sysctls,
     ulimits: limits.ulimits ?? [],
-    oomScoreAdj: 0,
+    // A host that runs out of memory loses its builds before any task.
+    oomScoreAdj: 1000,
     ...(step.isPrivileged ? { security: { privileged: true } } : {}),
     ...(limits.cgroupParent ? { cgroupParent: limits.cgroupParent } : {}),
     ...(limits.shmSizeBytes ? { shmBytes: limits.shmSizeBytes } : {}),
@@ -79,4 +80,9 @@ export function runConfig(
     logMaxBytes: 0,
     logMaxFiles: 0,
   };
+}
+
+/** Returns the memory limit of a step whose build sets none. It leaves a quarter of the host's memory to the tasks. */
+export function defaultMemoryLimit(hostBytes: number): number {
+  return Math.floor((0.75 * hostBytes) / 2 ** 20) * 2 ** 20;
 }

@@ -8,6 +8,7 @@ import {
   unlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { newHexId } from '../../../../shared/ids.ts';
@@ -34,7 +35,7 @@ import type { ContainerNetwork } from '../../../containers/runtime/types.ts';
 import type { HostNetworkStatus, HostNetworks } from '../../../network/bridge/types.ts';
 import type { RunStep } from '../../plan-types.ts';
 import type { BuildRequest } from '../../types.ts';
-import { hostnameOf, networkOf, runConfig } from '../run-config.ts';
+import { defaultMemoryLimit, hostnameOf, networkOf, runConfig } from '../run-config.ts';
 import type { StepOutput } from '../types.ts';
 import { mountArguments } from './layer-files.ts';
 import { type Draft, toolMount } from './snapshots.ts';
@@ -237,9 +238,11 @@ export class StepRuntime {
         : { mode: 'netns', path: wiring.netnsPath, endpoints: [] };
     const { noNewPrivileges, shmBytes } = defaults;
     const base = runConfig(id, step, request, { network, sysctls: wiring?.sysctls ?? {} }, env);
+    const memoryBytes = host.facts.abilities.MemoryLimit ? defaultMemoryLimit(totalmem()) : 0;
     const config = {
       ...(shmBytes === undefined ? {} : { shmBytes }),
       ...base,
+      resources: { ...base.resources, memoryBytes: base.resources.memoryBytes || memoryBytes },
       ...(noNewPrivileges ? { security: { noNewPrivileges, ...base.security } } : {}),
     };
     const names = await hostNameFiles();
