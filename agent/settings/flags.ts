@@ -2,6 +2,10 @@ import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { GenericResource } from '../../shared/gen/shoal/v1/objects.ts';
 import { PLAN_KINDS, type PlanKind } from '../../shared/maintenance/plan.ts';
 import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
+import {
+  DEFAULT_COPIES_DIRECTORY,
+  type StoreSettings,
+} from '../../shared/model/volume/backing-store.ts';
 import { IMAGE_PORT, RAFT_PORT } from '../../shared/process/manager-start.ts';
 import { NO_TASK_DEFAULTS, type TaskDefaults } from '../containers/common/task-defaults.ts';
 import { OCI_RUNTIMES, type OciRuntimeName } from '../containers/runtime/options.ts';
@@ -31,7 +35,7 @@ export type AgentFlags = Readonly<{
   /** Program that the leader runs to change the TXT records of DNS-01 challenges. Empty if there is none. */
   acmeDnsProgram: string;
   /** The LVM volume group or the directory that stores copies of replicated volumes. At most one is not empty. */
-  replication: Readonly<{ volumeGroup: string; directory: string }>;
+  replication: StoreSettings;
   /** The watchdog device that resets this host if it cannot fence a CSI volume. Empty if there is none. */
   watchdogDevice: string;
   /** The kinds of maintenance plan that this host follows. */
@@ -192,6 +196,7 @@ function validateFlags(
     replication: replicationOf(
       text('replication-volume-group', ''),
       path('replication-directory', ''),
+      path('state-dir', settings.stateDir ?? '/var/lib/shoal'),
     ),
     watchdogDevice: path('volume-watchdog-device', ''),
     maintenance: maintenanceOf(text('maintenance', 'all')),
@@ -259,7 +264,7 @@ function maintenanceOf(value: string): readonly PlanKind[] {
   throw invalidFlag('maintenance', value, 'all, upgrades, reboots or none');
 }
 
-function replicationOf(volumeGroup: string, directory: string): AgentFlags['replication'] {
+function replicationOf(volumeGroup: string, directory: string, stateDir: string): StoreSettings {
   if (volumeGroup !== '' && !/^[\w+][\w+.-]{0,126}$/.test(volumeGroup)) {
     throw invalidFlag('replication-volume-group', volumeGroup, 'the name of an LVM volume group');
   }
@@ -269,7 +274,8 @@ function replicationOf(volumeGroup: string, directory: string): AgentFlags['repl
       '--replication-directory cannot be combined with --replication-volume-group',
     );
   }
-  return { volumeGroup, directory };
+  if (volumeGroup !== '' || directory !== '') return { volumeGroup, directory };
+  return { volumeGroup, directory: `${stateDir}/${DEFAULT_COPIES_DIRECTORY}`, isDefault: true };
 }
 
 function dashboardOf(value: string, cert: string, key: string): DashboardAddress | undefined {

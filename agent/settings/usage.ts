@@ -47,7 +47,7 @@ export const FLAGS = [
   [
     'replication-directory',
     'PATH',
-    'Existing directory that stores copies of replicated volumes in files, for hosts without a disk for LVM',
+    'Existing directory that stores copies of replicated volumes in files, for hosts without a disk for LVM (default: replicated-files in the state directory, if it exists)',
   ],
   [
     'volume-watchdog-device',

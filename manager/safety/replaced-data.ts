@@ -3,9 +3,13 @@
 import type { Task, VolumeReplacement } from '../../shared/gen/shoal/v1/objects.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isOnNode } from '../../shared/model/service/task-state.ts';
-import type { Reason } from '../../shared/reasons/codes.ts';
+import { isAutoReplicated, replicatedNameOf } from '../../shared/model/volume/auto-replication.ts';
+import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
+import { other, type Reason } from '../../shared/reasons/codes.ts';
 import { isDown } from '../model/nodes/node-state.ts';
+import { localVolumes } from '../model/volumes/local-volume.ts';
 import { openReplacements } from '../model/volumes/replacements.ts';
+import { volumesOfSource } from '../model/volumes/volumes.ts';
 import type { ReadView } from '../store/types.ts';
 import { volumesOfTask } from './written-data.ts';
 
@@ -13,21 +17,36 @@ import { volumesOfTask } from './written-data.ts';
 export function replacementHoldOf(view: ReadView, task: Task): Reason | undefined {
   for (const { phase, volumes, problem } of openReplacements(view)) {
     if (phase === 'filling') continue;
-    const mounted = volumesOfTask(task);
-    const volume = volumes.find((one) => mounted.includes(one.volume))?.volume;
+    const volume = volumes.find((one) => mounts(view, task, one.volume))?.volume;
     if (volume !== undefined)
       return { code: 'held-for-replacement', volume, ...(problem && { problem }) };
   }
-  return undefined;
+  const converted = localVolumes(task.spec)
+    .map(replicatedNameOf)
+    .find((name) => isAutoReplicated(view.byName('volume', name)?.spec?.labels));
+  return converted === undefined
+    ? undefined
+    : other(`volume ${converted} has become replicated since this task was created`);
+}
+
+function mounts(view: ReadView, task: Task, name: string): boolean {
+  if (volumesOfTask(task).includes(name)) return true;
+  return clusterMounts(task.spec).some(({ source }) =>
+    volumesOfSource(view, source).some(({ spec }) => spec?.name === name),
+  );
 }
 
 /** Returns the tasks that can use the old content. Those of a lost node that only had the volume before do not count. */
 export function usersOfReplaced(view: ReadView, { volumes }: Pick<VolumeReplacement, 'volumes'>) {
   const tasks = volumes.flatMap(({ volume, nodeId, locationId }) => {
-    const previous = view.get('node', view.get('location', locationId)?.nodeId ?? '');
-    return [nodeId, ...(previous && !isDown(previous) ? [previous.id] : [])]
+    const claims = view.byKey('claim', 'volume', view.byName('volume', volume)?.id ?? '');
+    const others = [view.get('location', locationId), ...claims]
+      .map((one) => one?.nodeId ?? '')
+      .filter((id) => !isDown(view.get('node', id)));
+    const own = claims.length === 0 ? [nodeId] : [];
+    return [...own, ...others]
       .flatMap((id) => [...view.tasksOfNode(id)])
-      .filter((task) => isOnNode(task) && volumesOfTask(task).includes(volume));
+      .filter((task) => isOnNode(task) && mounts(view, task, volume));
   });
   return [...new Set(tasks)];
 }

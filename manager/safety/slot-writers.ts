@@ -1,8 +1,10 @@
 // Asks the gate for writing whether a task can start while an earlier task of its slot writes the same data.
+
 import type { ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { routesOf } from '../../shared/model/http/routes.ts';
 import type { UpdateOrder } from '../../shared/model/http/update-order.ts';
 import { isDeployedByShoal } from '../../shared/model/service/lifecycle.ts';
+import { isAutoReplicated } from '../../shared/model/volume/auto-replication.ts';
 import { isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
 import { volumeKindOf } from '../../shared/model/volume/service-volumes.ts';
 import { isSharedMount } from '../../shared/model/volume/shared-mounts.ts';
@@ -55,7 +57,10 @@ function overlapOf(view: View, order: UpdateOrder, write: Write, other: Write): 
   const permission = permissionFor('slot', {
     order,
     allowsTwoWriters,
-    isMarkedShared: isSharedVolume || isSharedMount(labels, mount.target),
+    // The sharing mode of a volume of `x-replicate` is not the user's choice.
+    isMarkedShared:
+      (isSharedVolume && !isAutoReplicated(volume.spec?.labels)) ||
+      isSharedMount(labels, mount.target),
     hasRoute: routesOf(labels).length > 0,
     isOfDockerClient: !isDeployedByShoal(labels) && !isDeployedByShoal(other.labels),
   });

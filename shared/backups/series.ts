@@ -1,6 +1,8 @@
 // Decides which stored backups belong to the same data. Retention, `shoal backup ls` and recovery all use this rule.
+
 import type { VolumeRowJson, VolumeSeriesJson } from '../docker/api/volume-overview.ts';
 import type { VolumeLocation } from '../gen/shoal/v1/objects.ts';
+import { isAutoReplicated } from '../model/volume/auto-replication.ts';
 import { dataKeyOf, type NamedBackup, nodeKeyOf } from './names.ts';
 
 /** The backups of the cluster's state or of one volume. */
@@ -12,10 +14,19 @@ export type Series = Readonly<{
   lastOfCopies(backups: readonly NamedBackup[]): NamedBackup[];
 }>;
 
-/** Returns the series of a cluster volume, or without `volume`, that of the cluster's state. */
-export function clusterSeries(clusterId: string, volume = ''): Series {
+/**
+ * Returns the series of a cluster volume, or without `volume`, that of the cluster's state. A volume of `x-replicate`
+ * continues the series of the local volume that it was converted from.
+ */
+export function clusterSeries(
+  clusterId: string,
+  volume = '',
+  labels?: VolumeRowJson['Labels'],
+): Series {
+  const isOwn = ({ nodeKey, dataKey }: NamedBackup) =>
+    nodeKey === '' || (isAutoReplicated(labels) && dataKey === dataKeyOf({ id: volume }));
   return {
-    has: (one) => one.clusterId === clusterId && one.volume === volume && one.nodeKey === '',
+    has: (one) => one.clusterId === clusterId && one.volume === volume && isOwn(one),
     isLeftBehind: () => false,
     lastOfCopies: () => [],
   };
@@ -34,7 +45,8 @@ export function localSeries(
 ): Series {
   const { NodeKey, DataKey, Follows, OtherNodeKeys, OtherDataKeys, LeftNodeKeys } = described;
   const isCandidate = (one: NamedBackup) => {
-    if (one.clusterId !== clusterId || one.volume !== volume || one.nodeKey === '') return false;
+    if (one.clusterId !== clusterId || one.volume !== volume) return false;
+    if (one.nodeKey === '') return described.WasReplicated === true;
     if (one.dataKey === '')
       return one.nodeKey === NodeKey || (Follows && !OtherNodeKeys.includes(one.nodeKey));
     if (DataKey !== '') return one.dataKey === DataKey;
@@ -63,7 +75,7 @@ function lastOfCopies(
 ): NamedBackup[] {
   const lastByNode = new Map(backups.map((one) => [one.nodeKey, one]));
   const unexplained = [...lastByNode.values()].filter(
-    ({ nodeKey, dataKey }) => dataKey === '' && ![NodeKey, ...MovedNodeKeys].includes(nodeKey),
+    ({ nodeKey, dataKey }) => dataKey === '' && !['', NodeKey, ...MovedNodeKeys].includes(nodeKey),
   );
   const abandoned = Abandoned.flatMap(
     (copy) =>
@@ -99,6 +111,7 @@ export function describeSeries(
       .map(nodeKeyOf),
     OtherDataKeys: records.filter((one) => one !== own).map(dataKeyOf),
     LeftNodeKeys: left.map(nodeKeyOf),
+    ...(own?.wasReplicated && { WasReplicated: true }),
     MovedNodeKeys: others
       .filter(({ Copy }) => Copy === 'outdated')
       .map(nodeOf)

@@ -149,6 +149,29 @@ export function override(record: Replication, nodeId: string, secret: string): R
 }
 
 /**
+ * Rule 13. A node's disk has returned to an earlier state. DRBD would resync only the blocks that changed after the
+ * link was lost, so the two copies must never connect again.
+ */
+export function afterRollback(record: Replication, nodeId: string, secret: string): Replication {
+  const peer = peerOf(record, nodeId);
+  const [kept, retired] =
+    peer !== undefined && isTrusted(record, peer) ? [peer, nodeId] : [nodeId, peer];
+  return advance(record, {
+    copies: [kept],
+    current: [kept],
+    retired: retired === undefined ? record.retired : including(record.retired, retired),
+    failed: without(record.failed, retired ?? ''),
+    extended: without(record.extended, retired ?? ''),
+    primary: record.primary === '' ? '' : kept,
+    unverified: kept === nodeId,
+    successor: '',
+    leaving: '',
+    forced: '',
+    secret,
+  });
+}
+
+/**
  * Rule 6. Marks a record from a backup or from a minority of the managers as possibly outdated. Nodes ignore lower epochs
  * than they have seen, so the epoch jumps to the time, which grows faster than any volume's epoch.
  */

@@ -8,7 +8,7 @@ import type { Service, VolumeBackupSettings, VolumeLocation } from '../gen/shoal
 import { STACK_LABEL, VOLUME_BACKUP_LABEL } from '../labels/names.ts';
 import { isDataPath, isSystemPath } from '../model/volume/bind-paths.ts';
 import { clusterMounts, sourceOfGroup } from '../model/volume/cluster-mounts.ts';
-import { usesOfVolume } from '../model/volume/service-volumes.ts';
+import { useOf, usesOfVolume } from '../model/volume/service-volumes.ts';
 import type { NodeReport } from './node-report.ts';
 import type { VolumeObjects } from './overview.ts';
 
@@ -50,7 +50,7 @@ export function withCoverage(
     const clusterId = stored[0]?.clusterId ?? '';
     const { has } = Series
       ? localSeries(clusterId, Name, Series, stored)
-      : clusterSeries(clusterId, Name);
+      : clusterSeries(clusterId, Name, row.Labels);
     const last = stored.findLast(has);
     // A volume that has lost its data is still backed up, so that the check for small backups reports the loss.
     const isUnwritten = row.Unwritten === true && last === undefined;
@@ -106,13 +106,10 @@ function usersOf({ ID, Name, Nodes, Copy }: VolumeRowJson, facts: CoverageFacts)
     sourceOfGroup(facts.volumes.find(({ id }) => id === ID)?.spec?.group ?? ''),
   ];
   return facts.services.flatMap(({ spec }) => {
-    if (!spec || !clusterMounts(spec.task).some(({ source }) => sources.includes(source)))
-      return [];
-    const Stack = spec.labels[STACK_LABEL] ?? '';
-    const isPrefixed = Stack !== '' && Name.startsWith(`${Stack}_`);
-    return [
-      { Service: spec.name, Stack, NameInFile: isPrefixed ? Name.slice(Stack.length + 1) : Name },
-    ];
+    const mount = clusterMounts(spec?.task).find(({ source }) => sources.includes(source));
+    if (spec === undefined || mount === undefined) return [];
+    const { service, stack, nameInFile } = useOf(spec, mount, Name);
+    return [{ Service: service, Stack: stack, NameInFile: nameInFile }];
   });
 }
 

@@ -70,3 +70,13 @@ export async function* nextFramedArchive(
   }
   throw new Error('the node closed the connection before the archive was complete');
 }
+
+/** Reads the response to a step of a carry. Returns why the node has refused the step, if it has. */
+export async function carryProblem({
+  chunks,
+}: Readonly<{ chunks: AsyncIterable<Uint8Array | string> }>): Promise<string | undefined> {
+  let problem: string | undefined;
+  for await (const message of unframedArchive(chunks as AsyncIterable<Uint8Array>))
+    problem = Buffer.from(message).toString() || problem;
+  return problem;
+}

@@ -11,10 +11,15 @@ export const COPY_PATHS = {
   retire: '/volume-copy/retire',
   discard: '/volume-copy/discard',
   collect: '/volume-copy/collect',
-  /** Prepares a copy from the archive in the body if there are `labels`, from the volume `from`, or else an empty one. */
+  /**
+   * Prepares a copy from the archive in the body if there are `labels`, from the volume `from`, or else an empty one. With
+   * `into`, it unpacks the archive into the replicated volume with that id instead.
+   */
   fill: '/volume-copy/fill',
   /** Puts such a copy in place, and renames the present volume to `setAside`. */
   swap: '/volume-copy/swap',
+  /** Renames the present volume to `setAside`, because a replicated volume takes its name. */
+  setAside: '/volume-copy/set-aside',
 } as const;
 
 export type SwapResult = 'replaced' | 'was-empty' | 'missing';
@@ -51,6 +56,9 @@ export type NodeCarry = {
   labels: Record<string, string>;
   /** If true, a target that has data is renamed. Otherwise, it fails the copy. */
   setsAside: boolean;
+  /** If set, the source or the target is the replicated volume with this id, which the node has claimed. */
+  fromClusterId?: string | undefined;
+  toClusterId?: string | undefined;
 };
 
 export const nodeCarryJson = struct<NodeCarry>({
@@ -62,6 +70,8 @@ export const nodeCarryJson = struct<NodeCarry>({
   toSubpath: ['ToSubpath', text],
   labels: ['Labels', textMap],
   setsAside: ['SetsAside', flag],
+  fromClusterId: ['FromClusterID', maybe(text)],
+  toClusterId: ['ToClusterID', maybe(text)],
 });
 
 /** The ALPN protocol with which a node reads a volume from another node. It shares a port with image transfers. */

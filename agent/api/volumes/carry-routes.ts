@@ -9,10 +9,26 @@ import { type Call, json, type Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 import { withKeepAlive } from './keep-alive.ts';
 
+/** Waits until a replicated volume that the leader has claimed for this node is mounted, and returns its directory. */
+export type ClaimedPath = (volumeId: string, signal: AbortSignal) => Promise<string>;
+
+type Deps = Readonly<{ carrier: VolumeCarrier; claimedPath: ClaimedPath; clock: Clock }>;
+
 /** Returns the routes with which the leader carries data over to another volume of this node. */
-export function volumeCarryRoutes(carrier: VolumeCarrier, clock: Clock): Route[] {
+export function volumeCarryRoutes({ carrier, claimedPath, clock }: Deps): Route[] {
+  const mounted = async (call: Call) => {
+    const carry = carryOf(call);
+    const { fromClusterId, toClusterId } = carry;
+    return {
+      ...carry,
+      ...(fromClusterId && { fromRoot: await claimedPath(fromClusterId, call.signal) }),
+      ...(toClusterId && { to: await claimedPath(toClusterId, call.signal) }),
+    };
+  };
   const copy = (call: Call, isFinal: boolean) =>
-    whileWorking(clock, call, () => carrier.copy(carryOf(call), { isFinal }, call.signal));
+    whileWorking(clock, call, async () =>
+      carrier.copy(await mounted(call), { isFinal }, call.signal),
+    );
   return [
     [
       `GET ${CARRY_PATHS.occupied}`,

@@ -1,8 +1,11 @@
-import { messageOf } from '../../../shared/errors.ts';
+import type { Clock } from '../../../shared/clock.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { AssignedVolume, Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { VolumeSpace } from '../../containers/volume/cluster-mounts.ts';
 import type { BackendLoader, ClusterMount, VolumeBackend } from './backend.ts';
+
+const MOUNT_TIMEOUT_MS = 60_000;
 
 /** Passes this node's cluster volumes to their backends, and gives tasks the volumes' host paths. */
 export class ClusterVolumes {
@@ -60,6 +63,26 @@ export class ClusterVolumes {
       }
       note(state?.waiting ?? '');
       await this.#nextChange(signal);
+    }
+  }
+
+  /** Returns the directory of a replicated volume that the leader has claimed for this node. Throws `unavailable` after a while. */
+  async claimedPath(volumeId: string, clock: Clock, signal: AbortSignal): Promise<string> {
+    const expiry = new AbortController();
+    let reason = '';
+    const timer = clock.after(MOUNT_TIMEOUT_MS, () => expiry.abort());
+    const note = (why: string) => {
+      reason = why && `: ${why}`;
+    };
+    try {
+      const within = AbortSignal.any([signal, expiry.signal]);
+      return (await this.mountpoint(volumeId, '', note, within)).mountpoint;
+    } catch (cause) {
+      throw new ShoalError('unavailable', `the replicated volume is not mounted${reason}`, {
+        cause,
+      });
+    } finally {
+      timer.cancel();
     }
   }
 

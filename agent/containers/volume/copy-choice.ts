@@ -19,6 +19,9 @@ export type CopyChoice =
   | Readonly<{ kind: 'new' }>
   | Readonly<{ kind: 'refuse'; why: string }>;
 
+/** The `movedTo` of a copy that was converted. It cannot be the name of a node. */
+export const CONVERTED = 'a replicated volume';
+
 /** Decides which data a task gets. The result is the same if a crash interrupted an earlier attempt. */
 export function chooseCopy(
   { name, copyId, start }: Pick<LocalVolumeUse, 'name' | 'copyId' | 'start'>,
@@ -32,7 +35,7 @@ export function chooseCopy(
     volume?.movedTo === undefined || start === CopyStart.ADOPT
       ? choice
       : refuse(
-          `volume ${name} on this node is outdated, because its data moved to node ${volume.movedTo}`,
+          `volume ${name} on this node is outdated, because its data moved to ${volume.movedTo === CONVERTED ? CONVERTED : `node ${volume.movedTo}`}`,
         );
 
   if (present?.copyId === copyId) return unlessRetired(present, { kind: 'present' });

@@ -21,6 +21,7 @@ export function isDrill(view: Pick<ReadView, 'cluster'>): boolean {
 /** The settings that make a cluster contact other systems, each with the change that turns it off. */
 const OUTBOUND_SETTINGS: Readonly<Record<string, (spec: ClusterSpec) => Partial<ClusterSpec>>> = {
   ACME: ({ acme }) => (acme?.directory ? { acme: undefined } : {}),
+  'DNS records': ({ dns }) => (dns?.provider ? { dns: { ...dns, suspended: true } } : {}),
   'an external CA': () => ({ externalCas: [] }),
   'node autoscaling': ({ hostPool }) => (hostPool?.max ? { hostPool: undefined } : {}),
   'scheduled backups': ({ backupSchedule }) =>

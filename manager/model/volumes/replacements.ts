@@ -1,5 +1,10 @@
 // Reads and writes the replacements of volumes' content, which the cluster object lists.
-import type { Cluster, VolumeReplacement } from '../../../shared/gen/shoal/v1/objects.ts';
+import type {
+  Cluster,
+  ReplacedVolume,
+  VolumeClaim,
+  VolumeReplacement,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isOpenPhase } from '../../../shared/model/volume/replacement.ts';
 import { requireAction, updateAction } from '../../store/tables.ts';
@@ -10,6 +15,27 @@ const MAX_FINISHED = 20;
 
 export function openReplacements(view: Pick<ReadView, 'cluster'>): VolumeReplacement[] {
   return (view.cluster()?.volumeReplacements ?? []).filter(({ phase }) => isOpenPhase(phase));
+}
+
+/** Returns the id of the replicated volume that the node of a replaced volume has to mount, if there is one. */
+export function mountedFor(
+  view: Pick<ReadView, 'byName'>,
+  { volume, spec, stagedId, isConversion, isFilled }: ReplacedVolume,
+): string | undefined {
+  if (!isConversion) return isFilled ? undefined : stagedId || undefined;
+  return spec === undefined ? view.byName('volume', volume)?.id : stagedId || undefined;
+}
+
+/** Reports whether an open replacement reads or writes the files of a claim's volume. */
+export function isUsedByReplacement(view: ReadView, { volumeId, nodeId }: VolumeClaim): boolean {
+  return openReplacements(view)
+    .flatMap(({ volumes }) => volumes)
+    .some((one) => one.nodeId === nodeId && mountedFor(view, one) === volumeId);
+}
+
+/** Reports whether the mounts of services can change between their local and their replicated form at any moment. */
+export function isConverting(view: Pick<ReadView, 'cluster'>): boolean {
+  return openReplacements(view).some(({ volumes }) => volumes.some((one) => one.isConversion));
 }
 
 /** Returns why none of these volumes can move or change its current copy now. */
@@ -36,8 +62,13 @@ export function replacementActions(
   const volumeReplacements = all.filter((one) => !forgotten.includes(one));
   return [
     requireAction('volume-replacement'),
+    ...(changed.some(involvesReplication) ? [requireAction('volume-conversion')] : []),
     updateAction('cluster', { ...cluster, volumeReplacements }),
   ];
+}
+
+export function involvesReplication({ volumes }: Pick<VolumeReplacement, 'volumes'>): boolean {
+  return volumes.some(({ spec, isConversion }) => spec !== undefined || isConversion);
 }
 
 export function failedReplacement(one: VolumeReplacement, problem: string): VolumeReplacement {

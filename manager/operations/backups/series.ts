@@ -16,6 +16,7 @@ import { clusterSeries, localSeries, type Series } from '../../../shared/backups
 import type { VolumeRowJson } from '../../../shared/docker/api/volume-overview.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
+import { isAutoReplicated } from '../../../shared/model/volume/auto-replication.ts';
 import { type Attempt, storedByEarlierAttempt } from './attempt.ts';
 import type { BackupStore } from './backup-store.ts';
 import { removeExpired } from './retention.ts';
@@ -57,17 +58,25 @@ export async function readSeries(
 export async function readVolumeSeries(
   store: BackupStore,
   clusterId: string,
-  { Name, Nodes, Backup }: VolumeRowJson,
+  { Name, Labels, Nodes, Backup }: VolumeRowJson,
   signal: AbortSignal,
 ): Promise<StoredSeries> {
   const local = Backup?.Series;
-  if (local === undefined) {
-    const id = volumeStem(clusterId, Name);
-    return { ...clusterSeries(clusterId, Name), ...(await list(store, backupsOf(id), signal)), id };
-  }
-  const id = volumeStem(clusterId, Name, Nodes[0], local.DataKey);
-  const listing = await list(store, localBackupsOf(clusterId, Name), signal);
-  return { ...localSeries(clusterId, Name, local, backupsIn(listing)), ...listing, id };
+  const id = local
+    ? volumeStem(clusterId, Name, Nodes[0], local.DataKey)
+    : volumeStem(clusterId, Name);
+  // The names of a converted volume's backups have both forms.
+  const prefix =
+    isAutoReplicated(Labels) || local?.WasReplicated
+      ? `shoal-${volumeStem(clusterId, Name)}`
+      : local
+        ? localBackupsOf(clusterId, Name)
+        : backupsOf(id);
+  const listing = await list(store, prefix, signal);
+  const series = local
+    ? localSeries(clusterId, Name, local, backupsIn(listing))
+    : clusterSeries(clusterId, Name, Labels);
+  return { ...series, ...listing, id };
 }
 
 /** Returns the backup of a series that an earlier attempt has stored for the same scheduled time. */

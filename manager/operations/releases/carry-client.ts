@@ -2,7 +2,7 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { type DataCarry, DataPlace } from '../../../shared/gen/shoal/v1/objects.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
-import { unframedArchive } from '../../../shared/volumes/backup-stream.ts';
+import { carryProblem } from '../../../shared/volumes/backup-stream.ts';
 import { CARRY_PATHS, nodeCarryJson } from '../../../shared/volumes/copy-protocol.ts';
 import { bodyOf, checkResponse, locationOf } from '../../../shared/volumes/node-report.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
@@ -65,11 +65,7 @@ export async function performStep(
   carry: DataCarry,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  const { chunks } = await call(deps, step, carry, signal);
-  let problem: string | undefined;
-  for await (const message of unframedArchive(chunks as AsyncIterable<Uint8Array>))
-    problem = Buffer.from(message).toString() || problem;
-  return problem;
+  return carryProblem(await call(deps, step, carry, signal));
 }
 
 async function call(

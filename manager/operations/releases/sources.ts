@@ -84,6 +84,7 @@ function storageState(
   found: FoundSources,
   source: string,
 ): StorageState | undefined {
+  if (view.byName('volume', source) !== undefined) return 'written';
   const stateOn = (nodeId: string): StorageState | undefined => {
     const state = found.get(nodeId)?.[source];
     if (state !== 'present') return state === 'unknown' ? undefined : state;

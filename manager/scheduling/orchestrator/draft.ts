@@ -7,6 +7,7 @@ import { isOnNode, isTerminal, isWanted } from '../../../shared/model/service/ta
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import { messageFields } from '../../../shared/reasons/write.ts';
 import type { Unit } from '../../model/loop/loop.ts';
+import { isConverting } from '../../model/volumes/replacements.ts';
 import type { StopBudget } from '../../safety/availability.ts';
 import type { Exemption, StopFacts } from '../../safety/causes.ts';
 import { claimExemption, type StopApproval } from '../../safety/stop.ts';
@@ -138,6 +139,10 @@ export class ServiceDraft {
 
   create(slot: Slot, task: Task): void {
     slot.entries.unshift({ task, stored: undefined, removed: false });
+    if (this.service === undefined || !isConverting(this.#cluster.view)) return;
+    // The end of a conversion changes the mounts of the service and its stored tasks, so it must conflict with this write.
+    this.service = { ...this.service };
+    if (slot !== this.steps && slot !== this.oneOffs) this.permitted.add(slot);
   }
 
   /** Returns the replica tasks that this draft does not delete, or only those in the slot of `task`. */

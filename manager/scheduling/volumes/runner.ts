@@ -47,6 +47,9 @@ class Queues {
     else if (change.table === 'claim') this.wake(change.object.volumeId);
     else if (change.table === 'task') {
       for (const { volumeId } of change.object.volumes?.attachments ?? []) this.wake(volumeId);
+    } else if (change.table === 'cluster') {
+      if (sameValue(change.object.volumeReplacements, change.previous?.volumeReplacements)) return;
+      for (const { volumeId } of this.#deps.store.all('claim')) this.wake(volumeId);
     } else if (change.table === 'node') {
       const { object, previous, action } = change;
       const isUnchanged =

@@ -12,6 +12,7 @@ import {
   isUnverified,
   usersOn,
 } from '../../model/volumes/claims.ts';
+import { isUsedByReplacement } from '../../model/volumes/replacements.ts';
 import { replicatedRefusal } from '../../model/volumes/replicated-placement.ts';
 import type { ReadView } from '../../store/types.ts';
 import { controllersOf, fencesByDetach } from './drivers.ts';
@@ -81,6 +82,7 @@ function releaseOf(
   const node = view.get('node', claim.nodeId);
   const users = usersOn(view, volume.id, claim.nodeId);
   if (users.some(({ desiredState }) => !isDown(node) || isWanted(desiredState))) return undefined;
+  if (!isDown(node) && isUsedByReplacement(view, claim)) return undefined;
   const canReturn =
     !isUnverified(claim) &&
     !isDown(node) &&

@@ -7,13 +7,15 @@ import type { VolumeBackend } from '../backend.ts';
 import { Copy } from './copy.ts';
 import type { KernelState } from './kernel-state.ts';
 import { isVolumeId } from './names.ts';
-import type { CopyDevice, Propose } from './ports.ts';
+import type { CopyDevice, DeviceMeter, Propose } from './ports.ts';
+import { UsageMonitor } from './usage-monitor.ts';
 
 export type CopiesDeps = Readonly<{
   nodeId: string;
   /** The volumes that an earlier shoald process has set up since the last reboot. */
   leftovers: readonly string[];
   device(volumeId: string): CopyDevice;
+  meter(volumeId: string): DeviceMeter;
   propose: Propose;
   /** Called for each assignment of a volume of which this node has a copy. */
   onAssigned(): void;
@@ -89,16 +91,16 @@ export class Copies implements VolumeBackend {
   #copyOf(volumeId: string): Copy {
     const existing = this.#copies.get(volumeId);
     if (existing !== undefined) return existing.copy;
-    const { device, log, onIdle } = this.#deps;
-    const copy = new Copy({
-      ...this.#deps,
-      volumeId,
-      device: device(volumeId),
-      log: log.with({ volume: volumeId }),
-    });
+    const { device, meter, log, onIdle } = this.#deps;
+    const deps = { ...this.#deps, volumeId, log: log.with({ volume: volumeId }) };
+    const copy = new Copy({ ...deps, device: device(volumeId) });
+    const ended = new AbortController();
+    const mounted = () => copy.mountedRecord;
+    void new UsageMonitor({ ...deps, meter: meter(volumeId), mounted }).run(ended.signal);
     // The loop starts after the caller has assigned the record.
     const done = Promise.resolve().then(() =>
       copy.run(() => {
+        ended.abort();
         this.#copies.delete(volumeId);
         if (this.#copies.size === 0) onIdle();
       }),

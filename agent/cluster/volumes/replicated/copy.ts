@@ -68,6 +68,11 @@ export class Copy {
     return { waiting: this.#error || this.#waiting };
   }
 
+  /** The latest record while tasks can use the volume on this node. */
+  get mountedRecord(): Replication | undefined {
+    return 'path' in this.mountpoint ? this.#record : undefined;
+  }
+
   /** The last observed state of the DRBD resource. */
   get kernel(): KernelState | undefined {
     return this.#kernel;

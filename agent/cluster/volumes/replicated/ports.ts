@@ -6,9 +6,6 @@ import type {
 import type { Command, Observation } from '../../../../shared/replication/types.ts';
 import type { KernelState } from './kernel-state.ts';
 
-/** The settings of the host's backing store. At most one is not empty. */
-export type StoreSettings = Readonly<{ volumeGroup: string; directory: string }>;
-
 export type Propose = (
   proposal: ReplicationProposal,
   signal: AbortSignal,
@@ -32,6 +29,14 @@ export interface CopyDevice {
   expose(): Promise<string>;
   /** Removes what remains on the host after `down`, except the data. */
   forget(): Promise<void>;
+}
+
+/** Measures a mounted volume. */
+export interface DeviceMeter {
+  /** Returns the numbers of pending and of completed requests. It never blocks. */
+  requests(minor: number): Readonly<{ inFlight: number; reads: number; writes: number }>;
+  /** Returns the used share of the blocks or of the inodes, whichever is higher. */
+  usedShare(): Promise<number>;
 }
 
 export type BackingDevices = Readonly<{ data: string; metadata: string }>;

@@ -2,6 +2,7 @@ import { Limiter } from '../../../../shared/async/limiter.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { requireTreeResponding } from '../../../../shared/io/user-paths.ts';
 import type { Log } from '../../../../shared/log.ts';
+import { REPLICATED_DRIVER } from '../../../../shared/model/volume/cluster-mounts.ts';
 import { CONTENT_PATH } from '../../../../shared/shipped/archive.ts';
 import { unpack } from '../../../../shared/shipped/io/package.ts';
 import type { ContainerConfig, ContainerMount, Runtime } from '../../runtime/types.ts';
@@ -86,7 +87,8 @@ const READ_ONLY_BIND = {
 
 function seededVolumeAt({ mounts }: ContainerConfig, target: string) {
   const mount = mounts.find((each) => each.target === target);
-  if (mount?.type !== 'volume' || mount.driver !== 'local' || mount.clusterVolume) return undefined;
+  if (mount?.type !== 'volume' || !['local', REPLICATED_DRIVER].includes(mount.driver ?? ''))
+    return undefined;
   const { name, source, subpath = '' } = mount;
   const parts = subpath.split('/');
   if (parts[0] !== CONTENT_PATH || parts.includes('..')) return undefined;

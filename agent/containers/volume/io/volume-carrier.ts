@@ -21,7 +21,17 @@ export type VolumeCarrierDeps = LocalPassDeps &
   Readonly<{ copies: Pick<VolumeCopies, 'stage' | 'activate' | 'discard'> }>;
 
 /** A volume or a directory of the host. `volume` is undefined for the latter. */
-type Place = Readonly<{ volume: string | undefined; root: string; subpath: string }>;
+type Place = Readonly<{
+  volume: string | undefined;
+  root: string;
+  subpath: string;
+  isReplicated?: boolean;
+}>;
+
+/** A replicated target has its directory in `to`, and a replicated source in `fromRoot`. */
+type Carry = NodeCarry & Readonly<{ fromRoot?: string }>;
+
+const NOTHING_KEPT = { freeBytes: 0, keptBytes: 0, keptInodes: 0 };
 
 type Pass = Pick<LocalPass, 'isFinal'>;
 
@@ -39,7 +49,7 @@ export class VolumeCarrier {
   }
 
   /** Reports whether the target has data. The shipped files of a bind are no data. */
-  async isOccupied({ id, to }: NodeCarry, signal: AbortSignal): Promise<boolean> {
+  async isOccupied({ id, to }: Carry, signal: AbortSignal): Promise<boolean> {
     if (isHostPath(to)) return new StagedDirectory(to, id).hasData(signal);
     const volume = await this.#deps.volumes.recorded(to);
     if (volume === undefined) return false;
@@ -50,7 +60,7 @@ export class VolumeCarrier {
   }
 
   /** Runs one pass. The final pass fails if a container writes to the source, and puts the copy in place. */
-  copy(carry: NodeCarry, pass: Pass, signal: AbortSignal): Promise<void> {
+  copy(carry: Carry, pass: Pass, signal: AbortSignal): Promise<void> {
     const copy = async () => {
       try {
         await (isHostPath(carry.to)
@@ -67,7 +77,7 @@ export class VolumeCarrier {
   }
 
   /** Removes the staged files. It never removes a copy that is in place. */
-  discard(carry: NodeCarry, signal: AbortSignal): Promise<void> {
+  discard(carry: Carry, signal: AbortSignal): Promise<void> {
     const { id, to } = carry;
     const discard = () =>
       isHostPath(to)
@@ -76,7 +86,7 @@ export class VolumeCarrier {
     return this.#withLock(carry, discard, signal);
   }
 
-  async #toVolume(carry: NodeCarry, pass: Pass, signal: AbortSignal): Promise<void> {
+  async #toVolume(carry: Carry, pass: Pass, signal: AbortSignal): Promise<void> {
     const { volumes, copies } = this.#deps;
     const key = { name: carry.to, copyId: carry.id };
     if ((await volumes.recorded(key.name))?.copyId === key.copyId) return;
@@ -97,7 +107,7 @@ export class VolumeCarrier {
     await copies.activate(key);
   }
 
-  async #toDirectory(carry: NodeCarry, pass: Pass, signal: AbortSignal): Promise<void> {
+  async #toDirectory(carry: Carry, pass: Pass, signal: AbortSignal): Promise<void> {
     const staged = new StagedDirectory(carry.to, carry.id);
     if (!(await staged.isFinished(signal))) {
       await this.#checkTarget(carry, signal);
@@ -116,7 +126,7 @@ export class VolumeCarrier {
   }
 
   async #runPass(
-    carry: NodeCarry,
+    carry: Carry,
     pass: Pass & Pick<LocalPass, 'stage' | 'openIndex'>,
     signal: AbortSignal,
   ): Promise<void> {
@@ -124,13 +134,17 @@ export class VolumeCarrier {
     const before = await this.#writerStarts(source, pass);
     await this.#deps.tool.read(['sync-index', pass.stage], signal);
     const { root, subpath } = source;
-    await runLocalPass(this.#deps, { ...pass, source: root, subpath, isTemporary: false }, signal);
+    // A replicated volume has its own file system, which cannot cause disk pressure.
+    const deps = carry.toClusterId ? { ...this.#deps, space: () => NOTHING_KEPT } : this.#deps;
+    await runLocalPass(deps, { ...pass, source: root, subpath, isTemporary: false }, signal);
     const after = await this.#writerStarts(source, pass);
     if (pass.isFinal && after.some((start) => !before.includes(start)))
       throw refusal('a container used the data during the final copy');
   }
 
-  async #sourceOf({ from, fromSubpath: subpath, fromTaskId }: NodeCarry): Promise<Place> {
+  async #sourceOf({ from, fromSubpath: subpath, fromTaskId, fromRoot }: Carry): Promise<Place> {
+    if (fromRoot !== undefined)
+      return { volume: from, root: fromRoot, subpath, isReplicated: true };
     if (fromTaskId === '' && isHostPath(from)) return { volume: undefined, root: from, subpath };
     const name = fromTaskId === '' ? from : await this.#anonymousVolume(fromTaskId, from);
     const volume = await this.#deps.volumes.recorded(name);
@@ -140,7 +154,7 @@ export class VolumeCarrier {
     return { volume: name, root: volume.mountpoint, subpath };
   }
 
-  async #lacksSubpath(carry: NodeCarry, signal: AbortSignal): Promise<boolean> {
+  async #lacksSubpath(carry: Carry, signal: AbortSignal): Promise<boolean> {
     const { root, subpath } = await this.#sourceOf(carry);
     try {
       await this.#deps.tool.readAt(root, ['stat', root, `/${subpath}/.`], signal);
@@ -169,7 +183,7 @@ export class VolumeCarrier {
     return writers.map(({ config, state }) => `${config.id} ${state.startedAtMs}`);
   }
 
-  async #checkTarget(carry: NodeCarry, signal: AbortSignal): Promise<void> {
+  async #checkTarget(carry: Carry, signal: AbortSignal): Promise<void> {
     const { to, setsAside } = carry;
     const target = { volume: isHostPath(to) ? undefined : to, root: to, subpath: '' };
     const users = (await this.#deps.containers()).filter((one) => mounts(one, target, false));
@@ -178,7 +192,7 @@ export class VolumeCarrier {
       throw refusal(`${to} already has other data`);
   }
 
-  async #withLock({ id }: NodeCarry, work: () => Promise<void>, signal: AbortSignal) {
+  async #withLock({ id }: Carry, work: () => Promise<void>, signal: AbortSignal) {
     const lock = this.#locks.get(id) ?? new Limiter(1);
     this.#locks.set(id, lock);
     try {
@@ -207,7 +221,10 @@ function mounts({ config }: Container, place: Place, isWriting: boolean): boolea
     if (mount.readOnly && isWriting) return false;
     if (mount.type === 'volume') {
       const [own, other] = [join('/', mount.subpath ?? ''), join('/', place.subpath)];
-      return mount.name === place.volume && (isWithin(own, other) || isWithin(other, own));
+      const isSameKind = (mount.clusterVolume !== undefined) === (place.isReplicated ?? false);
+      return (
+        mount.name === place.volume && isSameKind && (isWithin(own, other) || isWithin(other, own))
+      );
     }
     if (mount.type !== 'bind' || place.volume !== undefined) return false;
     const isAround = isWriting && isDataPath(mount.source) && isWithin(mount.source, place.root);

@@ -13,7 +13,7 @@ import { setAsideName } from '../../../../shared/model/volume/volume-name.ts';
 import type { SwapResult, VolumeFacts } from '../../../../shared/volumes/copy-protocol.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { Container } from '../../runtime/types.ts';
-import { chooseCopy, type FoundCopies, isOutdated } from '../copy-choice.ts';
+import { CONVERTED, chooseCopy, type FoundCopies, isOutdated } from '../copy-choice.ts';
 import type { Volume, Volumes } from '../types.ts';
 import { isPlainDirectory, type LocalVolumes, writeMetadata } from './local-volumes.ts';
 import { type CopyKey, StagedCopies } from './staged-copies.ts';
@@ -125,6 +125,17 @@ export class VolumeCopies {
         if (setAside === undefined) await this.#placeStaged(key);
         else await volumes.bringBack(setAside);
       }
+      return (await volumes.recorded(newName)) === undefined ? 'was-empty' : 'replaced';
+    });
+  }
+
+  /** Renames a volume whose name a replicated volume takes, unless it is empty. No task gets it by its copy id again. */
+  setAsideConverted(name: string, newName: string): Promise<SwapResult> {
+    const { volumes } = this.#deps;
+    return this.#withLock(name, async () => {
+      const present = await volumes.recorded(name);
+      if (present !== undefined) await volumes.mark(present, { movedTo: CONVERTED });
+      await this.#setAside(name, newName);
       return (await volumes.recorded(newName)) === undefined ? 'was-empty' : 'replaced';
     });
   }

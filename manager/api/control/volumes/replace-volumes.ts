@@ -1,4 +1,4 @@
-// Validates and records a request to replace the content of local volumes. The leader's loop carries it out.
+// Validates and records a request to replace the content of volumes. The leader's loop carries it out.
 
 import { dataKeyOf, nodeKeyOf, parseBackupName } from '../../../../shared/backups/names.ts';
 import type {
@@ -15,6 +15,7 @@ import {
 import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { isCancellablePhase } from '../../../../shared/model/volume/replacement.ts';
 import { isVolumeName, setAsideName } from '../../../../shared/model/volume/volume-name.ts';
+import type { Random } from '../../../../shared/random.ts';
 import { supports, unsupportedMessage } from '../../../../shared/version-gates/support.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { displayName, find } from '../../../model/find.ts';
@@ -32,6 +33,7 @@ import { volumesOf } from '../../../safety/written-data.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { contendedWrite } from '../contended-write.ts';
 import type { ControlDeps } from '../deps.ts';
+import { replicatedTarget } from './replace-replicated.ts';
 
 const ID = /^[0-9a-z]{8,32}$/;
 const MAX_VOLUMES = 100;
@@ -39,11 +41,11 @@ const MAX_OPEN = 8;
 
 /** Starts or cancels a replacement, and returns it. A repeated request changes nothing. */
 export async function replaceVolumes(
-  deps: Pick<ControlDeps, 'store' | 'writer' | 'clock'>,
+  deps: Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>,
   request: ReplaceVolumesRequest,
   signal?: AbortSignal,
 ): Promise<VolumeReplacement> {
-  const { store, writer, clock } = deps;
+  const { store, writer } = deps;
   checkFeature(store, 'volume-replacement');
   if (!ID.test(request.id)) throw invalid('the ID must have 8 to 32 lowercase letters and digits');
   return contendedWrite(deps, signal, async () => {
@@ -51,7 +53,7 @@ export async function replaceVolumes(
     if (cluster === undefined) throw precondition('the cluster is not initialized yet');
     const known = cluster.volumeReplacements.find(({ id }) => id === request.id);
     if (known !== undefined && (!request.cancel || known.phase === 'failed')) return known;
-    const changed = request.cancel ? cancelled(known) : started(store, request, clock.now());
+    const changed = request.cancel ? cancelled(known) : started(deps, request);
     const others = request.cancel ? [] : superseded(store, changed);
     await writer.write(replacementActions(cluster, [...others, changed]), signal);
     return changed;
@@ -76,10 +78,10 @@ function superseded(view: ReadView, { volumes }: VolumeReplacement): VolumeRepla
 }
 
 function started(
-  view: ReadView,
+  { store: view, clock, random }: Pick<ControlDeps, 'store' | 'clock' | 'random'>,
   { id, volumes: contents }: ReplaceVolumesRequest,
-  nowMs: number,
 ): VolumeReplacement {
+  const nowMs = clock.now();
   if (contents.length === 0 || contents.length > MAX_VOLUMES)
     throw invalid(`a replacement must have 1 to ${MAX_VOLUMES} volumes`);
   if (view.cluster()?.recovery?.isFinished === false)
@@ -88,7 +90,7 @@ function started(
     throw precondition('a deployment with --keep-data is copying volumes: wait until it has ended');
   if (openReplacements(view).length >= MAX_OPEN)
     throw precondition(`${MAX_OPEN} replacements are in progress: wait until one has ended`);
-  const volumes = contents.map((content) => replacedVolume(view, content, nowMs));
+  const volumes = contents.map((content) => replacedVolume(view, content, nowMs, random));
   const places = volumes.map(
     ({ volume, nodeId, locationId }) => locationId || `${volume}@${nodeId}`,
   );
@@ -103,8 +105,10 @@ function started(
       `the tasks of service ${once.serviceName} are not restarted: run "shoal service scale ${once.serviceName}=0" first, and scale it up afterwards`,
     );
   const mounted = new Set([...view.all('service')].flatMap(({ spec }) => volumesOf(spec)));
-  const warnings = volumes.flatMap(({ volume, locationId }) =>
-    locationId !== '' || mounted.has(volume) ? [] : `no service uses volume ${volume}`,
+  const warnings = volumes.flatMap(({ volume, locationId, spec, isConversion }) =>
+    locationId !== '' || mounted.has(volume) || spec || isConversion
+      ? []
+      : `no service uses volume ${volume}`,
   );
   return VolumeReplacement.fromPartial({
     id,
@@ -115,16 +119,23 @@ function started(
   });
 }
 
-function replacedVolume(view: ReadView, content: VolumeContent, nowMs: number): ReplacedVolume {
+function replacedVolume(
+  view: ReadView,
+  content: VolumeContent,
+  nowMs: number,
+  random: Random,
+): ReplacedVolume {
   const { volume, backup, fromVolume } = content;
   checkContent(view, content);
   const given = content.node === '' ? undefined : find(view, 'node', content.node);
   const location = recordOf(view, content, given);
-  const node = given ?? nodeOf(view, content, location);
+  const replicated = replicatedTarget(view, { content, given, location, random });
+  const node = replicated?.node ?? given ?? nodeOf(view, content, location);
   const nodeName = displayName('node', node);
   if (isDown(node)) throw precondition(`node ${nodeName} is down`);
-  if (!supports(node.description?.features, 'volume-replacement'))
-    throw precondition(unsupportedMessage(node, 'volume-replacement'));
+  const feature = replicated ? 'volume-conversion' : 'volume-replacement';
+  if (!supports(node.description?.features, feature))
+    throw precondition(unsupportedMessage(node, feature));
   if (location !== undefined) checkPlace(view, location, node);
   for (const name of [volume, fromVolume]) {
     const rival = view
@@ -145,6 +156,7 @@ function replacedVolume(view: ReadView, content: VolumeContent, nowMs: number): 
     locationId: location?.id ?? '',
     previousNodeName: location?.nodeId === node.id ? '' : (location?.nodeName ?? ''),
     setAside: setAsideName(volume, nowMs, 1, 'seconds'),
+    ...replicated?.fields,
   });
 }
 
@@ -170,10 +182,6 @@ function checkContent(view: ReadView, { volume, backup, fromVolume }: VolumeCont
     if (!isVolumeName(name)) throw invalid(`${JSON.stringify(name)} is not the name of a volume`);
   if (fromVolume === volume || (fromVolume !== '' && backup !== ''))
     throw invalid(`volume ${volume} needs either a backup or another volume as its new content`);
-  if (view.byName('volume', volume) !== undefined)
-    throw precondition(
-      `${volume} is a cluster volume, whose content cannot be replaced: restore into a new volume`,
-    );
   if (backup === '') return;
   if (backup.includes('/') || !parseBackupName(backup)?.volume)
     throw invalid(`${JSON.stringify(backup)} is not the name of a volume's backup`);

@@ -44,6 +44,8 @@ async function act(
   switch (kind?.$case) {
     case 'expand':
       return writeVolume(deps, expanded(store, volume, kind.value), signal);
+    case 'limit':
+      return writeVolume(deps, limited(volume, kind.value), signal);
     case 'snapshot':
       return writeVolume(deps, withSnapshot(deps, volume, kind.value), signal);
     case 'removeSnapshot':
@@ -61,6 +63,14 @@ async function act(
     default:
       throw invalid('the volume action is missing or unknown');
   }
+}
+
+function limited(volume: Volume, limitBytes: number): Volume {
+  if (volume.replication === undefined)
+    throw invalid(`only the limit of a replicated volume can be changed`);
+  const spec = VolumeSpec.fromPartial({ ...volume.spec, limitBytes });
+  checkCapacity(spec);
+  return { ...volume, spec };
 }
 
 /** The size can be lowered as far as the current capacity, which cancels an expansion that the driver rejects. */

@@ -1,17 +1,20 @@
 // Decides whether a service's `volume` mount uses a local or a cluster volume. A node creates a missing local volume, so
 // an ambiguous name is rejected here instead of giving a task an empty directory.
+
+import type { Mount, Service, ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
-  type Mount,
-  type Service,
-  type ServiceSpec,
-  VolumeOptions,
-} from '../../../../shared/gen/shoal/v1/objects.ts';
+  isAutoReplicated,
+  replicatedNameOf,
+} from '../../../../shared/model/volume/auto-replication.ts';
 import {
   clusterMounts,
   isClusterMount,
   REPLICATED_DRIVER,
 } from '../../../../shared/model/volume/cluster-mounts.ts';
+import { isAnonymousVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
+import { replicatedMount } from '../../../model/volumes/converted-mounts.ts';
+import { hasOneSlot } from '../../../model/volumes/locations/slot-volumes.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { isTemplate } from '../validation/mounts.ts';
 
@@ -28,8 +31,9 @@ export function resolveVolumeMounts(
   if (!task?.container?.mounts.length) return spec;
   const mounted = new Set(clusterMounts(stored?.spec?.task).map(({ source }) => source));
   const mounts = task.container.mounts.map((mount) => {
-    checkTemplate(view, spec, mount);
-    return resolveMount(view, mount, mounted.has(mount.source));
+    const named = withReplicatedName(view, spec, mount);
+    checkTemplate(view, spec, named);
+    return resolveMount(view, named, mounted.has(named.source));
   });
   return { ...spec, task: { ...task, container: { ...task.container, mounts } } };
 }
@@ -89,8 +93,18 @@ function resolveMount(view: ReadView, mount: Mount, wasClusterMount: boolean): M
       `mount ${target}: ${source} is a replicated volume: remove the mount's volume driver and options, or use another name`,
     );
   }
-  const options = VolumeOptions.fromPartial({ ...mount.volume, driver: REPLICATED_DRIVER });
-  return { ...mount, volume: options };
+  return replicatedMount(mount);
+}
+
+/** Each replica has its own anonymous volumes and volumes of its image, and only those of the first can be replicated. */
+function withReplicatedName(view: ReadView, spec: ServiceSpec, mount: Mount): Mount {
+  if (mount.type !== 'volume' || !isAnonymousVolumeName(mount.source)) return mount;
+  const source = replicatedNameOf(mount.source);
+  if (!isAutoReplicated(view.byName('volume', source)?.spec?.labels)) return mount;
+  if (hasOneSlot(spec)) return { ...mount, source };
+  throw precondition(
+    `service ${spec.name} can have only one replica, because its own volume at ${mount.target} is replicated: first deploy it with the mount "{type: volume, target: ${mount.target}, x-replicate: false}", or mount a named volume that the replicas can share`,
+  );
 }
 
 function checkTemplate(view: ReadView, spec: ServiceSpec, mount: Mount): void {

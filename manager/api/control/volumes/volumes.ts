@@ -10,6 +10,7 @@ import type {
 } from '../../../../shared/gen/shoal/v1/storage.ts';
 import { newStorageId } from '../../../../shared/ids.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
+import { isAutoReplicated } from '../../../../shared/model/volume/auto-replication.ts';
 import {
   REPLICATED_DRIVER,
   sourceOfGroup,
@@ -20,7 +21,7 @@ import { secretData } from '../../../model/secret-data.ts';
 import { checkVersionGates } from '../../../model/version-gates.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import { storageConflict } from '../../../model/volumes/same-storage.ts';
-import { newReplication } from '../../../scheduling/volumes/replicated/admission.ts';
+import { checkManagers, newReplication } from '../../../scheduling/volumes/replicated/admission.ts';
 import { createAction, removeAction, requireAction, updateAction } from '../../../store/tables.ts';
 import { nameConflict } from '../../../store/transaction.ts';
 import type { ReadView } from '../../../store/types.ts';
@@ -38,6 +39,7 @@ export async function createVolume(
   checkVolumeSpec(complete);
   const required = checkVersionGates(store, 'volume', complete);
   checkNameIsFree(store, complete);
+  if (isAutoReplicated(complete.labels)) checkManagers(store);
   const spec = {
     ...complete,
     secrets: complete.secrets.map((secret) => resolveSecret(store, secret)),
@@ -130,7 +132,7 @@ function existingInfo(spec: VolumeSpec): VolumeInfo | undefined {
   return { volumeId, context, accessible, capacityBytes: bytes, requestedBytes: bytes };
 }
 
-function checkNameIsFree(view: ReadView, { name, driver }: VolumeSpec): void {
+function checkNameIsFree(view: ReadView, { name, driver, labels }: VolumeSpec): void {
   const existing = view.byName('volume', name);
   if (existing?.pendingDelete) {
     throw precondition(`volume ${name} is still being removed: try again when it is gone`);
@@ -140,6 +142,12 @@ function checkNameIsFree(view: ReadView, { name, driver }: VolumeSpec): void {
   if (local.length > 0) {
     throw precondition(
       `cannot create the cluster volume ${name}: these services mount a local volume with that name: ${local.join(', ')}. Use another name, and copy the data`,
+    );
+  }
+  const recorded = view.byKey('location', 'volume', name).find(({ nodeId }) => nodeId !== '');
+  if (recorded !== undefined && isAutoReplicated(labels)) {
+    throw precondition(
+      `cannot create the replicated volume ${name}: ${recorded.nodeName} has its data in a local volume, and converting that requires the hosts permission`,
     );
   }
   const expectsReplicated = ({ spec }: Service) =>

@@ -18,6 +18,18 @@ export interface VolumeReplacer {
     onProgress: (bytes: number) => void,
     signal: AbortSignal,
   ): Promise<string[]>;
+  /**
+   * Runs one pass of a copy between a local and a replicated volume of the target's node. The final pass puts the copy in
+   * place. Throws a ContentError if the node refuses.
+   */
+  carry(
+    target: ReplacedVolume,
+    copyId: string,
+    isFinal: boolean,
+    signal: AbortSignal,
+  ): Promise<void>;
+  /** Renames the local volume that a conversion has copied. `replaced` means that it now has the name `setAside`. */
+  setAside(target: ReplacedVolume, signal: AbortSignal): Promise<SwapResult>;
   /** Puts the copy in place. `replaced` means that the previous content now has the name `setAside`. */
   swap(target: ReplacedVolume, copyId: string, signal: AbortSignal): Promise<SwapResult>;
 }

@@ -1,4 +1,5 @@
 // Builds the transaction that ends a replacement whose volumes were swapped.
+
 import {
   CopyStart,
   type ReplacedVolume,
@@ -13,9 +14,11 @@ import {
 } from '../../../model/volumes/locations/records.ts';
 import { slotCount } from '../../../model/volumes/locations/slot-volumes.ts';
 import { newLocation } from '../../../model/volumes/locations/volume-set.ts';
+import { involvesReplication } from '../../../model/volumes/replacements.ts';
 import { volumesOf } from '../../../safety/written-data.ts';
 import { removeAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
+import { exchangeActions } from './exchange.ts';
 
 /** What has happened to a volume. `lost` is the reason why it has kept its content. */
 export type Swapped = Readonly<{ target: ReplacedVolume; wasEmpty?: boolean; lost?: string }>;
@@ -27,7 +30,13 @@ export function resultOf(
   nowMs: number,
 ): Readonly<{ replacement: VolumeReplacement; actions: StoreAction[] }> {
   const replaced = swapped.flatMap(({ target, lost }) => (lost === undefined ? target : []));
-  const actions = replaced.flatMap((target) => recordActions(view, target, replacement, nowMs));
+  const exchanged = replaced.filter((target) => involvesReplication({ volumes: [target] }));
+  const actions = [
+    ...exchangeActions(view, exchanged, replacement.id),
+    ...replaced
+      .filter((target) => !exchanged.includes(target))
+      .flatMap((target) => recordActions(view, target, replacement, nowMs)),
+  ];
   const losses = swapped.flatMap(({ target, lost }) =>
     lost === undefined ? [] : `volume ${target.volume} was not replaced, because ${lost}`,
   );

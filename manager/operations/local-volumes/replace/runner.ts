@@ -4,6 +4,7 @@ import { KeyedWorkers, type Worker } from '../../../../shared/async/keyed-worker
 import { sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { ReplacedVolume, VolumeReplacement } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { isCancellablePhase } from '../../../../shared/model/volume/replacement.ts';
@@ -14,15 +15,20 @@ import { replicaTasks } from '../../../model/services/replica-tasks.ts';
 import { locationActions } from '../../../model/volumes/locations/records.ts';
 import {
   failedReplacement,
+  involvesReplication,
+  mountedFor,
   openReplacements,
   replacementActions,
 } from '../../../model/volumes/replacements.ts';
 import { runsOnce, usersOfReplaced } from '../../../safety/replaced-data.ts';
 import { claimExemption } from '../../../safety/stop.ts';
 import { taskStopAction } from '../../../store/desired-state.ts';
-import type { VolumeCopier } from '../copier.ts';
+import { createAction, requireAction, updateAction } from '../../../store/tables.ts';
+import type { VolumeCopier, VolumeFacts } from '../copier.ts';
+import { hasData } from '../step.ts';
 import { ContentError, type VolumeReplacer } from './replacer.ts';
 import { resultOf, type Swapped } from './result.ts';
+import { mountingOf, stagedVolume } from './staged-volume.ts';
 
 export type ReplacementDeps = LeaderDeps &
   Readonly<{ replacer: VolumeReplacer; copier: Pick<VolumeCopier, 'inspect' | 'discard'> }>;
@@ -34,6 +40,8 @@ const PROGRESS_MS = 2_000;
 const RETRY_PAUSES = { firstMs: 1_000, lastMs: 5_000 };
 /** Until its volumes are swapped, a replacement fails if it cannot advance for this long. */
 const GIVE_UP_MS = 30 * 60_000;
+/** A replicated volume that is not mounted after this time is reported as the problem of its replacement. */
+const SLOW_MOUNT_MS = 60_000;
 const MAX_TEXT = 500;
 const MAX_WARNINGS = 20;
 
@@ -60,6 +68,7 @@ class Replacing implements Worker {
   readonly #signal: AbortSignal;
   #failures = 0;
   #failingSinceMs = 0;
+  #unmountedSinceMs: number | undefined;
 
   constructor(deps: ReplacementDeps, id: string, signal: AbortSignal) {
     this.#deps = deps;
@@ -90,6 +99,8 @@ class Replacing implements Worker {
     const at = volumes.findIndex(({ isFilled }) => !isFilled);
     const target = volumes[at];
     if (target === undefined) return this.#beginStopping(volumes);
+    if (target.spec && target.stagedId === '') return this.#stage(at, target, target.spec);
+    if (!(await this.#isMounted(target))) return;
     const done = new AbortController();
     const within = AbortSignal.any([this.#signal, done.signal]);
     let readBytes = 0;
@@ -109,7 +120,10 @@ class Replacing implements Worker {
       readBytes = bytes;
     };
     await this.#requireUnused(target);
-    const filled = this.#deps.replacer.fill(target, this.#id, onProgress, within);
+    const filled =
+      involvesReplication({ volumes: [target] }) && target.backup === ''
+        ? this.#carry(target, !target.isConversion, within).then(() => [])
+        : this.#deps.replacer.fill(target, this.#id, onProgress, within);
     const warnings = await Promise.race([filled, follow()]).finally(() => done.abort());
     await this.#change('filling', (one) => ({
       replacement: {
@@ -125,13 +139,75 @@ class Replacing implements Worker {
     }));
   }
 
+  /** Creates the replicated volume for a target's new content. */
+  async #stage(at: number, target: ReplacedVolume, spec: VolumeSpec): Promise<void> {
+    const { store, random } = this.#deps;
+    this.#requireUp(target);
+    const usedBytes = (await this.#localSource(target))?.usedBytes ?? 0;
+    await this.#change('filling', (one) => {
+      if (one.volumes[at]?.stagedId !== '') return { replacement: one };
+      const staging = { replacementId: this.#id, spec, usedBytes };
+      const staged = stagedVolume(store, target, staging, random);
+      return {
+        replacement: { ...one, volumes: one.volumes.with(at, { ...target, stagedId: staged.id }) },
+        actions: [requireAction('cluster-volumes'), createAction('volume', staged)],
+      };
+    });
+  }
+
+  /** Returns the local volume that is copied into a replicated one, or undefined if there is no data to copy. */
+  async #localSource(target: ReplacedVolume): Promise<VolumeFacts | undefined> {
+    const { store, copier } = this.#deps;
+    const { volume, fromVolume, nodeId, nodeName, isConversion } = target;
+    if (!isConversion && fromVolume === '') return undefined;
+    const facts = await copier.inspect(nodeId, fromVolume || volume, this.#signal);
+    if (!isConversion) {
+      if (facts.isPresent) return facts;
+      throw new ContentError(`${nodeName} has no volume ${fromVolume}`);
+    }
+    const records = store.byKey('location', 'volume', volume).filter((one) => one.nodeId !== '');
+    const elsewhere = records.find((one) => one.nodeId !== nodeId);
+    if (elsewhere !== undefined)
+      throw new ContentError(
+        `a task has used volume ${volume} on ${elsewhere.nodeName}: try again`,
+      );
+    return (records[0] ? hasData(records[0], facts) : facts.isPresent) ? facts : undefined;
+  }
+
+  async #carry(target: ReplacedVolume, isFinal: boolean, signal: AbortSignal): Promise<void> {
+    if (target.spec === undefined || (await this.#localSource(target)) !== undefined)
+      await this.#deps.replacer.carry(target, this.#id, isFinal, signal);
+  }
+
+  /** Claims the replicated volume that a target's node has to read or write. Throws if it has not been mounted for a while. */
+  async #isMounted(target: ReplacedVolume): Promise<boolean> {
+    const { store, writer, clock } = this.#deps;
+    const volumeId = mountedFor(store, target);
+    if (volumeId === undefined) return true;
+    this.#requireUp(target);
+    const { waiting } = await contendedWrite(this.#deps, this.#signal, async () => {
+      const mounting = mountingOf(store, volumeId, target);
+      if (mounting.actions) await writer.write(mounting.actions, this.#signal);
+      return mounting;
+    });
+    const nowMs = clock.monotonicMs();
+    this.#unmountedSinceMs = waiting === undefined ? undefined : (this.#unmountedSinceMs ?? nowMs);
+    if (nowMs - (this.#unmountedSinceMs ?? nowMs) > SLOW_MOUNT_MS) throw new Error(waiting);
+    return waiting === undefined;
+  }
+
   async #beginStopping(volumes: readonly ReplacedVolume[]): Promise<void> {
     const { store } = this.#deps;
     for (const target of volumes) this.#requireUp(target);
     const names = [...new Set(volumes.map(({ volume }) => volume))];
     await this.#change('filling', (one) => ({
       replacement: { ...one, phase: 'stopping', problem: '' },
-      actions: locationActions(names.flatMap((name) => store.byKey('location', 'volume', name))),
+      actions: [
+        ...locationActions(names.flatMap((name) => store.byKey('location', 'volume', name))),
+        ...names
+          .flatMap((name) => store.byName('volume', name) ?? [])
+          .map((volume) => updateAction('volume', volume)),
+      ],
     }));
   }
 
@@ -139,6 +215,10 @@ class Replacing implements Worker {
     for (const target of replacement.volumes) this.#requireUp(target);
     if (await this.#stopUsers(replacement)) return;
     for (const target of replacement.volumes) await this.#requireUnused(target);
+    for (const target of replacement.volumes.filter(({ isConversion }) => isConversion)) {
+      if (!(await this.#isMounted(target))) return;
+      await this.#carry(target, true, this.#signal);
+    }
     await this.#change('stopping', (one) => ({
       replacement: { ...one, phase: 'swapping', problem: '' },
     }));
@@ -167,20 +247,34 @@ class Replacing implements Worker {
   }
 
   async #swap(replacement: VolumeReplacement): Promise<void> {
-    const { store, replacer, clock } = this.#deps;
+    const { store, clock } = this.#deps;
     const isRemoved = ({ nodeId }: ReplacedVolume) => store.get('node', nodeId) === undefined;
     const present = replacement.volumes.filter((target) => !isRemoved(target));
-    for (const target of present) this.#requireUp(target);
+    for (const target of present.filter(isSwappedOnNode)) this.#requireUp(target);
     if (await this.#stopUsers({ ...replacement, volumes: present })) return;
     const swapped: Swapped[] = [];
-    for (const target of replacement.volumes) {
-      const result = isRemoved(target) || (await replacer.swap(target, this.#id, this.#signal));
-      if (result === true) swapped.push({ target, lost: `${target.nodeName} was removed` });
-      else if (result === 'missing')
-        swapped.push({ target, lost: `${target.nodeName} has lost the new content` });
-      else swapped.push({ target, wasEmpty: result === 'was-empty' });
-    }
+    for (const target of replacement.volumes)
+      swapped.push(await this.#swapOne(target, isRemoved(target)));
     await this.#change('swapping', (one) => resultOf(store, one, swapped, clock.now()));
+  }
+
+  async #swapOne(target: ReplacedVolume, isRemoved: boolean): Promise<Swapped> {
+    const { store, replacer } = this.#deps;
+    const { spec, stagedId, nodeName } = target;
+    if (spec !== undefined && store.get('volume', stagedId)?.pendingDelete !== false)
+      return { target, lost: 'its new content was removed' };
+    // The other copy of a replicated volume has the new content too.
+    if (isRemoved)
+      return spec
+        ? { target, wasEmpty: target.isConversion }
+        : { target, lost: `${nodeName} was removed` };
+    if (!isSwappedOnNode(target)) return { target };
+    const result = await (spec
+      ? replacer.setAside(target, this.#signal)
+      : replacer.swap(target, this.#id, this.#signal));
+    return result === 'missing'
+      ? { target, lost: `${nodeName} has lost the new content` }
+      : { target, wasEmpty: result === 'was-empty' };
   }
 
   /** Records why a step has failed. */
@@ -200,7 +294,7 @@ class Replacing implements Worker {
   /** A copy on a node that cannot be reached stays, and the node removes it after a day if it is unfinished. */
   async #discard({ volumes }: VolumeReplacement): Promise<void> {
     const { copier, log } = this.#deps;
-    for (const { nodeId, volume } of volumes) {
+    for (const { nodeId, volume } of volumes.filter(({ spec }) => spec === undefined)) {
       await copier.discard({ nodeId, volume, copyId: this.#id }, this.#signal).catch((error) => {
         log.warn('cannot remove a staged copy', { volume, error: messageOf(error) });
       });
@@ -244,4 +338,9 @@ class Replacing implements Worker {
   #stored(): VolumeReplacement | undefined {
     return this.#deps.store.cluster()?.volumeReplacements.find(({ id }) => id === this.#id);
   }
+}
+
+/** Reports whether a local volume loses its name. The name of a replicated volume changes only in the store. */
+function isSwappedOnNode({ spec, isConversion }: ReplacedVolume): boolean {
+  return isConversion === (spec !== undefined);
 }

@@ -1,8 +1,13 @@
 /** The checks and records for the requests that control accepts. */
-import type { Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
+
+import type { Node, Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
 import type { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
+import {
+  isAutoReplicated,
+  managersRefusal,
+} from '../../../../shared/model/volume/auto-replication.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { isTrusted } from '../../../../shared/replication/record.ts';
 import { override } from '../../../../shared/replication/transitions.ts';
@@ -10,6 +15,7 @@ import { invalid, precondition } from '../../../model/errors.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
+import { misfitOf, NO_MISFIT } from './companions.ts';
 import {
   addressOf,
   bestNode,
@@ -18,19 +24,32 @@ import {
   type Needs,
   spaceRefusal,
 } from './placement.ts';
-import { newSecret, recordActions, roundSize } from './records.ts';
+import { MAX_SIZE_BYTES, newSecret, recordActions, roundSize } from './records.ts';
 
 /** Lower minor numbers are left to DRBD resources that Shoal does not manage. */
 const FIRST_MINOR = 100;
 const FIRST_PORT = 7900;
 const MAX_VOLUMES = 1000;
-const MAX_SIZE_BYTES = 4 * 2 ** 40;
 const MAX_LISTED_NODES = 5;
 
-/** Places the copies of a new volume. Throws a ShoalError that says why if the cluster cannot hold them. */
-export function newReplication(view: ReadView, spec: VolumeSpec, random: Random): Replication {
-  const needs = { spec, sizeBytes: checkedSize(spec.requiredBytes), encrypted: false };
-  const first = bestNode(view, needs, undefined, []);
+/**
+ * Places the copies of a new volume, of which the first is on `home` if that is given. Throws a ShoalError that says why if
+ * the cluster cannot hold them.
+ */
+export function newReplication(
+  view: ReadView,
+  spec: VolumeSpec,
+  random: Random,
+  home?: Node,
+): Replication {
+  const misfit = isAutoReplicated(spec.labels) ? misfitOf(view, spec.name) : NO_MISFIT;
+  const needs = { spec, sizeBytes: checkedSize(spec.requiredBytes), encrypted: false, misfit };
+  const refusal = home && copyRefusal(view, home, needs);
+  if (refusal)
+    throw precondition(
+      `${hostnameOf(view, home.id)} cannot hold a copy of ${spec.name}: ${refusal}`,
+    );
+  const first = home ?? bestNode(view, needs, undefined, []);
   const second = first && bestNode(view, needs, first, [first.id]);
   if (first === undefined || second === undefined)
     throw precondition(shortage(view, needs, first ? 1 : 0));
@@ -46,6 +65,12 @@ export function newReplication(view: ReadView, spec: VolumeSpec, random: Random)
     addresses: { [first.id]: addressOf(first), [second.id]: addressOf(second) },
     encrypted: hasWireguard(first) && hasWireguard(second),
   });
+}
+
+/** Throws a ShoalError unless the cluster keeps its quorum after the loss of any node. */
+export function checkManagers(view: ReadView): void {
+  const refusal = managersRefusal(view.countByKey('node', 'raft', 'member'));
+  if (refusal !== undefined) throw precondition(refusal);
 }
 
 /** Throws a ShoalError if the nodes of the copies lack the space for the new size. */

@@ -1,35 +1,46 @@
 /** Chooses the nodes for the copies of replicated volumes. */
 
 import { formatBinarySize } from '../../../../shared/docker/size.ts';
-import { type Node, NodeAvailability, NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { Node } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
+import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { activeMeshAddress } from '../../../../shared/model/network/mesh.ts';
+import { isAutoReplicated } from '../../../../shared/model/volume/auto-replication.ts';
+import { copyObstacle } from '../../../../shared/model/volume/copy-support.ts';
 import { isJoining } from '../../../model/nodes/node-state.ts';
 import { isWithin } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
+import type { Misfit } from './companions.ts';
 
 const ZONE_LABEL = 'zone';
 
-export type Needs = Readonly<{ spec: VolumeSpec; sizeBytes: number; encrypted: boolean }>;
+export type Needs = Readonly<{
+  spec: VolumeSpec;
+  sizeBytes: number;
+  encrypted: boolean;
+  misfit: Misfit;
+}>;
 
 /** Returns why a node cannot get a new copy, or undefined if it can. */
 export function copyRefusal(view: ReadView, node: Node, needs: Needs): string | undefined {
-  const support = node.description?.storage?.replication;
-  if (node.status?.state !== NodeState.READY || isJoining(node) || addressOf(node) === '')
-    return 'the node is not ready';
-  if (node.spec?.availability !== NodeAvailability.ACTIVE) return 'the node is paused or drained';
-  if (support === undefined) return 'the node does not support replicated volumes: upgrade it';
-  if (support.problem !== '') return support.problem;
+  const obstacle =
+    isJoining(node) || addressOf(node) === '' ? 'the node is not ready' : copyObstacle(node);
+  if (obstacle !== undefined) return obstacle;
   if (!isWithin({ segments: labelsOf(node) }, needs.spec.requisite)) {
     return "the node's labels do not match the volume's required topology";
   }
-  if (needs.encrypted && !support.wireguard)
+  if (needs.encrypted && !hasWireguard(node))
     return 'the volume is encrypted, and the node lacks WireGuard';
-  return spaceRefusal(view, node, needs.sizeBytes);
+  return spaceRefusal(view, node, needs.sizeBytes, needs.spec);
 }
 
-export function spaceRefusal(view: ReadView, node: Node, neededBytes: number): string | undefined {
-  const free = freeBytes(view, node);
+export function spaceRefusal(
+  view: ReadView,
+  node: Node,
+  neededBytes: number,
+  spec?: VolumeSpec,
+): string | undefined {
+  const free = freeBytes(view, node, spec);
   if (free >= neededBytes) return undefined;
   return `not enough space (${formatBinarySize(neededBytes)} needed, ${formatBinarySize(free)} free)`;
 }
@@ -45,9 +56,11 @@ export function bestNode(
   const rank = (node: Node): number[] => {
     const preference = preferred.findIndex((one) => isWithin({ segments: labelsOf(node) }, [one]));
     return [
+      needs.misfit(node),
       Number(other !== undefined && zoneOf(node) === zoneOf(other)),
       preference === -1 ? preferred.length : preference,
       Number(!hasWireguard(node)),
+      -siblingsOn(view, needs.spec, node, other),
       view.countByKey('volume', 'copy', node.id),
       -freeBytes(view, node),
     ];
@@ -72,9 +85,24 @@ export function hasWireguard(node: Node | undefined): boolean {
   return node?.description?.storage?.replication?.wireguard ?? false;
 }
 
-/** Returns the node's reported free space, less the space that its copies have not allocated yet. */
-function freeBytes(view: ReadView, node: Node): number {
-  let free = node.description?.storage?.replication?.freeBytes ?? 0;
+/** Counts the volumes of the same stack on a pair of nodes. A new volume has no services yet that could show its companions. */
+function siblingsOn(view: ReadView, { labels }: VolumeSpec, node: Node, other: Node | undefined) {
+  if (!isAutoReplicated(labels)) return 0;
+  return view
+    .byKey('volume', 'copy', node.id)
+    .filter(({ spec }) => spec?.labels[STACK_LABEL] === labels[STACK_LABEL])
+    .filter(({ replication }) => other === undefined || replication?.copies.includes(other.id))
+    .length;
+}
+
+/**
+ * Returns the node's reported free space, less the space that its copies have not allocated yet. A volume of `x-replicate`
+ * must also not make the node's disk nearly full.
+ */
+export function freeBytes(view: ReadView, node: Node, spec?: VolumeSpec): number {
+  const { freeBytes: reported = 0, reservedBytes = 0 } =
+    node.description?.storage?.replication ?? {};
+  let free = reported - (isAutoReplicated(spec?.labels) ? reservedBytes : 0);
   for (const { replication: record } of view.byKey('volume', 'copy', node.id)) {
     if (!record?.copies.includes(node.id) || record.extended.includes(node.id)) continue;
     const isNew = !record.current.includes(node.id);

@@ -56,6 +56,13 @@ function outcomeOf(
   random: Random,
 ): Outcome {
   if (proposal.kind === 'error') return { record: withError(record, nodeId, proposal.error) };
+  if (proposal.kind === 'usage') {
+    if (record.primary !== nodeId) return { rejected: 'the node is not the primary' };
+    const { usedBytes = 0, isStalled = false } = proposal.usage ?? {};
+    // A node cannot make a volume grow by more than its own size in one step.
+    const usage = { nodeId, usedBytes: Math.min(usedBytes, record.sizeBytes), isStalled };
+    return { record: { ...record, usage } };
+  }
   const kind = PROPOSALS.find((known) => known === proposal.kind);
   if (kind === undefined) throw invalid('unknown kind of replication proposal');
   return applyProposal(record, { kind, nodeId, epoch: proposal.epoch }, () => newSecret(random));

@@ -1,8 +1,14 @@
 /** Computes the leader's next transaction for one replicated volume. */
+
 import type { Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { NodeAvailability } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
 import { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
+import {
+  GROWTH_THRESHOLD,
+  isAutoReplicated,
+  sizeForUse,
+} from '../../../../shared/model/volume/auto-replication.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { type Facts, plan, planDeletion } from '../../../../shared/replication/plan.ts';
 import { holdersOf, isTrusted, peerOf } from '../../../../shared/replication/record.ts';
@@ -10,11 +16,16 @@ import { advance, resize } from '../../../../shared/replication/transitions.ts';
 import type { Unit } from '../../../model/loop/loop.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
 import { claimId, isReleased } from '../../../model/volumes/claims.ts';
-import { removeAction } from '../../../store/tables.ts';
+import { openReplacements } from '../../../model/volumes/replacements.ts';
+import { removeAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
-import { addressOf, bestNode, hasWireguard } from './placement.ts';
+import { misfitOf, NO_MISFIT } from './companions.ts';
+import { addressOf, bestNode, freeBytes, hasWireguard } from './placement.ts';
 import { problemOf } from './problem.ts';
-import { newSecret, recordActions, roundSize } from './records.ts';
+import { MAX_SIZE_BYTES, newSecret, recordActions, roundSize } from './records.ts';
+
+/** Each step of growth resizes both backing stores and the file system, so smaller ones are not worthwhile. */
+const MIN_GROWTH = 256 * 2 ** 20;
 
 export type Context = Readonly<{
   view: ReadView;
@@ -26,6 +37,8 @@ export type Context = Readonly<{
 /** Returns an empty unit if the volume needs no change. */
 export function reconcile(context: Context, volume: Volume, record: Replication): Unit {
   const { view } = context;
+  if (isAbandoned(view, volume) && !volume.pendingDelete)
+    return [updateAction('volume', { ...volume, pendingDelete: true })];
   const facts = factsOf(context, volume, record);
   const deleting = volume.pendingDelete && view.countByKey('claim', 'volume', volume.id) === 0;
   if (deleting && holdersOf(record).length === 0) {
@@ -35,28 +48,59 @@ export function reconcile(context: Context, volume: Volume, record: Replication)
     ? planDeletion(record, facts)
     : (plan(record, facts) ?? grow(volume, record) ?? relink(context, record));
   if (next !== undefined) return recordActions(view, volume, next);
+  const requiredBytes = automaticSize(view, volume, record);
+  if (requiredBytes !== undefined && volume.spec !== undefined)
+    return [updateAction('volume', { ...volume, spec: { ...volume.spec, requiredBytes } })];
   if (problemOf(view, volume) !== volume.problem) return recordActions(view, volume, record);
   return evictDisklessPrimary(context, volume, record);
 }
 
 function factsOf({ view, random, overdue }: Context, volume: Volume, record: Replication): Facts {
   const { sizeBytes, encrypted, copies } = record;
-  const needs = { spec: volume.spec ?? VolumeSpec.fromPartial({}), sizeBytes, encrypted };
+  const { spec = VolumeSpec.fromPartial({}) } = volume;
+  const misfit = isAutoReplicated(spec.labels) ? misfitOf(view, spec.name) : NO_MISFIT;
+  const needs = { spec, sizeBytes, encrypted, misfit };
+  const candidate = (remaining: string) => {
+    const other = view.get('node', remaining);
+    // A former copy comes last, because its data is worth keeping and its disk might be the one that failed.
+    return bestNode(view, needs, other, holdersOf(record)) ?? bestNode(view, needs, other, copies);
+  };
+  const isMisplaced = (id: string) => {
+    const node = view.get('node', id);
+    const better = node && misfit(node) > 0 && candidate(peerOf(record, id) ?? '');
+    return Boolean(better && misfit(better) < misfit(node));
+  };
   return {
     claimant: view.byKey('claim', 'volume', volume.id).find((claim) => !isReleased(claim))?.nodeId,
     isLost: (id) => isDown(view.get('node', id)),
     isRemoved: (id) => view.get('node', id) === undefined,
     isDue: (id) =>
-      overdue.includes(id) || view.get('node', id)?.spec?.availability === NodeAvailability.DRAIN,
-    candidate(remaining) {
-      const other = view.get('node', remaining);
-      // A former copy comes last, because its data is worth keeping and its disk might be the one that failed.
-      return (
-        bestNode(view, needs, other, holdersOf(record)) ?? bestNode(view, needs, other, copies)
-      )?.id;
-    },
+      overdue.includes(id) ||
+      view.get('node', id)?.spec?.availability === NodeAvailability.DRAIN ||
+      isMisplaced(id),
+    candidate: (remaining) => candidate(remaining)?.id,
     newSecret: () => newSecret(random),
   };
+}
+
+/** Reports whether a volume was created for a replacement that has ended without using it. */
+function isAbandoned(view: ReadView, { stagedFor }: Volume): boolean {
+  return stagedFor !== undefined && !openReplacements(view).some(({ id }) => id === stagedFor);
+}
+
+/** Returns the size that a volume of `x-replicate` grows to, as far as its limit and the space on both nodes allow. */
+function automaticSize(view: ReadView, { spec }: Volume, record: Replication): number | undefined {
+  const { sizeBytes, capacityBytes, usage, copies } = record;
+  if (spec === undefined || !isAutoReplicated(spec.labels) || capacityBytes < sizeBytes)
+    return undefined;
+  if (usage === undefined || usage.usedBytes < GROWTH_THRESHOLD * sizeBytes) return undefined;
+  const free = copies.flatMap((id) => {
+    const node = view.get('node', id);
+    return node ? freeBytes(view, node, spec) : [];
+  });
+  const affordable = sizeBytes + Math.floor(Math.min(...free) / MIN_GROWTH) * MIN_GROWTH;
+  const size = Math.min(sizeForUse(usage.usedBytes, spec.limitBytes), affordable, MAX_SIZE_BYTES);
+  return size > spec.requiredBytes ? size : undefined;
 }
 
 function grow({ spec }: Volume, record: Replication): Replication | undefined {

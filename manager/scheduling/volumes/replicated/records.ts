@@ -12,6 +12,7 @@ import { addressOf } from './placement.ts';
 import { problemOf } from './problem.ts';
 
 const MIB = 2 ** 20;
+export const MAX_SIZE_BYTES = 4 * 2 ** 40;
 
 /** DRBD limits a shared secret to 63 characters. */
 export function newSecret(random: Random): string {
@@ -33,6 +34,7 @@ export function recordActions(view: ReadView, volume: Volume, next: Replication)
     addresses: Object.fromEntries(
       next.copies.map((id) => [id, next.addresses[id] ?? addressOf(view.get('node', id))]),
     ),
+    usage: next.usage?.nodeId === next.primary ? next.usage : undefined,
     errors: Object.fromEntries(Object.entries(next.errors).filter(([id]) => holders.includes(id))),
   };
   const info = next.formatted

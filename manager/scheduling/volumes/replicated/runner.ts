@@ -14,6 +14,8 @@ import { reconcile } from './reconcile.ts';
 /** How long a copy can be unavailable before it is replaced. A reboot is much cheaper than a full resynchronization. */
 export const REPLACE_AFTER_MS = 10 * 60_000;
 
+const TABLES_READ = ['volume', 'claim', 'node', 'service', 'cluster'];
+
 /** Runs the leader's loop for replicated volumes until `signal` aborts. */
 export function runReplication(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
   return runLeaderLoop(deps, new ReplicationLoop(deps), signal);
@@ -35,7 +37,7 @@ class ReplicationLoop implements LoopBody {
 
   onCommit({ changes }: ChangeBatch): boolean {
     if (this.#deps.store.countByKey('volume', 'driver', REPLICATED_DRIVER) === 0) return false;
-    return changes.some(({ table }) => table === 'volume' || table === 'claim' || table === 'node');
+    return changes.some(({ table }) => TABLES_READ.includes(table));
   }
 
   decide(): Round {

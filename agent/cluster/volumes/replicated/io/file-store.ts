@@ -6,6 +6,7 @@ import { replaceFile } from '../../../../../shared/io/replace-file.ts';
 import { readStateFile } from '../../../../../shared/io/state-file.ts';
 import { lookUpPath, requireResponding, spaceAt } from '../../../../../shared/io/user-paths.ts';
 import { isNumber } from '../../../../../shared/json/shape.ts';
+import { nearlyFullLevels, type PressureSettings } from '../../../../host/disk/pressure.ts';
 import { METADATA_BYTES, MIB, resourceName } from '../names.ts';
 import type { BackingDevices, BackingStore } from '../ports.ts';
 import { tool } from './tool.ts';
@@ -13,9 +14,14 @@ import { tool } from './tool.ts';
 /** Free space is rounded down to this unit, because each change is written to the Raft log. */
 const FREE_UNIT_BYTES = 256 * MIB;
 
-export async function freeInDirectory(directory: string): Promise<number> {
-  const { freeBytes } = await spaceAt(directory);
-  return Math.floor(freeBytes / FREE_UNIT_BYTES) * FREE_UNIT_BYTES;
+/** `reservedBytes` is the space below which the disk is nearly full. */
+export async function freeInDirectory(directory: string, pressure: PressureSettings) {
+  const { freeBytes, sizeBytes: totalBytes } = await spaceAt(directory);
+  const disk = { freeBytes, totalBytes, freeInodes: 0, totalInodes: 0 };
+  return {
+    freeBytes: Math.floor(freeBytes / FREE_UNIT_BYTES) * FREE_UNIT_BYTES,
+    reservedBytes: nearlyFullLevels(disk, pressure).bytes,
+  };
 }
 
 /** Stores a copy in two preallocated files, on loop devices with direct I/O. */

@@ -41,6 +41,9 @@ export class FileSystem {
       'default',
       '-b',
       4096,
+      // A volume of small files is twice as large as its data, so it needs an inode for every two blocks.
+      '-i',
+      8192,
       '-m',
       0,
       '-E',

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { sleepOrAbort } from '../../../../../shared/clock.ts';
 import { messageOf } from '../../../../../shared/errors.ts';
 import type { ReplicationSupport } from '../../../../../shared/gen/shoal/v1/replication.ts';
@@ -12,6 +13,7 @@ import type { ReplicationDeps } from './replication-deps.ts';
 import { canEncrypt, hostProblem } from './support.ts';
 
 const REFRESH_MS = 60_000;
+const UNPREPARED_MS = 10_000;
 
 /** Reports whether this host can hold copies of replicated volumes, and loads the backend when it gets one. */
 export class HostReplication {
@@ -56,10 +58,11 @@ export class HostReplication {
     return this.#copies?.kernelState(volumeId);
   }
 
-  /** Keeps `support` up to date until the signal aborts. Returns immediately on a host without a backing store. */
+  /** Keeps `support` up to date until the signal aborts. A host without a backing store only waits for one. */
   async follow(onChange: () => void, signal: AbortSignal): Promise<void> {
     const { settings, clock } = this.#deps;
-    if (settings.volumeGroup === '' && settings.directory === '') return;
+    while (settings.isDefault && !existsSync(settings.directory) && !signal.aborted)
+      await sleepOrAbort(clock, UNPREPARED_MS, signal);
     while (!signal.aborted) {
       this.#refresh = new AbortController();
       const support = await this.#check();
@@ -81,8 +84,8 @@ export class HostReplication {
     };
     if (support.problem !== '') return support;
     try {
-      const { freeBytes } = await import('./open-copies.ts');
-      return { ...support, freeBytes: Math.max(0, (await freeBytes(settings)) - METADATA_BYTES) };
+      const space = await (await import('./open-copies.ts')).freeSpace(this.#deps);
+      return { ...support, ...space, freeBytes: Math.max(0, space.freeBytes - METADATA_BYTES) };
     } catch (error) {
       return { ...support, problem: `the backing store is not available: ${messageOf(error)}` };
     }

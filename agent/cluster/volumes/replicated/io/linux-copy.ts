@@ -28,8 +28,7 @@ type LinuxCopyDeps = Readonly<{
   directory: string;
   helper: string;
   peerFile: PeerFile;
-  /** Undefined if the host has no backing store. */
-  store: BackingStore | undefined;
+  store: BackingStore;
   /** Loads the kernel module and installs the fence-peer handler, unless that has been done. */
   prepareKernel(): Promise<void>;
   /** Called after the free space of the backing store has changed. */
@@ -125,7 +124,7 @@ export class LinuxCopy implements CopyDevice {
 
   async forget(): Promise<void> {
     this.#fileSystem.removeMountpoint(); // Fails if a file system is mounted, whose files must not be removed.
-    await this.#deps.store?.close();
+    await this.#deps.store.close();
     rmSync(this.#deps.directory, { recursive: true, force: true });
   }
 
@@ -137,16 +136,8 @@ export class LinuxCopy implements CopyDevice {
     return minor;
   }
 
-  #store(): BackingStore {
-    if (this.#deps.store !== undefined) return this.#deps.store;
-    throw new ShoalError(
-      'failed-precondition',
-      'the host has no backing store: set replication-volume-group or replication-directory in shoald.yaml',
-    );
-  }
-
   async #size(): Promise<number> {
-    this.#backingBytes ??= this.#store().size();
+    this.#backingBytes ??= this.#deps.store.size();
     try {
       return await this.#backingBytes;
     } catch (error) {
@@ -157,7 +148,7 @@ export class LinuxCopy implements CopyDevice {
 
   async #changeStore(change: (store: BackingStore) => Promise<void>): Promise<void> {
     try {
-      await change(this.#store());
+      await change(this.#deps.store);
     } finally {
       this.#backingBytes = undefined;
       this.#deps.onAllocation();
@@ -167,7 +158,7 @@ export class LinuxCopy implements CopyDevice {
   async #attach({ minor }: Replication): Promise<void> {
     mkdirSync(this.#deps.directory, { recursive: true, mode: 0o700 });
     try {
-      const devices = await this.#store().open();
+      const devices = await this.#deps.store.open();
       if (this.#kernel === undefined)
         await drbdsetup('new-resource', this.#name, '--on-no-data-accessible=io-error');
       // `new-minor` fails if another resource has the minor.

@@ -1,9 +1,12 @@
 import { join } from 'node:path';
+import type { ReplicationSupport } from '../../../../../shared/gen/shoal/v1/replication.ts';
+import type { StoreSettings } from '../../../../../shared/model/volume/backing-store.ts';
 import { namesIn } from '../../../../host/process/io/processes.ts';
 import { Copies } from '../copies.ts';
 import { isVolumeId } from '../names.ts';
-import type { BackingStore, StoreSettings } from '../ports.ts';
+import type { BackingStore } from '../ports.ts';
 import { StandbyImages } from '../standby-images.ts';
+import { deviceMeter } from './device-meter.ts';
 import { FileStore, freeInDirectory } from './file-store.ts';
 import { DrbdKernel } from './kernel.ts';
 import { LinuxCopy } from './linux-copy.ts';
@@ -41,6 +44,7 @@ export function openCopies(deps: ReplicationDeps, onChange: () => void, onAlloca
         prepareKernel: () => kernel.prepare(),
         onAllocation,
       }),
+    meter: (volumeId) => deviceMeter(join(paths.replicatedRun, volumeId)),
     propose: managers.propose,
     onAssigned: () => standby.refresh(),
     onChange,
@@ -55,14 +59,16 @@ export function openCopies(deps: ReplicationDeps, onChange: () => void, onAlloca
   return { copies, standby };
 }
 
-export function freeBytes({ volumeGroup, directory }: StoreSettings): Promise<number> {
-  return volumeGroup === '' ? freeInDirectory(directory) : freeInGroup(volumeGroup);
+export async function freeSpace({
+  settings: { volumeGroup, directory },
+  pressure,
+}: ReplicationDeps): Promise<Pick<ReplicationSupport, 'freeBytes' | 'reservedBytes'>> {
+  if (volumeGroup === '') return freeInDirectory(directory, pressure ?? {});
+  return { freeBytes: await freeInGroup(volumeGroup) };
 }
 
-function storeOf(
-  { volumeGroup, directory }: StoreSettings,
-  volumeId: string,
-): BackingStore | undefined {
-  if (volumeGroup !== '') return new LvmStore(volumeGroup, volumeId);
-  return directory === '' ? undefined : new FileStore(directory, volumeId);
+function storeOf({ volumeGroup, directory }: StoreSettings, volumeId: string): BackingStore {
+  return volumeGroup === ''
+    ? new FileStore(directory, volumeId)
+    : new LvmStore(volumeGroup, volumeId);
 }

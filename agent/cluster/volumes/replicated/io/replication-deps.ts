@@ -1,7 +1,8 @@
 import type { Clock } from '../../../../../shared/clock.ts';
 import type { Log } from '../../../../../shared/log.ts';
+import type { StoreSettings } from '../../../../../shared/model/volume/backing-store.ts';
 import type { IdentitySource } from '../../../../../shared/pki/identity.ts';
-import type { StoreSettings } from '../ports.ts';
+import type { PressureSettings } from '../../../../host/disk/pressure.ts';
 import type { StandbyDeps } from '../standby-images.ts';
 import type { ReplicationPaths } from './support.ts';
 
@@ -10,6 +11,7 @@ export type ReplicationDeps = Readonly<{
   /** The address range `replication`. */
   tunnelRange: string;
   settings: StoreSettings;
+  pressure?: PressureSettings | undefined;
   paths: ReplicationPaths;
   identity: IdentitySource;
   managers(): readonly string[];

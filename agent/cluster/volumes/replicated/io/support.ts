@@ -1,9 +1,9 @@
 // Checks the host's requirements. Every cluster member loads this file, so it starts no process and loads no module.
 import { existsSync, readdirSync } from 'node:fs';
+import type { StoreSettings } from '../../../../../shared/model/volume/backing-store.ts';
 import { hasModule, hostModuleRemedy } from '../../../../host/kernel/io/modules.ts';
 import { readTextOrEmpty } from '../../../../host/process/io/processes.ts';
 import { hasTool } from '../../../../network/kernel/io/network-features.ts';
-import type { StoreSettings } from '../ports.ts';
 
 export const HANDLER_PARAMETER = '/sys/module/drbd/parameters/usermode_helper';
 /** The module's default handler. drbd-utils loads the module at boot, so the default alone does not show that it is in use. */
@@ -20,7 +20,7 @@ export type ReplicationPaths = Readonly<{
 
 /** Returns why this host cannot hold copies, or an empty string. */
 export function hostProblem(settings: StoreSettings, paths: ReplicationPaths): string {
-  const { volumeGroup, directory } = settings;
+  const { directory, isDefault } = settings;
   // This sysctl exists only in the initial network namespace.
   if (!existsSync('/proc/sys/net/core/netdev_max_backlog')) {
     return 'replicated volumes are not supported in a container or a local cluster, because DRBD requires the initial network namespace';
@@ -33,8 +33,8 @@ export function hostProblem(settings: StoreSettings, paths: ReplicationPaths): s
     'mkfs.ext4': 'e2fsprogs',
     ...(directory === '' && { lvcreate: 'lvm2' }),
   };
-  if (volumeGroup === '' && directory === '') {
-    return 'no backing store is configured: in shoald.yaml, set replication-volume-group to an LVM volume group, or replication-directory to a directory';
+  if (isDefault && !existsSync(directory)) {
+    return 'no backing store is configured: run "shoal cluster prepare", or set replication-volume-group or replication-directory in shoald.yaml';
   }
   const missing = Object.entries(tools).find(([name]) => !hasTool(name));
   if (missing !== undefined)

@@ -5,7 +5,15 @@ import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import type { ReplacedVolume } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { texts } from '../../../../../shared/json/codec.ts';
 import { asString, jsonFields, parseJson } from '../../../../../shared/json/fields.ts';
-import { COPY_PATHS, swapResultJson } from '../../../../../shared/volumes/copy-protocol.ts';
+import { VOLUME_REPLICATE_LABEL } from '../../../../../shared/labels/names.ts';
+import { carryProblem } from '../../../../../shared/volumes/backup-stream.ts';
+import {
+  CARRY_PATHS,
+  COPY_PATHS,
+  type NodeCarry,
+  nodeCarryJson,
+  swapResultJson,
+} from '../../../../../shared/volumes/copy-protocol.ts';
 import {
   bodyOf,
   checkResponse,
@@ -44,6 +52,16 @@ export function openVolumeReplacer(deps: Deps): VolumeReplacer {
     const message = asString(jsonFields(text).message) || `status ${response.status}`;
     throw response.status === UNAVAILABLE ? new Error(message) : new ContentError(message);
   };
+  const rename = async (
+    target: ReplacedVolume,
+    path: string,
+    copyId: string,
+    signal: AbortSignal,
+  ) => {
+    const response = await post(target, path, { copyId, setAside: target.setAside }, signal);
+    await checkResponse(response);
+    return swapResultJson.decode(parseJson(await bodyOf(response)), '');
+  };
   return {
     async fill(target, copyId, onProgress, signal) {
       if (target.backup === '') return fill(target, { copyId, from: target.fromVolume }, signal);
@@ -68,7 +86,8 @@ export function openVolumeReplacer(deps: Deps): VolumeReplacer {
             yield next.value;
           }
         };
-        return await fill(target, { copyId, labels: JSON.stringify(labels) }, signal, body);
+        const into = target.spec ? { into: target.stagedId } : { labels: JSON.stringify(labels) };
+        return await fill(target, { copyId, ...into }, signal, body);
       } catch (error) {
         // A damaged backup also breaks the connection to the node.
         throw failure ?? error;
@@ -77,17 +96,32 @@ export function openVolumeReplacer(deps: Deps): VolumeReplacer {
       }
     },
 
-    async swap(target, copyId, signal) {
+    async carry(target, copyId, isFinal, signal) {
+      const carry = JSON.stringify(nodeCarryJson.encode(carryOf(deps.store, target, copyId)));
       const response = await post(
         target,
-        COPY_PATHS.swap,
-        { copyId, setAside: target.setAside },
+        CARRY_PATHS[isFinal ? 'finish' : 'copy'],
+        { carry },
         signal,
       );
       await checkResponse(response);
-      return swapResultJson.decode(parseJson(await bodyOf(response)), '');
+      const problem = await carryProblem(response);
+      if (problem !== undefined)
+        throw new ContentError(`cannot copy volume ${target.volume}: ${problem}`);
     },
+
+    setAside: (target, signal) => rename(target, COPY_PATHS.setAside, '', signal),
+    swap: (target, copyId, signal) => rename(target, COPY_PATHS.swap, copyId, signal),
   };
+}
+
+function carryOf(view: ReadView, target: ReplacedVolume, id: string): NodeCarry {
+  const { volume, fromVolume, spec, stagedId } = target;
+  const present = view.byName('volume', volume);
+  const { [VOLUME_REPLICATE_LABEL]: _, ...labels } = present?.spec?.labels ?? {};
+  const sides = spec ? { toClusterId: stagedId } : { fromClusterId: present?.id };
+  const names = { from: fromVolume || volume, to: volume, fromSubpath: '', toSubpath: '' };
+  return { id, ...names, ...sides, fromTaskId: '', labels, setsAside: spec === undefined };
 }
 
 async function openBackup({ store, openStore }: Deps, name: string, signal: AbortSignal) {

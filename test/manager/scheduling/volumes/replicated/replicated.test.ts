@@ -26,7 +26,9 @@ import type {
 } from '../../../../../shared/gen/shoal/v1/replication.ts';
 import { VolumeSpec } from '../../../../../shared/gen/shoal/v1/storage.ts';
 import type { StoreAction } from '../../../../../shared/gen/shoal/v1/store.ts';
+import { VOLUME_REPLICATE_LABEL } from '../../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../../shared/log.ts';
+import { afterRollback } from '../../../../../shared/replication/transitions.ts';
 import { settle } from '../../../../support/manual-clock.ts';
 import { storeFixture } from '../../../../support/store.ts';
 
@@ -257,4 +259,43 @@ test('a volume is deleted after its claims and after every copy', async (t) => {
   t.regex(volume().problem, /waiting for b to delete its copy/);
   await write(removeAction('node', 'b'));
   t.is(store.count('volume'), 0);
+});
+
+test('a volume of x-replicate grows with its use, up to its limit and the space of both nodes', async (t) => {
+  const cases = [
+    { usedGib: 0.5, freeGib: 10, limitGib: 0, expectedGib: 1 },
+    { usedGib: 0.7, freeGib: 10, limitGib: 0, expectedGib: 2 },
+    { usedGib: 0.7, freeGib: 10, limitGib: 1.5, expectedGib: 1.5 },
+    { usedGib: 0.7, freeGib: 2.3, limitGib: 0, expectedGib: 1.25 },
+    { usedGib: 0.7, freeGib: 2.1, limitGib: 0, expectedGib: 1 },
+  ];
+  for (const { usedGib, freeGib, limitGib, expectedGib } of cases) {
+    const second = node('b', { freeBytes: Math.round(freeGib * GIB), reservedBytes: 2 * GIB });
+    const { write, volume, record } = await start(t, [node('a'), second]);
+    const spec = {
+      ...SPEC,
+      labels: { [VOLUME_REPLICATE_LABEL]: 'true' },
+      limitBytes: limitGib * GIB,
+    };
+    const usage = { nodeId: 'a', usedBytes: Math.round(usedGib * GIB), isStalled: false };
+    await write(updateAction('volume', { ...volume(), spec, replication: { ...record(), usage } }));
+    t.is(record().sizeBytes / GIB, expectedGib, JSON.stringify({ usedGib, freeGib, limitGib }));
+  }
+});
+
+test('a copy that returns from a snapshot never connects again, and is trusted only by an operator', async (t) => {
+  const { record } = await start(t);
+  const primary = { ...record(), primary: 'a' };
+  t.like(afterRollback(primary, 'a', 'new'), {
+    copies: ['b'],
+    retired: ['a'],
+    primary: 'b',
+    unverified: false,
+    secret: 'new',
+  });
+  t.like(afterRollback({ ...primary, current: ['a'] }, 'a', 'new'), {
+    copies: ['a'],
+    retired: ['b'],
+    unverified: true,
+  });
 });
