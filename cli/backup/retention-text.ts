@@ -40,11 +40,14 @@ export function retentionOf(
   }
   const byVolume = Map.groupBy(all, ({ volume }) => volume);
   const selected = volumes.filter(({ Backup }) => Backup && !Backup.Omitted);
-  for (const { Name, Backup } of [{ Name: '', Backup: undefined }, ...selected]) {
+  for (const { Name, Labels, Backup } of [
+    { Name: '', Labels: {}, Backup: undefined },
+    ...selected,
+  ]) {
     const stored = byVolume.get(Name) ?? [];
     const series = Backup?.Series
       ? localSeries(clusterId, Name, Backup.Series, stored)
-      : clusterSeries(clusterId, Name);
+      : clusterSeries(clusterId, Name, Labels);
     const own = stored.filter(series.has);
     const newest = own.findLast((one) => !isFutureBackup(one, nowMs)) ?? own.at(-1);
     if (newest === undefined) continue;

@@ -63,7 +63,15 @@ function currentCopies(
   backups: readonly NamedBackup[],
   records: readonly VolumeLocationJson[],
 ): readonly NamedBackup[] {
-  if (records.length === 0) return backups;
+  // A cluster volume has no record, and its backups name no node.
+  const ofCluster = backups.filter(({ nodeKey }) => nodeKey === '');
+  if (ofCluster.length > 0) return ofCluster;
+  if (records.length === 0) {
+    const converted = backups.filter(
+      ({ volume, dataKey }) => dataKey === dataKeyOf({ id: volume }),
+    );
+    return converted.length > 0 ? converted : backups;
+  }
   return records.flatMap(
     ({ ID, NodeID }) =>
       backups.find(({ dataKey }) => dataKey === dataKeyOf({ id: ID })) ??

@@ -1,6 +1,7 @@
 // The last lines of a deployment or a rollback.
 
 import { addressText } from '../../shared/dashboard/route-text.ts';
+import { serverLossLines } from '../../shared/dashboard/server-loss-text.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { RoutesJson } from '../../shared/docker/api/routes.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
@@ -10,7 +11,8 @@ import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { routesOf } from '../../shared/model/http/routes.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import { printLine, warn } from '../output/io/output.ts';
+import { readServerLoss } from '../engine/io/problems.ts';
+import { printLine, printNote, warn } from '../output/io/output.ts';
 import { readUrlBase } from './io/url-base.ts';
 import { serviceUrls } from './urls.ts';
 
@@ -70,11 +72,14 @@ function durationOf({ CreatedAt, FinishedAt = CreatedAt }: ReleaseJson): string 
 /** The deployment has succeeded, so a failed read is only a warning. */
 async function printUrls(engine: Engine, stack: string): Promise<void> {
   try {
-    const services = await engine.get<ServiceJson[]>('/services', {
-      label: [`${STACK_LABEL}=${stack}`],
-    });
+    const [services, losses = []] = await Promise.all([
+      engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] }),
+      readServerLoss(engine, stack),
+    ]);
     for (const url of serviceUrls(services, await readUrlBase(engine, services)))
       printLine(`  ${url}`);
+    for (const line of losses.flatMap((loss) => serverLossLines(loss, Date.now())))
+      printNote(`${printable(line)}\n`);
     await warnOfFailingRoutes(engine, services);
   } catch (error) {
     warn(`cannot check the URLs of stack ${stack}: ${messageOf(error)}`);

@@ -16,15 +16,17 @@ export function differenceText(difference: readonly DifferenceLine[]): string[] 
 }
 
 /** Formats the output of `stack diff`: the changed lines, followed by the steps that a deployment would take. */
-export function changeText({ steps, difference, others, storage }: StackChange): string {
+export function changeText(change: StackChange): string {
+  const { steps, conversions, difference, others, storage } = change;
   const removed = new Set(steps.filter(({ kind }) => kind === 'remove').map(({ name }) => name));
-  const lines = steps.map((step) => {
+  const ofSteps = steps.map((step) => {
     const tasks =
       step.kind === 'update'
         ? `: its tasks ${step.replaces ? 'are replaced' : 'keep running'}`
         : '';
     return `${STEP_LABELS[step.kind][0]} ${step.name}${tasks}`;
   });
+  const lines = [...conversions.map(({ Volume }) => `convert volume ${Volume}`), ...ofSteps];
   const kept = others
     .filter((name) => !removed.has(name))
     .map(

@@ -56,6 +56,8 @@ import {
 import { heldImagesOf, type ImageRules } from '../../shared/project/stack/image-choice.ts';
 import { withLiveSettings } from '../../shared/project/stack/live-settings.ts';
 import { publishedServices, withoutBuilds } from '../../shared/project/stack/published-images.ts';
+import { withDeclaredMounts } from '../../shared/project/stack/replicated-mounts.ts';
+import { planReplication, type ReplicationPlan } from '../../shared/project/stack/replication.ts';
 import { socketNotes } from '../../shared/project/stack/socket-notes.ts';
 import type { StorageChange } from '../../shared/project/stack/stack-binds.ts';
 import { printable } from '../../shared/text/text.ts';
@@ -81,6 +83,8 @@ export type StackChange = Readonly<{
   /** The files and variables to store with the release, if the cluster can store them. */
   source: StackSourceJson | undefined;
   steps: readonly Step[];
+  /** The volumes that become replicated or local before the services change. */
+  conversions: ReplicationPlan['conversions'];
   needs: readonly Need[];
   plan: PlanInput;
   difference: readonly DifferenceLine[];
@@ -136,7 +140,8 @@ export async function stackChange(
     (await engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] })).map(
       ({ Spec }) => Spec,
     );
-  let specs = await liveSpecs();
+  let stored = await liveSpecs();
+  let specs = stored.map(withDeclaredMounts);
   const published = await publishedServices(
     source.load(acceptChanges ? ALL_COMPOSE : deployedMeanings(specs, stack), stack),
     stack,
@@ -171,6 +176,9 @@ export async function stackChange(
   // Builds are slow, so validate the file first.
   let wanted = await convert(meaningOf);
   checkGroupSupport(wanted.services, features);
+  const replicationOf = ({ services }: Stack) =>
+    planReplication(engine, { stack, project, services, live: stored, features });
+  let replication = await replicationOf(wanted);
   const builds = buildsOf(project, stack, source.name);
   if (options.beforeBuild && builds.length > 0 && (await isRisky(engine, specs, wanted))) {
     const { build: _, beforeBuild, ...withoutBuild } = options;
@@ -178,8 +186,10 @@ export async function stackChange(
   }
   const images = await build?.(builds);
   if (images !== undefined && images.size > 0) {
-    specs = await liveSpecs();
+    stored = await liveSpecs();
+    specs = stored.map(withDeclaredMounts);
     wanted = await convert(meaningOf, images);
+    replication = await replicationOf(wanted);
   }
   const networks = await engine.get<NetworkJson[]>('/networks');
   const networkNames = new Map(networks.map(({ Id, Name }) => [Id, Name]));
@@ -226,10 +236,18 @@ export async function stackChange(
       build && features.has('stack-sources')
         ? captureSource(source.inputs, project, { stack, meaningOf })
         : undefined,
-    steps: [...files.steps, ...shipped.steps, ...volumes.steps, ...serviceSteps],
+    steps: [
+      ...files.steps,
+      ...shipped.steps,
+      ...volumes.steps,
+      ...replication.steps,
+      ...serviceSteps,
+    ],
+    conversions: replication.conversions,
     needs: after.needs,
     plan: {
-      transition: transitionOf(specs, serviceSteps, networkNames),
+      transition: transitionOf(specs, serviceSteps, networkNames, replication.names),
+      findings: replication.findings,
       facts: {
         rotatedSecrets: files.rotated,
         heldImages: heldImagesOf(wanted.images),

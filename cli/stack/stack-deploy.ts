@@ -33,6 +33,7 @@ import { requiringSupport, unsupportedFlag } from '../engine/io/unsupported-flag
 import { createOnce, repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
+import { convertVolumes } from '../volume/io/replace.ts';
 import { replaceVolumeSecrets } from '../volume/io/volume-update.ts';
 import { printReadyStack, printRelease } from './deployment-result.ts';
 import { removeUnused } from './file-versions.ts';
@@ -205,6 +206,7 @@ export async function deploy(
   await uploadBlobs(engine, storage.shipments);
   for (const { volume, nodeId } of storage.adoptions.filter((one) => !filled.includes(one.volume)))
     await repeat(() => changeLocation(engine, volume, { Action: 'restored', Node: nodeId }));
+  await convertVolumes(engine, change.conversions);
 
   const release = await recordRelease(engine, change, findings, options);
   const ended = release && (await followRelease(engine, release, options));

@@ -4,7 +4,7 @@ import type { PlanFactsJson } from '../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import { planChanges } from '../../shared/project/changes/changes.ts';
 import type { Facts, Transition } from '../../shared/project/changes/facts.ts';
-import type { Finding } from '../../shared/project/changes/findings.ts';
+import { byClass, type Finding } from '../../shared/project/changes/findings.ts';
 import { fileNameOf } from '../../shared/project/edit/source.ts';
 import type { Step } from '../../shared/project/plan/plan.ts';
 import { factsOfJson, specTransition } from '../../shared/project/plan/plan-facts.ts';
@@ -13,6 +13,7 @@ import {
   readEarlierSpecs,
   readStorageStates,
 } from '../../shared/project/stack/change-facts.ts';
+import { withResolvedMounts } from '../../shared/project/stack/replicated-mounts.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import type { ProjectFiles } from './io/compose-files.ts';
 
@@ -20,6 +21,8 @@ import type { ProjectFiles } from './io/compose-files.ts';
 export type PlanInput = Readonly<{
   transition: Transition;
   facts: Facts;
+  /** The findings that do not follow from the services. */
+  findings: readonly Finding[];
   /** The names of the networks by id. */
   networks: ReadonlyMap<string, string>;
   /** The Compose files and env files that were read. */
@@ -35,11 +38,12 @@ type Deployment = Readonly<{
   plan: PlanInput;
 }>;
 
-/** Returns the services before and after the steps. */
+/** Returns the services before and after the steps. Both versions mount the `replicated` volumes as such, because a conversion keeps the data. */
 export function transitionOf(
   live: readonly ServiceSpecJson[],
   steps: readonly Step[],
   networks: ReadonlyMap<string, string>,
+  replicated: ReadonlySet<string>,
 ): Transition {
   const after = new Map(live.map((spec) => [spec.Name, spec]));
   for (const step of steps) {
@@ -48,7 +52,9 @@ export function transitionOf(
     else if (step.kind === 'update' && spec) after.set(step.name, step.change(spec));
     else if (step.kind === 'remove') after.delete(step.name);
   }
-  return specTransition(live, [...after.values()], networks);
+  const resolved = (specs: Iterable<ServiceSpecJson>) =>
+    Array.from(specs, (spec) => withResolvedMounts(spec, replicated));
+  return specTransition(resolved(live), resolved(after.values()), networks);
 }
 
 export function filesOf(project: ProjectFiles): Pick<PlanInput, 'files' | 'envFiles'> {
@@ -72,13 +78,14 @@ export async function findingsOf(
     readContainerFacts(engine, transition),
     reported ? factsOfJson(reported, networks) : readClusterFacts(engine, deployment),
   ]);
-  return planChanges(transition, {
+  const findings = planChanges(transition, {
     ...facts,
     ...ofContainers,
     ...ofCluster,
     keepsData,
     envFiles: { before: reported?.EnvFiles, after: envFiles },
   });
+  return byClass([...deployment.plan.findings, ...findings]);
 }
 
 async function readClusterFacts(

@@ -26,6 +26,19 @@ export function replacementLines(
   return revertible.length > 0 ? [...lines, undo] : lines;
 }
 
+export function conversionLines(
+  { Volumes }: VolumeReplacementJson,
+  requested: readonly VolumeContentJson[],
+): string[] {
+  return Volumes.map(({ Volume, NodeName, SetAside }) => {
+    const isLocal = requested.some((one) => one.Volume === Volume && one.ConvertTo === 'local');
+    const state = isLocal ? `is local, on ${NodeName}` : 'is replicated';
+    const place = isLocal ? '' : ` --node ${NodeName}`;
+    const old = SetAside && ` To delete the old copy, run "shoal volume rm ${SetAside}${place}".`;
+    return `Volume ${Volume} ${state}.${old}`;
+  });
+}
+
 /** The command names a node if the replacement has, because a volume can have a copy on each node. */
 export function revertCommand(requested: readonly VolumeContentJson[]): string {
   const [node, ...others] = new Set(requested.map(({ Node }) => Node));

@@ -2,6 +2,7 @@
 
 import { type NamedBackup, nodeKeyOf } from '../../../shared/backups/names.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
+import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
 import type {
   StoredBackupJson,
   VolumeContentJson,
@@ -9,6 +10,8 @@ import type {
 import { messageOf } from '../../../shared/errors.ts';
 import { newId } from '../../../shared/ids.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
+import { REPLICATED_DRIVER } from '../../../shared/model/volume/cluster-mounts.ts';
+import { stagedName } from '../../../shared/model/volume/volume-name.ts';
 import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { OutageError } from '../../follow/io/follow.ts';
@@ -56,8 +59,14 @@ export async function restoreInPlace(
   await engine.get('/cluster/volume-replacements').catch(explainOldVersion);
   const uploads: Upload[] = [];
   try {
-    for (const one of planned) uploads.push(await upload(engine, one, own));
+    const places = await readPlaces(engine);
+    for (const one of planned) uploads.push(await upload(engine, one, own, places));
     await replaceContent(engine, uploads, describe);
+    // A replicated volume has received a copy, whereas a local one has taken over its upload.
+    await removeUploads(
+      engine,
+      uploads.filter(({ Volume }) => places.replicated.has(Volume)),
+    );
   } catch (error) {
     // The leader can still need the uploads.
     if (!(error instanceof OutageError || error instanceof InterruptedError))
@@ -93,7 +102,8 @@ async function planStack(
   for (const { Stack, NameInFile } of HostPaths)
     if (Stack === stack) warn(`host path ${NameInFile} is not backed up, so it keeps its content`);
   return backups.map((backup) => {
-    const isLost = holderOf(backup, locations, nodes) === undefined;
+    const isReplicated = rows.some(({ Name, ID }) => Name === backup.volume && ID !== '');
+    const isLost = !isReplicated && holderOf(backup, locations, nodes) === undefined;
     return { backup, Volume: backup.volume, Node: isLost ? node : undefined };
   });
 }
@@ -110,6 +120,16 @@ function holderOf(
   return nodes.find((one) => isHolder(one) && one.Status.State === 'ready');
 }
 
+async function readPlaces(engine: Engine) {
+  const [nodes, locations, { Volumes }] = await Promise.all([
+    engine.get<NodeJson[]>('/nodes'),
+    readLocations(engine, {}),
+    engine.get<VolumeOverviewJson>('/cluster/volumes?skipSizes=1'),
+  ]);
+  const copies = Volumes.filter(({ Driver }) => Driver === REPLICATED_DRIVER);
+  return { nodes, locations, replicated: new Map(copies.map(({ Name, Nodes }) => [Name, Nodes])) };
+}
+
 type Upload = VolumeContentJson & Readonly<{ Node: string; FromVolume: string }>;
 
 /** Restores a backup into a temporary volume on the node whose volume it replaces. */
@@ -117,15 +137,17 @@ async function upload(
   engine: Engine,
   { backup, Volume, Node }: Planned,
   own: NonNullable<ReplaceOptions['own']>,
+  { nodes, locations, replicated }: Awaited<ReturnType<typeof readPlaces>>,
 ): Promise<Upload> {
-  const nodes = await engine.get<NodeJson[]>('/nodes');
+  const hasCopy = ({ ID, Status }: NodeJson) =>
+    Status.State === 'ready' && replicated.get(Volume)?.some((copy) => copy.ID === ID);
   const holder =
     Node === undefined
-      ? holderOf({ ...backup, volume: Volume }, await readLocations(engine, {}), nodes)
+      ? (nodes.find(hasCopy) ?? holderOf({ ...backup, volume: Volume }, locations, nodes))
       : findNode(nodes, Node);
   if (holder === undefined)
     throw new Error(`no node that is up has volume ${Volume}: choose one with --node`);
-  const FromVolume = `${Volume.slice(0, 170)}-restored-${newId(systemRandom).slice(-8)}`;
+  const FromVolume = stagedName(Volume, newId(systemRandom));
   const to = { volume: FromVolume, node: holder.ID, mustExist: false, keepsRecords: true };
   await restoreVolumeBackup(engine, { ...own, ...backup }, to, showBytes('read'));
   clearProgress();

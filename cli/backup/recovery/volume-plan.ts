@@ -1,7 +1,7 @@
 // Decides which stored backup each volume of a lost cluster is restored from, and which services wait for it.
 
 import { dataKeyOf, type NamedBackup, nodeKeyOf } from '../../../shared/backups/names.ts';
-import { localSeries } from '../../../shared/backups/series.ts';
+import { clusterSeries, localSeries } from '../../../shared/backups/series.ts';
 import type { VolumeSeriesJson } from '../../../shared/docker/api/volume-overview.ts';
 import {
   type Mount,
@@ -70,7 +70,8 @@ export function planVolumes(
   const copies = localCopies(state);
   const local = copies.map((copy): PlannedVolume => {
     const { name, nodeId, services } = copy;
-    const stored = sorted.filter(({ volume, nodeKey }) => volume === name && nodeKey !== '');
+    const { wasReplicated } = state.locations.find(({ volume }) => volume === name) ?? {};
+    const stored = sorted.filter((one) => one.volume === name && (one.nodeKey || wasReplicated));
     const siblings = copies.filter((other) => other !== copy && other.name === name);
     const series = describeLostSeries(
       state,
@@ -96,7 +97,10 @@ export function planVolumes(
   });
   const ofCluster = clusterVolumes(state, recreated).map((volume) => ({
     ...volume,
-    backups: claim((one) => one.volume === volume.name && one.nodeKey === ''),
+    backups: claim((one) => {
+      const labels = state.volumes.find(({ spec }) => spec?.name === volume.name)?.spec?.labels;
+      return clusterSeries(one.clusterId, volume.name, labels).has(one);
+    }),
   }));
   const others: PlannedVolume[] = [];
   const unused: StoredBackup[] = [];
@@ -165,6 +169,7 @@ function describeLostSeries(
     OtherNodeKeys: withState.filter(({ dataKey }) => dataKey === '').map(({ nodeKey }) => nodeKey),
     OtherDataKeys: records.filter((record) => record !== own).map(dataKeyOf),
     LeftNodeKeys: [],
+    ...(own?.wasReplicated && { WasReplicated: true }),
   };
 }
 

@@ -15,6 +15,7 @@ import { interruptible } from '../../follow/io/interruptible.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { printLine, reasonPrinter, warn } from '../../output/io/output.ts';
 import {
+  conversionLines,
   isSelected,
   replacementLines,
   revertCommand,
@@ -31,18 +32,38 @@ export async function replaceContent(
   Volumes: readonly VolumeContentJson[],
   describe: (volume: VolumeReplacementJson['Volumes'][number]) => string,
 ): Promise<void> {
+  const ended = await runReplacement(engine, Volumes, 'cancel or undo');
+  for (const line of replacementLines(ended, Volumes, describe)) printLine(printable(line));
+  if (ended.Problem !== '') throw new Error(ended.Problem);
+}
+
+/** Converts volumes between the local and the replicated kind, and prints the result. */
+export async function convertVolumes(
+  engine: Engine,
+  Volumes: readonly VolumeContentJson[],
+): Promise<void> {
+  if (Volumes.length === 0) return;
+  for (const { Volume } of Volumes) printLine(printable(`Converting volume ${Volume}`));
+  const ended = await runReplacement(engine, Volumes, 'cancel');
+  for (const line of conversionLines(ended, Volumes)) printLine(printable(line));
+  if (ended.Problem !== '') throw new Error(ended.Problem);
+}
+
+async function runReplacement(
+  engine: Engine,
+  Volumes: readonly VolumeContentJson[],
+  revertEffect: string,
+): Promise<VolumeReplacementJson> {
   const ID = newId(systemRandom);
   await repeat(() => engine.post(PATH, { ID, Volumes }).catch(explainOldVersion));
-  const undo = revertCommand(Volumes);
   const ended = await interruptible(
     engine,
     (signal) => followReplacement(engine, ID, signal),
-    `the replacement continues. To cancel or undo it, run "${undo}"`,
+    `the replacement continues. To ${revertEffect} it, run "${revertCommand(Volumes)}"`,
   );
   for (const warning of ended.Warnings) warn(printable(warning));
   if (ended.Phase === 'failed') throw new Error(`no volume was changed: ${ended.Problem}`);
-  for (const line of replacementLines(ended, Volumes, describe)) printLine(printable(line));
-  if (ended.Problem !== '') throw new Error(ended.Problem);
+  return ended;
 }
 
 function followReplacement(engine: Engine, id: string, signal: AbortSignal) {

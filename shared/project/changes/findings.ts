@@ -35,6 +35,23 @@ export type CarryObstacle =
   | 'left-over'
   | 'refused';
 
+/** Why `x-replicate` does not apply to a volume. `service` is the one that causes it. */
+export type Unreplicated = Readonly<{
+  why:
+    | 'opted-out'
+    | 'host-path'
+    | 'driver'
+    | 'external'
+    | 'availability-group'
+    | 'read-only'
+    | 'several-tasks'
+    | 'cache'
+    | 'template'
+    | 'pinned'
+    | 'unknown-copy';
+  service?: string;
+}>;
+
 type OfService = Readonly<{ service: string }>;
 type AtPath = OfService & Readonly<{ path: string }>;
 /** `obstacle` is set if `--keep-data` cannot copy the data. `stopsReplicas` is set if the copy needs `--allow-downtime`. `isStopped` is set if the service has no replicas. */
@@ -79,6 +96,7 @@ type Fields = {
   'host-dropped': OfService & { hosts: readonly string[] };
   'variable-emptied': OfService & { variables: readonly string[] };
   'change-overwritten': Differing & { changedBy?: Readonly<{ release: number; user: string }> };
+  'replication-ended': { volume: string; services: readonly string[] };
   'other-env-files': { before: readonly string[] | undefined; after: readonly string[] };
 
   /** The release copies the data that the service `former` has in `from`. That service differs only after a rename. */
@@ -88,6 +106,19 @@ type Fields = {
     to: Storage;
     stopped: readonly string[];
   };
+  /** `stopped` is set if a local volume is converted. `sizeBytes` is absent while that has not been measured. */
+  'replication-started': {
+    volume: string;
+    sizeBytes: number | undefined;
+    stopped?: readonly string[];
+  };
+  /** `unable` has the reasons of the nodes that cannot hold copies. */
+  'replication-cost': {
+    roundTripMs: number | undefined;
+    fileNodes: readonly string[];
+    unable: readonly string[];
+  };
+  'not-replicated': Unreplicated & { volume: string };
   'service-created': Differing;
   'service-updated': Differing;
   'service-removed': Differing;
@@ -126,7 +157,11 @@ const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
   'variable-emptied': 'surprising',
   'change-overwritten': 'surprising',
   'other-env-files': 'surprising',
+  'replication-ended': 'surprising',
   'data-carried': 'ordinary',
+  'replication-started': 'ordinary',
+  'replication-cost': 'ordinary',
+  'not-replicated': 'ordinary',
   'service-created': 'ordinary',
   'service-updated': 'ordinary',
   'service-removed': 'ordinary',

@@ -1,6 +1,7 @@
 // Renders the plan. No other file has the text of a finding.
 
 import { withoutDigest } from '../../docker/reference.ts';
+import { formatBinarySize } from '../../docker/size.ts';
 import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { printable } from '../../text/text.ts';
 import {
@@ -13,6 +14,7 @@ import {
   type FindingCode,
   ofClass,
   type Storage,
+  type Unreplicated,
 } from './findings.ts';
 import { imageText, storageText } from './terms.ts';
 
@@ -39,6 +41,26 @@ const envFiles = (names: readonly string[]) => (names.length === 0 ? 'no env fil
 const withDetails = (text: string, details: string) => (details ? `${text}: ${details}` : text);
 const copiesText = (all: readonly Storage[]) =>
   `Each node has its own copy of ${storages(all)}. The copies on nodes without a task are kept, but are no longer mounted`;
+
+const UNREPLICATED: Readonly<
+  Record<Unreplicated['why'], (service: string, volume: string) => string>
+> = {
+  'opted-out': () => 'the file sets x-replicate: false for it',
+  'host-path': () =>
+    'it is a directory of the servers: mount a named volume instead, and deploy with --keep-data',
+  driver: () => 'it has a driver or driver options',
+  external: () => 'it is external',
+  'availability-group': (service) =>
+    `${service} is a member of an availability group, which replicates its own data`,
+  'read-only': () => 'no service writes to it',
+  'several-tasks': (service) =>
+    `${service} can have several tasks, and each node then has its own copy`,
+  cache: (service) => `${service} has the label shoal.place-volume=ignore`,
+  template: () => 'its name is a template',
+  pinned: (service) => `the constraints or the host paths of ${service} allow only one node`,
+  'unknown-copy': (_, volume) =>
+    `its current copy is unknown: run "shoal volume use ${volume} NODE", and deploy again`,
+};
 
 const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => string } = {
   'data-replaced': ({ service, path, from, to, isNew }) =>
@@ -94,6 +116,29 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     `the variables come from ${envFiles(after)}, but ${before ? `the last deployment used ${envFiles(before)}` : 'the last release has other values, and no record of its env files'}. Check that this is the right stack and directory`,
   'data-carried': ({ service, stopped, path, from, to }) =>
     `Copy the data of ${service} at ${path} from ${storageText(from)} to ${storageText(to)}. All tasks of ${list(stopped)} stop for the last changes${from.kind === 'temporary' ? '' : ', and the original stays until you remove it'}`,
+  'replication-ended': ({ volume, services }) =>
+    `volume ${volume} is no longer replicated, so its data depends on one server. The tasks of ${list(services)} stop while it is converted, and the replicated volume stays until you remove it`,
+  'replication-started': ({ volume, sizeBytes, stopped }) =>
+    [
+      `Replicate volume ${volume}, which takes ${sizeBytes === undefined ? 'twice the size of its data' : formatBinarySize(sizeBytes, ' ')} on each of two nodes`,
+      ...(stopped
+        ? [
+            `The tasks of ${list(stopped)} stop for the last changes, and the local volume stays until you remove it`,
+          ]
+        : []),
+    ].join('. '),
+  'replication-cost': ({ roundTripMs, fileNodes, unable }) =>
+    [
+      `Each write to a replicated volume waits for a round trip between two nodes${roundTripMs === undefined ? '' : `, which takes about ${roundTripMs} ms`}`,
+      ...(fileNodes.length > 0
+        ? [
+            `On ${list(fileNodes)}, the copies are files on loop devices, which can hang if a server runs out of memory: set memory limits, and keep backups`,
+          ]
+        : []),
+      ...unable.map((text) => `No copy can be on ${text}`),
+    ].join('. '),
+  'not-replicated': ({ volume, why, service = '' }) =>
+    `${why === 'host-path' ? 'Host path' : 'Volume'} ${volume} is not replicated, because ${UNREPLICATED[why](service, volume)}`,
   'service-created': ({ service, differences }) =>
     withDetails(`Create ${service}`, differencesText(differences, false)),
   'service-updated': ({ service, differences }) =>

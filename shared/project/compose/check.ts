@@ -16,6 +16,7 @@ import { Entry } from './reader.ts';
 import { COMPOSE, EXTENSIONS } from './schema.ts';
 import type { Shape, Word } from './shape.ts';
 import { SINGLE_NODE_KEY } from './single-node.ts';
+import { REPLICATE_KEY } from './x-replicate.ts';
 
 /** A message about a location in a Compose file. */
 export type Note = Readonly<{ place: Place; path: string; text: string }>;
@@ -172,7 +173,8 @@ function unknownKey(key: string, known: Readonly<Record<string, Shape>>): string
 
 /** Returns where one of Shoal's extensions belongs, for a key below `path` that is not known there. */
 function properPlace(key: string, node: Node, path: string, file: Node): string | undefined {
-  if (key === SINGLE_NODE_KEY) return 'move it to the top level of the file';
+  if (key === SINGLE_NODE_KEY || key === REPLICATE_KEY)
+    return 'move it to the top level of the file';
   if (!Object.hasOwn(EXTENSIONS, key)) return undefined;
   const services = childOf(file, 'services');
   if (path === '' && services !== undefined) {

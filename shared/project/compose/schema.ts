@@ -25,6 +25,7 @@ import {
 } from './shape.ts';
 import { SINGLE_NODE_KEY } from './single-node.ts';
 import { CLUSTER_SPEC, CLUSTER_SPEC_KEY } from './x-cluster-spec.ts';
+import { REPLICATE_KEY, VOLUME_REPLICATE } from './x-replicate.ts';
 import { SHARED_KEY } from './x-shared.ts';
 
 const RESOURCES = 'set deploy.resources';
@@ -343,6 +344,7 @@ const service = keys({
           subpath: text,
         }),
         [SHARED_KEY]: flag,
+        [REPLICATE_KEY]: VOLUME_REPLICATE,
       }),
     ),
   ),
@@ -369,6 +371,7 @@ export const COMPOSE: Shape = keys({
   include: list(either(text, keys({ path: texts, env_file: texts, project_directory: text }))),
   services: map(service),
   [SINGLE_NODE_KEY]: text,
+  [REPLICATE_KEY]: flag,
   models: ignored(),
   networks: map(
     keys({
@@ -402,6 +405,7 @@ export const COMPOSE: Shape = keys({
       labels: pairs,
       name: text,
       [CLUSTER_SPEC_KEY]: CLUSTER_SPEC,
+      [REPLICATE_KEY]: VOLUME_REPLICATE,
       [SHARED_KEY]: flag,
     }),
   ),

@@ -3,6 +3,7 @@ import { isShoalError, messageOf } from '../../errors.ts';
 import { SHIPPED_LABEL } from '../../labels/names.ts';
 import { emptyDirectory } from '../../shipped/archive.ts';
 import { printable } from '../../text/text.ts';
+import { findingText } from '../changes/text.ts';
 import { noteText } from '../compose/check.ts';
 import {
   LIFECYCLE_GATE,
@@ -29,6 +30,7 @@ import { ImageLookups } from '../stack/image-lookups.ts';
 import { imageVolumePaths } from '../stack/image-volumes.ts';
 import { withLiveSettings } from '../stack/live-settings.ts';
 import { publishedServices, withoutBuilds } from '../stack/published-images.ts';
+import { planReplication } from '../stack/replication.ts';
 import { shipmentCreations } from '../stack/shipments.ts';
 import { socketNotes } from '../stack/socket-notes.ts';
 import type { Deployed } from './deployed.ts';
@@ -110,7 +112,8 @@ export class EditPlanner {
         missingFiles,
       };
     } catch (error) {
-      if (!isShoalError(error, 'invalid-argument')) throw error;
+      if (!isShoalError(error, 'invalid-argument') && !isShoalError(error, 'failed-precondition'))
+        throw error;
       return { errors: shown(messageOf(error)).split('\n'), missingFiles: [] };
     }
   }
@@ -153,6 +156,14 @@ export class EditPlanner {
     );
     if (services.errors.length > 0) return { errors: services.errors, missingFiles: [] };
     const volumes = planVolumes(after.volumes, this.#deployed.volumes);
+    const { live } = this.#deployed;
+    const replicated = { stack, project: edited.project, services: after.services, live, features };
+    const replication = await planReplication(this.#api, replicated);
+    if (replication.conversions.length > 0) {
+      const converted = replication.conversions.map(({ Volume }) => Volume).join(', ');
+      const error = `the dashboard cannot convert ${converted} for x-replicate: use "shoal deploy"`;
+      return { errors: [error], missingFiles: [] };
+    }
     const names = after.services
       .map(({ Name }) => Name)
       .filter((name) => services.specs.some(({ Name }) => Name === name));
@@ -169,6 +180,7 @@ export class EditPlanner {
           services.specs.flatMap(namesOfFiles).includes(`secret ${name}`),
         ),
         ...volumes.steps,
+        ...replication.steps,
         ...services.steps,
       ],
       services: names,
@@ -192,6 +204,7 @@ export class EditPlanner {
         ...isNew(missingFileNotes),
         ...isNew((one) => socketNotes(one.services)),
         ...volumes.notes,
+        ...replication.findings.map(findingText),
         ...services.notes,
         ...missingVolumeNotes(after, services),
         ...this.#clusterNotes(edited.project, needs),

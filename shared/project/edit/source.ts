@@ -23,6 +23,7 @@ import {
 } from '../compose/node.ts';
 import { absolutePath, isWindowsPath } from '../compose/paths.ts';
 import { SINGLE_NODE_KEY } from '../compose/single-node.ts';
+import { REPLICATE_KEY } from '../compose/x-replicate.ts';
 import type { Project } from '../stack/client.ts';
 import { composeReferences, contentSources, envFileReferences } from './references.ts';
 
@@ -173,7 +174,7 @@ function withoutBuildSettings(file: Node): Node {
   };
   // The aliases of these anchors are already expanded.
   const isAnchor = (key: string, { value }: Node) =>
-    key.startsWith('x-') && key !== SINGLE_NODE_KEY && isMapping(value);
+    key.startsWith('x-') && ![SINGLE_NODE_KEY, REPLICATE_KEY].includes(key) && isMapping(value);
   const entries = entriesOf(file).filter(([key, node]) => !isAnchor(key, node));
   return inside('services', eachOf(inside('build', replaced)))(withEntries(file, entries));
 }

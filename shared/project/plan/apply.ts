@@ -60,8 +60,9 @@ export async function applyStep(
     case 'create-volume':
       return api.post('/volumes/create', step.volume);
     case 'expand-volume':
+    case 'limit-volume':
       return api.post(`/volumes/${encodeURIComponent(step.name)}/expand`, {
-        RequiredBytes: step.bytes,
+        [step.kind === 'expand-volume' ? 'RequiredBytes' : 'LimitBytes']: step.bytes,
       });
     case 'create':
       return api.post('/services/create', await final(step.spec));

@@ -23,7 +23,7 @@ export type Step =
   | Readonly<{ kind: 'create-network'; name: string; network: NetworkBody }>
   | Readonly<{ kind: 'create-secret' | 'create-config'; name: string; file: FileBody }>
   | Readonly<{ kind: 'create-volume'; name: string; volume: ClusterVolumeBody }>
-  | Readonly<{ kind: 'expand-volume'; name: string; bytes: number }>
+  | Readonly<{ kind: 'expand-volume' | 'limit-volume'; name: string; bytes: number }>
   | Readonly<{ kind: 'create'; name: string; spec: ServiceSpecJson }>
   /** `replaces` is set if the update replaces the tasks. `change` computes the new spec from the live spec. */
   | Readonly<{

@@ -172,7 +172,7 @@ function isOnOneNode(members: readonly ServiceSpecJson[], nodes: readonly NodeJs
   return candidates.every((found) => found.length === 1 && found[0] === candidates[0]?.[0]);
 }
 
-function eligible(expressions: readonly string[], nodes: readonly NodeJson[]): NodeJson[] {
+export function eligible(expressions: readonly string[], nodes: readonly NodeJson[]): NodeJson[] {
   const constraints = parseConstraints(expressions);
   return nodes.filter(({ ID, Spec, Description, Status }) => {
     const { Hostname: hostname = '', Platform, Engine } = Description;
