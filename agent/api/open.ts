@@ -94,12 +94,14 @@ import { taskRoutes } from './relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from './relay/volume-routes.ts';
 import { NodeSearch } from './task-logs/io/node-search.ts';
 import { nodeTaskLogRoutes, taskLogRoutes } from './task-logs/routes.ts';
-import { volumeCarryRoutes } from './volumes/carry-routes.ts';
+import { type ClaimedPath, volumeCarryRoutes } from './volumes/carry-routes.ts';
 import { type VolumeCopyDeps, volumeCopyRoutes } from './volumes/copy-routes.ts';
+import { dial } from './volumes/io/dial.ts';
 import { VolumeSender } from './volumes/io/volume-sender.ts';
 import { nodeVolumeRoutes } from './volumes/node-routes.ts';
 import { readVolumeOverview } from './volumes/overview.ts';
 import { volumeReplaceRoutes } from './volumes/replace-routes.ts';
+import { replicationRoutes } from './volumes/replication-route.ts';
 import { volumeRestoreRoutes } from './volumes/restore-route.ts';
 
 export const ACCESS_LOG = token<AccessLog>('AccessLog');
@@ -123,6 +125,7 @@ export type NodePorts = Readonly<{
   inboundProblem: ExamineDeps['inboundProblem'];
   meshPeers: ExamineDeps['meshPeers'];
   fetchMoveImage: VolumeCopyDeps['fetchImage'];
+  claimedPath: ClaimedPath;
   /** Returns the usage that the driver of a mounted cluster volume reports, if any. */
   volumeUsage: (volumeId: string) => Promise<VolumeSpace | undefined>;
 }>;
@@ -280,8 +283,13 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
         copies: resolve(VOLUME_COPIES),
         archives: resolve(VOLUME_ARCHIVES),
         volumes: resolve(VOLUMES),
+        claimedPath: options.node.claimedPath,
       }),
-      ...volumeCarryRoutes(resolve(VOLUME_CARRIER), clock),
+      ...volumeCarryRoutes({
+        carrier: resolve(VOLUME_CARRIER),
+        claimedPath: options.node.claimedPath,
+        clock,
+      }),
       ...volumeCopyRoutes({
         copies: resolve(VOLUME_COPIES),
         sender: resolve(VOLUME_SENDER),
@@ -305,6 +313,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     ...volumeRestoreRoutes({ ...deps, ...relay, pausedUsers }),
     ...bindSourceRoutes({ ...relay, access, probe, clock }),
     ...diskUsageRoutes({ ...deps, ...relay, usage: diskUsage, hostname: flags.hostname }),
+    ...replicationRoutes({ ...relay, access, dial, clock }),
     ...recoveryRoutes({ access }),
     ...maintenanceRoutes({ ...relay, access, packages: new PackageStore(paths.upgrade, space) }),
     ...handoverRoutes({ ...relay, access, clock }),

@@ -1,4 +1,5 @@
 import { causeText, objectText, operationText } from '../../shared/dashboard/problem-text.ts';
+import { serverLossLines } from '../../shared/dashboard/server-loss-text.ts';
 import type { OperationJson } from '../../shared/docker/api/operations.ts';
 import type { ProblemJson } from '../../shared/docker/api/problems.ts';
 import { printable } from '../../shared/text/text.ts';
@@ -26,6 +27,12 @@ export function statusText(status: Status, nowMs: number, showsAll = false): str
       workloadTable('SERVICE', shown, limits),
     ),
     projectText(status, limits),
+    section(exposedFirst(status), limits, 'stack', (shown) =>
+      shown
+        .flatMap((stack) => serverLossLines(stack, nowMs))
+        .map((line) => `${printable(line)}\n`)
+        .join(''),
+    ),
     section(status.Operations ?? [], limits, 'operation', (shown) => operationTable(shown, nowMs)),
     section(status.Problems ?? [], limits, 'problem', (shown) =>
       shown.map((problem) => problemText(problem, nowMs)).join(''),
@@ -59,6 +66,10 @@ function projectText({ Project }: Status, limits: Limits): string {
 function unhealthyFirst<T extends Readonly<{ Health: Health }>>(entries: readonly T[]): T[] {
   const rank = ({ Health }: T) => HEALTH_ORDER.indexOf(Health);
   return entries.toSorted((a, b) => rank(a) - rank(b));
+}
+
+function exposedFirst({ ServerLoss }: Status) {
+  return (ServerLoss ?? []).toSorted((a, b) => Number(!a.Servers[0]) - Number(!b.Servers[0]));
 }
 
 function noQuorumText({ KnownAt }: Status, nowMs: number): string {

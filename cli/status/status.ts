@@ -4,6 +4,7 @@ import { nodeState } from '../../shared/dashboard/node-state.ts';
 import { compareNames } from '../../shared/dashboard/tasks.ts';
 import type { OperationJson } from '../../shared/docker/api/operations.ts';
 import type { ProblemJson, ProblemsJson } from '../../shared/docker/api/problems.ts';
+import type { ServerLossJson } from '../../shared/docker/api/server-loss.ts';
 import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
@@ -20,6 +21,8 @@ export type StatusFacts = Readonly<{
   /** Undefined, like `problems`, if the manager's version is too old. */
   operations: readonly OperationJson[] | undefined;
   problems: ProblemsJson | undefined;
+  /** Also undefined without a leader. */
+  serverLoss?: readonly ServerLossJson[] | undefined;
 }>;
 
 export type Health = 'healthy' | 'warning' | 'critical' | 'unknown';
@@ -44,6 +47,7 @@ export type Status = Readonly<{
   Services: readonly WorkloadStatus[];
   /** The stack of the project, with its services by their names in the Compose file. Absent outside a project. */
   Project?: Readonly<{ Stack: string; Services: readonly WorkloadStatus[] }>;
+  ServerLoss: readonly ServerLossJson[] | null;
   Operations: readonly OperationJson[] | null;
   Problems: readonly ProblemJson[] | null;
 }>;
@@ -127,6 +131,7 @@ export function statusOf(facts: StatusFacts, project?: string): Status {
           .sort(byName),
       },
     }),
+    ServerLoss: facts.serverLoss ?? null,
     Operations: operations ?? null,
     Problems: problems ?? null,
   };

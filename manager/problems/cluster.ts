@@ -39,6 +39,7 @@ export function evaluateCluster(facts: Facts, id: string): Evaluation | undefine
   const findings: Findings = {
     'quorum-at-risk': quorumFinding(facts, id),
     'proxy-missing': causeIf(lacksProxy && 'no node runs an HTTP proxy, so no route is served'),
+    'dns-failing': dnsFailing(view, cluster),
     'upgrade-stopped': planStopped(cluster, 'upgrade'),
     'reboot-stopped': planStopped(cluster, 'reboot'),
     'maintenance-stalled': causeIf(
@@ -57,6 +58,25 @@ export function evaluateCluster(facts: Facts, id: string): Evaluation | undefine
     ...backupFindings(facts, cluster),
   };
   return { name: spec?.name ?? '', findings };
+}
+
+function dnsFailing(view: ReadView, { spec, dns }: Cluster): Finding {
+  if (!spec?.dns?.provider || spec.drill) return {};
+  if (spec.dns.suspended)
+    return {
+      cause:
+        'a restore has suspended the DNS records, so visitors can still reach the original cluster',
+      remedy: 'once the original cluster is off, run "shoal dns resume"',
+    };
+  const [first, ...more] = (dns?.names ?? []).filter(({ problem }) => problem !== '');
+  const others = more.length > 0 ? ` (and ${more.length} more)` : '';
+  const cause = dns?.error || (first && `${first.host}: ${first.problem}${others}`);
+  const isHarmful = dns?.stale.some(
+    ({ nodeId, hosts }) =>
+      isDown(view.get('node', nodeId)) &&
+      hosts.some((host) => dns.names.some((one) => one.host === host)),
+  );
+  return cause ? { cause, ...(isHarmful && { severity: 'critical' }) } : {};
 }
 
 export function evaluateSink({ view }: Facts, id: string): Evaluation | undefined {

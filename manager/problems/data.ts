@@ -4,14 +4,17 @@ import { parseBackupName } from '../../shared/backups/names.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import type { Service, Volume } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { isAutoReplicated } from '../../shared/model/volume/auto-replication.ts';
 import { clusterMounts, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
 import { leftDataCause } from '../../shared/model/volume/left-data.ts';
-import { usesOfVolume, volumeKindOf } from '../../shared/model/volume/service-volumes.ts';
+import { useOf, usesOfVolume, volumeKindOf } from '../../shared/model/volume/service-volumes.ts';
 import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
+import { isTrusted, peerOf } from '../../shared/replication/record.ts';
 import { isUnselected } from '../../shared/volumes/backup-coverage.ts';
 import { volumeHealth } from '../../shared/volumes/health.ts';
 import { NEARLY_FULL_PERCENT } from '../../shared/volumes/row-text.ts';
 import { isDown } from '../model/nodes/node-state.ts';
+import { hostnameOf } from '../model/volumes/claims.ts';
 import { moveText } from '../model/volumes/locations/placed.ts';
 import { type LocationView, nameOf } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
@@ -108,6 +111,7 @@ function evaluateClusterVolume(facts: Facts, volume: Volume): Evaluation {
   const findings = {
     'volume-degraded': isDegraded ? unhealthy : {},
     'volume-waiting': health === 'waiting' ? unhealthy : {},
+    'writes-stalled': writesStalled(view, volume),
     'volume-nearly-full':
       percent === undefined
         ? UNOBSERVED
@@ -118,8 +122,29 @@ function evaluateClusterVolume(facts: Facts, volume: Volume): Evaluation {
   return { name: spec?.name ?? '', stack: spec?.labels[STACK_LABEL] ?? '', findings };
 }
 
+/** A host that hangs in its disk can still send heartbeats, so the volume does not fail over. */
+function writesStalled(view: ReadView, { replication: record }: Volume): Finding {
+  if (!record?.usage?.isStalled) return {};
+  const host = hostnameOf(view, record.usage.nodeId);
+  const peer = peerOf(record, record.primary);
+  const effect = isTrusted(record, peer)
+    ? `The volume then continues on ${hostnameOf(view, peer ?? '')}`
+    : 'No other node has a current copy, so the volume waits for its return';
+  return {
+    cause: `reads and writes on ${host} have not completed for a minute`,
+    remedy: `reset ${host} from your provider's console, because a normal reboot can hang too. ${effect}. Afterwards, check its disk and its free memory`,
+  };
+}
+
 function nearlyFull({ spec, info, replication }: Volume, percent: number): Finding {
   const cause = `the volume is ${percent}% full`;
+  if (spec && isAutoReplicated(spec.labels)) {
+    const isAtLimit = spec.limitBytes > 0 && spec.requiredBytes >= spec.limitBytes;
+    const growth = isAtLimit
+      ? 'raise its limit under x-replicate and deploy again'
+      : 'free space on the disks of both of its nodes, so that it can grow';
+    return { cause, remedy: `delete files, or ${growth}` };
+  }
   const bytes = replication?.capacityBytes || info?.capacityBytes || spec?.requiredBytes;
   if (!bytes) return { cause };
   const size = `${Math.ceil((2 * bytes) / 2 ** 30)}G`;
@@ -154,11 +179,11 @@ function localRows(view: ReadView, service: Service): VolumeRowJson[] {
 }
 
 function clusterRows(view: ReadView, service: Service): VolumeRowJson[] {
-  const prefix = `${service.spec?.labels[STACK_LABEL]}_`;
-  return clusterMounts(service.spec?.task).flatMap(({ source, readOnly }) => {
+  return clusterMounts(service.spec?.task).flatMap((mount) => {
+    const { source, readOnly } = mount;
     const spec = readOnly ? undefined : view.byName('volume', source)?.spec;
-    const nameInFile = source.startsWith(prefix) ? source.slice(prefix.length) : source;
-    return spec && !spec.access?.block ? rowOf(service, source, spec.labels, nameInFile) : [];
+    if (service.spec === undefined || spec === undefined || spec.access?.block) return [];
+    return rowOf(service, source, spec.labels, useOf(service.spec, mount, source).nameInFile);
   });
 }
 

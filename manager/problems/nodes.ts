@@ -1,5 +1,7 @@
 // The rules about nodes.
+
 import { MeshPhase, type Node, NodeState } from '../../shared/gen/shoal/v1/objects.ts';
+import { RESTORED_LABEL } from '../../shared/labels/names.ts';
 import { isRunning } from '../../shared/model/replica/task.ts';
 import { displayName } from '../model/find.ts';
 import { isDown, isDrained, isJoining } from '../model/nodes/node-state.ts';
@@ -19,6 +21,9 @@ import {
 
 const DAY_MS = 86_400_000;
 const REBOOT_OVERDUE_DAYS = 14;
+const MAX_NAMES = 5;
+/** A clone reports itself once a minute. */
+const DUPLICATE_MS = 180_000;
 
 export function evaluateNode(facts: Facts, id: string): Evaluation | undefined {
   const node = facts.view.get('node', id);
@@ -32,13 +37,34 @@ export function evaluateNode(facts: Facts, id: string): Evaluation | undefined {
           ...Object.fromEntries(Object.keys(reported).map((kind) => [kind, UNOBSERVED])),
           'node-down': isDown(node) ? nodeDown(facts, node) : UNCHANGED,
         };
-  return { name: displayName('node', node), findings };
+  const ofDisk = { 'node-duplicated': duplicated(facts, node), 'node-restored': restored(node) };
+  return { name: displayName('node', node), findings: { ...findings, ...ofDisk } };
+}
+
+function duplicated({ nowMs }: Facts, { duplicate }: Node): Finding {
+  if (duplicate === undefined || Math.abs(nowMs - duplicate.seenAtMs) >= DUPLICATE_MS) return {};
+  return {
+    cause: `the server ${duplicate.hostname} at ${duplicate.address} is a clone with the same identity, and gets no tasks`,
+    recheckAtMs: duplicate.seenAtMs + DUPLICATE_MS,
+  };
+}
+
+function restored(node: Node): Finding {
+  const volumes = node.spec?.labels[RESTORED_LABEL];
+  const cause = 'the server has returned from a snapshot';
+  if (volumes === undefined) return {};
+  if (volumes !== '')
+    return {
+      cause: `${cause}, so these volumes lack their later writes: ${volumes.replaceAll(',', ', ')}`,
+    };
+  const remedy = `run "shoal node label ${displayName('node', node)} --rm ${RESTORED_LABEL}"`;
+  return { cause: `${cause}. No service has lost data`, severity: 'warning', remedy };
 }
 
 function nodeDown({ view }: Facts, node: Node): Finding {
   const pooled = view.cluster()?.hostPool?.hosts.find(({ nodeId }) => nodeId === node.id);
   if (pooled?.state === 'removing') return UNCHANGED;
-  const cause = node.status?.message || 'the node is not responding';
+  const cause = (node.status?.message || 'the node is not responding') + staleNames(view, node);
   if (node.status?.downRule !== 'left')
     return { cause, ...(isDrained(node) && { severity: 'warning' }) };
   return {
@@ -46,6 +72,13 @@ function nodeDown({ view }: Facts, node: Node): Finding {
     severity: 'warning',
     remedy: `run "shoal node rm --force ${displayName('node', node)}"`,
   };
+}
+
+function staleNames(view: ReadView, { id }: Node): string {
+  const { hosts = [] } = view.cluster()?.dns?.stale.find(({ nodeId }) => nodeId === id) ?? {};
+  if (hosts.length === 0) return '';
+  const more = hosts.length > MAX_NAMES ? ` and ${hosts.length - MAX_NAMES} more` : '';
+  return `. DNS still has its address for ${hosts.slice(0, MAX_NAMES).join(', ')}${more}, so some visitors fail until you remove it`;
 }
 
 function reportedFindings(facts: Facts, node: Node): Findings {

@@ -146,7 +146,9 @@ export class WorkQueue {
     const shared = (one: Cluster | undefined) => [one?.spec, one?.backupStatus?.lastOfVolumes];
     if (!sameValue(shared(cluster), shared(previous))) this.addAll();
     this.add('cluster', cluster.id);
-    for (const { nodeId } of cluster.hostPool?.hosts ?? []) this.add('node', nodeId);
+    const stale = [cluster, previous].flatMap((one) => one?.dns?.stale ?? []);
+    for (const { nodeId } of [...(cluster.hostPool?.hosts ?? []), ...stale])
+      this.add('node', nodeId);
   }
 
   #addDependentsOfNode(id: string): void {

@@ -15,7 +15,7 @@ const USER = '[\\w.@+-]+';
 const CALLS: Readonly<Record<string, readonly string[]>> = {
   GET: [
     'nodes|services|tasks|autoscale|routes|problems|events|networks|volumes|secrets|configs',
-    'cluster/(load|maintenance|operations|task-summary|task-page|volumes)',
+    'cluster/(load|maintenance|operations|server-loss|task-summary|task-page|volumes)',
     'cluster/(backups|volume-replacements)',
     'cluster/(backup-schedule|disk-usage|ingress|service-usage|volume-locations)',
     'containers/json',
@@ -28,7 +28,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     `exec/${NAME}/(json|ws)`,
     // Image names can contain slashes, ports and tags.
     'distribution/[\\w.:/@-]+/(json|volumes)',
-    'cluster/(bind-sources|volume-locations)',
+    'cluster/(bind-sources|replication|volume-locations)',
   ],
   POST: [
     `(services|nodes)/${NAME}/update`,

@@ -1,6 +1,8 @@
 import { h } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { serverLossLines } from '../../shared/dashboard/server-loss-text.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
+import type { ServerLossJson } from '../../shared/docker/api/server-loss.ts';
 import { stackPath } from '../../shared/project/plan/release.ts';
 import { removeStackAction } from '../io/actions.ts';
 import { cluster } from '../io/api.ts';
@@ -34,7 +36,9 @@ export function Stack({ stack, shared, tab, show, close }: Props) {
     name: `${name}_`,
     stack: name,
   });
-  const releases = useReleases(name);
+  const releases = useWatched<ReleaseJson[]>(`${stackPath(name)}/releases`);
+  const [loss] =
+    useWatched<ServerLossJson[]>(`/cluster/server-loss?stack=${encodeURIComponent(name)}`) ?? [];
   const newest = releases?.[0];
   const addresses = services.flatMap((service) => service.addresses);
   const [isRollingBack, setRollingBack] = useState(false);
@@ -52,8 +56,20 @@ export function Stack({ stack, shared, tab, show, close }: Props) {
       newest ? `release ${newest.Number} (${stateText(newest)})` : '',
     ],
     summary:
-      addresses.length > 0 &&
-      h('dl', { class: 'facts' }, h('dt', null, 'URL'), h('dd', null, h(Links, { addresses }))),
+      (addresses.length > 0 || loss !== undefined) &&
+      h(
+        'dl',
+        { class: 'facts' },
+        addresses.length > 0 && [h('dt', null, 'URL'), h('dd', null, h(Links, { addresses }))],
+        loss && [
+          h('dt', null, 'Server loss'),
+          h(
+            'dd',
+            null,
+            serverLossLines(loss, Date.now()).map((line) => h('div', null, line)),
+          ),
+        ],
+      ),
     problem: reason,
     buttons: [
       h(ActionButton, {
@@ -114,14 +130,13 @@ export function Stack({ stack, shared, tab, show, close }: Props) {
   });
 }
 
-/** Polls the releases of a stack, newest first. Returns undefined until they are loaded. */
-function useReleases(stack: string): readonly ReleaseJson[] | undefined {
-  const [releases, setReleases] = useState<readonly ReleaseJson[]>();
+/** Polls a path. Returns undefined until it is loaded. */
+function useWatched<T>(path: string): T | undefined {
+  const [value, setValue] = useState<T>();
   useEffect(() => {
     const stop = new AbortController();
-    const read = () => cluster.get<ReleaseJson[]>(`${stackPath(stack)}/releases`);
-    watchValue(read, setReleases, stop.signal);
+    watchValue(() => cluster.get<T>(path), setValue, stop.signal);
     return () => stop.abort();
-  }, [stack]);
-  return releases;
+  }, [path]);
+  return value;
 }

@@ -10,6 +10,7 @@ export const VERBS = {
   'create-secret': { will: 'Create secret', now: 'Creating secret' },
   'create-config': { will: 'Create config', now: 'Creating config' },
   'create-volume': { will: 'Create volume', now: 'Creating volume' },
+  'limit-volume': { will: 'Change the limit of volume', now: 'Changing the limit of volume' },
   'expand-volume': { will: 'Expand volume', now: 'Expanding volume' },
   create: { will: 'Create', now: 'Creating' },
   update: { will: 'Update', now: 'Updating' },

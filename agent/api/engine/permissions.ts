@@ -23,6 +23,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /cluster/load',
   // The handler looks up paths only for a caller that `usesHosts`.
   'GET /cluster/bind-sources',
+  'GET /cluster/replication',
   // The handler returns only the caller's volumes, unless the caller `usesHosts`.
   'GET /cluster/disk-usage',
   'GET /cluster/service-usage',
@@ -36,6 +37,12 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'POST /cluster/alert-sinks/{name}/test',
   'GET /cluster/maintenance',
   'GET /cluster/operations',
+  'GET /cluster/server-loss',
+  'GET /cluster/dns',
+  'POST /cluster/dns',
+  'DELETE /cluster/dns',
+  'POST /cluster/dns/adopt',
+  'POST /cluster/dns/resume',
   'GET /cluster/ingress',
   'POST /cluster/ingress',
   'GET /cluster/ingress/acme',

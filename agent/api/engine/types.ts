@@ -63,6 +63,8 @@ import type {
 import type {
   ListOperationsRequest,
   ListOperationsResponse,
+  ListServerLossRequest,
+  ListServerLossResponse,
 } from '../../../shared/gen/shoal/v1/operations.ts';
 import type {
   ChangeRecoveryRequest,
@@ -150,6 +152,12 @@ export type Handover = Readonly<{ address: string; joinToken: string }>;
  */
 export type ClusterVolumePresence = 'none' | 'none-before' | 'possible';
 
+/** An empty `advertiseAddress` keeps the present one. `managers` has IP addresses by node id. */
+export type ReaddressRequest = Readonly<{
+  advertiseAddress: string;
+  managers: Record<string, string>;
+}>;
+
 /** This host's membership in a cluster; implemented by the node supervisor (agent/cluster/node). */
 export interface Membership {
   localStatus(): LocalNodeStatus;
@@ -161,6 +169,10 @@ export interface Membership {
   /** Resolves to a warning if the node has joined, but is not admitted yet or does not accept inbound connections. */
   join(request: JoinRequest, signal: AbortSignal): Promise<string | undefined>;
   leave(force: boolean, signal: AbortSignal): Promise<void>;
+  /** Restarts this node's components with other addresses. It needs no manager. */
+  readdress(request: ReaddressRequest): Promise<void>;
+  /** Reports whether this host's manager receives and acknowledges the leader's entries. */
+  isFollowingLeader(signal: AbortSignal): Promise<boolean>;
   /** Makes this node switch to another cluster once that cluster accepts it. Returns at once. */
   expectHandover(handover: Handover): void;
   /**
@@ -305,6 +317,10 @@ export interface ControlClient {
     request: ListOperationsRequest,
     signal?: AbortSignal,
   ): Promise<ListOperationsResponse>;
+  listServerLoss(
+    request: ListServerLossRequest,
+    signal?: AbortSignal,
+  ): Promise<ListServerLossResponse>;
   listReleases(request: ListReleasesRequest, signal?: AbortSignal): Promise<ListReleasesResponse>;
   checkDeployment(
     request: CheckDeploymentRequest,

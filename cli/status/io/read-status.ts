@@ -1,7 +1,7 @@
 import type { OperationJson } from '../../../shared/docker/api/operations.ts';
 import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
-import { ifUnsupported, readProblems } from '../../engine/io/problems.ts';
+import { ifUnsupported, readProblems, readServerLoss } from '../../engine/io/problems.ts';
 import { readUrlBase } from '../../stack/io/url-base.ts';
 import { readyAddress } from '../../stack/urls.ts';
 import type { StatusFacts } from '../status.ts';
@@ -29,17 +29,18 @@ async function readObjects(
   engine: Reader,
   isCurrent: boolean,
 ): Promise<Omit<StatusFacts, 'problems'>> {
-  const [nodes, services, operations] = await Promise.all([
+  const [nodes, services, operations, serverLoss] = await Promise.all([
     engine.get<NodeJson[]>('/nodes'),
     engine.get<ServiceJson[]>('/services?status=true'),
     engine.get<OperationJson[]>('/cluster/operations').catch(ifUnsupported),
+    isCurrent ? readServerLoss(engine) : undefined,
   ]);
   const urlBase = await readUrlBase(engine, services).catch((error: unknown) => {
     // Before 0.4.0, a manager needs a leader to return the ports of the proxies.
     if (isCurrent || !isUnavailable(error)) throw error;
     return { httpsPort: undefined, nodeAddress: readyAddress(nodes) };
   });
-  return { isCurrent, nodes, services, operations, urlBase };
+  return { isCurrent, nodes, services, operations, serverLoss, urlBase };
 }
 
 function isUnavailable(error: unknown): boolean {

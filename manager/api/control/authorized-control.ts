@@ -85,6 +85,7 @@ const VOLUME_ACTIONS: Readonly<
   Record<NonNullable<VolumeAction['kind']>['$case'], Readonly<{ name: string; isUnsafe?: true }>>
 > = {
   expand: { name: 'expand' },
+  limit: { name: 'limit' },
   snapshot: { name: 'snapshot' },
   removeSnapshot: { name: 'remove-snapshot' },
   detach: { name: 'detach', isUnsafe: true },

@@ -12,7 +12,11 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { NodeReplacement } from '../../../shared/gen/shoal/v1/recovery.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
-import { BINDS_LABEL, SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
+import {
+  BINDS_LABEL,
+  PUBLIC_ADDRESS_LABEL,
+  SSH_ADDRESS_LABEL,
+} from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { invalid, precondition } from '../../model/errors.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
@@ -59,11 +63,15 @@ export function replacementsOf(view: ReadView, pairs: readonly NodeReplacement[]
   });
 }
 
-/** Adds the labels of the lost node, except for its server's address. A label that the new node already has keeps its value. */
+/** Adds the labels of the lost node, except for its server's addresses. A label that the new node already has keeps its value. */
 export function labelActions(view: ReadView, { lost, next }: Replacement): StoreAction[] {
   const node = view.get('node', next.id);
   if (node?.spec === undefined) return [];
-  const { [SSH_ADDRESS_LABEL]: _, ...inherited } = lost.spec?.labels ?? {};
+  const {
+    [SSH_ADDRESS_LABEL]: _,
+    [PUBLIC_ADDRESS_LABEL]: __,
+    ...inherited
+  } = lost.spec?.labels ?? {};
   const labels = { ...inherited, ...node.spec.labels };
   if (sameValue(labels, node.spec.labels)) return [];
   return [updateAction('node', { ...node, spec: { ...node.spec, labels } })];

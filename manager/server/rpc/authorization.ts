@@ -50,6 +50,8 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Dispatcher/GetDriverSecret': NODES, // Only for the node's own tasks.
   '/shoal.v1.Dispatcher/ReportVolume': NODES, // Only for the node's own claims.
   '/shoal.v1.Dispatcher/RenewVolumeLeases': NODES,
+  '/shoal.v1.Dispatcher/CheckIn': NODES,
+  '/shoal.v1.Dispatcher/ReportCopiedDisk': NODES, // Only about the node itself.
   '/shoal.v1.Dispatcher/ProposeReplication': NODES, // Only for the node's own copies.
 
   '/shoal.v1.Control/Get': ADMINISTRATORS,
@@ -73,6 +75,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/CreateRelease': ADMINISTRATORS,
   '/shoal.v1.Control/ListReleases': ADMINISTRATORS,
   '/shoal.v1.Control/ListOperations': ADMINISTRATORS,
+  '/shoal.v1.Control/ListServerLoss': ADMINISTRATORS,
   '/shoal.v1.Control/CheckDeployment': ADMINISTRATORS,
   '/shoal.v1.Control/CancelRelease': ADMINISTRATORS,
   '/shoal.v1.Control/RemoveReleases': ADMINISTRATORS,

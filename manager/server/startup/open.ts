@@ -55,6 +55,7 @@ export async function openReplica(
     ...(kek === undefined ? {} : { kek }),
     listen: start.raftListenAddress,
     advertise: start.raftAdvertiseAddress,
+    movedPeers: start.mode.kind === 'run' ? start.mode.movedPeers : undefined,
     identity,
     start: prepareRaftStart({ store, identity, clock, random, log }, start, raftDir, stop.signal),
     stateMachine: store,

@@ -117,7 +117,18 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
     },
     choices: [0, 1],
   },
-  'node-down': { produce: workerDown },
+  // test/e2e/server-loss.test.ts runs the first alternative.
+  'node-down': { produce: workerDown, choices: [1] },
+  'node-restored': { produce: ({ shoal }) => shoal('node label h2 shoal.restored=data') },
+  'dns-failing': {
+    produce: ({ changeCluster }) =>
+      changeCluster(({ spec }) => ({
+        spec: {
+          ...spec,
+          dns: { provider: 'program', zones: ['shop.test'], ttlSeconds: 60, suspended: true },
+        },
+      })),
+  },
   'join-incomplete': {
     produce: ({ changeWorker }) =>
       changeWorker(({ description }) => ({
@@ -203,6 +214,8 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
   'proxy-failing': HOST,
   'mesh-path-failing': HOST,
   'address-collision': HOST,
+  'node-duplicated': HOST,
+  'writes-stalled': HOST,
   'volume-waiting': HOST,
   'volume-degraded': HOST,
   'move-stalled': HOST,

@@ -14,6 +14,7 @@ import {
   type Service,
   Task,
   TaskState,
+  Volume,
   VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
@@ -202,6 +203,12 @@ const ROWS: readonly (readonly [title: string, objects: Objects, afterMs: number
   ['a path of the mesh without a relay', { node: [meshed('a', 1, [2]), meshed('b', 2, [3]), meshed('m', 3, [], { managerStatus: {} })] }, HOUR, /^mesh-path-failing .*leads to b\nmesh-path-failing .*leads to m$/],
   ['a forgotten plan', cluster({ maintenance: { plan: { state: 'paused', spec: { kind: 'reboot' } } } }), 2 * HOUR, /^maintenance-stalled .*reboot is still paused$/],
   ['a forgotten recovery', cluster({ recovery: { isFinished: false } }), 2 * HOUR, /^recovery-unfinished .*$/],
+  ['a clone that was seen long ago', { node: [host({}, { duplicate: { hostname: 'copy', seenAtMs: 1 } })] }, HOUR, NONE],
+  ['a snapshot with a volume', { node: [host({}, { spec: { labels: { 'shoal.restored': 'a,b' } } })] }, 2_000, /^node-restored critical: .*later writes: a, b$/],
+  ['a snapshot without volumes', { node: [host({}, { spec: { labels: { 'shoal.restored': '' } } })] }, 2_000, /^node-restored warning: .*No service has lost data$/],
+  ['a replicated volume whose writes hang', { volume: [Volume.fromPartial({ id: 'v', spec: { name: 'v', driver: 'replicated' }, replication: { copies: ['h1'], current: ['h1'], primary: 'h1', formatted: true, usage: { nodeId: 'h1', isStalled: true } } })] }, 2_000, /^writes-stalled critical: reads and writes on h1 have not completed/m],
+  ['a record that cannot be written', cluster({ spec: { dns: { provider: 'program' } }, dns: { names: [{ host: 'shop.test', problem: 'REFUSED' }] } }), MINUTE, /^dns-failing warning: shop\.test: REFUSED$/],
+  ['records that a restore has suspended', cluster({ spec: { dns: { provider: 'program', suspended: true } } }), MINUTE, /^dns-failing warning: a restore has suspended/],
   ['a stalled rotation', cluster({ rootCa: { rotation: {} } }), 2 * HOUR, /^rotation-stalled .*$/],
   ['a failing host program', cluster({ hostPool: { hosts: [{ name: 'p1', failures: 2, error: 'quota' }] } }), HOUR, /^host-pool-failing .*p1: quota$/],
   ['a broken sink', { config: [configFixture({ id: 'ops' })], sink: [EventSink.fromPartial({ id: 'ops', failure: 'status\n403' })] }, 2_000, /^sink-failing warning: status 403$/],

@@ -16,6 +16,7 @@ import { clusterVolumeRoutes } from './cluster-volumes.ts';
 import { commitRoutes } from './commit.ts';
 import { containerLifecycleRoutes } from './container-lifecycle.ts';
 import { containerRoutes } from './containers.ts';
+import { dnsRoutes } from './dns.ts';
 import { doctorRoutes } from './doctor.ts';
 import { eventRoutes } from './events.ts';
 import { execRoutes } from './exec.ts';
@@ -61,6 +62,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...swarmRoutes(deps),
     ...clusterRoutes(deps),
     ...certificateRoutes(deps),
+    ...dnsRoutes(deps),
     ...alertSinkRoutes(deps),
     ...userRoutes(deps),
     ...nodeRoutes(deps),

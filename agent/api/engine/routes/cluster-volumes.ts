@@ -27,7 +27,10 @@ const volumeUpdate = struct<{
   labels: ['Labels', maybe(textMap)],
   secrets: ['Secrets', maybe(volumeSecrets)],
 });
-export const expandRequest = exact<{ bytes: number }>({ bytes: ['RequiredBytes', int64] });
+export const expandRequest = exact<{ bytes: number; limitBytes: number | undefined }>({
+  bytes: ['RequiredBytes', int64],
+  limitBytes: ['LimitBytes', maybe(int64)],
+});
 export const snapshotRequest = exact<{ name: string }>({ name: ['Name', text] });
 export const detachRequest = exact<{ node: string }>({ node: ['Node', text] });
 export const promoteRequest = exact<{ node: string; acceptsLoss: boolean }>({
@@ -45,7 +48,12 @@ export function clusterVolumeRoutes(deps: Deps): Route[] {
     ['PUT /volumes/{name}', (call) => update(deps, call)],
     [
       'POST /volumes/{name}/expand',
-      post((body) => ({ $case: 'expand', value: expandRequest.decode(body, '').bytes })),
+      post((body) => {
+        const { bytes, limitBytes } = expandRequest.decode(body, '');
+        return limitBytes === undefined
+          ? { $case: 'expand', value: bytes }
+          : { $case: 'limit', value: limitBytes };
+      }),
     ],
     [
       'POST /volumes/{name}/snapshots',

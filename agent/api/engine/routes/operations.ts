@@ -1,10 +1,11 @@
 import type { OperationJson } from '../../../../shared/docker/api/operations.ts';
-import type { Operation } from '../../../../shared/gen/shoal/v1/operations.ts';
+import type { ServerLossJson } from '../../../../shared/docker/api/server-loss.ts';
+import type { Operation, StackServerLoss } from '../../../../shared/gen/shoal/v1/operations.ts';
 import { json } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 
-/** Lists the operations in progress, for `shoal status` and the dashboard. Docker has no equivalent. */
+/** Lists the operations in progress and the effects of losing a server, for `shoal status` and the dashboard. Docker has no equivalent. */
 export function operationRoutes({ access }: Pick<EngineDeps, 'access'>): Route[] {
   return [
     [
@@ -14,7 +15,29 @@ export function operationRoutes({ access }: Pick<EngineDeps, 'access'>): Route[]
         return json(operations.map(operationJson));
       },
     ],
+    [
+      'GET /cluster/server-loss',
+      async ({ caller, query, signal }) => {
+        const request = { stack: query.get('stack') ?? '' };
+        const { stacks } = await access.control(caller).listServerLoss(request, signal);
+        return json(stacks.map(serverLossJson));
+      },
+    ],
   ];
+}
+
+function serverLossJson({ stack, servers, advice }: StackServerLoss): ServerLossJson {
+  return {
+    Stack: stack,
+    Servers: servers.map(({ nodeId, hostname, services, data, backupAtMs }) => ({
+      NodeID: nodeId,
+      Hostname: hostname,
+      Services: services,
+      Data: data,
+      ...(backupAtMs > 0 && { BackupAt: new Date(backupAtMs).toISOString() }),
+    })),
+    Advice: advice,
+  };
 }
 
 function operationJson(operation: Operation): OperationJson {

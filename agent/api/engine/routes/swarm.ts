@@ -1,5 +1,14 @@
 import type { NodeAvailability } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { type Codec, flag, struct, text, texts, uint32 } from '../../../../shared/json/codec.ts';
+import {
+  type Codec,
+  exact,
+  flag,
+  struct,
+  text,
+  textMap,
+  texts,
+  uint32,
+} from '../../../../shared/json/codec.ts';
 import { formatUnlockKey } from '../../../../shared/pki/unlock-key.ts';
 import { asciiText } from '../../../../shared/text/text.ts';
 import {
@@ -15,7 +24,7 @@ import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { clusterSpec, suppliedRootOf, suppliedRootOfInit, swarmJson } from '../json/cluster.ts';
 import { availability } from '../json/node.ts';
-import type { InitRequest, JoinRequest } from '../types.ts';
+import type { InitRequest, JoinRequest, ReaddressRequest } from '../types.ts';
 import { versionOf } from './common.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'membership'>;
@@ -44,6 +53,11 @@ const joinRequest = struct<JoinRequest>({
   availability: ['Availability', availability],
 });
 
+export const readdressRequest = exact<ReaddressRequest>({
+  advertiseAddress: ['AdvertiseAddr', text],
+  managers: ['Managers', textMap],
+});
+
 const unlockRequest = struct<{ key: string }>({ key: ['UnlockKey', text] });
 
 export function swarmRoutes(deps: Deps): Route[] {
@@ -55,6 +69,7 @@ export function swarmRoutes(deps: Deps): Route[] {
     ['POST /swarm/update', (call) => update(deps, call)],
     ['GET /swarm/unlockkey', (call) => unlockKey(deps, call)],
     ['POST /swarm/unlock', (call) => unlock(deps, call)],
+    ['POST /cluster/addresses', (call) => readdress(deps, call)],
   ];
 }
 
@@ -132,6 +147,12 @@ async function update(deps: Deps, call: Call): Promise<Reply> {
 async function unlockKey(deps: Deps, call: Call): Promise<Reply> {
   const key = await deps.access.control(call.caller).unlockKey(call.signal);
   return json({ UnlockKey: key.length === 0 ? '' : formatUnlockKey(key) });
+}
+
+async function readdress({ membership }: Deps, call: Call): Promise<Reply> {
+  const request = readdressRequest.decode(await call.json(), '');
+  await asSwarm(() => membership.readdress(request));
+  return empty();
 }
 
 async function unlock(deps: Deps, call: Call): Promise<Reply> {

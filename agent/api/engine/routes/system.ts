@@ -1,5 +1,9 @@
 import { DRILL_TEXT } from '../../../../shared/backups/messages.ts';
-import { IDENTIFY_HEADER, identityHeaders } from '../../../../shared/docker/api/identity.ts';
+import {
+  DETACHED_MANAGER,
+  IDENTIFY_HEADER,
+  identityHeaders,
+} from '../../../../shared/docker/api/identity.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { ClusterInfo } from '../../../../shared/gen/shoal/v1/control.ts';
 import { LOG_DRIVERS } from '../../../../shared/model/logging/log-driver.ts';
@@ -49,8 +53,8 @@ const CLUSTER_INFO_MS = 3000;
 
 export function systemRoutes(deps: Deps): Route[] {
   return [
-    ['GET /_ping', (call) => ping(deps.membership.localStatus(), call, 'OK')],
-    ['HEAD /_ping', (call) => ping(deps.membership.localStatus(), call, '')],
+    ['GET /_ping', (call) => ping(deps, call, 'OK')],
+    ['HEAD /_ping', (call) => ping(deps, call, '')],
     ['GET /version', () => json(versionJson(deps))],
     ['GET /info', async (call) => json(await infoJson(deps, call))],
     ['GET /system/df', async (call) => json(await diskUsageJson(deps, call))],
@@ -64,7 +68,14 @@ export function swarmHeader(localStatus: LocalNodeStatus): string {
   return localStatus.isManager ? 'active/manager' : 'active/worker';
 }
 
-function ping(localStatus: LocalNodeStatus, call: Call, body: string): Reply {
+async function ping({ membership }: Deps, call: Call, body: string): Promise<Reply> {
+  const localStatus = membership.localStatus();
+  // Shoal's client then chooses another manager. Docker's clients know only the usual values.
+  const isDetached =
+    IDENTIFY_HEADER in call.headers &&
+    localStatus.isManager &&
+    localStatus.localState === 'active' &&
+    !(await membership.isFollowingLeader(call.signal));
   return {
     kind: 'text',
     status: 200,
@@ -73,7 +84,7 @@ function ping(localStatus: LocalNodeStatus, call: Call, body: string): Reply {
     headers: {
       // Docker CLIs up to version 22 use this header to select BuildKit.
       'Builder-Version': '2',
-      Swarm: swarmHeader(localStatus),
+      Swarm: isDetached ? DETACHED_MANAGER : swarmHeader(localStatus),
       ...(IDENTIFY_HEADER in call.headers && identityHeaders(daemonIdentity(localStatus))),
       'Cache-Control': 'no-cache, no-store, must-revalidate',
       Pragma: 'no-cache',

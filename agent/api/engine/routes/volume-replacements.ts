@@ -9,7 +9,7 @@ import type {
 } from '../../../../shared/gen/shoal/v1/locations.ts';
 import type { VolumeReplacement } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../../shared/ids.ts';
-import { exact, flag, list, text } from '../../../../shared/json/codec.ts';
+import { exact, flag, int64, list, text, textMap } from '../../../../shared/json/codec.ts';
 import { isOpenPhase, replacementProgress } from '../../../../shared/model/volume/replacement.ts';
 import { type Call, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
@@ -28,12 +28,16 @@ export const replacementRequest = exact<ReplaceVolumesRequest>({
         node: ['Node', text],
         backup: ['Backup', text],
         fromVolume: ['FromVolume', text],
+        convertTo: ['ConvertTo', text],
+        labels: ['Labels', textMap],
+        sizeBytes: ['SizeBytes', int64],
+        limitBytes: ['LimitBytes', int64],
       }),
     ),
   ],
 });
 
-/** Routes that list the stored backups, and replace the content of local volumes. Docker has no equivalent. */
+/** Routes that list the stored backups, and replace the content of volumes. Docker has no equivalent. */
 export function volumeReplacementRoutes(deps: Deps): Route[] {
   return [
     ['GET /cluster/backups', (call) => backups(deps, call)],

@@ -9,7 +9,9 @@ import {
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
+import { PUBLIC_ADDRESS_LABEL } from '../../../../shared/labels/names.ts';
 import { checkLabels } from '../../../../shared/model/labels.ts';
+import { isPublicAddressLabel } from '../../../../shared/model/node/public-addresses.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
 import { shoalVersionOf } from '../../../../shared/version-gates/support.ts';
 import { VERSION_GATES } from '../../../../shared/version-gates/table.ts';
@@ -153,6 +155,10 @@ function fenceActions(view: ReadView, node: Node, force: boolean): StoreAction[]
 
 function checkNodeSpec(spec: NodeSpec): void {
   checkLabels('labels', spec.labels);
+  if (!isPublicAddressLabel(spec.labels[PUBLIC_ADDRESS_LABEL] ?? 'none'))
+    throw invalid(
+      `the label ${PUBLIC_ADDRESS_LABEL} must have IP addresses, separated by commas, or "none"`,
+    );
   if (!(Object.values(NodeAvailability) as number[]).includes(spec.availability)) {
     throw invalid(
       `availability ${spec.availability} is unknown: expected active (0), pause (1) or drain (2)`,

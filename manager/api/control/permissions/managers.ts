@@ -121,6 +121,7 @@ export function clusterSecret(name: string, { view }: Context): string[] {
   if ([backups?.passphraseSecret, backups?.credentialsSecret, backups?.caSecret].includes(name)) {
     uses.push('backups');
   }
+  if (view.cluster()?.spec?.dns?.secret === name) uses.push('DNS records');
   for (const sink of sinksOf(view)) {
     if (secretsOf(sink).includes(name)) uses.push('an event sink');
   }

@@ -35,6 +35,7 @@ import type { OpenBackupStore } from '../../../operations/backups/backup-store.t
 import { listBackups } from '../../../operations/backups/listing.ts';
 import { listOperations } from '../../../operations/progress/list-operations.ts';
 import type { Releases } from '../../../operations/releases/releases.ts';
+import { serverLossOf } from '../../../problems/server-loss.ts';
 import type { Consensus } from '../../../raft/client/consensus.ts';
 import type { Admitted } from '../guard.ts';
 import type { Methods } from './methods.ts';
@@ -276,6 +277,12 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
       methods.here(ControlService.listOperations.path, async ({ stale }, signal, caller) => {
         if (!stale) await deps.consensus.readBarrier(signal);
         return { operations: listOperations(deps.store, caller.user) };
+      }),
+    ),
+    listServerLoss: handleUnary(
+      methods.here(ControlService.listServerLoss.path, async ({ stack }, signal, caller) => {
+        await deps.consensus.readBarrier(signal);
+        return { stacks: serverLossOf(deps.store, caller.user, stack) };
       }),
     ),
     listReleases: handleUnary(

@@ -1,5 +1,8 @@
 import type { Clock } from '../../../../shared/clock.ts';
-import { DispatcherService } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
+import {
+  type CheckInRequest,
+  DispatcherService,
+} from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { usesOfVolume } from '../../../../shared/model/volume/service-volumes.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { signImageTicket } from '../../../../shared/pki/io/image-ticket.ts';
@@ -8,6 +11,7 @@ import type { Random } from '../../../../shared/random.ts';
 import { handleBidi, handleUnary, type RpcServer } from '../../../../shared/rpc/io/server.ts';
 import type { Control } from '../../../api/control/control.ts';
 import type { LogBroker } from '../../../api/logs/broker.ts';
+import { recordCopiedDisk } from '../../../nodes/dispatcher/copied-disk.ts';
 import type { Dispatcher } from '../../../nodes/dispatcher/dispatcher.ts';
 import { driverSecret, type PluginCall } from '../../../nodes/dispatcher/driver-secret.ts';
 import { copySources, imageSources } from '../../../nodes/dispatcher/image-sources.ts';
@@ -43,6 +47,8 @@ export const DISPATCHER_ON_SERVER = {
   reportVolume: DispatcherService.reportVolume,
   proposeReplication: DispatcherService.proposeReplication,
   renewVolumeLeases: DispatcherService.renewVolumeLeases,
+  checkIn: DispatcherService.checkIn,
+  reportCopiedDisk: DispatcherService.reportCopiedDisk,
 } as const;
 
 /**
@@ -57,7 +63,7 @@ type DispatcherHandlerDeps = Readonly<{
   logs: LogBroker;
   store: WatchableStore;
   writer: Writer;
-  consensus: Pick<Consensus, 'readBarrier'>;
+  consensus: Pick<Consensus, 'readBarrier' | 'status'>;
   identity: IdentitySource;
   clock: Clock;
   random: Random;
@@ -153,6 +159,17 @@ export function dispatcherHandlers(methods: Methods, deps: DispatcherHandlerDeps
     proposeReplication: handleUnary(
       methods.onLeader(DispatcherService.proposeReplication, (proposal, signal, { nodeId }) =>
         proposeReplication(deps, nodeId, proposal, signal),
+      ),
+    ),
+    checkIn: handleUnary((request: CheckInRequest, context) =>
+      methods.here(DispatcherService.checkIn.path, (_request, _signal, { nodeId }) => ({
+        ...dispatcher.checkIn(nodeId, request),
+        callerAddress: context.peer?.replace(/^(::ffff:)?(.*):\d+$/, '$2') ?? '',
+      }))(request, context),
+    ),
+    reportCopiedDisk: handleUnary(
+      methods.onLeader(DispatcherService.reportCopiedDisk, (request, signal, { nodeId }) =>
+        recordCopiedDisk(deps, nodeId, request, signal),
       ),
     ),
     renewVolumeLeases: handleUnary(

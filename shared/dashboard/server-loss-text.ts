@@ -1,0 +1,30 @@
+import type { ServerLossJson } from '../docker/api/server-loss.ts';
+import { humanDuration } from '../docker/duration.ts';
+
+const MAX_NAMED = 3;
+
+/** Describes what the loss of a server would do to a stack, with one line for each such server and one for the advice. */
+export function serverLossLines(
+  { Stack, Servers, Advice }: ServerLossJson,
+  nowMs: number,
+): string[] {
+  const lines = Servers.slice(0, MAX_NAMED).map(({ Hostname, Services, Data, BackupAt }) => {
+    const stops = `Losing ${Hostname} would stop ${listed(Services)}`;
+    if (Data.length === 0) return `${stops}, but lose no data.`;
+    if (BackupAt === undefined)
+      return `${stops}, and lose data that has no backup (${listed(Data)}).`;
+    const age = humanDuration(Math.max(0, nowMs - Date.parse(BackupAt))).toLowerCase();
+    return `${stops}, and lose what was written since the backup ${age} ago (${listed(Data)}).`;
+  });
+  const more = Servers.length - MAX_NAMED;
+  return [
+    ...(Servers.length === 0 ? [`Stack ${Stack} survives the loss of any one server.`] : lines),
+    ...(more > 0 ? [`Further servers that would stop stack ${Stack}: ${more}.`] : []),
+    ...(Advice === '' ? [] : [`  -> ${Advice}`]),
+  ];
+}
+
+function listed(names: readonly string[]): string {
+  const more = names.length - MAX_NAMED;
+  return names.slice(0, MAX_NAMED).join(', ') + (more > 0 ? ` and ${more} more` : '');
+}
