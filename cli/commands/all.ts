@@ -10,6 +10,7 @@ import { compose } from './compose.ts';
 import { context } from './context.ts';
 import { cp } from './cp.ts';
 import { dashboard } from './dashboard.ts';
+import { dns } from './dns.ts';
 import { doctor } from './doctor.ts';
 import { env } from './env.ts';
 import { events } from './events.ts';
@@ -62,6 +63,7 @@ export const COMMANDS: readonly (Command | Group)[] = [
   network,
   route,
   cert,
+  dns,
   volume,
   top,
   dashboard,

@@ -2,7 +2,7 @@ import type { Group } from '../command-line/command.ts';
 import { clusterCa } from './cluster-ca.ts';
 import { clusterUpdate } from './cluster-update.ts';
 import { clusterMaintenance, clusterReboot, clusterUpgrade } from './maintenance.ts';
-import { clusterInit } from './provision.ts';
+import { clusterInit, clusterPrepare, clusterReaddress } from './provision.ts';
 import { clusterCreate, joinToken, unlockKey } from './swarm.ts';
 
 export const cluster: Group = {
@@ -10,6 +10,8 @@ export const cluster: Group = {
   about: 'Create, configure, upgrade and reboot a cluster',
   commands: [
     clusterInit,
+    clusterPrepare,
+    clusterReaddress,
     clusterCreate,
     clusterUpdate,
     clusterUpgrade,

@@ -24,7 +24,7 @@ import {
   nodePause,
   nodePromote,
 } from './node-settings.ts';
-import { nodeAdd } from './provision.ts';
+import { nodeAdd, nodeReplace } from './provision.ts';
 import { nodeJoin, nodeLeave, nodeUnlock } from './swarm.ts';
 
 const ls = command({
@@ -169,6 +169,7 @@ export const node: Group = {
     nodePromote,
     nodeDemote,
     rm,
+    nodeReplace,
     nodeAutoscale,
     setup,
     nodeJoin,

@@ -1,15 +1,24 @@
-// `cluster init` and `node add`. Their implementation is imported lazily, so that other commands do not load it.
+// The commands that set up servers over SSH. Their implementation is imported lazily, so that other commands do not load it.
 
 import { checkAcmeSettings, directoryUrl } from '../../shared/model/http/acme.ts';
 import { parseIp } from '../../shared/model/network/cidr.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Values } from '../command-line/command.ts';
+import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
 import { parseSshTarget } from '../engine/io/ssh.ts';
 import { inputFile } from '../files/io/input-file.ts';
 import { SKIPPABLE } from '../provision/checks.ts';
 import type { AcmeRequest } from '../provision/io/init.ts';
 import type { SetupOptions } from '../provision/io/install.ts';
 import { ADDRESS_RANGE_FLAG, addressRangesOf } from './address-ranges.ts';
+import { SOURCE, sourceOf } from './stored-backups.ts';
+
+const DISK_FLAG = {
+  'replication-disk': {
+    value: 'DEVICE',
+    about: 'Empty disk or partition for the copies of replicated volumes (default: use files)',
+  },
+} as const satisfies Flags;
 
 const SETUP_FLAGS = {
   package: {
@@ -30,6 +39,7 @@ const SETUP_FLAGS = {
     many: true,
     about: `Continue even if this check finds a problem: ${SKIPPABLE.join(', ')}`,
   },
+  ...DISK_FLAG,
 } as const satisfies Flags;
 
 const ACME_FLAGS = {
@@ -89,21 +99,86 @@ export const nodeAdd = command({
   ],
   async run({ engine, flags, rest }) {
     const targets = requireArguments(rest, 'a server').map(parseSshTarget);
-    if (targets.length > 1 && flags['advertise-addr'] !== undefined) {
-      throw new UsageError('--advertise-addr applies to one server: add the servers one at a time');
-    }
-    const options = { ...(await setupOptions(flags)), isManager: flags.manager === true };
+    const options = {
+      ...(await setupOptions(flags, targets.length)),
+      isManager: flags.manager === true,
+    };
     const { addNodes } = await import('../provision/io/add.ts');
     const replace = flags.replace === true;
     await addNodes(engine, targets, { ...options, replace, context: engine.context });
   },
 });
 
-async function setupOptions(flags: Values<typeof SETUP_FLAGS>): Promise<SetupOptions> {
-  const { 'advertise-addr': advertise, 'skip-check': skipped = [], checksums } = flags;
-  if (advertise !== undefined && parseIp(advertise) === undefined) {
-    throw new UsageError(`invalid --advertise-addr "${advertise}": expected an IP address`);
-  }
+export const clusterPrepare = command({
+  name: 'prepare',
+  about: 'Make nodes ready to hold copies of replicated volumes, over SSH (default: all nodes)',
+  takes: '[NODE...]',
+  flags: DISK_FLAG,
+  waits: true,
+  examples: ['shoal cluster prepare', 'shoal cluster prepare h1 h2 --replication-disk /dev/sdb'],
+  async run({ engine, flags, rest }) {
+    const disk = diskOf(flags);
+    const { prepareNodes } = await import('../provision/io/prepare.ts');
+    await prepareNodes(engine, rest, { disk, context: engine.context });
+  },
+});
+
+export const clusterReaddress = command({
+  name: 'readdress',
+  about:
+    'Reconnect servers whose IP addresses have changed, and update the contexts. List them at their new addresses',
+  takes: '[USER@]HOST[:PORT]...',
+  flags: { 'advertise-addr': SETUP_FLAGS['advertise-addr'] },
+  waits: true,
+  examples: ['shoal cluster readdress root@203.0.113.11 root@203.0.113.12 root@203.0.113.13'],
+  async run({ engine, flags, rest }) {
+    const targets = requireArguments(rest, 'a server').map(parseSshTarget);
+    const advertise = advertiseOf(flags['advertise-addr'], targets.length);
+    const { readdressServers } = await import('../provision/io/readdress.ts');
+    await readdressServers(engine, targets, { advertise, context: engine.context });
+  },
+});
+
+export const nodeReplace = command({
+  name: 'replace',
+  about:
+    "Add a server, give it a node's role, labels and data, and remove that node. The data of a lost node comes from its copies and the newest backups",
+  takes: 'NODE [USER@]HOST[:PORT]',
+  flags: {
+    yes: { short: 'y', about: 'Do not ask before data is given up' },
+    ...ALLOW_DOWNTIME,
+    ...SETUP_FLAGS,
+    ...SOURCE,
+  },
+  waits: true,
+  examples: ['shoal node replace h2 root@203.0.113.4'],
+  async run({ engine, flags, rest }) {
+    const [old, server, ...more] = rest;
+    if (old === undefined || server === undefined || more.length > 0)
+      throw new UsageError('this command requires a node and a server');
+    const target = parseSshTarget(server);
+    const options = {
+      ...(await setupOptions(flags)),
+      isAgreed: flags.yes === true,
+      allowDowntime: flags['allow-downtime'] === true,
+      context: engine.context,
+      backups: () => sourceOf(engine, flags),
+    };
+    const { replaceServer } = await import('../provision/io/replace-server.ts');
+    await replaceServer(engine, old, target, options);
+  },
+});
+
+function advertiseOf(address: string | undefined, servers: number): string | undefined {
+  if (address !== undefined && servers > 1)
+    throw new UsageError('--advertise-addr applies to one server: add the servers one at a time');
+  if (address === undefined || parseIp(address) !== undefined) return address;
+  throw new UsageError(`invalid --advertise-addr "${address}": expected an IP address`);
+}
+
+async function setupOptions(flags: Values<typeof SETUP_FLAGS>, servers = 1): Promise<SetupOptions> {
+  const { 'skip-check': skipped = [], checksums } = flags;
+  const advertise = advertiseOf(flags['advertise-addr'], servers);
   const unknown = skipped.find((name) => !SKIPPABLE.some((known) => known === name));
   if (unknown !== undefined) {
     throw new UsageError(
@@ -115,7 +190,12 @@ async function setupOptions(flags: Values<typeof SETUP_FLAGS>): Promise<SetupOpt
   }
   const { packageLocations } = await import('../provision/io/package-files.ts');
   const locations = packageLocations(flags.package ?? []);
-  return { advertise, skipped, packages: { locations, checksums } };
+  return { advertise, skipped, packages: { locations, checksums }, disk: diskOf(flags) };
+}
+
+function diskOf({ 'replication-disk': disk }: Values<typeof DISK_FLAG>): string | undefined {
+  if (disk === undefined || disk.startsWith('/dev/')) return disk;
+  throw new UsageError(`invalid --replication-disk "${disk}": expected a path such as /dev/sdb`);
 }
 
 async function acmeRequest(flags: Values<typeof ACME_FLAGS>): Promise<AcmeRequest | undefined> {

@@ -250,7 +250,10 @@ const diff = command({
     ];
     for (const warning of checked.warnings) warn(warning);
     for (const refusal of refusals) warn(`the deployment would fail: ${refusal}`);
-    const steps = change.steps.map(({ kind, name }) => ({ kind, name }));
+    const steps = [
+      ...change.conversions.map(({ Volume }) => ({ kind: 'convert-volume', name: Volume })),
+      ...change.steps.map(({ kind, name }) => ({ kind, name })),
+    ];
     const traefik = await traefikRoutes(engine, change.specs);
     const { stack, plan } = change;
     const json = {

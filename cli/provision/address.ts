@@ -1,24 +1,8 @@
-import { cidrContains, parseCidr, parseIp } from '../../shared/model/network/cidr.ts';
+import { isPublic, isUsable } from '../../shared/model/network/public-address.ts';
 import type { Facts } from './facts.ts';
 
 /** The address and port to which the client's `ssh` connected. The address is empty if the client cannot resolve it. */
 export type Dialed = Readonly<{ address: string; port: number }>;
-
-const UNROUTABLE = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16'];
-const PRIVATE = ['10.0.0.0/8', '100.64.0.0/10', '172.16.0.0/12', '192.168.0.0/16'];
-
-export function isInSubnet(address: string, subnet: string): boolean {
-  const [ip, cidr] = [parseIp(address), parseCidr(subnet)];
-  return ip !== undefined && cidr !== undefined && cidrContains(cidr, ip);
-}
-
-function isUsable(address: string): boolean {
-  return parseIp(address)?.family === 4 && !UNROUTABLE.some((one) => isInSubnet(address, one));
-}
-
-export function isPublic(address: string): boolean {
-  return isUsable(address) && !PRIVATE.some((one) => isInSubnet(address, one));
-}
 
 /**
  * Returns the IPv4 address at which the other nodes can reach a server, or undefined if it has none. `manager` is the

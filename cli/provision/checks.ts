@@ -1,6 +1,6 @@
 import { formatBinarySize } from '../../shared/docker/size.ts';
 import { cidrsOverlap, parseCidr } from '../../shared/model/network/cidr.ts';
-import { isInSubnet, isPublic } from './address.ts';
+import { isInSubnet, isPublic } from '../../shared/model/network/public-address.ts';
 import { type Facts, isMember } from './facts.ts';
 import { allowCommand, blockedPorts, type Port, portText } from './firewall.ts';
 import { nodePorts } from './ports.ts';
@@ -11,7 +11,14 @@ export const SKIPPABLE = ['distribution', 'clock', 'disk', 'ports', 'firewall', 
 
 /** A problem stops the command before it changes any server. */
 export type Finding = Readonly<{
-  check: (typeof SKIPPABLE)[number] | 'ssh' | 'sudo' | 'architecture' | 'docker' | 'cluster';
+  check:
+    | (typeof SKIPPABLE)[number]
+    | 'ssh'
+    | 'sudo'
+    | 'architecture'
+    | 'docker'
+    | 'cluster'
+    | 'replication';
   level: 'problem' | 'warning';
   text: string;
   remedy: string;

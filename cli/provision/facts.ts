@@ -23,6 +23,8 @@ export type Facts = Readonly<{
   isRoot: boolean;
   hasSystemd: boolean;
   hasIproute: boolean;
+  /** True outside the initial network namespace. */
+  isContainer: boolean;
   /** Positive if the server's clock is ahead of the client's. */
   clockOffsetMs: number;
   isClockSynchronized: boolean | undefined;
@@ -75,6 +77,7 @@ fact os; cat /etc/os-release
 fact architecture; dpkg --print-architecture || uname -m
 fact uid; id -u
 fact systemd; ls -d /run/systemd/system
+fact kernel; ls /proc/sys/net/core/netdev_max_backlog
 fact iproute; command -v ss
 fact synchronized; timeout 10 timedatectl show --property=NTPSynchronized --value
 fact free; { df -Pk /var/lib/shoal || df -Pk /var/lib; } | awk 'END {print $4}'
@@ -128,6 +131,7 @@ export function parseFacts(output: string, startMs: number, endMs: number): Fact
     isRoot: text('uid') === '0',
     hasSystemd: text('systemd') !== '',
     hasIproute: text('iproute') !== '',
+    isContainer: text('kernel') === '',
     clockOffsetMs: timeMs - Math.min(Math.max(timeMs, startMs), endMs),
     isClockSynchronized: text('synchronized') === '' ? undefined : text('synchronized') === 'yes',
     freeBytes: (Number(text('free')) || 0) * 1024,

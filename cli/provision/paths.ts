@@ -1,6 +1,6 @@
 // Decides which paths between the servers `node add` tests, and turns the results into findings.
 
-import { isPublic } from './address.ts';
+import { isPublic } from '../../shared/model/network/public-address.ts';
 import type { Finding } from './checks.ts';
 import type { Facts } from './facts.ts';
 import { allowCommand, blockedPorts, type Port, portText } from './firewall.ts';

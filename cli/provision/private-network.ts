@@ -1,7 +1,7 @@
 // Finds the private networks that the servers share. Prefixes cannot show that, because one network can have several
 // subnets, and two unrelated networks can have the same addresses.
 
-import { isPublic } from './address.ts';
+import { isPublic } from '../../shared/model/network/public-address.ts';
 import type { Port } from './firewall.ts';
 import { isCurrentManager, type Machine, type Outcome, type Probe, pairsOf } from './paths.ts';
 

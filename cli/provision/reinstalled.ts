@@ -1,11 +1,7 @@
 // Recognizes a server that is added again after it has lost its membership.
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
-import {
-  POOL_HOST_LABEL,
-  PRIVATE_ADDRESS_LABEL,
-  SSH_ADDRESS_LABEL,
-} from '../../shared/labels/names.ts';
-import { isPublic } from './address.ts';
+import { SSH_ADDRESS_LABEL } from '../../shared/labels/names.ts';
+import { isPublic } from '../../shared/model/network/public-address.ts';
 
 export type AddedServer = Readonly<{
   /** Empty if the server is in no cluster. */
@@ -15,9 +11,6 @@ export type AddedServer = Readonly<{
   /** The server's SSH address as the user wrote it, and without aliases. */
   sshAddresses: readonly string[];
 }>;
-
-/** Labels that describe how one installation was set up. */
-const INSTALLATION_LABELS = [SSH_ADDRESS_LABEL, POOL_HOST_LABEL, PRIVATE_ADDRESS_LABEL];
 
 const serverOf = (address: string) => address.replace(/^ssh:\/\/(.*@)?/, '');
 
@@ -33,10 +26,4 @@ export function earlierNodes(nodes: readonly NodeJson[], server: AddedServer): N
     // Workers behind different routers can have the same private address.
     return ManagerStatus !== undefined || isPublic(advertise) || Description.Hostname === hostname;
   });
-}
-
-/** Returns the labels that the new node of a server takes over, so that placement constraints keep matching. */
-export function inheritedLabels({ Spec }: NodeJson): Record<string, string> {
-  const entries = Object.entries(Spec.Labels ?? {});
-  return Object.fromEntries(entries.filter(([key]) => !INSTALLATION_LABELS.includes(key)));
 }

@@ -572,6 +572,13 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
     { body: { Max: 0, Min: 0, Adding: 1, Pending: SECOND, Idle: 60 * SECOND, Pack: false } },
   ],
   // The terms are not accepted, so the managers do not connect to the directory.
+  'POST /cluster/addresses': [{ body: { AdvertiseAddr: '10.0.0.2', Managers: { a: '10.0.0.1' } } }],
+  'POST /cluster/dns': [
+    {
+      body: { Provider: 'program', Zones: ['example.com'], TTL: 60, Delegated: ['*.example.com'] },
+    },
+  ],
+  'POST /cluster/dns/adopt': [{ body: { Hosts: ['example.com'] } }],
   'POST /cluster/ingress/acme': [
     {
       body: {

@@ -97,6 +97,7 @@ import { localRoots } from '../../manager/nodes/ca/io/roots.ts';
 import { listOperations } from '../../manager/operations/progress/list-operations.ts';
 import { Releases } from '../../manager/operations/releases/releases.ts';
 import { runReleases } from '../../manager/operations/releases/runner.ts';
+import { serverLossOf } from '../../manager/problems/server-loss.ts';
 import { runAllocator } from '../../manager/scheduling/allocator/runner.ts';
 import { runOrchestrator } from '../../manager/scheduling/orchestrator/runner.ts';
 import { runScheduler } from '../../manager/scheduling/scheduler/runner.ts';
@@ -648,6 +649,8 @@ export class EngineHost {
         return this.self.id;
       },
       join: async (request) => void refuse('join', request),
+      readdress: async (request) => void refuse('readdress', request),
+      isFollowingLeader: async () => true,
       leave: async (force) => {
         if (!force) {
           throw new ShoalError(
@@ -764,6 +767,7 @@ export class EngineHost {
       checkChanges: (changes) =>
         this.control.rehearse((draft, rehearsal) => checkChanges(rehearsal, draft, { changes })),
       createRelease: (request) => releases.create(request),
+      listServerLoss: async ({ stack }) => ({ stacks: serverLossOf(store, SOCKET_CALLER, stack) }),
       listOperations: async ({ stale }) => {
         if (!stale) await consensus.readBarrier();
         return { operations: listOperations(store, SOCKET_CALLER) };

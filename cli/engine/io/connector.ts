@@ -1,3 +1,4 @@
+import { DETACHED_MANAGER } from '../../../shared/docker/api/identity.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { OtherClusterError } from '../cluster-tie.ts';
 import { isRemoteAddress, parseAddress } from './address.ts';
@@ -149,6 +150,7 @@ export class Connector {
    */
   async #findManager(addresses: readonly string[]) {
     const skipped: { url: string; connection: Connection }[] = [];
+    const detached: typeof skipped = [];
     let found: (typeof skipped)[number] | undefined;
     const refusals: OtherClusterError[] = [];
     const previous = this.#current?.url;
@@ -162,17 +164,25 @@ export class Connector {
           found = { url, connection };
           break;
         }
-        skipped.push({ url, connection });
-        this.#warnOnce(`${url} is not an active manager (${state})`);
+        if (state === DETACHED_MANAGER) detached.push({ url, connection });
+        else {
+          skipped.push({ url, connection });
+          this.#warnOnce(`${url} is not an active manager (${state})`);
+        }
       } catch (error) {
         const isRefusal = error instanceof OtherClusterError;
         if (isRefusal) refusals.push(error);
         this.#warnOnce(isRefusal ? `${url} belongs to another cluster` : messageOf(error));
       }
     }
+    // Without a quorum, any manager can explain that.
+    if (found === undefined) found = detached.shift();
+    else
+      for (const { url } of detached)
+        this.#warnOnce(`the manager at ${url} does not reach the leader`);
     this.#hasFoundManager ||= found !== undefined;
     if (this.#current === undefined) found ??= skipped.shift();
-    for (const { connection } of skipped) connection.close();
+    for (const { connection } of [...skipped, ...detached]) connection.close();
     // A running command keeps waiting for the managers that are only unreachable.
     const isFinal = previous === undefined || refusals.length === addresses.length;
     if (found === undefined && isFinal && refusals[0] !== undefined) throw refusals[0];

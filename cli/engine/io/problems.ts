@@ -1,9 +1,19 @@
 import type { ProblemsJson } from '../../../shared/docker/api/problems.ts';
+import type { ServerLossJson } from '../../../shared/docker/api/server-loss.ts';
 import { type Engine, EngineError } from './engine.ts';
 
 /** Returns the cluster's list of problems, or undefined if the manager's version has no such list. */
 export function readProblems(engine: Pick<Engine, 'get'>): Promise<ProblemsJson | undefined> {
   return engine.get<ProblemsJson>('/problems').catch(ifUnsupported);
+}
+
+/** Returns what the loss of a server would do to one stack or to each, or undefined if the manager is too old. */
+export function readServerLoss(
+  engine: Pick<Engine, 'get'>,
+  stack?: string,
+): Promise<ServerLossJson[] | undefined> {
+  const query = stack === undefined ? '' : `?stack=${encodeURIComponent(stack)}`;
+  return engine.get<ServerLossJson[]>(`/cluster/server-loss${query}`).catch(ifUnsupported);
 }
 
 /** Returns undefined if shoald lacks the route (404) or its manager lacks the method (501). Throws any other error. */

@@ -21,6 +21,7 @@ import { install, needsPackage, type SetupOptions } from './install.ts';
 import { examine, updateNode } from './nodes.ts';
 import { preparePackages } from './packages.ts';
 import { withCheckedServers } from './preflight.ts';
+import { prepareNew, reportSupport } from './prepare.ts';
 import { offerReplacements, type Replacements, replaceNodes } from './replace.ts';
 import { warnAboutQuorum } from './roles.ts';
 import { nameOf, report, type Server } from './server.ts';
@@ -34,15 +35,17 @@ export type AddOptions = SetupOptions &
     replace: boolean;
     /** The context that receives the addresses of the new nodes. */
     context: string | undefined;
+    /** Set for `node replace`, which removes the old node itself. `labels` are added to the new node. */
+    successor?: Readonly<{ of: NodeJson; labels: Readonly<Record<string, string>> }>;
   }>;
 
-/** Installs Shoal on the servers in parallel, and joins them to the cluster. A failure on one does not stop the others. */
+/** Installs Shoal on the servers in parallel, and joins them to the cluster. A failure on one does not stop the others. Returns the IDs of their nodes. */
 export async function addNodes(
   api: Engine,
   targets: readonly SshTarget[],
   options: AddOptions,
-): Promise<void> {
-  const { isManager } = options;
+): Promise<string[]> {
+  const { isManager, successor } = options;
   const [cluster, nodes] = await Promise.all([
     api.get<ClusterJson>('/swarm'),
     api.get<NodeJson[]>('/nodes'),
@@ -54,9 +57,11 @@ export async function addNodes(
   const hasMesh = cluster.Spec.Mesh?.Enabled === true;
   const vxlanPort = cluster.DataPathPort || undefined;
   let privateMembers: readonly PrivateMember[] = [];
+  const becomesManager = isManager || successor?.of.Spec.Role === 'manager';
   const preflight = {
     ...options,
-    ports: nodePorts(isManager, hasMesh, vxlanPort),
+    isManager: becomesManager,
+    ports: nodePorts(becomesManager, hasMesh, vxlanPort),
     managers,
     // A node that is down can be the server's own earlier node.
     hostnames: nodes.filter(({ Status }) => Status.State !== 'down').map(hostnameOf),
@@ -64,22 +69,34 @@ export async function addNodes(
     async examine(servers: readonly Server[]) {
       const { context } = options;
       const contextAddresses = context === undefined ? [] : requireContext(context).managers;
-      const test = { ...options, nodes, hasMesh, vxlanPort, contextAddresses };
+      const test = {
+        ...options,
+        isManager: becomesManager,
+        nodes,
+        hasMesh,
+        vxlanPort,
+        contextAddresses,
+      };
       const result = await testPaths(servers, test);
       privateMembers = result.privateMembers;
       return result;
     },
   };
-  await withCheckedServers(targets, preflight, async (servers) => {
-    const replacements = await offerReplacements(api, servers, nodes, options.replace);
+  return withCheckedServers(targets, preflight, async (servers) => {
+    if (successor && servers.some(({ facts }) => facts.membership?.NodeID === successor.of.ID))
+      throw new Error(`${hostnameOf(successor.of)} cannot replace itself. No server was changed`);
+    const others = nodes.filter(({ ID }) => ID !== successor?.of.ID);
+    const replacements = await offerReplacements(api, servers, others, options.replace);
     for (const server of servers.filter(({ facts }) => !isMember(facts)))
       warnAboutOtherContexts(server, options.context);
     const packageOf = await preparePackages(servers.filter(needsPackage), options.packages);
     // Raft changes its membership by one manager at a time.
     const joins = new Limiter(isManager ? 1 : servers.length);
     const ids = new Map<Server, string>();
+    const prepared = new Set<Server>();
     const added = await eachServer(servers, async (server) => {
       await install(server, packageOf, hasMesh);
+      if (!isMember(server.facts) && (await prepareNew(server, options.disk))) prepared.add(server);
       const remotes = managers
         .filter(({ host }) => server.facts.reachableManagers.includes(host))
         .map(({ host, port }) => joinHostPort(host, port));
@@ -96,11 +113,12 @@ export async function addNodes(
       const hasPeers = nodes.some(({ ID }) => ID !== server.facts.membership?.NodeID);
       const problem = await examine(server, { hasMesh: hasMesh && hasPeers, downManagers });
       if (problem !== undefined) throw new Error(problem);
+      if (prepared.has(server)) await reportSupport(api, server, ids.get(server) ?? '');
     });
     for (const { target } of added) printLine(`${nameOf(target)} is a node of the cluster.`);
     if (isManager) await warnAboutQuorum(api);
     const failed = servers.filter((server) => !healthy.includes(server));
-    if (failed.length === 0) return;
+    if (failed.length === 0) return [...ids.values()];
     const names = failed.map(({ target }) => nameOf(target)).join(', ');
     throw new Error(`the setup of ${names} is incomplete: fix the cause and repeat the command`);
   });
@@ -129,13 +147,16 @@ async function enroll(
   server: Server,
   remotes: readonly string[],
   replacements: Replacements,
-  { isManager, context }: AddOptions,
+  { isManager, context, successor }: AddOptions,
 ): Promise<string> {
   // A replacement joins as a worker, so that the old manager is removed before the new one votes.
   const isReplacement = (replacements.get(server) ?? []).length > 0;
   const id = await joinServer(api, server, remotes, isManager && !isReplacement);
   await replaceNodes(api, server, id, replacements);
-  await addLabels(api, id, { [SSH_ADDRESS_LABEL]: await sharedAddress(server) });
+  await addLabels(api, id, {
+    ...successor?.labels,
+    [SSH_ADDRESS_LABEL]: await sharedAddress(server),
+  });
   if (isManager) await makeVoter(api, server, id);
   await rememberServer(context, server, await api.get<NodeJson>(`/nodes/${id}`));
   return id;

@@ -22,6 +22,7 @@ import { install, needsPackage, type SetupOptions } from './install.ts';
 import { apiOf, examine, updateNode } from './nodes.ts';
 import { preparePackages } from './packages.ts';
 import { withCheckedServers } from './preflight.ts';
+import { prepareNew, reportSupport } from './prepare.ts';
 import { callApi, nameOf, report, type Server, step } from './server.ts';
 import { sharedAddress, updateContext, warnAboutOtherContexts } from './stored-addresses.ts';
 
@@ -70,6 +71,7 @@ export async function initCluster(target: SshTarget, options: InitOptions): Prom
     else warnAboutOtherContexts(server, name);
     const packageOf = await preparePackages([server].filter(needsPackage), options.packages);
     await install(server, packageOf, options.hasMesh);
+    const isPrepared = isNew && (await prepareNew(server, options.disk));
     if (isNew) {
       // A repeated command must not take the new cluster for another one.
       await updateContext(name, ({ managers }) => ({ managers, tie: undefined }));
@@ -87,6 +89,7 @@ export async function initCluster(target: SshTarget, options: InitOptions): Prom
     await useContext(name);
     if (options.acme !== undefined) await enableAcme(server, options.acme);
     const problem = await examine(server, NO_PEERS);
+    if (isPrepared) await reportSupport(apiOf(server), server, Swarm.NodeID);
     printLine(
       `${nameOf(target)} is a manager of the cluster. The current context of shoal is "${name}".`,
     );

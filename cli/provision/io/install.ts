@@ -15,6 +15,8 @@ export type SetupOptions = Readonly<{
   advertise: string | undefined;
   /** The checks whose problems are only warnings. */
   skipped: readonly string[];
+  /** The empty disk for copies of replicated volumes. Without one, they are kept in files. */
+  disk: string | undefined;
 }>;
 
 export function needsPackage({ facts }: Server): boolean {
@@ -39,7 +41,8 @@ export async function install(
     await step(server, 'starting shoald', () => shell.run(START_SCRIPT));
 }
 
-function runJob(server: Server, title: string, script: string): Promise<void> {
+/** Runs a script that continues if the connection is lost. */
+export function runJob(server: Server, title: string, script: string): Promise<void> {
   return step(server, title, async (onLine) => {
     await server.shell.run(jobScript(script), { onLine });
     await server.shell.run(`rm -rf ${WORK_DIRECTORY}`);

@@ -2,6 +2,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { Address } from '../../../shared/net/address.ts';
 import type { SshTarget } from '../../engine/io/ssh.ts';
 import { checkServer, type Finding, type Intent, problem } from '../checks.ts';
+import { diskProblemScript } from '../replication-scripts.ts';
 import { connect, inspect, report, type Server } from './server.ts';
 import type { Shell } from './shell.ts';
 
@@ -10,6 +11,7 @@ export type Preflight = Omit<Intent, 'managers'> &
     managers: readonly Address[];
     advertise: string | undefined;
     skipped: readonly string[];
+    disk: string | undefined;
     /** Runs the checks that involve several machines. */
     examine?(servers: readonly Server[]): Promise<Examined>;
   }>;
@@ -51,7 +53,11 @@ export async function withCheckedServers<T>(
     for (const server of servers) {
       const others = servers.filter((other) => other !== server);
       const ofPaths = examined?.findings.filter(({ target }) => target === server.target) ?? [];
-      findings.set(server.target, [...checkServer(server, others, intent), ...ofPaths]);
+      findings.set(server.target, [
+        ...checkServer(server, others, intent),
+        ...ofPaths,
+        ...(await checkDisk(server, preflight.disk)),
+      ]);
     }
     const count = targets
       .map((target) => show(target, findings.get(target) ?? [], preflight.skipped))
@@ -63,6 +69,13 @@ export async function withCheckedServers<T>(
   } finally {
     for (const shell of shells) shell.close();
   }
+}
+
+async function checkDisk({ shell, facts }: Server, disk: string | undefined): Promise<Finding[]> {
+  if (disk === undefined || !facts.isRoot) return [];
+  const text = (await shell.run(diskProblemScript(disk))).trim();
+  const remedy = 'name an empty disk or partition, or omit --replication-disk to use files';
+  return text === '' ? [] : problem('replication', text, remedy);
 }
 
 /** Prints a server's findings, and returns the number of problems. */

@@ -1,5 +1,6 @@
 import type { ContainerJson } from '../../../shared/docker/api/container.ts';
 import type { InfoJson } from '../../../shared/docker/api/engine.ts';
+import type { ReplicationNodeJson } from '../../../shared/docker/api/replication.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
@@ -8,6 +9,7 @@ import { readLocations } from '../../../shared/project/stack/volume-locations.ts
 import { addressesOfNode, OtherClusterError, withoutNode } from '../../engine/cluster-tie.ts';
 import { requireContext } from '../../engine/io/contexts.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { ifUnsupported } from '../../engine/io/problems.ts';
 import { resolveTarget } from '../../engine/io/resolve-target.ts';
 import { parseSshTarget, sshAddress } from '../../engine/io/ssh.ts';
 import { unsupportedFlag } from '../../engine/io/unsupported-flag.ts';
@@ -18,6 +20,7 @@ import { announceRemoval } from '../../output/io/removal.ts';
 import { waitForDrain } from '../../service/io/wait-for-tasks.ts';
 import type { DatedTask } from '../../service/replacements.ts';
 import { waitForVolumes } from '../../volume/io/follow-moves.ts';
+import { copiesOn } from '../lost-node.ts';
 import {
   addressesToTry,
   findNode,
@@ -29,6 +32,7 @@ import {
   waitingReplacements,
 } from '../removal.ts';
 import { sharedTarget } from '../shared-target.ts';
+import { awaitCopies } from './copies.ts';
 import { updateNode, waitFor } from './nodes.ts';
 import { previewRemoval } from './preview.ts';
 import { demote, warnAboutQuorum } from './roles.ts';
@@ -47,12 +51,12 @@ export type RemoveOptions = Readonly<{
   context: string | undefined;
 }>;
 
-/** Drains a node, waits until its data has moved, demotes it, and removes it. Continues the work of an interrupted call. */
+/** Drains a node, waits until its data has moved, demotes it, and removes it. Continues the work of an interrupted call. Returns a connection to a remaining manager. */
 export async function removeNode(
   connected: Engine,
   reference: string,
   options: RemoveOptions,
-): Promise<void> {
+): Promise<Engine> {
   const { force, context } = options;
   const nodes = await connected.get<NodeJson[]>('/nodes');
   const { managers: listed = [], tie } = context === undefined ? {} : requireContext(context);
@@ -85,6 +89,7 @@ export async function removeNode(
   await engine.remove(`/nodes/${ID}?force=1`);
   printLine(`${name} was removed from the cluster.`);
   if (wasManager) await warnAboutQuorum(engine);
+  return engine;
 }
 
 /** Moves the tasks and the data off a node. `candidates` are the addresses at which its own daemon might respond. */
@@ -105,22 +110,41 @@ async function emptyNode(
     throw unsupportedFlag('--allow-downtime');
   const tasks = await engine.get<TaskJson[]>('/tasks', { node: [ID] });
   const containers = await containersOf(connected, node, candidates, force);
-  const staying = async (moving: readonly VolumeLocationJson[]) => {
+  const replaceable = await replaceableCopies(engine, ID);
+  const staying = async (moving: readonly VolumeLocationJson[], copies: readonly string[]) => {
     const overview = await engine.get<VolumeOverviewJson>('/cluster/volumes');
+    const Volumes = overview.Volumes.filter((row) => row.ID === '' || !copies.includes(row.Name));
     return [
-      ...stayingVolumes(node, overview, moving, containers),
+      ...stayingVolumes(node, { ...overview, Volumes }, moving, containers),
       ...stayingBinds(tasks, containers),
     ];
   };
   // Check before the drain too, because it restarts some tasks without their volumes and deletes anonymous ones.
-  const before = await staying(await readLocations(engine, { node: ID }));
+  const before = await staying(await readLocations(engine, { node: ID }), replaceable);
   checkData(name, before, force);
   // The moves of a drain that has already started are blockers too, and can be waiting for `allowDowntime`.
   if (node.Spec.Availability !== 'drain') await waitForBlockers(engine, node, withinMs, signal);
   await drain(engine, node, options, signal);
   await waitForBlockers(engine, node, withinMs, signal);
-  const after = (await staying([])).filter((line) => !before.includes(line));
-  checkData(name, after, force);
+  const copies = { nodeId: ID, names: replaceable };
+  const lacking = replaceable.length > 0 ? await awaitCopies(engine, copies, withinMs, signal) : [];
+  const after = (await staying([], replaceable)).filter((line) => !before.includes(line));
+  checkData(name, [...after, ...lacking], force);
+}
+
+/** Returns the replicated volumes whose copy on a node a drain moves, because another node can take it. */
+async function replaceableCopies(engine: Engine, nodeId: string): Promise<string[]> {
+  const { Volumes } = await engine.get<VolumeOverviewJson>('/cluster/volumes?skipSizes=1');
+  const copies = copiesOn(Volumes, nodeId);
+  if (copies.length === 0) return [];
+  const nodes = await engine
+    .get<ReplicationNodeJson[]>('/cluster/replication')
+    .catch(ifUnsupported);
+  return copies
+    .filter(({ Nodes }) =>
+      nodes?.some(({ ID, Problem }) => Problem === '' && !Nodes.some((copy) => copy.ID === ID)),
+    )
+    .map(({ Name }) => Name);
 }
 
 /** Returns false as soon as the node is down. A node counts as ready for a while after its failure, and after an election. */

@@ -1,11 +1,12 @@
 // Replaces the old node of a reinstalled server during `node add`.
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
+import { inheritedLabels } from '../../../shared/model/node/server-labels.ts';
 import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { sshAddress } from '../../engine/io/ssh.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { confirm } from '../../terminal/io/confirm.ts';
-import { earlierNodes, inheritedLabels } from '../reinstalled.ts';
+import { earlierNodes } from '../reinstalled.ts';
 import { updateNode } from './nodes.ts';
 import { demote } from './roles.ts';
 import { nameOf, report, type Server, step } from './server.ts';
@@ -55,7 +56,7 @@ export async function replaceNodes(
         throw new Error('it is ready again, so it is another server');
       await updateNode(engine, id, (spec) => ({
         ...spec,
-        Labels: { ...inheritedLabels(old), ...spec.Labels },
+        Labels: { ...inheritedLabels(old.Spec.Labels), ...spec.Labels },
       }));
       if (old.Spec.Role === 'manager' || old.ManagerStatus) await demote(engine, old);
       await engine.remove(`/nodes/${ID}?force=1`);
@@ -77,7 +78,7 @@ async function offer(
   if (volumes.length > 0) {
     report(
       server,
-      `the old node had the volumes ${volumes.join(', ')}. A replacement does not restore them: see "shoal volume ls" and "shoal backup restore"`,
+      `the old node had the volumes ${volumes.join(', ')}. To also restore them from their backups, use "shoal node replace"`,
     );
   }
   const question = `Remove the old node, and give its labels to ${nameOf(server.target)}?`;

@@ -17,7 +17,7 @@ export async function sharedAddress({ target, advertise }: Server): Promise<stri
 /** Records in a context at which address this user reaches a node. */
 export async function rememberServer(
   context: string | undefined,
-  { target }: Server,
+  { target }: Pick<Server, 'target'>,
   { ID, Status, ManagerStatus }: NodeJson,
 ): Promise<void> {
   const known = { address: sshAddress(target), nodeId: ID, advertised: Status.Addr ?? '' };

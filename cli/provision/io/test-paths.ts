@@ -5,11 +5,12 @@ import {
   PRIVATE_NETWORK_LABEL,
   SSH_ADDRESS_LABEL,
 } from '../../../shared/labels/names.ts';
+import { isPublic } from '../../../shared/model/network/public-address.ts';
 import { parseAddress } from '../../../shared/net/address.ts';
 import { CONTROL_PORT } from '../../../shared/process/manager-start.ts';
 import { parseSshTarget, sshArguments } from '../../engine/io/ssh.ts';
 import { hostnameOf } from '../../output/hostname.ts';
-import { advertiseAddress, isPublic } from '../address.ts';
+import { advertiseAddress } from '../address.ts';
 import { type Facts, factsScript, isMember, parseFacts } from '../facts.ts';
 import { type Machine, pathFindings, portProbes } from '../paths.ts';
 import { dataPort, nodePorts } from '../ports.ts';

@@ -8,6 +8,7 @@ export const EMPTY_SERVER: Facts = {
   isRoot: true,
   hasSystemd: true,
   hasIproute: true,
+  isContainer: false,
   clockOffsetMs: 0,
   isClockSynchronized: true,
   freeBytes: 20 * 2 ** 30,

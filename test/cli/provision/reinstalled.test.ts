@@ -1,8 +1,9 @@
 import test from 'ava';
-import { earlierNodes, inheritedLabels } from '../../../cli/provision/reinstalled.ts';
+import { earlierNodes } from '../../../cli/provision/reinstalled.ts';
 import { sharedTarget } from '../../../cli/provision/shared-target.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
+import { inheritedLabels } from '../../../shared/model/node/server-labels.ts';
 
 const LABELED = { Spec: { Labels: { [SSH_ADDRESS_LABEL]: 'ssh://admin@two', zone: 'b' } } };
 const node = (Addr: string, more: object = {}, State = 'down') =>
@@ -30,7 +31,7 @@ for (const [title, old, advertise, isEarlier] of [
 }
 
 test("inheritedLabels() returns only the user's labels", (t) => {
-  t.deepEqual(inheritedLabels(node('', LABELED)), { zone: 'b' });
+  t.deepEqual(inheritedLabels(LABELED.Spec.Labels), { zone: 'b' });
 });
 
 test('sharedTarget() leaves out what works only on this machine', (t) => {
