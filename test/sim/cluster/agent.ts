@@ -1,3 +1,7 @@
+import type {
+  IncarnationKeeper,
+  SavedIncarnation,
+} from '../../../agent/cluster/node/incarnation.ts';
 import type { ManagerLink, SessionStream } from '../../../agent/cluster/session/link.ts';
 import { ManagerDirectory } from '../../../agent/cluster/session/managers.ts';
 import { AgentSession } from '../../../agent/cluster/session/session.ts';
@@ -19,8 +23,8 @@ import { FakeDataPlane, IMAGE } from '../../agent/cluster/task/fakes.ts';
 import { fakeHostNetworks } from '../../support/fake-bridge-kernel.ts';
 import { partialFake } from '../../support/partial-fake.ts';
 import { Containers, type Witness } from './containers.ts';
-import type { Manager } from './manager.ts';
-import { Inbox, Wire } from './wire.ts';
+import { leaderOf, type Manager, type Serving } from './manager.ts';
+import { call, Inbox, Wire } from './wire.ts';
 import { Process, type World } from './world.ts';
 
 export type AgentDeps = Readonly<{
@@ -30,31 +34,122 @@ export type AgentDeps = Readonly<{
   usesTopics: boolean;
 }>;
 
-/** One node's production session and task runners, with simulated containers. */
+/** What a snapshot or a clone of a server contains. */
+export type AgentDisk = Readonly<{ assignments?: Assignments; incarnation?: SavedIncarnation }>;
+
+const COUNTER_MS = 10_000;
+const CALL_MS = 3_000;
+
+/** One server's production session and task runners, with simulated containers. */
 export class Agent {
+  /** The server's name on the network. It differs from the node's id only on a clone. */
   readonly host: string;
+  readonly nodeId: string;
   readonly containers: Containers;
   /** The keys of the assignments that the agent has received. */
   readonly assignedKeys = new Set<string>();
+  disk: AgentDisk = {};
   readonly #description: NodeDescription;
   readonly #deps: AgentDeps;
   #process: Process | undefined;
-  #saved: Assignments | undefined;
+  #boots = 0;
 
-  constructor(description: NodeDescription, deps: AgentDeps) {
-    this.host = description.hostname;
+  constructor(description: NodeDescription, deps: AgentDeps, host = description.hostname) {
+    this.host = host;
+    this.nodeId = description.hostname;
     this.containers = new Containers(deps.world, deps.witness);
     this.#description = description;
     this.#deps = deps;
   }
 
   start(): void {
+    this.#process = new Process(this.#deps.world, this.host);
+    this.#deps.world.watch(this.host, this.#resume(this.#process));
+  }
+
+  /** Kills only the daemon. Its containers keep running. */
+  crash(): void {
+    this.#process?.kill();
+  }
+
+  powerOff(): void {
+    this.crash();
+    this.containers.killAll();
+    this.#boots += 1;
+  }
+
+  /** Returns another server with a copy of this one's disk. */
+  clone(): Agent {
+    const clone = new Agent(this.#description, this.#deps, `${this.host}-clone`);
+    clone.disk = this.disk;
+    return clone;
+  }
+
+  /** Follows `NodeMembership.resume`. */
+  async #resume(clock: Process): Promise<void> {
+    const { world } = this.#deps;
+    const { signal } = new AbortController();
+    const keeper = this.#keeper(clock);
+    const verdict = await keeper.check(signal);
+    if (verdict === 'clone') {
+      this.containers.killAll();
+      return keeper.announceClone(this.host, '', signal);
+    }
+    if (verdict === 'rejoin') await keeper.rejoined();
+    let refusal = Promise.withResolvers<void>();
+    const { session, tasks } = this.#member(clock, () => refusal.resolve());
+    await tasks.adopt();
+    const refused = () => {
+      refusal = Promise.withResolvers();
+      return refusal.promise;
+    };
+    const onAdmitted = () => {
+      session.describe({ ...this.#description, incarnation: keeper.report });
+      session.start();
+    };
+    const watch = { intervalMs: () => COUNTER_MS, refused, onAdmitted, clock };
+    await world.code.watchIncarnation(keeper, watch, signal);
+    this.crash();
+    this.start();
+  }
+
+  #keeper(clock: Process): IncarnationKeeper {
     const { world, managers } = this.#deps;
-    const clock = new Process(world, this.host);
-    this.#process = clock;
+    const { nodeId } = this;
+    const ask = async <T>(manager: Manager | undefined, serve: (one: Serving) => Promise<T>) => {
+      const serving = manager?.serving;
+      if (serving === undefined) throw new ShoalError('unavailable', 'the manager is down');
+      return call(world, [clock, serving.process], CALL_MS, () => serve(serving));
+    };
+    return new world.code.IncarnationKeeper({
+      nodeId,
+      bootId: `${this.host}/${this.#boots}`,
+      saved: this.disk.incarnation,
+      save: async (incarnation) => {
+        this.disk = { ...this.disk, incarnation };
+        await sleep(clock, 1);
+      },
+      targets: () => managers.map(({ host }) => host),
+      checkIn: (target, request) =>
+        ask(
+          managers.find(({ host }) => host === target),
+          async ({ dispatcher }) => ({ ...dispatcher.checkIn(nodeId, request), callerAddress: '' }),
+        ),
+      report: (request, signal) =>
+        ask(leaderOf(managers), (leader) => {
+          const deps = { ...leader, clock: leader.process, random: world.random };
+          return world.code.recordCopiedDisk(deps, nodeId, request, signal);
+        }),
+      clock,
+      log: world.logOf(this.host),
+    });
+  }
+
+  #member(clock: Process, superseded: () => void) {
+    const { world, managers } = this.#deps;
     const random = world.random.fork();
     const members = managers.map(({ member }) => member);
-    const directory = new ManagerDirectory(this.host, members, random);
+    const directory = new ManagerDirectory(this.nodeId, members, random);
     directory.setLocal(members.find(({ nodeId }) => nodeId === this.host)?.address);
     const session: AgentSession = new AgentSession({
       link: { open: (target) => this.#open(clock, target) } as ManagerLink,
@@ -69,6 +164,7 @@ export class Agent {
         update: () => undefined,
         logs: () => undefined,
         connected: () => undefined,
+        superseded,
       },
       clock,
       random,
@@ -77,15 +173,7 @@ export class Agent {
       address: this.#description.dataPathAddress,
     });
     const tasks = this.#taskManager(clock, session);
-    world.watch(
-      this.host,
-      tasks.adopt().then(() => session.start()),
-    );
-  }
-
-  /** Kills only the daemon. Its containers keep running. */
-  crash(): void {
-    this.#process?.kill();
+    return { session, tasks };
   }
 
   #recordKeys({ complete, changes }: Assignments): void {
@@ -125,9 +213,9 @@ export class Agent {
       hostNames: async () => ({ resolvConf: '', hosts: '' }),
       host: { nodeId: hostname, hostname, architecture: 'x86_64', os: 'linux', address },
       file: {
-        load: async () => this.#saved,
+        load: async () => this.disk.assignments,
         save: async (assignments) => {
-          this.#saved = assignments;
+          this.disk = { ...this.disk, assignments };
         },
         append: async () => false,
       },
@@ -159,12 +247,13 @@ export class Agent {
     const peer = serving.process.host === this.host ? undefined : this.host;
     const serve = async () => {
       try {
-        const answers = serving.dispatcher.session(this.host, requests, end.signal, peer);
+        const answers = serving.dispatcher.session(this.nodeId, requests, end.signal, peer);
         for await (const bytes of answers) {
           down.send(() => messages.put(ManagerMessage.decode(bytes)));
         }
       } catch (error) {
         if (!isShoalError(error)) throw error;
+        return down.send(() => messages.close(error));
       }
       down.send(() => messages.close());
     };

@@ -1,10 +1,9 @@
 import { Control } from '../../../manager/api/control/control.ts';
 import { localRoots } from '../../../manager/nodes/ca/io/roots.ts';
-import { Dispatcher } from '../../../manager/nodes/dispatcher/dispatcher.ts';
+import type { Dispatcher } from '../../../manager/nodes/dispatcher/dispatcher.ts';
 import { LeaderLiveness } from '../../../manager/nodes/dispatcher/leader-liveness.ts';
 import { ConsensusClient } from '../../../manager/raft/client/consensus-client.ts';
 import type { RaftId } from '../../../manager/raft/core/types.ts';
-import { RaftNode } from '../../../manager/raft/node/node.ts';
 import { DEFAULT_TIMING, type NodeStart } from '../../../manager/raft/node/node-start.ts';
 import type { PeerTransport, Pulse, TransportEvents } from '../../../manager/raft/node/ports.ts';
 import { runAllocator } from '../../../manager/scheduling/allocator/runner.ts';
@@ -48,7 +47,7 @@ export type ManagerDeps = Readonly<{
 
 type Replica = Readonly<{ process: Process; store: Store; consensus: ConsensusClient }>;
 export type Serving = Replica &
-  Readonly<{ control: Control; dispatcher: Dispatcher; side: LeaderHandlers }>;
+  Readonly<{ control: Control; dispatcher: Dispatcher; side: LeaderHandlers; writer: StoreWriter }>;
 
 /** The production components of a manager, assembled as in its `open.ts` files, with a simulated disk and network. */
 export class Manager {
@@ -116,7 +115,7 @@ export class Manager {
       later: (fn) => void clock.after(world.random.between(1, 60), fn),
     });
     const compaction = { snapshotEveryEntries: 300, trailingEntries: 20 };
-    const node = new RaftNode(
+    const node = new world.code.RaftNode(
       { start, clusterId: 'sim', timing: DEFAULT_TIMING, compaction },
       {
         ...common,
@@ -147,9 +146,9 @@ export class Manager {
       (ids) => dispatcher.followers(ids),
     );
     const leader = leaderLink(consensus, side, this.#calls(clock));
-    const dispatcher = new Dispatcher({ ...deps, nodeId: this.host, leader });
+    const dispatcher = new world.code.Dispatcher({ ...deps, nodeId: this.host, leader });
     const control = new Control({ ...deps, rootDigest: (pem) => pem, roots: localRoots });
-    this.serving = { ...replica, control, dispatcher, side };
+    this.serving = { ...replica, control, dispatcher, side, writer };
     const reign = (signal: AbortSignal) => {
       world.note(`! ${this.host} leads`);
       world.count('leaders');

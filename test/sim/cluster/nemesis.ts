@@ -188,8 +188,7 @@ function crash(program: Agent | Manager): Fault {
 
 function powerLoss(agent: Agent): Fault {
   return () => {
-    const restart = crash(agent)();
-    agent.containers.killAll();
-    return restart;
+    agent.powerOff();
+    return () => agent.start();
   };
 }

@@ -1,6 +1,7 @@
 import { createAction } from '../../../manager/store/tables.ts';
 import { StoreTransaction } from '../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../shared/ids.ts';
+import { RESTORED_LABEL } from '../../../shared/labels/names.ts';
 import { clusterFixture, networkFixture } from '../../support/objects.ts';
 import { Agent } from './agent.ts';
 import { differences } from './final-checks.ts';
@@ -43,6 +44,9 @@ export async function runCluster(
   await trouble(cluster);
   if (world.hasClockSteps) await awaitSchedules(cluster, observer);
   await comeToRest(cluster, observer);
+  for (const { id, duplicate, spec } of observer.store.all('node'))
+    if (duplicate !== undefined || spec?.labels[RESTORED_LABEL] !== undefined)
+      world.fail('incarnations', id, 'an ordinary fault looks like a clone or a snapshot');
   const { breach, counts, journal } = world;
   return { seed, agents: cluster.agents.length, breach, counts, journal };
 }
@@ -61,7 +65,11 @@ export function report({ seed, agents, breach, journal }: ClusterResult, lines =
   ].join('\n');
 }
 
-async function found(world: World, observer: Observer, options: ClusterOptions): Promise<Cluster> {
+export async function found(
+  world: World,
+  observer: Observer,
+  options: ClusterOptions,
+): Promise<Cluster> {
   const { agents: length = AGENTS, loops = LOOPS } = options;
   if (length < 10 || length > 250)
     throw new RangeError(`Cannot simulate ${length} agents: use 10 to 250`);

@@ -41,13 +41,15 @@ export class Inbox<T> {
   readonly #items: T[] = [];
   #wake: () => void = () => undefined;
   #isClosed = false;
+  #error: Error | undefined;
 
   put(item: T): void {
     if (!this.#isClosed) this.#items.push(item);
     this.#wake();
   }
 
-  close(): void {
+  close(error?: Error): void {
+    if (!this.#isClosed) this.#error = error;
     this.#isClosed = true;
     this.#wake();
   }
@@ -56,6 +58,7 @@ export class Inbox<T> {
     for (;;) {
       const item = this.#items.shift();
       if (item !== undefined) yield item;
+      else if (this.#error !== undefined) throw this.#error;
       else if (this.#isClosed) return;
       else {
         await new Promise<void>((resolve) => {

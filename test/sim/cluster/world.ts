@@ -5,6 +5,9 @@ import { VirtualClock } from '../clock.ts';
 import type { Parcel } from '../manager.ts';
 import { SimNetwork } from '../network.ts';
 import { SeededRandom } from '../random.ts';
+import * as production from './code.ts';
+
+export type Code = typeof production;
 
 const MOST_EVENTS = 20_000_000;
 /** Time until a process is notified of a step of its clock. */
@@ -18,6 +21,7 @@ type WallClock = { offsetMs: number; readonly listeners: Set<(byMs: number) => v
 /** The clock, random number generator, network and journal of one run. */
 export class World {
   readonly clock = new VirtualClock(MOST_EVENTS);
+  readonly code: Code;
   readonly random: SeededRandom;
   readonly network: SimNetwork<Parcel>;
   readonly journal: string[] = [];
@@ -29,7 +33,8 @@ export class World {
   readonly hasClockSteps: boolean;
   readonly #wallClocks = new Map<string, WallClock>();
 
-  constructor(seed: number) {
+  constructor(seed: number, code: Code = production) {
+    this.code = code;
     this.hasClockSteps = seed % 2 === 1;
     this.random = new SeededRandom(seed);
     this.network = new SimNetwork(this.clock, this.random.fork(), {

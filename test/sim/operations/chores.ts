@@ -1,14 +1,20 @@
 // Work for the leader loops that the stack and the operator's other requests leave idle.
+
 import { createAction } from '../../../manager/store/tables.ts';
 import { MeshPhase, type ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import { EVENT_SINK_LABEL, SUPERSEDED_LABEL } from '../../../shared/labels/names.ts';
+import {
+  EVENT_SINK_LABEL,
+  PUBLIC_ADDRESS_LABEL,
+  SUPERSEDED_LABEL,
+} from '../../../shared/labels/names.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { REPLICATED_DRIVER } from '../../../shared/model/volume/cluster-mounts.ts';
 import type { Client } from './client.ts';
 import { isDrained, isUp } from './oracle/facts.ts';
-import { CANARY, restarted, serviceSpec } from './specs.ts';
+import { CANARY, ROUTED, ROUTED_HOST, restarted, serviceSpec } from './specs.ts';
 import { REPLICATED_ID } from './world/storage.ts';
 import type { World } from './world/world.ts';
+import { DNS_SETTINGS, publicAddressOf } from './world/zone.ts';
 
 /**
  * Returns the operator's next request, `waiting` while the loop has work, or `done`. A chore reads its progress from the
@@ -89,6 +95,19 @@ export const CHORES = {
     if (outside.events > 0) return until(store.count('sink') > 0);
     return () => client.updateCluster({});
   },
+  dns: withService(ROUTED, ({ store, zone }, client) => {
+    const node = [...store.sorted('node')].find(({ spec }) => !spec?.labels[PUBLIC_ADDRESS_LABEL]);
+    if (node) return () => client.makePublic(node.id);
+    const { dns } = store.cluster()?.spec ?? {};
+    if (!dns?.provider || dns.suspended) return () => client.updateCluster({ dns: DNS_SETTINGS });
+    const own = [...store.all('node')].map(({ id }) => publicAddressOf(id));
+    // The addresses of a cluster that was lost after its backup are unknown to the recovered one.
+    const isRefused = store.cluster()?.dns?.names.some(({ origin, problem }) => !origin && problem);
+    const addresses = zone.addressesOf(ROUTED_HOST);
+    return until(
+      isRefused || (addresses.length > 0 && addresses.every((one) => own.includes(one))),
+    );
+  }),
   'config-collector': (world, client) => {
     if (world.store.byName('config', 'old')) return 'waiting';
     const spec = { name: 'old', labels: { [SUPERSEDED_LABEL]: 'new' }, data: Buffer.from('1') };

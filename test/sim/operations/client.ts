@@ -33,9 +33,11 @@ import {
   type Deployment,
   type Rollback,
 } from '../../../shared/gen/shoal/v1/releases.ts';
+import { PUBLIC_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
 import type { PlanKind } from '../../../shared/maintenance/plan.ts';
 import type { MessageInitShape as Shape } from '../../support/types.ts';
 import type { World } from './world/world.ts';
+import { publicAddressOf } from './world/zone.ts';
 
 export const STACK = 'shop';
 export const NEW_VERSION = '0.4.0';
@@ -157,6 +159,11 @@ export class Client {
       const object = { kind: { $case: 'node', value } } as const;
       return control.update(UpdateRequest.fromPartial({ id, version: meta?.version ?? 0, object }));
     });
+  }
+
+  makePublic(id: string, address = publicAddressOf(id)): Promise<void> {
+    const labels = this.#world.store.get('node', id)?.spec?.labels;
+    return this.updateNode(id, { labels: { ...labels, [PUBLIC_ADDRESS_LABEL]: address } });
   }
 
   drain(id: string, withinMs = 600_000, more: Partial<NodeSpec> = {}): Promise<void> {

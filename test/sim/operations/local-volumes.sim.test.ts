@@ -388,7 +388,7 @@ for (const [own, shared] of [
     await world.run(2_000);
     await client.update('db', (spec) => withReplicas(spec, 2));
     const { task } = serviceSpec('web', 'db:1', { data: ['cache', 'data'] });
-    const mounts = task?.container?.mounts.map((one) => ({ ...one, readOnly: true }));
+    const mounts = task?.container?.mounts.map((one) => ({ ...one, readOnly: true })) ?? [];
     await client.update('web', (spec) => ({
       ...spec,
       task: TaskSpec.fromPartial({ ...task, container: { ...task?.container, mounts } }),

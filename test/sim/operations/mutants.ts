@@ -1,8 +1,10 @@
 // Bugs that are planted in the production code at load time. Each removes one guard, and the simulation must notice.
+
 import type { Edit } from '../mutant-list.ts';
 import { loadCode } from './load-code.ts';
 import type { Outcome, Trials } from './outcome.ts';
 import { CI_SEEDS, profileOf, runSeed } from './run.ts';
+import { convertAndRollBack } from './scripts/conversions.ts';
 import { killAt, runMoveHistory, VICTIMS } from './scripts/moves.ts';
 import { type PlanScenario, runPlan } from './scripts/plans.ts';
 import { faultAt, runReleaseHistory, VERSIONS } from './scripts/releases.ts';
@@ -53,6 +55,7 @@ const RELEASE_FAULTS: Trials = {
       code,
     ),
 };
+const CONVERSION: Trials = { count: 10, run: convertAndRollBack };
 const RELEASES: Trials = { count: 30, run: runReleaseHistory };
 
 const BUDGET = 'manager/safety/availability.ts';
@@ -67,6 +70,9 @@ const HOME = 'manager/safety/home.ts';
 const GATE = 'manager/safety/write-gate.ts';
 const POOL = 'manager/operations/host-pool/runner.ts';
 const RELEASE = 'manager/operations/releases';
+const REPLACE = 'manager/operations/local-volumes/replace';
+const DNS = 'manager/model/routes/dns.ts';
+const DNS_PLAN = 'manager/integrations/dns/plan.ts';
 const FOLLOWER = 'agent/cluster/maintenance/follower.ts';
 const [UNAVAILABLE, LOST, TWO_WRITERS] = [/^availability/, /has lost writes/, /^one writer/];
 const IS_GUARDED = 'return this.#covers(cause, task)';
@@ -220,6 +226,26 @@ const ROWS: readonly Row[] = [
   ['a plan does not compare boot IDs', `${PLAN}/node-step.ts`, 'report.bootId !== record.bootId', 'true', /untouched node|marked as down/, plan('reboot')],
   ['a host reboots again after its reboot', FOLLOWER, 'order.bootId !== this.#state.bootId', 'false', /rebooted twice|running tasks|marked as down/, plan('reboot')],
   ['an installer that is running is restarted', FOLLOWER, "if (installation === 'running') continue;\n      if (installation !== 'absent')", "if (installation === 'running' && hasStarted) continue;\n      if (typeof installation !== 'string')", /ran twice|marked as down/, plan('upgrade')],
+  // Conversions
+  ['a conversion has no final pass', `${REPLACE}/runner.ts`, 'await this.#carry(target, true, this.#signal);', '', LOST, CONVERSION],
+  ['the final pass of a conversion does not wait for the tasks', `${REPLACE}/runner.ts`, 'if (await this.#stopUsers(replacement)) return;', '', LOST, CONVERSION],
+  ['a conversion ends before the second copy is current', `${REPLACE}/staged-volume.ts`, ' || isRedundant(record)', ' || true', /waiting for the failover/, CONVERSION],
+  ['the former spec of a service keeps the old copy', `${REPLACE}/exchange.ts`, 'convertedSpec(service.previousSpec, conversions)', 'service.previousSpec', /has lost writes|rollback is refused/, CONVERSION],
+  ['volumes that are used together get their copies on different nodes', 'manager/scheduling/volumes/replicated/placement.ts', '-siblingsOn(view, needs.spec, node, other),', '', /waiting for the failover|different nodes/, CONVERSION],
+  ['a cluster with one manager converts a volume', 'manager/api/control/volumes/replace-replicated.ts', 'checkManagers(view);', '', /was not refused/, story('a cluster with one manager is to replicate a volume')],
+  ['the volumes of a new stack are spread', 'manager/scheduling/scheduler/plan.ts', 'if (stackData === undefined ||', 'if (true ||', /more than one node/, story('a new stack has three services with volumes')],
+  ['the spread counts the task that is being replaced', 'manager/scheduling/scheduler/group.ts', 'if (!isUpdating(service)) return undefined;', 'if (true) return undefined;', /share a node/, story('two replicas on two nodes are updated again and again')],
+  // DNS
+  ['a lost node keeps its address', DNS, 'return isUp && ', 'return ', /waiting for the records/, story('a public node is lost together with the leader, and returns')],
+  ['a node whose proxy fails keeps its address', DNS, ' && !proxyProblem', '', /waiting for the records/, story('the proxy of a public node fails')],
+  ['a reboot does not wait for DNS', `${PLAN}/node-step.ts`, 'checks.unwithdrawn(node)', 'undefined', /while visitors get/, story('the public nodes reboot, and the leader changes')],
+  ['the caches of DNS are ignored', 'manager/integrations/dns/addresses.ts', ' + this.#ttlMs', '', /while visitors get/, story('the public nodes reboot, and the leader changes')],
+  ignored('DNS', /while visitors get/, story('a public node is drained and removed')),
+  ['a name loses its last address before it gets another', DNS_PLAN, 'b.values.length - a.values.length', '0', /has no address/, story('every public node is lost, and one with IPv6 follows')],
+  ['foreign records are replaced', DNS_PLAN, 'foreign !== undefined && !isAdopting', 'false', /foreign name/, story('a routed name has the records of another server')],
+  ['a name stays adopted after its owner has changed it', DNS_PLAN, ' || !own.includes(value)', '', /foreign name/, story('a routed name has the records of another server')],
+  ['a recovered cluster changes DNS', DNS, ' && !dns.suspended', '', /foreign name/, story('a cluster with DNS records is recovered')],
+  ['a lost node does not name its host names', `${PROBLEMS}/nodes.ts`, ' + staleNames(view, node)', '', /name the host/, story('a node is lost whose address is in DNS by hand')],
   // The list of problems
   ['a crash loop ends between two crashes', `${PROBLEMS}/failures.ts`, 'endedMs(last)) + proofMs', 'endedMs(last)) + 3_000', /has ended although .* crashes/, story('a service crashes 8 s after each start')],
   ['the first crash is no problem', `${PROBLEMS}/failures.ts`, '(isRepeated || last.lifetimeMs < EARLY_EXIT_MS)', 'isRepeated', /no problem within 5 s although .* crashes|waiting for the problem/, story('a service crashes 8 s after each start')],

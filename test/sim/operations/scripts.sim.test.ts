@@ -1,8 +1,15 @@
 // Runs the scripts in `scripts/` and some random seeds. SHOAL_TEST_CASES multiplies the number of seeds.
+
 import test, { type ExecutionContext } from 'ava';
 import { PLAN_KINDS } from '../../../shared/maintenance/plan.ts';
 import { failureReport, type Outcome } from './outcome.ts';
 import { CI_SEEDS, runSeed } from './run.ts';
+import {
+  convertAndRollBack,
+  INTERRUPTIONS,
+  interruptConversion,
+  runConversionHistory,
+} from './scripts/conversions.ts';
 import { killAt, runMoveHistory, VICTIMS } from './scripts/moves.ts';
 import { PHASES, PLAN_FAULTS, runPlan } from './scripts/plans.ts';
 import { faultAt, runReleaseHistory, VERSIONS } from './scripts/releases.ts';
@@ -65,6 +72,21 @@ test.serial('no kill at any step of a move loses a write or stops the move', asy
 
 test.serial('no history of drains, requests and failures loses a write', async (t) => {
   for (const seed of seeds(8)) passes(t, await runMoveHistory(seed), `seed ${seed}`);
+});
+
+test.serial('no interruption of a conversion loses a write or leaves a mixture', async (t) => {
+  for (const kind of ['replicated', 'local'] as const) {
+    const whole = await interruptConversion(kind, -1, 'leader');
+    passes(t, whole, kind);
+    for (let point = 0; point < whole.points; point++)
+      for (const victim of INTERRUPTIONS)
+        passes(t, await interruptConversion(kind, point, victim), `${kind}: ${victim} at ${point}`);
+  }
+});
+
+test.serial('no history of conversions, rollbacks and failures loses a write', async (t) => {
+  passes(t, await convertAndRollBack(1));
+  for (const seed of seeds(10)) passes(t, await runConversionHistory(seed), `seed ${seed}`);
 });
 
 let planSeed = 0;

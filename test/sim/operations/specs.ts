@@ -42,6 +42,11 @@ export function serviceSpec(name: string, image: string, options: SpecOptions = 
   });
 }
 
+export const ROUTED_HOST = 'portal.example.com';
+export const ROUTED = serviceSpec('portal', 'portal:1', {
+  labels: { 'shoal.http.host': ROUTED_HOST },
+});
+
 /** Returns the spec of the stack's service `key`. */
 export function stackSpec(key: string, image: string, options: SpecOptions = {}): ServiceSpec {
   const labels = { [STACK_LABEL]: STACK, ...options.labels };

@@ -5,7 +5,7 @@ import { sameValue } from '../../../../shared/model/equal.ts';
 import { withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { STACK } from '../client.ts';
 import { TEAM_USER } from '../operator.ts';
-import { type SpecOptions, serviceSpec, stackSpec, withContainer } from '../specs.ts';
+import { restarted, type SpecOptions, serviceSpec, stackSpec, withContainer } from '../specs.ts';
 import { TEAM } from '../stack-file.ts';
 import { FOLLOW, on, type Steps, type Story } from './story.ts';
 
@@ -37,6 +37,16 @@ async function expectStack(steps: Steps, ...keys: string[]): Promise<void> {
 }
 
 export const HANDOVER_STORIES = {
+  'two replicas on two nodes are updated again and again': async (steps) => {
+    for (const id of ['n2', 'n3', 'n4']) await steps.drain(id);
+    await steps.start(serviceSpec('other', 'other:1', { replicas: 3, task: on('n1') }));
+    await steps.start(serviceSpec('web', 'web:1', { replicas: 2, order: 'start-first' }));
+    for (let update = 0; update < 4; update++) {
+      await steps.update('web', restarted);
+      await steps.world.run(10_000);
+      steps.expect(new Set(steps.nodesOf('web')).size === 2, 'the replicas share a node');
+    }
+  },
   'a service is renamed atomically, and the renaming is rolled back': async (steps) => {
     await steps.release([writer('db', 'data')]);
     await steps.release([writer('postgres', 'data')], { atomic: true, ...TIMEOUT });

@@ -1,4 +1,5 @@
 import { BLOCKER_STORIES } from './blockers.ts';
+import { DNS_STORIES } from './dns.ts';
 import { GROUP_STORIES } from './groups.ts';
 import { HANDOVER_STORIES } from './handovers.ts';
 import { MEMBER_STORIES } from './members.ts';
@@ -16,4 +17,5 @@ export const STORIES = {
   ...HANDOVER_STORIES,
   ...WRITER_STORIES,
   ...PROBLEM_STORIES,
+  ...DNS_STORIES,
 };

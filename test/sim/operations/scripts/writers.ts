@@ -64,6 +64,24 @@ export const WRITER_STORIES = {
     const copy = stackSpec('db', 'db:1', { task: ofStack(STACK) });
     await steps.refused(steps.deploy([copy]), /another stack writes to volume live/);
   },
+  'a cluster with one manager is to replicate a volume': async (steps) => {
+    await steps.start(serviceSpec('db', 'db:1', { data: ['data'] }));
+    const volumes = [{ volume: 'data', convertTo: 'replicated' }];
+    await steps.refused(
+      steps.replaceVolumes({ id: 'conversion1', volumes }),
+      /requires 3 managers/,
+    );
+  },
+  'a new stack has three services with volumes': async (steps) => {
+    const names = ['db', 'files', 'queue'];
+    await steps.release(
+      names.map((name) =>
+        stackSpec(name, 'db:1', { data: [name], labels: { 'shoal.lifecycle': 'compose' } }),
+      ),
+    );
+    const nodes = new Set(names.flatMap((name) => steps.nodesOf(`shop_${name}`)));
+    steps.expect(nodes.size === 1, 'the loss of more than one node would stop the stack');
+  },
   'the source of a requested move is lost': (steps) => loseSource(steps),
   'a move is cancelled after its source was lost': (steps) =>
     loseSource(steps, () => steps.changeLocation('cancel', 'data')),

@@ -34,7 +34,7 @@ function callerIn(world: Environment) {
   };
 }
 
-/** The new content is always empty, because the model has no files. */
+/** Content from a backup is always empty, because the model has no files. */
 export function modelReplacer(world: Environment): VolumeReplacer {
   const call = callerIn(world);
   return {
@@ -44,6 +44,27 @@ export function modelReplacer(world: Environment): VolumeReplacer {
         if (volumes.get(volume)?.id !== copyId)
           staged.set(`${volume}/${copyId}`, { lastWrite: 0, isFinished: true });
         return [];
+      }),
+    carry: ({ nodeId, volume, spec, stagedId }, copyId, isFinal, signal) =>
+      call(isFinal ? 'final pass' : 'first pass', signal, () => {
+        const { disk } = world.reach(nodeId);
+        // A node ends a pass when the leader's connection closes.
+        if (signal.aborted) return;
+        const id = spec ? stagedId : (world.store.byName('volume', volume)?.id ?? '');
+        const content = world.replicated.claimed(id, nodeId);
+        if (spec) content.lastWrite = disk.volumes.get(volume)?.lastWrite ?? 0;
+        else disk.staged.set(`${volume}/${copyId}`, { ...content, isFinished: isFinal });
+        disk.activate(volume, copyId);
+      }),
+    setAside: ({ nodeId, volume, setAside }, signal) =>
+      call('set aside', signal, () => {
+        const { volumes } = world.reach(nodeId).disk;
+        const copy = volumes.get(volume);
+        if (copy !== undefined && !volumes.has(setAside)) {
+          volumes.set(setAside, copy);
+          volumes.delete(volume);
+        }
+        return volumes.has(setAside) ? 'replaced' : 'was-empty';
       }),
     swap: ({ nodeId, volume }, copyId, signal) =>
       call('swap', signal, () => {

@@ -1,7 +1,9 @@
 // The interfaces through which the models reach each other. `world.ts` connects them.
+
 import type { AuditTrail } from '../../../../manager/api/audit/audit-log.ts';
 import type { Control } from '../../../../manager/api/control/control.ts';
 import type { ExternalReader } from '../../../../manager/autoscaler/sources.ts';
+import type { OpenDns } from '../../../../manager/integrations/dns/provider.ts';
 import type { OpenSink } from '../../../../manager/integrations/events/sink.ts';
 import type { TrafficMonitor } from '../../../../manager/integrations/traffic/monitor.ts';
 import type { LeaderLiveness } from '../../../../manager/nodes/dispatcher/leader-liveness.ts';
@@ -12,7 +14,7 @@ import type { LeaderPorts } from '../../../../manager/server/leader/loops.ts';
 import type { Store } from '../../../../manager/store/store.ts';
 import type { ChangeBatch, Writer } from '../../../../manager/store/types.ts';
 import type { Clock } from '../../../../shared/clock.ts';
-import type { Node, Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { Node, Task, TaskState, Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { PlanKind } from '../../../../shared/maintenance/plan.ts';
@@ -116,6 +118,12 @@ export interface Environment {
   readonly backups: { readonly ports: BackupPorts };
   readonly provider: HostProgram;
   readonly outside: Readonly<{ metrics: ExternalReader; openSink: OpenSink }>;
+  readonly zone: { readonly open: OpenDns; addressesOf(host: string): string[] };
+  readonly replicated: {
+    mounted(volumeId: string, nodeId: string): { lastWrite: number } | undefined;
+    claimed(volumeId: string, nodeId: string): { lastWrite: number };
+    volumesOf(task: Task): Volume[];
+  };
   readonly storage: {
     readonly controller: CsiController;
     isPublished(task: Task): boolean;

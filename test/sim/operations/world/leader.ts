@@ -52,6 +52,8 @@ export function startLeader(world: Environment, consensus: Term): Leader {
     controller: world.storage.controller,
     program: world.provider,
     openSink: world.outside.openSink,
+    openDns: world.zone.open,
+    lookUp: async (host) => world.zone.addressesOf(host),
     certificates: {
       tools: certificateTools,
       dnsProgram: undefined,

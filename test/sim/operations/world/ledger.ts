@@ -24,14 +24,22 @@ export class Ledger {
       const copy = host.disk.volumes.get(volume);
       if (copy === undefined || this.untracked.has(volume) || this.isAbandoned(volume, copy.id))
         continue;
-      const expected = this.acknowledged.get(volume) ?? copy.lastWrite;
-      if (copy.lastWrite !== expected)
-        this.#world.fail('data', `volume ${volume} has lost writes, but ${taskName(task)} uses it`);
+      this.#append(task, volume, copy);
       if (copy.movedTo !== '')
         this.#world.fail('data', `${taskName(task)} uses an outdated copy of ${volume}`);
-      copy.lastWrite = ++this.#writes;
-      this.acknowledged.set(volume, copy.lastWrite);
     }
+    const { replicated } = this.#world;
+    for (const { id, spec } of replicated.volumesOf(task)) {
+      const content = replicated.mounted(id, host.id);
+      if (content !== undefined) this.#append(task, spec?.name ?? '', content);
+    }
+  }
+
+  #append(task: Task, volume: string, copy: { lastWrite: number }): void {
+    if (copy.lastWrite !== (this.acknowledged.get(volume) ?? copy.lastWrite))
+      this.#world.fail('data', `volume ${volume} has lost writes, but ${taskName(task)} uses it`);
+    copy.lastWrite = ++this.#writes;
+    this.acknowledged.set(volume, copy.lastWrite);
   }
 
   abandon(volume: string, copyId: string): void {

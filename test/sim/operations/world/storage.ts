@@ -20,7 +20,7 @@ const CALL_MS = 100;
 export function storageOf(nodeId: string) {
   const capabilities = ['CREATE_DELETE_VOLUME', 'PUBLISH_UNPUBLISH_VOLUME'];
   const driver = { name: CSI_DRIVER, controller: true, fencesByDetach: true, capabilities };
-  return { csi: [{ ...driver, node: { nodeId } }] };
+  return { csi: [{ ...driver, node: { nodeId } }], replication: { freeBytes: 2 ** 36 } };
 }
 
 export class Storage {
@@ -56,7 +56,10 @@ export class Storage {
   };
 
   /** Reports whether the task's node can mount all of its cluster volumes. */
-  isPublished({ volumes, nodeId }: Task): boolean {
+  isPublished(task: Task): boolean {
+    const { volumes, nodeId } = task;
+    const { replicated } = this.#world;
+    if (!replicated.volumesOf(task).every(({ id }) => replicated.mounted(id, nodeId))) return false;
     return (volumes?.attachments ?? []).every(
       ({ volumeId }) =>
         volumeItem(this.#world.store, volumeId, nodeId)?.claim?.state === ClaimState.PUBLISHED,

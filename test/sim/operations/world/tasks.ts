@@ -1,10 +1,12 @@
 // A model of an agent's task runners and their containers.
+
 import { isHeld } from '../../../../manager/model/nodes/items.ts';
 import { taskStatusAction } from '../../../../manager/store/tables.ts';
 import type { Timer } from '../../../../shared/clock.ts';
 import { type Task, TaskState, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
+import { REPLICATED_DRIVER } from '../../../../shared/model/volume/cluster-mounts.ts';
 import type { Environment, Machine } from './environment.ts';
 
 type Runner = {
@@ -177,6 +179,9 @@ function hasProcess(state: TaskState): boolean {
 /** Returns the sources of a task's writable mounts of one type. */
 export function sourcesOf({ spec, slot }: Task, type: string): string[] {
   return (spec?.container?.mounts ?? [])
-    .filter((mount) => mount.type === type && !mount.readOnly)
+    .filter(
+      (mount) =>
+        mount.type === type && !mount.readOnly && mount.volume?.driver !== REPLICATED_DRIVER,
+    )
     .map(({ source }) => source.replace('{{.Task.Slot}}', String(slot)));
 }

@@ -37,8 +37,10 @@ import { Ledger } from './ledger.ts';
 import { Outside } from './outside.ts';
 import { Provider } from './provider.ts';
 import { Term } from './raft.ts';
+import { ReplicatedCopies } from './replicated.ts';
 import { Storage } from './storage.ts';
 import { Timeline } from './timeline.ts';
+import { Zone } from './zone.ts';
 
 export type WorldOptions = Readonly<{
   seed?: number;
@@ -69,6 +71,8 @@ export class World implements Environment {
   readonly backups: Backups = new Backups(this);
   readonly provider: Provider = new Provider(this);
   readonly outside: Outside = new Outside(this);
+  readonly zone: Zone = new Zone(this);
+  readonly replicated: ReplicatedCopies = new ReplicatedCopies(this);
   readonly heartbeatMs: number;
   /** All hosts that have ever existed. Their names are `n0`, `n1` and so on. */
   readonly hosts: Host[] = [];
@@ -326,7 +330,7 @@ export class World implements Environment {
       const description =
         this.#described.get(host) === host.description ? undefined : host.description;
       this.#described.set(host, host.description);
-      const session = { address: '192.0.2.1', silentMs: 0, vouched: false };
+      const session = { address: '10.0.0.1', silentMs: 0, vouched: false };
       sessions.push({ ...session, nodeId: host.id, description, appliedRevision: store.index });
     }
     for (const { id, isConnected } of this.managers) {
@@ -386,7 +390,10 @@ export class World implements Environment {
     this.clock.after(periodMs, () => {
       this.#beat(periodMs);
       this.sendDigest();
-      if (this.leader !== undefined) this.storage.replicate();
+      if (this.leader !== undefined) {
+        this.storage.replicate();
+        this.replicated.advance();
+      }
       this.outside.reportTraffic(this.hosts, periodMs);
       for (const host of this.hosts)
         for (const task of host.tasks.running) this.ledger.write(host, task);

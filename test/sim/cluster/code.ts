@@ -1,0 +1,6 @@
+// The production code that decides whether a server is the node that it seems. A planted bug loads an edited copy of it.
+
+export { IncarnationKeeper, watchIncarnation } from '../../../agent/cluster/node/incarnation.ts';
+export { recordCopiedDisk } from '../../../manager/nodes/dispatcher/copied-disk.ts';
+export { Dispatcher } from '../../../manager/nodes/dispatcher/dispatcher.ts';
+export { RaftNode } from '../../../manager/raft/node/node.ts';
