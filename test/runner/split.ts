@@ -11,6 +11,8 @@ export const NIGHTLY = [
   'test/e2e/chaos.test.ts',
   // test/deploy, and upgrade-plan.test.ts, which installs a package.
   'test/e2e/package.test.ts',
+  // The stories about DNS, clones and snapshots in test/sim, test/manager/integrations/dns and test/cli/provision.
+  'test/e2e/{dns,lost-server}.test.ts',
   // test/cli/migrate.
   'test/e2e/migrate.test.ts',
   // provision.test.ts and mesh.test.ts, which use the same site.
@@ -47,7 +49,7 @@ export const LONG = [
 
 /** Files that saturate the CPU, measure CPU usage, or count requests that time out. Only one of them runs at a time. */
 export const ALONE =
-  'test/e2e/{autoscale,chaos,drain,failures,http-routes,load,maintenance,releases,starved,trust,upgrade-plan*}.test.ts';
+  'test/e2e/{autoscale,chaos,dns,drain,failures,http-routes,load,maintenance,releases,starved,trust,upgrade-plan*}.test.ts';
 
 /** Files that start first, in this order, so that a suite does not end with one slow file running alone. */
 export const SLOWEST = [

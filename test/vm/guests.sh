@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # guests.sh COMMAND [ARGUMENT...]
-# Runs Debian VMs (g1, g2, ...) with persistent disks on the switch of a local cluster. The cluster's only other host is the
-# manager h1, which needs no emulation. The guests have no route to other networks. Requires root.
+# Runs Debian VMs (g1, g2, ...) with persistent disks on the switch of a local cluster. The cluster's other hosts are its
+# managers h1, h2 and so on, which need no emulation. The guests have no route to other networks. Requires root.
 #   up [COUNT [SETTINGS]]  Create the manager and COUNT guests (default: 2), and start shoald from this checkout in each.
 #                          SETTINGS is the content of the guests' shoald.yaml.
 #   join GUEST...          Join the guests to the cluster as workers
@@ -9,19 +9,19 @@
 #   put GUEST FILE PATH    Copy a file into a guest
 #   api GUEST PATH [ARG]   Call the guest's Engine API. Each ARG is passed to curl in the guest.
 #   console GUEST          Print the output of the guest's serial console since its last boot
-#   sync [GUEST...]        Install this checkout in the guests (default: all guests and the manager), and restart shoald
+#   sync [GUEST...]        Install this checkout in the guests (default: all guests and managers), and restart shoald
 #   restart GUEST...       Restart shoald, and wait for its API
 #   cut GUEST...           Cut the power. Writes that were not flushed to the data disk are lost.
 #   boot GUEST...          Boot with the same disks, and wait until the guests accept commands
 #   unplug|plug GUEST      Cut or restore the network link. The guest keeps its carrier.
 #   fail-disk GUEST        Fail all I/O to the data disk until the next boot
 #   drop-flushes GUEST     Make the data disk ignore flushes until the next boot
-#   address GUEST|h1       Print the IP address
+#   address GUEST|MANAGER  Print the IP address
 #   env                    Print the shell command that sets DOCKER_HOST for the manager
 #   down                   Remove the guests, their disks and the manager
 # The data disk of each guest holds the LVM volume group "shoal".
 # Environment: VM_NAME (name of the local cluster, default: guests), VM_SUITE (default: bookworm), VM_MEMORY (default: 1536M),
-# VM_KVM=no (emulate the CPU), VM_SHOALD=no (do not start shoald at boot), VM_NICE (the guests' nice value, default: 0).
+# VM_MANAGERS (default: 1), VM_KVM=no (emulate the CPU), VM_SHOALD=no (do not start shoald at boot), VM_NICE (the guests' nice value, default: 0).
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 program=guests.sh
@@ -33,7 +33,7 @@ image=$cache/$suite-storage dir=$cache/cluster-$name
 cluster_dir=${SHOAL_LOCAL_STATE:-/var/lib/shoal-local}/$name switch=shoal-$name-sw prefix=g
 
 cluster() { "$root/deploy/local-cluster" "$1" --name "$name" "${@:2}"; }
-address() { if [ "$1" = h1 ]; then echo "$(cat "$cluster_dir/subnet").1"; else echo "$(cat "$cluster_dir/subnet").10${1#g}"; fi; }
+address() { if [[ $1 == h? ]]; then echo "$(cat "$cluster_dir/subnet").${1#h}"; else echo "$(cat "$cluster_dir/subnet").10${1#g}"; fi; }
 
 # Sends a request to the command server of guest-boot.sh. Returns the script's exit code, or 125 if the guest did not send one.
 run() { # run GUEST SCRIPT [INPUT_FILE]
@@ -103,7 +103,7 @@ up() {
   [ ! -e "$dir" ] || die "cluster '$name' already exists: run \"$0 down\" first"
   "$here/build.sh" "$suite" storage
   mkdir "$dir"
-  cluster up --hosts 1 --managers 1 >/dev/null
+  cluster up --hosts "${VM_MANAGERS:-1}" --managers "${VM_MANAGERS:-1}" >/dev/null
   mke2fs -q -t ext4 -O ^has_journal -m 0 -d "$root/node_modules" "$dir/modules" 2G >/dev/null
   tar -C "$here" --transform s/guest-boot/guest/ -cf "$dir/script" guest-boot.sh
   # The kernel unpacks concatenated archives in order, if each is aligned to four bytes.
@@ -136,7 +136,7 @@ api) api "$@" ;;
 console) cat "$dir/$1/console" ;;
 sync)
   pack
-  [ $# -gt 0 ] || { cluster restart --host h1 --root "$root" >/dev/null; set -- $(guests); }
+  [ $# -gt 0 ] || { for host in "$cluster_dir"/h?; do cluster restart --host "${host##*/}" --root "$root" >/dev/null; done; set -- $(guests); }
   each install "$@" ;;
 restart) each restart "$@" ;;
 cut) each cut_power "$@" ;;

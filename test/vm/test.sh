@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # npm run test:vm [-- SUITE... SCRIPT...]
 # Runs the given scripts on the given Debian releases. By default, runs host, controllers, firewalls and package on Debian 12
-# and 13, and differential, provision and replicated on Debian 13. readme, maintenance and memory-pressure take much longer, and run
+# and 13, and differential, provision, replicated and site on Debian 13. readme, maintenance and memory-pressure take much longer, and run
 # only if they are named. The last line is "N passed, N failed".
 set -uo pipefail
 cd "$(dirname "$0")/../.."
@@ -9,12 +9,12 @@ suites=() scripts=()
 for word in "$@"; do
   case $word in
   bookworm | trixie | sid) suites+=("$word") ;;
-  host | controllers | firewalls | package | differential | provision | readme | maintenance | replicated | memory-pressure) scripts+=("$word") ;;
-  *) echo "test:vm: unknown \"$word\": use bookworm, trixie or sid, and host, controllers, firewalls, package, differential, provision, readme, maintenance, replicated or memory-pressure" >&2; exit 2 ;;
+  host | controllers | firewalls | package | differential | provision | readme | maintenance | replicated | site | memory-pressure) scripts+=("$word") ;;
+  *) echo "test:vm: unknown \"$word\": use bookworm, trixie or sid, and host, controllers, firewalls, package, differential, provision, readme, maintenance, replicated, site or memory-pressure" >&2; exit 2 ;;
   esac
 done
 [ ${#suites[@]} -gt 0 ] || suites=(bookworm trixie)
-[ ${#scripts[@]} -gt 0 ] || scripts=(host controllers firewalls package differential provision replicated)
+[ ${#scripts[@]} -gt 0 ] || scripts=(host controllers firewalls package differential provision replicated site)
 bash deploy/setup.sh || exit 1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -37,10 +37,10 @@ scenario() { # scenario SUITE DIRECTORY ARGUMENT...
 for suite in "${suites[@]}"; do
   for script in "${scripts[@]}"; do
     # The long scripts only run on the last release.
-    case $script in differential | provision | readme | maintenance | replicated | memory-pressure) [ "$suite" = "${suites[-1]}" ] || continue ;; esac
+    case $script in differential | provision | readme | maintenance | replicated | site | memory-pressure) [ "$suite" = "${suites[-1]}" ] || continue ;; esac
     inputs=() options=${VM_APPEND:-}
     case $script in
-    provision | readme | maintenance)
+    provision | readme | maintenance | site)
       scenario "$suite" "$script"
       continue ;;
     replicated)

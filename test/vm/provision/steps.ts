@@ -1,6 +1,8 @@
 // The steps of the scenario, in order. Each step returns a summary of what it has verified.
+
 import assert from 'node:assert/strict';
 import { basename } from 'node:path';
+import type { ReplicationNodeJson } from '../../../shared/docker/api/replication.ts';
 import {
   addressOf,
   nodes,
@@ -98,6 +100,31 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<stri
     return `continued with sudo after a power cut that left ${state}`;
   },
 
+  async replication() {
+    const path = '--unix-socket /run/shoal/shoal.sock http://shoal/cluster/replication';
+    const found: ReplicationNodeJson[] = JSON.parse(await on('s1', `curl -sSf ${path}`));
+    assert.deepEqual(
+      found.map(({ Problem, UsesFiles }) => [Problem, UsesFiles]),
+      SERVERS.map(() => ['', true]),
+    );
+    for (const server of SERVERS) await checkUnused(server);
+    assert.equal((await shoal('cluster', 'prepare')).match(/is ready to hold copies/g)?.length, 2);
+    return 'both servers can hold copies in files, and have loaded no module';
+  },
+
+  async lvm() {
+    const disk = await on('s2', 'truncate -s 1G /root/disk && losetup --find --show /root/disk');
+    const prepare = ['cluster', 'prepare', 's2', '--replication-disk', disk];
+    await on('s2', `mkswap -q ${disk}`);
+    await assert.rejects(shoal(...prepare), /has data of the type swap/);
+    await on('s2', `wipefs -qa ${disk}`);
+    assert.match(
+      await shoal(...prepare),
+      /s2 is ready to hold copies of replicated volumes, on LVM/,
+    );
+    return 'a disk with data was refused, and an empty one became the volume group';
+  },
+
   async mesh({ work }) {
     await deploySite(work);
     await checkMesh();
@@ -141,11 +168,16 @@ async function checkInstallation(server: Server): Promise<void> {
   await on(server, '[ ! -e /var/cache/shoal-setup ] && [ ! -e /var/lib/shoal-installs-haproxy ]');
 }
 
+async function checkUnused(server: Server): Promise<void> {
+  assert.equal(await on(server, 'lsmod | grep drbd; ls -A /var/lib/shoal/replicated-files'), '');
+}
+
 async function reboot(server: Server): Promise<string> {
   const key = await meshKey(server);
   await servers('reboot', server);
   await checkMesh();
   assert.notEqual(await meshKey(server), key);
+  await checkUnused(server);
   await waitFor('both nodes to be ready', async () => {
     return (await nodes()).filter(({ Status }) => Status.State === 'ready').length === 2;
   });

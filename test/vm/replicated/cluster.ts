@@ -44,6 +44,13 @@ export async function run(program: string, args: readonly string[]): Promise<str
 /** Runs a command of guests.sh. */
 export const guests = (...args: string[]) => run('test/vm/guests.sh', args);
 
+/** Builds the archive of `POSTGRES_IMAGE`, and returns its path. */
+export async function postgresArchive(): Promise<string> {
+  const archive = join(IMAGE_DIRECTORY, 'postgres.tar');
+  await run('test/vm/postgres-image.sh', [join(IMAGE_DIRECTORY, 'disk'), archive]);
+  return archive;
+}
+
 /** The manager and the two guests that hold the copies. */
 export class Cluster {
   /** The manager's address, where clients reach the published ports. */
@@ -55,9 +62,7 @@ export class Cluster {
   static async create(backing: Backing): Promise<Cluster> {
     await guests('up', String(GUESTS.length), SETTINGS[backing]);
     const cluster = await Cluster.open();
-    const archive = join(IMAGE_DIRECTORY, 'postgres.tar');
-    await run('test/vm/postgres-image.sh', [join(IMAGE_DIRECTORY, 'disk'), archive]);
-    await cluster.docker('load', '--quiet', '--input', archive);
+    await cluster.docker('load', '--quiet', '--input', await postgresArchive());
     return cluster;
   }
 

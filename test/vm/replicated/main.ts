@@ -1,12 +1,12 @@
 /**
- * `main.ts [--backing lvm|files] [--cuts N] [--minutes N] [--heartbeat DURATION] [--keep] [--reuse] [STEP...]`
+ * `main.ts [--backing lvm|files] [--cuts N] [--minutes N] [--heartbeat DURATION] [--unencrypted] [--keep] [--reuse] [STEP...]`
  * Runs PostgreSQL on a replicated volume through failures. See ../README.md. Prints one line per step, and stops at the
  * first failure.
  */
 import assert from 'node:assert/strict';
-import { loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
+import { check } from './check.ts';
 import { Cluster, GUESTS, guests, POSTGRES_IMAGE, SERVICE, VOLUME } from './cluster.ts';
 import { memoryPressure, stallControl } from './memory-pressure.ts';
 import { LIST_DEVICES, LIST_STORES, type Scenario, STEPS } from './steps.ts';
@@ -22,6 +22,7 @@ const { values, positionals } = parseArgs({
     cuts: { type: 'string', default: '10' },
     minutes: { type: 'string', default: '60' },
     heartbeat: { type: 'string', default: '3s' },
+    unencrypted: { type: 'boolean', default: false },
     keep: { type: 'boolean', default: false },
     reuse: { type: 'boolean', default: false },
   },
@@ -54,23 +55,11 @@ const steps = (positionals.length > 0 ? positionals : defaults).flatMap((name) =
   }));
 });
 
-/** Runs a step and prints its result. */
-async function check(name: string, step: () => Promise<string>): Promise<void> {
-  const stamp = () => `[${Math.round(process.uptime())} s, load ${loadavg()[0]?.toFixed(1)}]`;
-  try {
-    const result = await step();
-    console.log(`ok    ${stamp()} ${name}: ${result}`);
-  } catch (error) {
-    console.log(`FAIL  ${stamp()} ${name}: ${messageOf(error)}`);
-    throw error;
-  }
-}
-
 async function deploy(cluster: Cluster): Promise<void> {
   // Without KVM, a busy guest delays its heartbeats by more than the default period allows.
   await cluster.docker('swarm', 'update', '--dispatcher-heartbeat', values.heartbeat);
-  // An emulated guest spends most of its time on encryption, which leaves too few writes for the disk.
-  if (hasPressure) for (const guest of GUESTS) await guests('exec', guest, 'rm /usr/bin/wg');
+  // An emulated guest spends much of its time on encryption, which leaves fewer writes for the disk.
+  if (values.unencrypted) for (const guest of GUESTS) await guests('exec', guest, 'rm /usr/bin/wg');
   await check('a host without the module is refused', async () => {
     const index = '/lib/modules/$(uname -r)/modules.dep';
     await guests('exec', 'g2', `rmmod drbd && sed -i.original /drbd/d ${index}`);

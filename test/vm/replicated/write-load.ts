@@ -58,6 +58,14 @@ export class WriteLoad {
     return longestMs / 1_000;
   }
 
+  /** Returns the median time of the last `count` commits, in milliseconds. */
+  medianMs(count: number): number {
+    const times = this.commits
+      .slice(-count)
+      .map(({ sentMs, acknowledgedMs }) => acknowledgedMs - sentMs);
+    return times.sort((a, b) => a - b)[times.length >> 1] ?? Number.NaN;
+  }
+
   /** Returns the ids of the acknowledged commits that the database does not have. */
   async missing(): Promise<number[]> {
     const ids = this.commits.map(({ id }) => id);

@@ -1,0 +1,140 @@
+// Debian's curl asks Unbound for a site whose records the leader keeps in Knot. The three managers are behind one-to-one NAT.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { createInterface } from 'node:readline';
+import test, { type ExecutionContext } from 'ava';
+import { SHOAL_VERSION } from '../../shared/version.ts';
+import { startKnot, startUnbound, TSIG_KEY } from '../support/name-servers.ts';
+import { type Host, TestCluster, until } from './support/cluster.ts';
+import { PackagedHosts } from './support/packaged-hosts.ts';
+
+const ROOT = resolve(import.meta.dirname, '../..');
+const SITE = 'site.example.com';
+const KNOT = { address: '10.0.2.200', port: 53 };
+const TTL_SECONDS = 5;
+/** A request to an address that does not answer ends with this limit. */
+const VISIT = `printf 'nameserver 127.0.0.1\\n' >"$0" && mount --bind "$0" /etc/resolv.conf
+while ! read -rt 0.3 && [ $? -gt 128 ]; do
+  (start=$(date +%s%3N); /usr/bin/curl -fsk --noproxy '*' -m 5 -o /dev/null https://${SITE}/; echo "$start $?") &
+done
+wait`;
+
+const cluster = new TestCluster('e2e-dns');
+const hosts = new PackagedHosts(cluster);
+const servers: Awaited<ReturnType<typeof startKnot>>[] = [];
+const inside = (machine: string) => [
+  'nsenter',
+  `--net=/run/netns/shoal-${cluster.name}-${machine}`,
+];
+
+async function shoal(by: Host, command: string): Promise<string> {
+  const { code, text } = await hosts.shoal(command.split(' '), {
+    DOCKER_HOST: `unix://${by.socket}`,
+  });
+  return `${text}exit ${code}`;
+}
+
+const untilPublished = (by: Host, published: readonly Host[]) => {
+  const addresses = published.map(({ name }) => `203.0.113.${name.slice(1)}`).join(', ');
+  return until(`the records ${addresses}`, async () =>
+    new RegExp(`^Addresses: ${addresses}\n(?!Withdrawn).*exit 0$`, 'ms').test(
+      await shoal(by, 'dns ls'),
+    ),
+  );
+};
+
+/** Starts three visits a second. `stop` returns the start times of those that have failed. */
+function visit(t: ExecutionContext) {
+  const enter = ['exec', '--name', cluster.name, '--host', 'neighbor', '--'];
+  const script = ['bash', '-c', VISIT, join(hosts.directory, 'resolv.conf')];
+  const child = spawn(`${ROOT}/deploy/local-cluster`, [...enter, ...script], {
+    stdio: ['pipe', 'pipe', 'inherit'],
+  });
+  const ended = once(child, 'close');
+  t.teardown(() => child.stdin.end());
+  const [served, failed]: [number[], number[]] = [[], []];
+  createInterface({ input: child.stdout }).on('line', (line) =>
+    (line.endsWith(' 0') ? served : failed).push(Number.parseInt(line, 10)),
+  );
+  /** Waits for more successes than the limit of a request could hide. */
+  const untilServed = (sinceMs: number) =>
+    until(
+      'the site',
+      async () => served.filter((ms) => ms > Math.max(sinceMs, ...failed)).length > 25,
+    );
+  const stop = async () => {
+    child.stdin.end();
+    await ended;
+    return { served, failed };
+  };
+  return { untilServed, stop };
+}
+
+test.before(async () => {
+  const zones = ['h1', 'h2', 'h3'].flatMap((name) => ['--zone', `${name}=nat`]);
+  await hosts.up(3, 3, ROOT, SHOAL_VERSION, '--site', '--mesh', ...zones);
+  servers.push(await startKnot({ ...KNOT, prefix: inside('server') }, 'site A 198.51.100.7'));
+  servers.push(await startUnbound({ ...KNOT, prefix: inside('neighbor') }));
+  const [first, key] = [cluster.host(1), join(hosts.directory, 'key')];
+  await writeFile(key, `${TSIG_KEY.algorithm}:${TSIG_KEY.name}:${TSIG_KEY.secret}\n`);
+  await cluster.ok(first, 'secret create dns-key', key);
+  const route = `--label shoal.http.host=${SITE} --label shoal.http.port=80`;
+  await cluster.create(first, 'site', `--replicas 3 ${route}`);
+});
+test.after.always(async () => {
+  await Promise.all(servers.map((server) => server.stop()));
+  await hosts.down();
+});
+
+test.serial('the records of another server are replaced only after their adoption', async (t) => {
+  const first = cluster.host(1);
+  const settings = `--provider rfc2136 --server ${KNOT.address} --secret dns-key --ttl ${TTL_SECONDS}s`;
+  t.regex(
+    await shoal(first, `dns enable ${settings} --zone example.com`),
+    /Shoal has not written its address 198\.51\.100\.7.*exit 1$/s,
+  );
+  t.regex(await shoal(first, `dns adopt ${SITE}`), /site\.example\.com +adopted.*exit 0$/s);
+  await untilPublished(first, cluster.hosts);
+});
+
+for (const index of [1, 2, 3]) {
+  test.serial(`visitors avoid h${index} after it is cut off`, async (t) => {
+    const victim = cluster.host(index);
+    const others = cluster.hosts.filter((host) => host !== victim);
+    const [survivor = victim] = others;
+    const role = (await cluster.leader(survivor)) === victim ? 'the leader' : 'a follower';
+    const visits = visit(t);
+    await visits.untilServed(0);
+    const cutMs = Date.now();
+    await cluster.local('partition', '--host', victim.name);
+    await untilPublished(survivor, others);
+    const withdrawnMs = Date.now();
+    await visits.untilServed(withdrawnMs);
+    await cluster.local('heal', '--host', victim.name);
+    await untilPublished(survivor, cluster.hosts);
+    await visits.untilServed(Date.now());
+    const { served, failed } = await visits.stop();
+    const lastSeconds = (Math.max(cutMs, ...failed) - cutMs) / 1_000;
+    t.log(
+      `${role}: ${failed.length} of ${served.length + failed.length} requests failed, the last after ${lastSeconds} s`,
+    );
+    t.deepEqual(
+      failed.filter((ms) => ms > withdrawnMs),
+      [],
+    );
+  });
+}
+
+test.serial('no request fails while all servers reboot', async (t) => {
+  const visits = visit(t);
+  await visits.untilServed(0);
+  const reboot = () => shoal(cluster.host(1), 'cluster reboot --force --lb-delay 0s');
+  t.regex(await hosts.withReboots(reboot), /rebooted 3 nodes.*exit 0$/s);
+  await untilPublished(cluster.host(1), cluster.hosts);
+  const { served, failed } = await visits.stop();
+  t.log(`${served.length} requests`);
+  t.deepEqual(failed, []);
+  t.notRegex(await shoal(cluster.host(1), 'status'), /node-restored|node-duplicated/);
+});

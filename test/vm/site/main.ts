@@ -1,0 +1,120 @@
+/**
+ * `main.ts [--heartbeat DURATION] [--keep] [--reuse] [STEP...]`
+ * Adds `x-replicate: true` to a site that takes orders and uploads, and cuts the power of each server. See ../README.md.
+ */
+import assert from 'node:assert/strict';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { check } from '../replicated/check.ts';
+import { guests } from '../replicated/cluster.ts';
+import { waitFor } from '../replicated/wait-for.ts';
+import { WriteLoad } from '../replicated/write-load.ts';
+import { SCENARIO_OPTIONS } from '../scenario.ts';
+import { GUESTS, localCluster, PORTS, Site } from './site.ts';
+import { Uploads } from './uploads.ts';
+
+type Scenario = Readonly<{ site: Site; orders: WriteLoad; uploads: Uploads }>;
+
+const LINE = 'x-replicate: true\n';
+const SAMPLE = 200;
+const seconds = (value: number) => `${value.toFixed(1)} s`;
+
+async function commitTime({ orders }: Scenario): Promise<string> {
+  await orders.resumed(performance.now(), SAMPLE);
+  return `median commit ${orders.medianMs(SAMPLE).toFixed(1)} ms`;
+}
+
+/** Deploys under load, and describes the result. */
+async function convert(scenario: Scenario, lines: string, expected: RegExp): Promise<string> {
+  const startMs = performance.now();
+  assert.match(await scenario.site.deploy(lines), expected);
+  const duration = seconds((performance.now() - startMs) / 1_000);
+  const time = await commitTime(scenario);
+  return `deployed in ${duration}, longest pause ${seconds(scenario.orders.longestPause(startMs))}, ${time}`;
+}
+
+async function powerCut({ site, orders, uploads }: Scenario, guest: string, withLeader = false) {
+  const roles = (await site.redundant()).map(
+    ({ Nodes }) => Nodes.find(({ Hostname }) => Hostname === guest)?.Role ?? 'none',
+  );
+  const leader = withLeader ? await site.leader() : undefined;
+  assert.notEqual(leader, site.manager, 'the clients use the leader: repeat the step with --reuse');
+  await Promise.all([guests('cut', guest), leader && localCluster('kill', leader)]);
+  const cutMs = performance.now();
+  const [order, upload] = await Promise.all([orders.resumed(cutMs), uploads.resumed(cutMs)]);
+  await Promise.all([guests('boot', guest), leader && localCluster('start', leader)]);
+  await waitFor(`${guest} to be ready`, async () => {
+    return (await site.docker('node', 'inspect', '-f', '{{.Status.State}}', guest)) === 'ready';
+  });
+  await orders.throttledDuring(site.redundant());
+  const back = seconds((performance.now() - cutMs) / 1_000);
+  assert.doesNotMatch(await site.shoal('status').catch(String), /node-restored|node-duplicated/);
+  return `${guest} (${roles.join(', ')}): orders after ${seconds(order)}, uploads after ${seconds(upload)}, two copies after ${back}`;
+}
+
+const primaryOf = async ({ site }: Scenario) =>
+  (await site.redundant()).at(-1)?.Nodes.find(({ Role }) => Role === 'primary')?.Hostname ?? '';
+
+const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<string>>> = {
+  async local(scenario) {
+    assert.match(await scenario.site.deploy(''), /Losing g\d would stop shop_db, shop_web/);
+    await scenario.uploads.resumed();
+    return commitTime(scenario);
+  },
+  replicate: (scenario) => convert(scenario, LINE, /survives the loss of any one server/),
+  leader: async (scenario) => powerCut(scenario, await primaryOf(scenario), true),
+  ...Object.fromEntries(
+    GUESTS.map((guest) => [guest, (scenario: Scenario) => powerCut(scenario, guest)]),
+  ),
+  unreplicate: (scenario) => convert(scenario, '', /Losing g\d would stop/),
+};
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { ...SCENARIO_OPTIONS, heartbeat: { type: 'string', default: '3s' } },
+});
+const steps = (positionals.length > 0 ? positionals : Object.keys(STEPS)).map((name) => {
+  const step = STEPS[name];
+  if (step === undefined) throw new RangeError(`the steps are: ${Object.keys(STEPS).join(', ')}`);
+  return { name, step };
+});
+const work = await mkdtemp(join(tmpdir(), 'shoal-site-'));
+async function tearDown(): Promise<void> {
+  if (!values.keep) await guests('down');
+  await rm(work, { recursive: true, force: true });
+}
+for (const signal of ['SIGINT', 'SIGTERM'])
+  process.once(signal, () => tearDown().finally(() => process.exit(130)));
+
+let scenario: Scenario | undefined;
+try {
+  const site = values.reuse ? await Site.open(work) : await Site.create(work, values.heartbeat);
+  const address = await guests('address', site.manager);
+  const started = {
+    site,
+    orders: new WriteLoad(address, PORTS.db),
+    uploads: new Uploads(address, PORTS.web),
+  };
+  scenario = started;
+  const { orders, uploads } = started;
+  for (const { name, step } of steps) {
+    await check(name, async () => {
+      const result = await step(started);
+      await Promise.all([orders.resumed(), uploads.resumed()]);
+      assert.deepEqual(
+        [await orders.missing(), await uploads.missing()],
+        [[], []],
+        'acknowledged writes are missing',
+      );
+      return `${result}; ${orders.commits.length} orders and ${uploads.acknowledged.length} uploads verified`;
+    });
+  }
+} catch (error) {
+  console.error((await scenario?.site.diagnostics()) ?? error);
+  process.exitCode = 1;
+} finally {
+  await Promise.all([scenario?.orders.stop(), scenario?.uploads.stop()]);
+  await tearDown();
+}

@@ -1,0 +1,119 @@
+// A project with PostgreSQL and uploads, on three guests whose three managers run outside them.
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
+import type { VolumeRowJson } from '../../../shared/docker/api/volume-overview.ts';
+import { guests, POSTGRES_IMAGE, postgresArchive, run } from '../replicated/cluster.ts';
+import { waitFor } from '../replicated/wait-for.ts';
+import { UPLOAD_SCRIPT } from './uploads.ts';
+
+export const GUESTS = ['g1', 'g2', 'g3'] as const;
+export const PORTS = { db: 5432, web: 8080 } as const;
+const MANAGERS = ['h1', 'h2', 'h3'];
+
+const FILE = `name: shop
+services:
+  db:
+    image: ${POSTGRES_IMAGE}
+    ports: ["${PORTS.db}:5432"]
+    volumes: [pgdata:/var/lib/postgresql/data]
+  web:
+    image: ${POSTGRES_IMAGE}
+    command: [busybox, httpd, -f, -p, "8080", -h, /site]
+    stop_signal: SIGKILL
+    ports: ["${PORTS.web}:8080"]
+    volumes: [./site:/site:ro, ./uploads:/uploads]
+volumes:
+  pgdata:
+`;
+
+export const localCluster = (command: string, host: string) =>
+  run('deploy/local-cluster', [command, '--name', process.env.VM_NAME ?? 'guests', '--host', host]);
+
+export class Site {
+  /** The manager that the clients use. It is not the leader. */
+  readonly manager: string;
+  readonly #socket: string;
+  readonly #directory: string;
+
+  /** Starts the guests with nothing but the directory that `shoal node add` would create. */
+  static async create(directory: string, heartbeat: string): Promise<Site> {
+    process.env.VM_MANAGERS = String(MANAGERS.length);
+    await guests('up', String(GUESTS.length));
+    const site = await Site.open(directory);
+    await site.docker('swarm', 'update', '--dispatcher-heartbeat', heartbeat);
+    for (const manager of MANAGERS) await site.shoal('node', 'pause', manager);
+    await site.docker('load', '--quiet', '--input', await postgresArchive());
+    for (const guest of GUESTS)
+      await guests('exec', guest, 'mkdir -m 700 /var/lib/shoal/replicated-files && sync');
+    await guests('join', ...GUESTS);
+    return site;
+  }
+
+  static async open(directory: string): Promise<Site> {
+    const at = async (host: string) =>
+      new Site(host, (await localCluster('env', host)).split('=')[1] ?? '', directory);
+    const first = await at('h1');
+    return (await first.leader()) === 'h1' ? at('h2') : first;
+  }
+
+  private constructor(manager: string, socket: string, directory: string) {
+    this.manager = manager;
+    this.#socket = socket;
+    this.#directory = directory;
+  }
+
+  docker(...args: string[]): Promise<string> {
+    return run('docker', ['--host', this.#socket, ...args]);
+  }
+
+  /** Returns the standard output and error. The managers share this machine's files, so only the client sees the project in /mnt. */
+  shoal(...args: string[]): Promise<string> {
+    const script = 'mount --bind "$0" /mnt && exec deploy/shoal "$@" 2>&1';
+    const client = [this.#directory, '--host', this.#socket, ...args];
+    return run('unshare', ['--mount', 'sh', '-c', script, ...client]);
+  }
+
+  /** Deploys the file, with `lines` at its top. */
+  async deploy(lines: string): Promise<string> {
+    for (const path of ['site/cgi-bin', 'uploads'])
+      await mkdir(join(this.#directory, path), { recursive: true });
+    await writeFile(join(this.#directory, 'site/cgi-bin/upload'), UPLOAD_SCRIPT, { mode: 0o755 });
+    await writeFile(join(this.#directory, 'compose.yaml'), lines + FILE);
+    return this.shoal('deploy', '-f', '/mnt/compose.yaml', '--timeout', '25m');
+  }
+
+  async leader(): Promise<string> {
+    const nodes = await this.#get<NodeJson[]>('/nodes');
+    return nodes.find(({ ManagerStatus }) => ManagerStatus?.Leader)?.Description.Hostname ?? '';
+  }
+
+  async volumes(): Promise<readonly VolumeRowJson[]> {
+    return (await this.#get<{ Volumes: VolumeRowJson[] }>('/cluster/volumes?skipSizes=1')).Volumes;
+  }
+
+  /** Waits until both volumes have two current copies, and returns them. */
+  redundant(): Promise<VolumeRowJson[]> {
+    return waitFor('two current copies of each volume', async () => {
+      const rows = (await this.volumes()).filter(
+        ({ ID, Name }) => ID !== '' && !Name.includes('outdated'),
+      );
+      return rows.length === 2 && rows.every(({ Health }) => Health === 'healthy') && rows;
+    });
+  }
+
+  async diagnostics(): Promise<string> {
+    const logs = 'hostname; cat /proc/drbd; journalctl -b -u shoald -o cat -n 25';
+    const results = await Promise.allSettled([
+      this.shoal('status'),
+      this.shoal('volume', 'ls'),
+      ...GUESTS.map((guest) => guests('exec', guest, logs)),
+    ]);
+    return results.map((each) => ('value' in each ? each.value : each.reason)).join('\n');
+  }
+
+  async #get<T>(path: string): Promise<T> {
+    const socket = this.#socket.replace('unix://', '');
+    return JSON.parse(await run('curl', ['-sSf', '--unix-socket', socket, `http://shoal${path}`]));
+  }
+}
