@@ -45,6 +45,8 @@ tags:
     description: Node load, backups, the image policy and node autoscaling.
   - name: Certificates
     description: The TLS certificates of HTTP routes.
+  - name: DNS
+    description: The A and AAAA records of the host names of HTTP routes.
   - name: Alert sinks
     description: The sinks for Slack, Discord, ntfy and email, and the heartbeat URLs. A sink is a config with the label `shoal.event-sink`.
   - name: Users
@@ -1663,6 +1665,102 @@ paths:
                     - NodeID
                     - CPU
                     - Memory
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/addresses:
+    post:
+      operationId: ClusterReaddress
+      tags:
+        - Cluster
+      summary: Change this node's address, and those that it knows of the managers
+      description: The node's cluster components restart. Its containers keep running.
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: true
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                AdvertiseAddr:
+                  description: The IP address of this node. If empty, it stays.
+                  type: string
+                Managers:
+                  description: The IP addresses of the managers that have a new one, by node ID.
+                  type: object
+                  additionalProperties:
+                    type: string
+              additionalProperties: false
+      responses:
+        '200':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/server-loss:
+    get:
+      operationId: ClusterServerLoss
+      tags:
+        - Cluster
+      summary: List the servers whose loss would stop each stack
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      parameters:
+        - name: stack
+          in: query
+          description: Return only this stack.
+          required: false
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The stacks in the caller's scope that have a running task.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    Stack:
+                      type: string
+                    Servers:
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          NodeID:
+                            type: string
+                          Hostname:
+                            type: string
+                          Services:
+                            type: array
+                            items:
+                              type: string
+                          Data:
+                            type: array
+                            items:
+                              description: A volume or a host path that only this server has.
+                              type: string
+                          BackupAt:
+                            description: The oldest of the last backups. Absent if one is missing.
+                            type: string
+                        required:
+                          - NodeID
+                          - Hostname
+                          - Services
+                          - Data
+                    Advice:
+                      description: The step that improves the result most, or empty.
+                      type: string
+                  required:
+                    - Stack
+                    - Servers
+                    - Advice
         default:
           $ref: '#/components/responses/Error'
   /cluster/operations:
@@ -3383,6 +3481,198 @@ paths:
           description: The request succeeded.
         default:
           $ref: '#/components/responses/Error'
+  /cluster/dns:
+    get:
+      operationId: DnsInspect
+      tags:
+        - DNS
+      summary: Get the settings, and the state of each host name
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      responses:
+        '200':
+          description: The settings of `POST /cluster/dns`, and the host names in the caller's scope.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Provider:
+                    description: Empty while Shoal changes no records.
+                    type: string
+                  Zones:
+                    type: array
+                    items:
+                      type: string
+                  Secret:
+                    type: string
+                  Server:
+                    type: string
+                  TTL:
+                    type: integer
+                    format: int64
+                  Delegated:
+                    type: array
+                    items:
+                      type: string
+                  Suspended:
+                    type: boolean
+                  Applied:
+                    description: False until the leader has applied the settings.
+                    type: boolean
+                  Error:
+                    type: string
+                  Addresses:
+                    type: array
+                    items:
+                      type: string
+                  Withdrawn:
+                    type: array
+                    items:
+                      description: An address that records or caches can still have.
+                      type: string
+                  PrivateNodes:
+                    type: array
+                    items:
+                      description: A node without a public address.
+                      type: string
+                  Names:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        Host:
+                          type: string
+                        State:
+                          type: string
+                        Problem:
+                          type: string
+                      required:
+                        - Host
+                        - State
+                        - Problem
+                required:
+                  - Provider
+                  - Zones
+                  - Secret
+                  - Server
+                  - TTL
+                  - Delegated
+                  - Suspended
+                  - Applied
+                  - Error
+                  - Addresses
+                  - Withdrawn
+                  - PrivateNodes
+                  - Names
+        default:
+          $ref: '#/components/responses/Error'
+    post:
+      operationId: DnsEnable
+      tags:
+        - DNS
+      summary: Enable DNS records, or replace their settings
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: false
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Provider:
+                  description: One of rfc2136, cloudflare, hetzner, program.
+                  type: string
+                Zones:
+                  description: The zones in which records are changed.
+                  type: array
+                  items:
+                    type: string
+                Secret:
+                  description: The name of the secret with the API token or the TSIG key.
+                  type: string
+                Server:
+                  description: The primary name server, for `rfc2136`.
+                  type: string
+                TTL:
+                  description: In seconds. The default is 60.
+                  type: integer
+                  format: int64
+                  minimum: 0
+                  maximum: 4294967295
+                Delegated:
+                  description: The host names and wildcards that users with a scope may route.
+                  type: array
+                  items:
+                    type: string
+              additionalProperties: false
+      responses:
+        '200':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+    delete:
+      operationId: DnsDisable
+      tags:
+        - DNS
+      summary: Stop changing records
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: false
+      responses:
+        '200':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/dns/adopt:
+    post:
+      operationId: DnsAdopt
+      tags:
+        - DNS
+      summary: Replace the existing records of host names
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: false
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Hosts:
+                  description: Host names of routes.
+                  type: array
+                  items:
+                    type: string
+              additionalProperties: false
+      responses:
+        '200':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/dns/resume:
+    post:
+      operationId: DnsResume
+      tags:
+        - DNS
+      summary: End the suspension after a restore
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: false
+      responses:
+        '200':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
   /cluster/alert-sinks:
     get:
       operationId: AlertSinkList
@@ -4530,6 +4820,9 @@ paths:
                                   type: array
                                   items:
                                     type: string
+                                WasReplicated:
+                                  description: True if the series includes the backups from before a conversion.
+                                  type: boolean
                                 MovedNodeKeys:
                                   description: The nodes whose copy a move has outdated.
                                   type: array
@@ -4736,12 +5029,57 @@ paths:
                     - Time
         default:
           $ref: '#/components/responses/Error'
+  /cluster/replication:
+    get:
+      operationId: ClusterReplication
+      tags:
+        - Volumes
+      summary: Report which nodes can hold copies of replicated volumes
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      responses:
+        '200':
+          description: The state of each node.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    ID:
+                      type: string
+                    Hostname:
+                      type: string
+                    Problem:
+                      description: Why the node cannot hold a copy. Empty if it can.
+                      type: string
+                    FreeBytes:
+                      description: The space for new copies.
+                      type: integer
+                      format: int64
+                    UsesFiles:
+                      description: True if the copies are files on loop devices.
+                      type: boolean
+                    RoundTripMs:
+                      description: The time to connect to the node from the responding manager.
+                      type: number
+                  required:
+                    - ID
+                    - Hostname
+                    - Problem
+                    - FreeBytes
+                    - UsesFiles
+        default:
+          $ref: '#/components/responses/Error'
   /cluster/volume-replacements:
     get:
       operationId: VolumeReplacementList
       tags:
         - Volumes
-      summary: List the replacements of local volumes' content
+      summary: List the replacements of volumes' content
       x-shoal-permission:
         role: viewer
         scoped: false
@@ -4810,7 +5148,7 @@ paths:
       operationId: VolumeReplacementCreate
       tags:
         - Volumes
-      summary: Start or cancel the replacement of the content of local volumes
+      summary: Start or cancel the replacement of the content of volumes
       x-shoal-permission:
         role: viewer
         scoped: false
@@ -4835,7 +5173,7 @@ paths:
                     type: object
                     properties:
                       Volume:
-                        description: The name of a local volume.
+                        description: The name of a local or replicated volume.
                         type: string
                       Node:
                         description: An ID or hostname. The default is the node that has the volume.
@@ -4846,6 +5184,22 @@ paths:
                       FromVolume:
                         description: An unused volume on the same node, which is renamed.
                         type: string
+                      ConvertTo:
+                        description: '`replicated` or `local` changes the kind of the volume, and keeps its content.'
+                        type: string
+                      Labels:
+                        description: The labels of a volume that becomes replicated.
+                        type: object
+                        additionalProperties:
+                          type: string
+                      SizeBytes:
+                        description: Its minimum size. The default follows from its content.
+                        type: integer
+                        format: int64
+                      LimitBytes:
+                        description: The size beyond which it does not grow.
+                        type: integer
+                        format: int64
                     additionalProperties: false
               additionalProperties: false
       responses:
@@ -5453,6 +5807,10 @@ paths:
               properties:
                 RequiredBytes:
                   description: The new size.
+                  type: integer
+                  format: int64
+                LimitBytes:
+                  description: If present, the request changes only the limit of a replicated volume. 0 removes it.
                   type: integer
                   format: int64
               additionalProperties: false

@@ -114,7 +114,13 @@ export const CLUSTER_VOLUMES: Section = {
       id: 'VolumeExpand',
       summary: 'Increase the size of a cluster volume',
       ...CHANGES,
-      body: { schema: fromCodec(expandRequest, { RequiredBytes: 'The new size.' }) },
+      body: {
+        schema: fromCodec(expandRequest, {
+          RequiredBytes: 'The new size.',
+          LimitBytes:
+            'If present, the request changes only the limit of a replicated volume. 0 removes it.',
+        }),
+      },
       responses: ACCEPTED,
     },
     'POST /volumes/{name}/snapshots': {

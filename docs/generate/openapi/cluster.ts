@@ -1,6 +1,7 @@
 import { hostPoolSpec } from '../../../agent/api/engine/json/host-pool.ts';
 import { ingressJson } from '../../../agent/api/engine/json/ingress.ts';
 import { policyJson, scheduleJson, statusJson } from '../../../agent/api/engine/routes/cluster.ts';
+import { readdressRequest } from '../../../agent/api/engine/routes/swarm.ts';
 import { maintenanceChange } from '../../../agent/api/maintenance/routes.ts';
 import { handoverJson } from '../../../agent/api/recovery/handover-routes.ts';
 import { recoveryChange } from '../../../agent/api/recovery/recovery-routes.ts';
@@ -164,6 +165,43 @@ export const CLUSTER: Section = {
             NodeID: string(),
             CPU: number('Fraction of all CPUs in use.'),
             Memory: number('Fraction of memory in use.'),
+          }),
+        ),
+      ),
+    },
+    'POST /cluster/addresses': {
+      id: 'ClusterReaddress',
+      summary: "Change this node's address, and those that it knows of the managers",
+      description: "The node's cluster components restart. Its containers keep running.",
+      role: 'admin',
+      body: {
+        schema: fromCodec(readdressRequest, {
+          AdvertiseAddr: 'The IP address of this node. If empty, it stays.',
+          Managers: 'The IP addresses of the managers that have a new one, by node ID.',
+        }),
+      },
+      responses: DONE,
+    },
+    'GET /cluster/server-loss': {
+      id: 'ClusterServerLoss',
+      summary: 'List the servers whose loss would stop each stack',
+      role: 'viewer',
+      query: { 'stack?': string('Return only this stack.') },
+      responses: returns(
+        "The stacks in the caller's scope that have a running task.",
+        array(
+          object({
+            Stack: string(),
+            Servers: array(
+              object({
+                NodeID: string(),
+                Hostname: string(),
+                Services: array(string()),
+                Data: array(string('A volume or a host path that only this server has.')),
+                'BackupAt?': string('The oldest of the last backups. Absent if one is missing.'),
+              }),
+            ),
+            Advice: string('The step that improves the result most, or empty.'),
           }),
         ),
       ),

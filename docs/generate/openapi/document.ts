@@ -10,6 +10,7 @@ import { CERTIFICATES } from './certificates.ts';
 import { CLUSTER } from './cluster.ts';
 import { CLUSTER_VOLUMES } from './cluster-volumes.ts';
 import { DISK_USAGE } from './disk-usage.ts';
+import { DNS } from './dns.ts';
 import { DOCKER_ADDITIONS } from './docker-additions.ts';
 import { HOST } from './host.ts';
 import { HTTP_ROUTES } from './http-routes.ts';
@@ -31,6 +32,7 @@ const SECTIONS: readonly Section[] = [
   HTTP_ROUTES,
   CLUSTER,
   CERTIFICATES,
+  DNS,
   ALERT_SINKS,
   USERS,
   IMAGES,

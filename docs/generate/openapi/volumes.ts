@@ -7,6 +7,7 @@ import {
   boolean,
   fromCodec,
   integer,
+  number,
   object,
   ref,
   string,
@@ -34,6 +35,7 @@ const SERIES = object({
   OtherNodeKeys: array(string(), 'The nodes that can have another volume with this name.'),
   OtherDataKeys: array(string(), 'The other records with this name.'),
   LeftNodeKeys: array(string(), 'The nodes on which a failover left data behind.'),
+  'WasReplicated?': boolean('True if the series includes the backups from before a conversion.'),
   MovedNodeKeys: array(string(), 'The nodes whose copy a move has outdated.'),
   Abandoned: array(
     object({ NodeKey: string(), UntilMs: integer('Unix time in milliseconds.') }),
@@ -268,9 +270,27 @@ export const VOLUMES: Section = {
         ),
       ),
     },
+    'GET /cluster/replication': {
+      id: 'ClusterReplication',
+      summary: 'Report which nodes can hold copies of replicated volumes',
+      role: 'viewer',
+      responses: returns(
+        'The state of each node.',
+        array(
+          object({
+            ID: string(),
+            Hostname: string(),
+            Problem: string('Why the node cannot hold a copy. Empty if it can.'),
+            FreeBytes: integer('The space for new copies.'),
+            UsesFiles: boolean('True if the copies are files on loop devices.'),
+            'RoundTripMs?': number('The time to connect to the node from the responding manager.'),
+          }),
+        ),
+      ),
+    },
     'GET /cluster/volume-replacements': {
       id: 'VolumeReplacementList',
-      summary: "List the replacements of local volumes' content",
+      summary: "List the replacements of volumes' content",
       responses: returns(
         'Those in progress and the last 20 others, the oldest first.',
         array(REPLACEMENT),
@@ -278,7 +298,7 @@ export const VOLUMES: Section = {
     },
     'POST /cluster/volume-replacements': {
       id: 'VolumeReplacementCreate',
-      summary: 'Start or cancel the replacement of the content of local volumes',
+      summary: 'Start or cancel the replacement of the content of volumes',
       body: {
         schema: fromCodec(replacementRequest, {
           ID: '8 to 32 lowercase letters and digits. A repeated request with the same ID changes nothing. The default is random.',
@@ -286,7 +306,12 @@ export const VOLUMES: Section = {
             'Cancels the replacement with this ID, unless it is already swapping the volumes.',
           Volumes:
             'The volumes that are replaced together. Without `Backup` and `FromVolume`, a volume is emptied.',
-          Volume: 'The name of a local volume.',
+          Volume: 'The name of a local or replicated volume.',
+          ConvertTo:
+            '`replicated` or `local` changes the kind of the volume, and keeps its content.',
+          Labels: 'The labels of a volume that becomes replicated.',
+          SizeBytes: 'Its minimum size. The default follows from its content.',
+          LimitBytes: 'The size beyond which it does not grow.',
           Node: 'An ID or hostname. The default is the node that has the volume.',
           Backup: "The name of a backup in the schedule's target.",
           FromVolume: 'An unused volume on the same node, which is renamed.',
