@@ -1,7 +1,7 @@
 import { DnsStatus } from '../../../shared/gen/shoal/v1/dns.ts';
 import type { Cluster } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { contendedWrite } from '../../api/control/contended-write.ts';
+import { contendedWrite } from '../../model/loop/contended-write.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';

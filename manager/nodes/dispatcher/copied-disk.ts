@@ -5,7 +5,7 @@ import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { RESTORED_LABEL } from '../../../shared/labels/names.ts';
 import { afterRollback } from '../../../shared/replication/transitions.ts';
-import { contendedWrite } from '../../api/control/contended-write.ts';
+import { contendedWrite } from '../../model/loop/contended-write.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { unknownNode } from '../../model/nodes/unknown-node.ts';
 import { isActive } from '../../model/volumes/locations/volume-set.ts';

@@ -8,6 +8,7 @@ import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../../shared/ids.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
+import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { isReplicated } from '../../../model/volumes/claims.ts';
 import { newReplication } from '../../../scheduling/volumes/replicated/admission.ts';
 import { createAction, removeAction, requireAction, updateAction } from '../../../store/tables.ts';
@@ -19,7 +20,6 @@ import {
   replacementsOf,
   serviceActions,
 } from '../../recovery/replace-nodes.ts';
-import { contendedWrite } from '../contended-write.ts';
 import type { ControlDeps } from '../deps.ts';
 import { removeNode } from '../nodes/nodes.ts';
 

@@ -22,6 +22,7 @@ import { parseWindow, WINDOW_EXAMPLE } from '../../../../shared/maintenance/wind
 import { isTimeZone } from '../../../../shared/model/jobs/time-zone.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
+import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import {
   maintenanceActions,
   resumedNodes,
@@ -30,7 +31,6 @@ import {
 import { checkFeature } from '../../../model/version-gates.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
-import { contendedWrite } from '../contended-write.ts';
 import type { ControlDeps } from '../deps.ts';
 import { previewReboot, previewRemoval } from './maintenance-preview.ts';
 

@@ -19,6 +19,7 @@ import { isOneOff, ONE_OFF_STEP } from '../../../../shared/model/service/one-off
 import { stepTaskSpec } from '../../../../shared/model/service/pre-start.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
+import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { checkFeature } from '../../../model/version-gates.ts';
 import { nameOf } from '../../../model/volumes/locations/volume-set.ts';
 import { stepObstacle } from '../../../safety/steps.ts';
@@ -26,7 +27,6 @@ import { ServiceDraft } from '../../../scheduling/orchestrator/draft.ts';
 import { newStepTask } from '../../../scheduling/orchestrator/pre-start.ts';
 import { createAction, requireAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
-import { contendedWrite } from '../contended-write.ts';
 import type { ControlDeps } from '../deps.ts';
 import { checkContainerSpec } from '../validation/container-spec.ts';
 import { oversized } from './exec-limits.ts';

@@ -19,6 +19,7 @@ import type { Random } from '../../../../shared/random.ts';
 import { supports, unsupportedMessage } from '../../../../shared/version-gates/support.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { displayName, find } from '../../../model/find.ts';
+import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { isDown, meets } from '../../../model/nodes/node-state.ts';
 import { runningReleases } from '../../../model/services/releases.ts';
 import { checkFeature } from '../../../model/version-gates.ts';
@@ -31,7 +32,6 @@ import {
 import { runsOnce, usersOfReplaced } from '../../../safety/replaced-data.ts';
 import { volumesOf } from '../../../safety/written-data.ts';
 import type { ReadView } from '../../../store/types.ts';
-import { contendedWrite } from '../contended-write.ts';
 import type { ControlDeps } from '../deps.ts';
 import { replicatedTarget } from './replace-replicated.ts';
 

@@ -16,6 +16,7 @@ import { newId } from '../../../../shared/ids.ts';
 import { reasonText } from '../../../../shared/reasons/text.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
+import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
 import { checkFeature } from '../../../model/version-gates.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
@@ -39,7 +40,6 @@ import { grantStop } from '../../../safety/grant.ts';
 import { lossReason } from '../../../safety/home.ts';
 import { removeAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
-import { contendedWrite } from '../contended-write.ts';
 import type { ControlDeps } from '../deps.ts';
 
 type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;

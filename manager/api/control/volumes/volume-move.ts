@@ -13,6 +13,7 @@ import { findReason, stopReasonOf } from '../../../../shared/reasons/read.ts';
 import { reasonText } from '../../../../shared/reasons/text.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
+import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { placementOf } from '../../../model/services/placement-labels.ts';
 import { replicaTasks } from '../../../model/services/replica-tasks.ts';
 import { localVolumes } from '../../../model/volumes/local-volume.ts';
@@ -29,7 +30,6 @@ import {
 import { taskStopAction } from '../../../store/desired-state.ts';
 import { updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
-import { contendedWrite } from '../contended-write.ts';
 import type { ControlDeps } from '../deps.ts';
 
 type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;

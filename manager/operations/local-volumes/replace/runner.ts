@@ -8,7 +8,7 @@ import type { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { isCancellablePhase } from '../../../../shared/model/volume/replacement.ts';
-import { contendedWrite } from '../../../api/control/contended-write.ts';
+import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import type { LeaderDeps } from '../../../model/loop/loop.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
 import { replicaTasks } from '../../../model/services/replica-tasks.ts';
