@@ -7,28 +7,28 @@ const CLUSTER_CHECKS = ['data', 'volumes', 'https', 'quorum'];
 /** The other nodes of the cluster. */
 export type Peers = Readonly<{
   hasMesh: boolean;
-  /** The `HOST:PORT` of each manager that the leader cannot reach either. */
-  downManagers: readonly string[];
+  /** The address of each node that is down, and the `HOST:PORT` of each manager that the leader cannot reach either. */
+  downAddresses: readonly string[];
 }>;
 
-export const NO_PEERS: Peers = { hasMesh: false, downManagers: [] };
+export const NO_PEERS: Peers = { hasMesh: false, downAddresses: [] };
 
 /**
  * Returns why the findings of `shoal doctor` do not show a working node. A node with peers in a mesh must report its paths,
  * and none of them can be unknown, which the doctor reports as a warning.
  */
-export function healthProblem(
-  findings: readonly FindingJson[],
-  { hasMesh, downManagers }: Peers,
-): string | undefined {
-  const isOfDownManager = ({ Check, Text, Address }: FindingJson) =>
-    Check === 'managers' && downManagers.includes(Address ?? legacyManagerAddress(Text));
+export function healthProblem(findings: readonly FindingJson[], peers: Peers): string | undefined {
   const ofNode = findings.filter(
-    (one) => !CLUSTER_CHECKS.includes(one.Check) && !isOfDownManager(one),
+    (one) => !CLUSTER_CHECKS.includes(one.Check) && !isAboutDownNode(one, peers),
   );
   if (ofNode.some(({ Level }) => Level === 'problem')) return 'shoal doctor found a problem';
-  if (!hasMesh) return undefined;
+  if (!peers.hasMesh) return undefined;
   const paths = findings.filter(({ Check }) => Check === 'mesh');
   if (paths.length > 0 && paths.every(({ Level }) => Level === 'ok')) return undefined;
   return 'the mesh has not connected this node to all other nodes';
+}
+
+export function isAboutDownNode({ Check, Text, Address }: FindingJson, peers: Peers): boolean {
+  const address = Address ?? (Check === 'managers' ? legacyManagerAddress(Text) : undefined);
+  return address !== undefined && peers.downAddresses.includes(address);
 }

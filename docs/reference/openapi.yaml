@@ -6332,7 +6332,7 @@ paths:
                           description: Empty if the level is `ok`.
                           type: string
                         Address:
-                          description: The address of the manager that the node cannot reach.
+                          description: The address of the manager or the host that the node cannot reach.
                           type: string
                       required:
                         - Check

@@ -148,13 +148,14 @@ function overlay({ host, isOpen, isEncrypted }: OverlayPath, hasMesh: boolean): 
   const containers = isEncrypted ? 'containers on encrypted networks' : 'containers';
   if (isOpen) return ok('overlay', `${containers} on this host can reach containers on ${host}`);
   const port = isEncrypted ? '4790 (or --data-path-port + 1)' : '4789 (or --data-path-port)';
-  return problem(
+  const finding = problem(
     'overlay',
     `${containers} on this host cannot reach containers on ${host}`,
     hasMesh
       ? 'see the findings about the mesh on both hosts'
       : `open UDP port ${port} between all hosts`,
   );
+  return { ...finding, address: host };
 }
 
 /** Returns advice about the set of nodes. Their faults are in the managers' list of problems. */

@@ -107,11 +107,10 @@ function remoteFinding({ name, peer, sent, received }: TracedFlow): Finding[] {
     const text = `no packet arrives on ${name}, so the cause is not a rule on this host`;
     return [warning('firewall', text, `allow ${name} in your provider's firewall or your router`)];
   }
-  return [
-    warning(
-      'firewall',
-      `packets to ${name} of ${peer} leave this host and none return, so the cause is not a rule on this host`,
-      `check that ${peer} is running, and allow ${name} in your provider's firewall and in the firewall of ${peer}`,
-    ),
-  ];
+  const finding = warning(
+    'firewall',
+    `packets to ${name} of ${peer} leave this host and none return, so the cause is not a rule on this host`,
+    `check that ${peer} is running, and allow ${name} in your provider's firewall and in the firewall of ${peer}`,
+  );
+  return [{ ...finding, address: peer }];
 }

@@ -105,13 +105,16 @@ export async function addNodes(
       ids.set(server, id);
     });
     await usePrivateNetworks(api, privateMembers, ids);
-    const downManagers = nodes.flatMap(({ ManagerStatus }) =>
-      ManagerStatus?.Reachability === 'unreachable' ? (ManagerStatus.Addr ?? []) : [],
-    );
+    const downAddresses = nodes.flatMap(({ Status, ManagerStatus }) => [
+      ...(Status.State === 'down' && Status.Addr ? [Status.Addr] : []),
+      ...(ManagerStatus?.Reachability === 'unreachable' && ManagerStatus.Addr
+        ? [ManagerStatus.Addr]
+        : []),
+    ]);
     const healthy = await eachServer(added, async (server) => {
       // A repeated command can name the only node of the cluster.
       const hasPeers = nodes.some(({ ID }) => ID !== server.facts.membership?.NodeID);
-      const problem = await examine(server, { hasMesh: hasMesh && hasPeers, downManagers });
+      const problem = await examine(server, { hasMesh: hasMesh && hasPeers, downAddresses });
       if (problem !== undefined) throw new Error(problem);
       if (prepared.has(server)) await reportSupport(api, server, ids.get(server) ?? '');
     });

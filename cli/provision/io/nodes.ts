@@ -7,7 +7,7 @@ import { ConnectionLostError } from '../../engine/io/connection.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { follow, followUntil } from '../../follow/io/follow.ts';
 import { repeatIdempotent } from '../../follow/io/repeat.ts';
-import { healthProblem, type Peers } from '../health.ts';
+import { healthProblem, isAboutDownNode, type Peers } from '../health.ts';
 import { callApi, report, type Server } from './server.ts';
 
 const POLL_MS = 500;
@@ -74,7 +74,8 @@ export async function examine(server: Server, peers: Peers): Promise<string | un
   }).catch((cause: unknown) => {
     throw new Error(`running shoal doctor failed: ${messageOf(cause)}`, { cause });
   });
-  for (const { Level, Check, Text, Remedy } of findings.filter(({ Level }) => Level !== 'ok')) {
+  const shown = findings.filter((one) => one.Level !== 'ok' && !isAboutDownNode(one, peers));
+  for (const { Level, Check, Text, Remedy } of shown) {
     report(server, `${Level === 'problem' ? 'PROBLEM' : Level} ${Check}: ${Text}`);
     if (Remedy !== '') report(server, `  -> ${Remedy}`);
   }

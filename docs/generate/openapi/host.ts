@@ -47,7 +47,9 @@ export const HOST: Section = {
               Level: oneOf(['ok', 'warning', 'problem']),
               Text: string(),
               Remedy: string('Empty if the level is `ok`.'),
-              'Address?': string('The address of the manager that the node cannot reach.'),
+              'Address?': string(
+                'The address of the manager or the host that the node cannot reach.',
+              ),
             }),
           ),
         }),

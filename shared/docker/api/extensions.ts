@@ -54,7 +54,7 @@ export type FindingJson = Readonly<{
   Level: string;
   Text: string;
   Remedy: string;
-  /** The address of the manager that the node cannot reach. */
+  /** The address of the manager or the host that the node cannot reach. */
   Address?: string;
 }>;
 

@@ -59,8 +59,14 @@ test('healthProblem() accepts an unreachable manager only if the leader cannot r
     Text,
     Remedy: '',
   }));
-  t.is(healthProblem(found, { ...NO_PEERS, downManagers: ['10.0.0.2:2377'] }), undefined);
-  t.truthy(healthProblem(found, { ...NO_PEERS, downManagers: ['10.0.0.3:2377'] }));
+  t.is(healthProblem(found, { ...NO_PEERS, downAddresses: ['10.0.0.2:2377'] }), undefined);
+  t.truthy(healthProblem(found, { ...NO_PEERS, downAddresses: ['10.0.0.3:2377'] }));
   const reworded = found.map((one) => ({ ...one, Text: 'no answer', Address: '10.0.0.2:2377' }));
-  t.is(healthProblem(reworded, { ...NO_PEERS, downManagers: ['10.0.0.2:2377'] }), undefined);
+  t.is(healthProblem(reworded, { ...NO_PEERS, downAddresses: ['10.0.0.2:2377'] }), undefined);
+});
+
+test('healthProblem() accepts a missing overlay path only to a node that is down', (t) => {
+  const found = [{ Check: 'overlay', Level: 'problem', Text: '', Remedy: '', Address: '10.0.0.2' }];
+  t.is(healthProblem(found, { ...NO_PEERS, downAddresses: ['10.0.0.2'] }), undefined);
+  t.truthy(healthProblem(found, NO_PEERS));
 });
