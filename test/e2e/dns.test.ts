@@ -16,7 +16,7 @@ const KNOT = { address: '10.0.2.200', port: 53 };
 const TTL_SECONDS = 5;
 /** A request to an address that does not answer ends with this limit. */
 const VISIT = `printf 'nameserver 127.0.0.1\\n' >"$0" && mount --bind "$0" /etc/resolv.conf
-while ! read -rt 0.3 && [ $? -gt 128 ]; do
+while read -rt 0.3; [ $? -gt 128 ]; do
   (start=$(date +%s%3N); /usr/bin/curl -fsk --noproxy '*' -m 5 -o /dev/null https://${SITE}/; echo "$start $?") &
 done
 wait`;
