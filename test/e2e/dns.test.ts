@@ -14,10 +14,13 @@ const ROOT = resolve(import.meta.dirname, '../..');
 const SITE = 'site.example.com';
 const KNOT = { address: '10.0.2.200', port: 53 };
 const TTL_SECONDS = 5;
-/** A request to an address that does not answer ends with this limit. */
+/** The kernel accepts a connection at once, however busy the machine is. */
+const DEAD_SECONDS = 2;
+/** If an address does not answer, curl tries the next one after a part of its time limit. */
 const VISIT = `printf 'nameserver 127.0.0.1\\n' >"$0" && mount --bind "$0" /etc/resolv.conf
 while read -rt 0.3; [ $? -gt 128 ]; do
-  (start=$(date +%s%3N); /usr/bin/curl -fsk --noproxy '*' -m 5 -o /dev/null https://${SITE}/; echo "$start $?") &
+  (start=$(date +%s%3N); /usr/bin/curl -fsk --noproxy '*' -m 10 -o /dev/null https://${SITE}/ \\
+    -w "$start %{exitcode} %{time_namelookup} %{time_connect}\\n") &
 done
 wait`;
 
@@ -45,7 +48,7 @@ const untilPublished = (by: Host, published: readonly Host[]) => {
   );
 };
 
-/** Starts three visits a second. `stop` returns the start times of those that have failed. */
+/** Starts three visits a second. `stop` returns the start times of those that have failed, or have met a dead address. */
 function visit(t: ExecutionContext) {
   const enter = ['exec', '--name', cluster.name, '--host', 'neighbor', '--'];
   const script = ['bash', '-c', VISIT, join(hosts.directory, 'resolv.conf')];
@@ -55,14 +58,15 @@ function visit(t: ExecutionContext) {
   const ended = once(child, 'close');
   t.teardown(() => child.stdin.end());
   const [served, failed]: [number[], number[]] = [[], []];
-  createInterface({ input: child.stdout }).on('line', (line) =>
-    (line.endsWith(' 0') ? served : failed).push(Number.parseInt(line, 10)),
-  );
+  createInterface({ input: child.stdout }).on('line', (line) => {
+    const [startMs = 0, code, resolved = 0, connected = 0] = line.split(' ').map(Number);
+    (code === 0 && connected - resolved < DEAD_SECONDS ? served : failed).push(startMs);
+  });
   /** Waits for more successes than the limit of a request could hide. */
   const untilServed = (sinceMs: number) =>
     until(
       'the site',
-      async () => served.filter((ms) => ms > Math.max(sinceMs, ...failed)).length > 25,
+      async () => served.filter((ms) => ms > Math.max(sinceMs, ...failed)).length > 35,
     );
   const stop = async () => {
     child.stdin.end();
@@ -118,7 +122,7 @@ for (const index of [1, 2, 3]) {
     const { served, failed } = await visits.stop();
     const lastSeconds = (Math.max(cutMs, ...failed) - cutMs) / 1_000;
     t.log(
-      `${role}: ${failed.length} of ${served.length + failed.length} requests failed, the last after ${lastSeconds} s`,
+      `${role}: ${failed.length} of ${served.length + failed.length} requests were slow or failed, the last after ${lastSeconds} s`,
     );
     t.deepEqual(
       failed.filter((ms) => ms > withdrawnMs),
