@@ -6,7 +6,7 @@ const replacing = () => import('../volume/io/replace.ts');
 export const empty = command({
   name: 'empty',
   about:
-    'Stop the tasks of a local volume, set its content aside, and start them with an empty one. Nothing is deleted',
+    'Stop the tasks of a volume, set its content aside, and start them with an empty one. Nothing is deleted',
   takes: 'VOLUME',
   flags: {
     node: { value: 'NODE', about: 'Node of the volume, if replicas have a copy on each node' },
@@ -23,7 +23,7 @@ export const empty = command({
 export const revert = command({
   name: 'revert',
   about:
-    'Return local volumes to the content that "backup restore --replace" or "volume empty" has set aside, or cancel that command',
+    'Return volumes to the content that "backup restore --replace" or "volume empty" has set aside, or cancel that command',
   takes: 'VOLUME...',
   flags: {
     node: { value: 'NODE', about: 'Node of the volume, if replicas have a copy on each node' },

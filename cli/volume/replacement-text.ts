@@ -30,8 +30,10 @@ export function conversionLines(
   { Volumes }: VolumeReplacementJson,
   requested: readonly VolumeContentJson[],
 ): string[] {
-  return Volumes.map(({ Volume, NodeName, SetAside }) => {
-    const isLocal = requested.some((one) => one.Volume === Volume && one.ConvertTo === 'local');
+  return Volumes.flatMap(({ Volume, NodeName, SetAside }) => {
+    const kind = requested.find((one) => one.Volume === Volume)?.ConvertTo;
+    if (kind === undefined) return [];
+    const isLocal = kind === 'local';
     const state = isLocal ? `is local, on ${NodeName}` : 'is replicated';
     const place = isLocal ? '' : ` --node ${NodeName}`;
     const old = SetAside && ` To delete the old copy, run "shoal volume rm ${SetAside}${place}".`;

@@ -1747,13 +1747,19 @@ paths:
                               description: A volume or a host path that only this server has.
                               type: string
                           BackupAt:
-                            description: The oldest of the last backups. Absent if one is missing.
+                            description: The oldest of the last backups. Absent if there is none.
                             type: string
+                          WithoutBackup:
+                            type: array
+                            items:
+                              description: An entry of `Data` that has no backup.
+                              type: string
                         required:
                           - NodeID
                           - Hostname
                           - Services
                           - Data
+                          - WithoutBackup
                     Advice:
                       description: The step that improves the result most, or empty.
                       type: string

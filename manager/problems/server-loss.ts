@@ -20,6 +20,7 @@ import { replicaTasks } from '../model/services/replica-tasks.ts';
 import { StoredTask } from '../model/services/replicas.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
+import { isConverting } from '../model/volumes/replacements.ts';
 import { writesOfTask } from '../safety/written-data.ts';
 import { labelFilterKey } from '../store/indexes.ts';
 import type { ReadView } from '../store/types.ts';
@@ -159,12 +160,15 @@ function singleCopies(view: ReadView, { service, task }: Replica): Tie[] {
 
 function serverOf(view: ReadView, nodeId: string, ties: readonly Tie[]): CriticalServer {
   const data = ties.flatMap((tie) => tie.data ?? []);
+  const namesOf = (some: readonly Data[]) => [...new Set(some.map(({ name }) => name))].sort();
+  const times = data.flatMap(({ backupAtMs }) => backupAtMs || []);
   return {
     nodeId,
     hostname: hostnameOf(view, nodeId),
     services: [...new Set(ties.map(({ service }) => service))].sort(),
-    data: [...new Set(data.map(({ name }) => name))].sort(),
-    backupAtMs: data.length === 0 ? 0 : Math.min(...data.map(({ backupAtMs }) => backupAtMs)),
+    data: namesOf(data),
+    withoutBackup: namesOf(data.filter(({ backupAtMs }) => backupAtMs === 0)),
+    backupAtMs: times.length === 0 ? 0 : Math.min(...times),
   };
 }
 
@@ -186,6 +190,7 @@ function adviceOf(cluster: Cluster, services: readonly Service[], ties: readonly
       : 'make three nodes managers with "shoal node promote"';
   }
   const { service, cause, data } = first;
+  if (cause === 'volume' && isConverting(view)) return 'wait for the conversion of volumes';
   const isReplicating = services.some(({ spec }) => clusterMounts(spec?.task).length > 0);
   const advice: Record<Cause, string> = {
     quorum: 'start the managers that are down, or replace them with "shoal node replace"',

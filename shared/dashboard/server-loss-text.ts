@@ -8,13 +8,18 @@ export function serverLossLines(
   { Stack, Servers, Advice }: ServerLossJson,
   nowMs: number,
 ): string[] {
-  const lines = Servers.slice(0, MAX_NAMED).map(({ Hostname, Services, Data, BackupAt }) => {
+  const lines = Servers.slice(0, MAX_NAMED).map((server) => {
+    const { Hostname, Services, Data, BackupAt, WithoutBackup } = server;
     const stops = `Losing ${Hostname} would stop ${listed(Services)}`;
     if (Data.length === 0) return `${stops}, but lose no data.`;
-    if (BackupAt === undefined)
-      return `${stops}, and lose data that has no backup (${listed(Data)}).`;
-    const age = humanDuration(Math.max(0, nowMs - Date.parse(BackupAt))).toLowerCase();
-    return `${stops}, and lose what was written since the backup ${age} ago (${listed(Data)}).`;
+    const lost =
+      WithoutBackup.length > 0 ? [`data that has no backup (${listed(WithoutBackup)})`] : [];
+    if (BackupAt !== undefined) {
+      const age = humanDuration(Math.max(0, nowMs - Date.parse(BackupAt))).toLowerCase();
+      const saved = Data.filter((name) => !WithoutBackup.includes(name));
+      lost.push(`what was written since the backup ${age} ago (${listed(saved)})`);
+    }
+    return `${stops}, and lose ${lost.join(' and ')}.`;
   });
   const more = Servers.length - MAX_NAMED;
   return [

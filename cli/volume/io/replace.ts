@@ -1,5 +1,6 @@
 // Asks the leader to replace the content of volumes, and follows the replacement.
 
+import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
 import type {
   VolumeContentJson,
   VolumeReplacementJson,
@@ -7,6 +8,7 @@ import type {
 import { newId } from '../../../shared/ids.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
 import { isCancellablePhase, isOpenPhase } from '../../../shared/model/volume/replacement.ts';
+import { clusterVolumesIn } from '../../../shared/project/plan/plan-volumes.ts';
 import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
@@ -37,16 +39,28 @@ export async function replaceContent(
   if (ended.Problem !== '') throw new Error(ended.Problem);
 }
 
-/** Converts volumes between the local and the replicated kind, and prints the result. */
+/** Converts volumes between the local and the replicated kind, and prints the result. An interrupted command can have begun that. */
 export async function convertVolumes(
   engine: Engine,
-  Volumes: readonly VolumeContentJson[],
+  wanted: readonly VolumeContentJson[],
 ): Promise<void> {
-  if (Volumes.length === 0) return;
-  for (const { Volume } of Volumes) printLine(printable(`Converting volume ${Volume}`));
-  const ended = await runReplacement(engine, Volumes, 'cancel');
-  for (const line of conversionLines(ended, Volumes)) printLine(printable(line));
-  if (ended.Problem !== '') throw new Error(ended.Problem);
+  if (wanted.length === 0) return;
+  for (const { Volume } of wanted) printLine(printable(`Converting volume ${Volume}`));
+  const names = wanted.map(({ Volume }) => Volume);
+  const ended: VolumeReplacementJson[] = [];
+  for (const { ID, Phase, Volumes } of await engine.get<VolumeReplacementJson[]>(PATH))
+    if (isOpenPhase(Phase) && Volumes.some(({ Volume }) => names.includes(Volume)))
+      ended.push(await awaitReplacement(engine, ID, wanted, 'cancel'));
+  const present = await engine.get<{ Volumes: VolumeJson[] }>('/volumes');
+  const replicated = clusterVolumesIn(present.Volumes).map(({ Name }) => Name);
+  const isLeft = ({ Volume, ConvertTo }: VolumeContentJson) =>
+    replicated.includes(Volume) !== (ConvertTo === 'replicated');
+  const [left, done] = [wanted.filter(isLeft), wanted.filter((one) => !isLeft(one))];
+  for (const line of ended.flatMap((one) => conversionLines(one, done))) printLine(printable(line));
+  if (left.length === 0) return;
+  const own = await runReplacement(engine, left, 'cancel');
+  for (const line of conversionLines(own, left)) printLine(printable(line));
+  if (own.Problem !== '') throw new Error(own.Problem);
 }
 
 async function runReplacement(
@@ -56,13 +70,23 @@ async function runReplacement(
 ): Promise<VolumeReplacementJson> {
   const ID = newId(systemRandom);
   await repeat(() => engine.post(PATH, { ID, Volumes }).catch(explainOldVersion));
+  const ended = await awaitReplacement(engine, ID, Volumes, revertEffect);
+  if (ended.Phase === 'failed') throw new Error(`no volume was changed: ${ended.Problem}`);
+  return ended;
+}
+
+async function awaitReplacement(
+  engine: Engine,
+  id: string,
+  volumes: readonly VolumeContentJson[],
+  revertEffect: string,
+): Promise<VolumeReplacementJson> {
   const ended = await interruptible(
     engine,
-    (signal) => followReplacement(engine, ID, signal),
-    `the replacement continues. To ${revertEffect} it, run "${revertCommand(Volumes)}"`,
+    (signal) => followReplacement(engine, id, signal),
+    `the replacement continues. To ${revertEffect} it, run "${revertCommand(volumes)}"`,
   );
   for (const warning of ended.Warnings) warn(printable(warning));
-  if (ended.Phase === 'failed') throw new Error(`no volume was changed: ${ended.Problem}`);
   return ended;
 }
 

@@ -16,7 +16,10 @@ import { pruneImages } from '../../operations/backups/images/io/image-retention.
 import { nodeImages } from '../../operations/backups/images/io/node-images.ts';
 import { backupStoreOpener } from '../../operations/backups/io/open-store.ts';
 import { openVolumeCopier } from '../../operations/local-volumes/io/volume-copier.ts';
-import { openVolumeReplacer } from '../../operations/local-volumes/replace/io/volume-replacer.ts';
+import {
+  openVolumeReplacer,
+  UNPACK_MS,
+} from '../../operations/local-volumes/replace/io/volume-replacer.ts';
 import { relayedController } from '../../scheduling/volumes/io/relayed-controller.ts';
 import { SERVICES } from '../rpc/open.ts';
 import { CONSENSUS, IDENTITY, type ManagerContext, STORE, WRITER } from '../startup/open.ts';
@@ -50,7 +53,12 @@ export function openLeader({ start, log }: ManagerContext) {
         : operatorProgram('host provisioning program', start.hostProgram, log),
     openSink: sinkOpener(store, clock),
     openStore,
-    replacer: openVolumeReplacer({ store, getFromNode, openStore }),
+    replacer: openVolumeReplacer({
+      store,
+      getFromNode,
+      sendToNode: nodeClient(identity, UNPACK_MS),
+      openStore,
+    }),
     backUpImages: imageBackups({ store, nodes: nodeImages(identity, clock), log }),
     pruneImages: (run, signal) => pruneImages(run, undefined, signal),
     seal: sealBackup,

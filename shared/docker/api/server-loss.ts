@@ -8,8 +8,10 @@ export type ServerLossJson = Readonly<{
     Services: readonly string[];
     /** The volumes and host paths that only this server has. */
     Data: readonly string[];
-    /** The time of the oldest of their last backups. Absent if one of them has none. */
+    /** The time of the oldest of their last backups. Absent if none of them has one. */
     BackupAt?: string;
+    /** The part of `Data` that has no backup. */
+    WithoutBackup: readonly string[];
   }>[];
   /** The step that improves the result most. Empty if there is none. */
   Advice: string;

@@ -106,10 +106,11 @@ type Fields = {
     to: Storage;
     stopped: readonly string[];
   };
-  /** `stopped` is set if a local volume is converted. `sizeBytes` is absent while that has not been measured. */
+  /** `stopped` is set if a local volume is converted. Without `isMeasured`, the size is only a minimum. */
   'replication-started': {
     volume: string;
-    sizeBytes: number | undefined;
+    sizeBytes: number;
+    isMeasured: boolean;
     stopped?: readonly string[];
   };
   /** `unable` has the reasons of the nodes that cannot hold copies. */

@@ -118,9 +118,9 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     `Copy the data of ${service} at ${path} from ${storageText(from)} to ${storageText(to)}. All tasks of ${list(stopped)} stop for the last changes${from.kind === 'temporary' ? '' : ', and the original stays until you remove it'}`,
   'replication-ended': ({ volume, services }) =>
     `volume ${volume} is no longer replicated, so its data depends on one server. The tasks of ${list(services)} stop while it is converted, and the replicated volume stays until you remove it`,
-  'replication-started': ({ volume, sizeBytes, stopped }) =>
+  'replication-started': ({ volume, sizeBytes, isMeasured, stopped }) =>
     [
-      `Replicate volume ${volume}, which takes ${sizeBytes === undefined ? 'twice the size of its data' : formatBinarySize(sizeBytes, ' ')} on each of two nodes`,
+      `Replicate volume ${volume}, which takes ${isMeasured ? '' : 'twice the size of its data, and at least '}${formatBinarySize(sizeBytes, ' ')} on each of two nodes`,
       ...(stopped
         ? [
             `The tasks of ${list(stopped)} stop for the last changes, and the local volume stays until you remove it`,
@@ -228,7 +228,7 @@ function remountText(from: Storage): string {
 
 const OBSTACLES: Readonly<Record<CarryObstacle, string>> = {
   'not-writable': 'the new mount keeps no data',
-  driver: 'one of the volumes has a driver or driver options',
+  driver: 'one of the volumes is replicated, or has a driver or driver options',
   'node-template': 'the name of one of the volumes depends on the node',
   'in-use': 'the stack already mounts the new location',
   merge: 'the new location would get data from several places',

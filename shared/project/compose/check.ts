@@ -173,8 +173,9 @@ function unknownKey(key: string, known: Readonly<Record<string, Shape>>): string
 
 /** Returns where one of Shoal's extensions belongs, for a key below `path` that is not known there. */
 function properPlace(key: string, node: Node, path: string, file: Node): string | undefined {
-  if (key === SINGLE_NODE_KEY || key === REPLICATE_KEY)
-    return 'move it to the top level of the file';
+  if (key === SINGLE_NODE_KEY) return 'move it to the top level of the file';
+  if (key === REPLICATE_KEY)
+    return 'set it on a volume or a mount, or for the whole stack at the top level of the file';
   if (!Object.hasOwn(EXTENSIONS, key)) return undefined;
   const services = childOf(file, 'services');
   if (path === '' && services !== undefined) {

@@ -5,6 +5,7 @@ import { formatExactSize } from '../../docker/size.ts';
 import { ShoalError } from '../../errors.ts';
 import { STACK_LABEL } from '../../labels/names.ts';
 import { sameValue } from '../../model/equal.ts';
+import { isAutoReplicated } from '../../model/volume/auto-replication.ts';
 import { REPLICATED_DRIVER } from '../../model/volume/cluster-mounts.ts';
 import type { Stack } from '../compose/stack.ts';
 import type { Step } from './plan.ts';
@@ -84,6 +85,11 @@ function sizeOf({ ClusterVolumeSpec }: ClusterVolumeBody): number {
 }
 
 function checkFixedSettings(wanted: ClusterVolumeBody, live: ClusterVolumeBody): void {
+  if (isAutoReplicated(live.Labels) && !isAutoReplicated(wanted.Labels))
+    throw new ShoalError(
+      'failed-precondition',
+      `volume ${live.Name} is replicated by x-replicate: remove its driver from the file, and set its size under x-replicate`,
+    );
   const [ours, theirs] = [fixedSettings(wanted), fixedSettings(live)];
   const changed = [...new Set([...ours.keys(), ...theirs.keys()])].filter((key) => {
     const current = theirs.get(key);

@@ -46,7 +46,12 @@ export type ReplicationInput = Readonly<{
   features: ReadonlySet<string>;
 }>;
 
-type Added = Readonly<{ choice: Choice; isConverted: boolean; sizeBytes: number | undefined }>;
+type Added = Readonly<{
+  choice: Choice;
+  isConverted: boolean;
+  sizeBytes: number;
+  isMeasured: boolean;
+}>;
 
 const UNUSED: ReplicationPlan = { steps: [], conversions: [], names: new Set(), findings: [] };
 
@@ -82,13 +87,13 @@ export async function planReplication(
 
   checkCluster(input, nodes);
   const added = await findData(api, input, wanted, findings);
-  for (const { choice, isConverted, sizeBytes } of added) {
+  for (const { choice, isConverted, ...size } of added) {
     const { name: volume, services: users } = choice;
     names.add(volume);
     if (isConverted) conversions.push(conversionOf(choice));
     else steps.push({ kind: 'create-volume', name: volume, volume: bodyOf(choice) });
     const stopped = isConverted ? { stopped: users } : {};
-    findings.push({ code: 'replication-started', volume, sizeBytes, ...stopped });
+    findings.push({ code: 'replication-started', volume, ...size, ...stopped });
   }
   if (added.length > 0) findings.push(await costOf(api));
   return { steps, conversions, names, findings };
@@ -139,8 +144,8 @@ async function findData(
     const rows = overview?.Volumes.filter(({ Name }) => Name === name) ?? [];
     const row = rows.find(({ Copy }) => Copy === 'current') ?? rows[0];
     const used = row === undefined ? 0 : row.UsedBytes;
-    const size = used === undefined ? undefined : initialSize(used, sizeBytes, limitBytes);
-    return [{ choice, isConverted, sizeBytes: size }];
+    const size = initialSize(used ?? 0, sizeBytes, limitBytes);
+    return [{ choice, isConverted, sizeBytes: size, isMeasured: used !== undefined }];
   });
 }
 

@@ -61,6 +61,7 @@ async function report(placed: readonly Placed[], managers: string, caller = SOCK
         Hostname: one.hostname,
         Services: one.services,
         Data: one.data,
+        WithoutBackup: one.withoutBackup,
       }));
       return serverLossLines({ Stack: stack, Servers, Advice: advice }, 0);
     })
@@ -91,4 +92,12 @@ test('a user with a scope learns nothing about other stacks', async (t) => {
   const scope = [{ prefixes: ['blog_'], labels: [] }];
   const caller = { ...SOCKET_CALLER, role: 'operator', way: 'token', scope } as const;
   t.is(await report([service('db', 'a', data('pg'))], 'abc', caller), '');
+});
+
+test('a volume with a backup is not listed with one that has none', (t) => {
+  const data = { Data: ['a', 'b'], WithoutBackup: ['b'], BackupAt: new Date(0).toISOString() };
+  const Servers = [{ NodeID: '', Hostname: 'h1', Services: ['db'], ...data }];
+  t.deepEqual(serverLossLines({ Stack: 'shop', Servers, Advice: '' }, 2 * 3_600_000), [
+    'Losing h1 would stop db, and lose data that has no backup (b) and what was written since the backup 2 hours ago (a).',
+  ]);
 });

@@ -29,11 +29,12 @@ export function operationRoutes({ access }: Pick<EngineDeps, 'access'>): Route[]
 function serverLossJson({ stack, servers, advice }: StackServerLoss): ServerLossJson {
   return {
     Stack: stack,
-    Servers: servers.map(({ nodeId, hostname, services, data, backupAtMs }) => ({
+    Servers: servers.map(({ nodeId, hostname, services, data, backupAtMs, withoutBackup }) => ({
       NodeID: nodeId,
       Hostname: hostname,
       Services: services,
       Data: data,
+      WithoutBackup: withoutBackup,
       ...(backupAtMs > 0 && { BackupAt: new Date(backupAtMs).toISOString() }),
     })),
     Advice: advice,

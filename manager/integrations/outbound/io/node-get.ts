@@ -4,10 +4,10 @@ import { connectToNode } from '../../../../shared/rpc/io/node-connection.ts';
 import type { NodeGet } from '../../../../shared/volumes/node-report.ts';
 
 /** A node can be silent for long while it compresses the holes of a sparse file or waits for another backup. */
-const TIMEOUTS = { responseMs: 300_000, idleMs: 300_000 };
+const SILENCE_MS = 300_000;
 
 /** Returns a client for the server that nodes run for managers. Each request has its own connection. */
-export function nodeClient(identity: IdentitySource): NodeGet {
+export function nodeClient(identity: IdentitySource, silenceMs = SILENCE_MS): NodeGet {
   return async (node, path, signal, method = 'GET', sent = undefined) => {
     signal.throwIfAborted();
     const socket = await connectToNode(identity, node, signal);
@@ -19,13 +19,13 @@ export function nodeClient(identity: IdentitySource): NodeGet {
         headers: { host: 'shoal' },
         body: sent,
         signal,
-        timeouts: TIMEOUTS,
+        timeouts: { responseMs: silenceMs, idleMs: silenceMs },
       };
       const { status, body } = await sendRequest(request);
       // The node is not silent while its data waits for the reader, as it does during the upload of a part to S3.
       const extension = setInterval(() => {
-        if (body.readableLength > 0) socket.setTimeout(TIMEOUTS.idleMs);
-      }, TIMEOUTS.idleMs / 10).unref();
+        if (body.readableLength > 0) socket.setTimeout(silenceMs);
+      }, silenceMs / 10).unref();
       body.once('close', () => {
         clearInterval(extension);
         socket.destroy();

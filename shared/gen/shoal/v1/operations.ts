@@ -50,8 +50,10 @@ export interface CriticalServer {
   services: string[];
   /** The volumes and host paths that only this server has. */
   data: string[];
-  /** The time of the oldest of their last backups. 0 if one of them has none. */
+  /** The time of the oldest of their last backups. 0 if none of them has one. */
   backupAtMs: number;
+  /** The part of `data` that has no backup. */
+  withoutBackup: string[];
 }
 
 function createBaseListOperationsRequest(): ListOperationsRequest {
@@ -457,7 +459,7 @@ export const StackServerLoss: MessageFns<StackServerLoss> = {
 };
 
 function createBaseCriticalServer(): CriticalServer {
-  return { nodeId: "", hostname: "", services: [], data: [], backupAtMs: 0 };
+  return { nodeId: "", hostname: "", services: [], data: [], backupAtMs: 0, withoutBackup: [] };
 }
 
 export const CriticalServer: MessageFns<CriticalServer> = {
@@ -476,6 +478,9 @@ export const CriticalServer: MessageFns<CriticalServer> = {
     }
     if (message.backupAtMs !== 0) {
       writer.uint32(40).int64(message.backupAtMs);
+    }
+    for (const v of message.withoutBackup) {
+      writer.uint32(50).string(v!);
     }
     return writer;
   },
@@ -533,6 +538,14 @@ export const CriticalServer: MessageFns<CriticalServer> = {
             message.backupAtMs = longToNumber(reader.int64());
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.withoutBackup.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -555,6 +568,7 @@ export const CriticalServer: MessageFns<CriticalServer> = {
     message.services = object.services?.map((e) => e) || [];
     message.data = object.data?.map((e) => e) || [];
     message.backupAtMs = object.backupAtMs ?? 0;
+    message.withoutBackup = object.withoutBackup?.map((e) => e) || [];
     return message;
   },
 };

@@ -25,11 +25,19 @@ import type { OpenBackupStore } from '../../../backups/backup-store.ts';
 import { passphraseOf } from '../../../backups/loop.ts';
 import { ContentError, type VolumeReplacer } from '../replacer.ts';
 
-type Deps = Readonly<{ store: ReadView; getFromNode: NodeGet; openStore: OpenBackupStore }>;
+type Deps = Readonly<{
+  store: ReadView;
+  getFromNode: NodeGet;
+  /** Sends the requests that have a body. It waits for `UNPACK_MS`. */
+  sendToNode: NodeGet;
+  openStore: OpenBackupStore;
+}>;
 type Query = Readonly<Record<string, string>>;
 type Body = () => AsyncIterable<Uint8Array>;
 
 const UNAVAILABLE = 503;
+/** A few bytes of a backup can unpack to a huge file. The runner ends the call sooner if its node is lost. */
+export const UNPACK_MS = 6 * 3_600_000;
 
 /** Returns the replacer that reads backups from the schedule's target, and sends them to the nodes. */
 export function openVolumeReplacer(deps: Deps): VolumeReplacer {
@@ -43,7 +51,8 @@ export function openVolumeReplacer(deps: Deps): VolumeReplacer {
     const node = deps.store.get('node', target.nodeId);
     if (node === undefined) throw new ShoalError('not-found', `${target.nodeName} was removed`);
     const search = new URLSearchParams({ volume: target.volume, ...query });
-    return deps.getFromNode(locationOf(node), `${path}?${search}`, signal, 'POST', body);
+    const send = body ? deps.sendToNode : deps.getFromNode;
+    return send(locationOf(node), `${path}?${search}`, signal, 'POST', body);
   };
   const fill = async (target: ReplacedVolume, query: Query, signal: AbortSignal, body?: Body) => {
     const response = await post(target, COPY_PATHS.fill, query, signal, body);
