@@ -21,6 +21,8 @@ test('every name that was ever announced is still announced', (t) => {
     'data-carries',
     'route-probes',
     'volume-replacement',
+    'volume-conversion',
+    'dns-records',
     'backup-targets',
   ];
   t.deepEqual([...FEATURES].sort(), [...FEATURES_OF_7149FA48, ...unreleased].sort());
@@ -78,6 +80,8 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'data-carries',
       'route-probes',
       'volume-replacement',
+      'volume-conversion',
+      'dns-records',
       'backup-targets',
     ],
   );

@@ -12,6 +12,7 @@ import { maintenanceRoutes } from '../../../../agent/api/maintenance/routes.ts';
 import { recommendationRoutes } from '../../../../agent/api/recommend/routes.ts';
 import { volumeRoutesOfNodes } from '../../../../agent/api/relay/volume-routes.ts';
 import { taskLogRoutes } from '../../../../agent/api/task-logs/routes.ts';
+import { replicationRoutes } from '../../../../agent/api/volumes/replication-route.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 
@@ -23,6 +24,7 @@ const ROUTES = [
   ...taskLogRoutes({} as never),
   ...diskUsageRoutes({} as never),
   ...volumeRoutesOfNodes(engineRoutes({} as EngineDeps), {} as never),
+  ...replicationRoutes({} as never),
   ...blobRoutes({} as never),
   ...maintenanceRoutes({} as never),
 ].map(([pattern]) => pattern);
