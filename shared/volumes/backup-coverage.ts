@@ -9,6 +9,7 @@ import { STACK_LABEL, VOLUME_BACKUP_LABEL } from '../labels/names.ts';
 import { isDataPath, isSystemPath } from '../model/volume/bind-paths.ts';
 import { clusterMounts, sourceOfGroup } from '../model/volume/cluster-mounts.ts';
 import { useOf, usesOfVolume } from '../model/volume/service-volumes.ts';
+import { nameBeforeSetAside } from '../model/volume/volume-name.ts';
 import type { NodeReport } from './node-report.ts';
 import type { VolumeObjects } from './overview.ts';
 
@@ -36,6 +37,7 @@ export function withCoverage(
   const parsed = facts.lastBackups.flatMap((name) => parseBackupName(name) ?? []);
   const lastBackups = Map.groupBy(parsed, ({ volume }) => volume);
   const silent = facts.reports.filter(({ report }) => !report).map(({ nodeId }) => nodeId);
+  const staged = new Set(facts.volumes.flatMap(({ id, stagedFor }) => (stagedFor ? id : [])));
   return rows.map((row) => {
     const { ID, Name } = row;
     const ownRecords = records.get(Name) ?? [];
@@ -44,6 +46,9 @@ export function withCoverage(
     // The backup of an old copy would be the newest of its name, and a restore could take it for the current data.
     if (Copy === 'outdated' || Copy === 'left behind')
       return { ...row, Users, Backup: { Omitted: Copy } };
+    // A replacement has set this replicated volume aside, or is filling it.
+    if (ID !== '' && Users.length === 0 && (staged.has(ID) || nameBeforeSetAside(Name)))
+      return { ...row, Users, Backup: { Omitted: 'outdated' } };
     const Series =
       ID === '' ? describeSeries(row, copies.get(Name) ?? [], ownRecords, silent) : undefined;
     const stored = lastBackups.get(Name) ?? [];
