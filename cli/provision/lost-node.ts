@@ -5,6 +5,7 @@ import { localSeries } from '../../shared/backups/series.ts';
 import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
+import { REPLACES_LABEL, SSH_ADDRESS_LABEL } from '../../shared/labels/names.ts';
 import { constraintsOf } from '../../shared/project/stack/bind-plan.ts';
 import { eligible } from '../../shared/project/stack/place-groups.ts';
 import { timeText } from '../backup/recovery/point-in-time.ts';
@@ -82,4 +83,11 @@ export function boundServices(
     .filter(({ Spec }) => eligible(constraintsOf(Spec), [old]).length > 0)
     .filter(({ Spec }) => eligible(constraintsOf(Spec), others).length === 0)
     .map(({ Spec }) => Spec.Name);
+}
+
+/** Reports whether an interrupted `node replace` can have added a node. It adds a worker, and then sets its labels. */
+export function canSucceed({ ID, Spec }: NodeJson, old: NodeJson): boolean {
+  const { [REPLACES_LABEL]: mark, [SSH_ADDRESS_LABEL]: address } = Spec.Labels ?? {};
+  if (mark !== undefined) return mark.startsWith(`${old.ID}:`);
+  return ID !== old.ID && Spec.Role === 'worker' && address === undefined;
 }

@@ -84,6 +84,8 @@ test.serial('node replace alone brings the site back, also after an interruption
   await laptop.trust(fresh);
   cluster.hosts = [cluster.host(1), fresh, cluster.host(3)];
   await untilProblem(/shoal node replace h2/);
+  const mistyped = await laptop.run(`shoal node replace h2 root@${cluster.host(3).address} --yes`);
+  t.regex(mistyped.stdout, /h3 is already a node of the cluster.*No server was changed/);
   const replace = `shoal node replace h2 root@${fresh.address}`;
   const asked = await laptop.run(replace);
   t.regex(asked.stdout, /volume shop_pgdata loses what was written after.*--yes/s);

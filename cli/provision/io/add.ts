@@ -15,6 +15,7 @@ import type { SshTarget } from '../../engine/io/ssh.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { printLine } from '../../output/io/output.ts';
 import { type Facts, isMember } from '../facts.ts';
+import { canSucceed } from '../lost-node.ts';
 import { nodePorts } from '../ports.ts';
 import { confirmVoter, joinServer, joinToken, makeVoter } from './enroll.ts';
 import { install, needsPackage, type SetupOptions } from './install.ts';
@@ -83,8 +84,11 @@ export async function addNodes(
     },
   };
   return withCheckedServers(targets, preflight, async (servers) => {
-    if (successor && servers.some(({ facts }) => facts.membership?.NodeID === successor.of.ID))
-      throw new Error(`${hostnameOf(successor.of)} cannot replace itself. No server was changed`);
+    const member = nodes.find(({ ID }) => ID === servers[0]?.facts.membership?.NodeID);
+    if (successor && member && !canSucceed(member, successor.of))
+      throw new Error(
+        `${hostnameOf(member)} is already a node of the cluster, so it cannot replace ${hostnameOf(successor.of)}: name a new server. No server was changed`,
+      );
     const others = nodes.filter(({ ID }) => ID !== successor?.of.ID);
     const replacements = await offerReplacements(api, servers, others, options.replace);
     for (const server of servers.filter(({ facts }) => !isMember(facts)))

@@ -4,7 +4,7 @@ import { type NamedBackup, parseBackupName } from '../../../shared/backups/names
 import type { BackupJson } from '../../../shared/docker/api/backup.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import type { StoredBackupJson } from '../../../shared/docker/api/volume-replacement.ts';
-import { REPLACES_LABEL } from '../../../shared/labels/names.ts';
+import { PUBLIC_ADDRESS_LABEL, REPLACES_LABEL } from '../../../shared/labels/names.ts';
 import { inheritedLabels } from '../../../shared/model/node/server-labels.ts';
 import { expectedTasks } from '../../../shared/model/service/expected-tasks.ts';
 import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
@@ -97,6 +97,10 @@ export async function replaceServer(
     const { [REPLACES_LABEL]: _, ...Labels } = spec.Labels ?? {};
     return { ...spec, Labels };
   });
+  if (old.Spec.Labels?.[PUBLIC_ADDRESS_LABEL] !== undefined)
+    printNote(
+      `The new node has not taken the public address of ${name}. If "shoal dns ls" lacks its own, run "shoal node label ${id} ${PUBLIC_ADDRESS_LABEL}=ADDRESS".\n`,
+    );
   if (left.length > 0)
     throw new Error([`${nameOf(target)} has replaced ${name}, but:`, ...left].join('\n  '));
   printLine(`${nameOf(target)} has replaced ${name}.`);
