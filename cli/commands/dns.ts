@@ -104,7 +104,9 @@ const disable = command({
   async run({ engine }) {
     await read(engine);
     await repeat(() => engine.remove(PATH));
-    printLine('Shoal no longer changes DNS records. They stay as they are.');
+    printLine(
+      'Shoal no longer changes DNS records. They stay as they are. To keep them again, enable it with --adopt.',
+    );
   },
 });
 
@@ -168,7 +170,7 @@ function stateText(state: DnsJson): string {
     ...listed('Zones', Zones),
     ...listed('Delegated to users with a scope', Delegated),
     ...listed('Addresses', Addresses),
-    ...listed('Withdrawn, but possibly still cached', Withdrawn),
+    ...listed('Withdrawn, but possibly still in records or caches', Withdrawn),
     ...listed('Nodes without a public address', PrivateNodes),
     ...(state.Error === '' ? [] : [`Error: ${state.Error}`]),
     ...(state.Suspended

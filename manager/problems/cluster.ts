@@ -7,6 +7,7 @@ import { isAlertSink, isHeartbeat } from '../../shared/model/cluster/alert-sink.
 import { nextTime, parseCron } from '../../shared/model/jobs/cron.ts';
 import { displayName } from '../model/find.ts';
 import { isDown, isJoining } from '../model/nodes/node-state.ts';
+import { failingNames } from '../model/routes/dns.ts';
 import { proxyNodeFilter } from '../model/routes/routes.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 import { ANY_ROUTE } from '../store/route-keys.ts';
@@ -68,7 +69,7 @@ function dnsFailing(view: ReadView, { spec, dns }: Cluster): Finding {
         'a restore has suspended the DNS records, so visitors can still reach the original cluster',
       remedy: 'once the original cluster is off, run "shoal dns resume"',
     };
-  const [first, ...more] = (dns?.names ?? []).filter(({ problem }) => problem !== '');
+  const [first, ...more] = failingNames(view);
   const others = more.length > 0 ? ` (and ${more.length} more)` : '';
   const cause = dns?.error || (first && `${first.host}: ${first.problem}${others}`);
   const isHarmful = dns?.stale.some(

@@ -74,7 +74,9 @@ export class Keeper {
       return redact(messageOf(cause), []);
     });
     const isCurrent = ({ host, origin, problem }: DnsName) =>
-      origin === '' || (problem === '' && this.#checks.get(host)?.goal === goal);
+      origin === '' ||
+      this.#unusedSinceMs.has(host) ||
+      (problem === '' && this.#checks.get(host)?.goal === goal);
     if (statusOf(store).names.every(isCurrent)) this.#book.removed(addresses, settings.ttlSeconds);
     await changeStatus(
       deps,
@@ -195,7 +197,12 @@ export class Keeper {
       log.info('changed DNS records', { host, type, addresses: values.join() });
     }
     const written = plan.origin === '' ? '' : writeKey(settings);
-    const result = { origin: plan.origin, problem: plan.problem, writtenWith: written };
+    const result = {
+      origin: plan.origin,
+      problem: plan.problem,
+      writtenWith: written,
+      isAlias: present.isAlias,
+    };
     await this.#store(host, result, signal, isAdopting ? [host] : []);
     return plan.writes.length > 0;
   }

@@ -25,8 +25,8 @@ export type NamePlan = Readonly<{ origin: string; writes: readonly Write[]; prob
 export function planName(facts: NameFacts): NamePlan {
   const { host, present, isAdopting, wanted, own } = facts;
   const refused = (problem: string) => ({ origin: '', writes: [], problem });
-  if (present.isAlias)
-    return refused('it has a CNAME record: remove that, or use a name outside the zones');
+  // An alias usually points at a name that is kept. `stale-names.ts` finds one that leads to a lost node.
+  if (present.isAlias) return refused('');
   const valuesOf = (type: AddressType) => present[type].map((text) => canonicalIp(text) ?? text);
   const values = ADDRESS_TYPES.flatMap(valuesOf);
   const foreign = values.find((value) => facts.origin === '' || !own.includes(value));

@@ -1,6 +1,6 @@
 // The addresses that the DNS records of the routes should have, and what a planned stop of a node waits for.
 
-import type { DnsSettings } from '../../../shared/gen/shoal/v1/dns.ts';
+import type { DnsName, DnsSettings } from '../../../shared/gen/shoal/v1/dns.ts';
 import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isCordoned, phaseOf } from '../../../shared/maintenance/plan.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
@@ -24,6 +24,13 @@ export function routedHosts(view: ReadView): string[] {
     .byKey('service', 'route', ANY_ROUTE)
     .flatMap(({ spec }) => routesOfSpec(spec));
   return [...new Set(routes.flatMap(({ hosts }) => hosts))].sort();
+}
+
+/** Returns the names whose records are not up to date. A name that has lost its route has no visitors to protect. */
+export function failingNames(view: ReadView): DnsName[] {
+  const failing = (view.cluster()?.dns?.names ?? []).filter(({ problem }) => problem !== '');
+  const routed = failing.length > 0 ? routedHosts(view) : [];
+  return failing.filter(({ host }) => routed.includes(host));
 }
 
 /** Returns the nodes that should receive visitors. Those that are about to stop count only if there is no other. */
@@ -53,8 +60,8 @@ export function dnsWait(view: ReadView, node: Node): string | undefined {
     (one) => [...published, ...withdrawn].includes(one) && !wanted.includes(one),
   );
   if (address === undefined || wanted.length === 0) return undefined;
-  const isFailing = error || names.some(({ origin, problem }) => origin !== '' && problem !== '');
-  return isFailing
-    ? `the address ${address} cannot be removed from DNS (see "shoal dns ls")`
+  const failing = failingNames(view).find(({ origin }) => origin !== '');
+  return error || failing
+    ? `the address ${address} cannot be removed from ${failing?.host ?? 'DNS'} (see "shoal dns ls", or run "shoal dns disable")`
     : `the address ${address} stays in DNS caches for up to ${settings.ttlSeconds} s`;
 }

@@ -21,6 +21,6 @@ export type DnsJson = DnsSettingsJson &
     Withdrawn: readonly string[];
     /** The host names of the nodes that have no public address. */
     PrivateNodes: readonly string[];
-    /** All host names of routes. `State` is `created`, `adopted`, `pending`, `not kept` or `outside the zones`. */
+    /** All host names of routes. `State` is `created`, `adopted`, `pending`, `alias`, `not kept` or `outside the zones`. */
     Names: readonly Readonly<{ Host: string; State: string; Problem: string }>[];
   }>;

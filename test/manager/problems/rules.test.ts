@@ -112,6 +112,10 @@ const scheduled = (backupSchedule: object, backupStatus?: object) =>
     spec: { backupSchedule: { target: '/backups', ...backupSchedule } },
     ...(backupStatus && { backupStatus }),
   });
+const REFUSED_RECORD = cluster({
+  spec: { dns: { provider: 'program' } },
+  dns: { names: [{ host: 'shop.test', problem: 'REFUSED' }] },
+});
 const meshed = (id: string, number: number, blocked: number[], fields = {}) =>
   nodeFixture({
     id,
@@ -207,7 +211,8 @@ const ROWS: readonly (readonly [title: string, objects: Objects, afterMs: number
   ['a snapshot with a volume', { node: [host({}, { spec: { labels: { 'shoal.restored': 'a,b' } } })] }, 2_000, /^node-restored critical: .*later writes: a, b$/],
   ['a snapshot without volumes', { node: [host({}, { spec: { labels: { 'shoal.restored': '' } } })] }, 2_000, /^node-restored warning: .*No service has lost data$/],
   ['a replicated volume whose writes hang', { volume: [Volume.fromPartial({ id: 'v', spec: { name: 'v', driver: 'replicated' }, replication: { copies: ['h1'], current: ['h1'], primary: 'h1', formatted: true, usage: { nodeId: 'h1', isStalled: true } } })] }, 2_000, /^writes-stalled critical: reads and writes on h1 have not completed/m],
-  ['a record that cannot be written', cluster({ spec: { dns: { provider: 'program' } }, dns: { names: [{ host: 'shop.test', problem: 'REFUSED' }] } }), MINUTE, /^dns-failing warning: shop\.test: REFUSED$/],
+  ['a record that cannot be written', { ...web({ spec: ROUTED }, RUNNING), ...REFUSED_RECORD }, MINUTE, /^dns-failing warning: shop\.test: REFUSED$/],
+  ['such a record without a route', REFUSED_RECORD, MINUTE, NONE],
   ['records that a restore has suspended', cluster({ spec: { dns: { provider: 'program', suspended: true } } }), MINUTE, /^dns-failing warning: a restore has suspended/],
   ['a stalled rotation', cluster({ rootCa: { rotation: {} } }), 2 * HOUR, /^rotation-stalled .*$/],
   ['a failing host program', cluster({ hostPool: { hosts: [{ name: 'p1', failures: 2, error: 'quota' }] } }), HOUR, /^host-pool-failing .*p1: quota$/],

@@ -103,8 +103,13 @@ async function inspect(deps: Deps, call: Call): Promise<Reply> {
   const settings = cluster.spec?.dns ?? DISABLED;
   const status = cluster.dns ?? DnsStatus.fromPartial({});
   const nameOf = (Host: string) => {
-    const { origin = '', problem = '' } = status.names.find(({ host }) => host === Host) ?? {};
-    const other = problem !== '' || status.error !== '' ? 'not kept' : 'pending';
+    const {
+      origin = '',
+      problem = '',
+      isAlias,
+    } = status.names.find(({ host }) => host === Host) ?? {};
+    const waiting = isAlias ? 'alias' : 'pending';
+    const other = problem !== '' || status.error !== '' ? 'not kept' : waiting;
     const State = zoneOf(settings, Host) === undefined ? 'outside the zones' : origin || other;
     return { Host, State, Problem: problem };
   };

@@ -45,7 +45,9 @@ export function rfc2136Provider({ server, key, ttlSeconds, clock }: Rfc2136Optio
   const lookUp = async ({ zone, host }: Name, type: AddressType, signal: AbortSignal) => {
     const { isAuthoritative, answers } = await ask(query(id(), host, type), signal);
     if (!isAuthoritative)
-      throw new Error(`the name server ${server.host} does not have it in ${zone}`);
+      throw new Error(
+        `${zone} delegates it to other name servers, or ${server.host} lacks that zone`,
+      );
     return answers;
   };
   return {
@@ -53,11 +55,10 @@ export function rfc2136Provider({ server, key, ttlSeconds, clock }: Rfc2136Optio
       // Unlike a query, a prerequisite ignores wildcards. It also shows that the key may send updates.
       const isInUse = record(name.host, ['ANY', 'ANY']);
       const { code } = await ask(update(id(), name.zone, [isInUse], []), signal);
+      // A server accepts records below a delegation, but never serves them.
+      const first = await lookUp(name, 'A', signal);
       if (code === 'NXDOMAIN') return { A: [], AAAA: [], isAlias: false };
-      const answers = [
-        ...(await lookUp(name, 'A', signal)),
-        ...(await lookUp(name, 'AAAA', signal)),
-      ];
+      const answers = [...first, ...(await lookUp(name, 'AAAA', signal))];
       const of = (type: AddressType, family: 4 | 6) =>
         answers
           .filter((answer) => answer.type === TYPES[type])

@@ -44,6 +44,8 @@ export interface DnsName {
   writtenWith: string;
   /** Why the last attempt has not brought the records up to date. */
   problem: string;
+  /** The name has a CNAME record, so it has no addresses of its own. */
+  isAlias: boolean;
 }
 
 export interface StaleNames {
@@ -315,7 +317,7 @@ export const DnsStatus: MessageFns<DnsStatus> = {
 };
 
 function createBaseDnsName(): DnsName {
-  return { host: "", origin: "", writtenWith: "", problem: "" };
+  return { host: "", origin: "", writtenWith: "", problem: "", isAlias: false };
 }
 
 export const DnsName: MessageFns<DnsName> = {
@@ -331,6 +333,9 @@ export const DnsName: MessageFns<DnsName> = {
     }
     if (message.problem !== "") {
       writer.uint32(34).string(message.problem);
+    }
+    if (message.isAlias !== false) {
+      writer.uint32(40).bool(message.isAlias);
     }
     return writer;
   },
@@ -380,6 +385,14 @@ export const DnsName: MessageFns<DnsName> = {
             message.problem = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isAlias = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -401,6 +414,7 @@ export const DnsName: MessageFns<DnsName> = {
     message.origin = object.origin ?? "";
     message.writtenWith = object.writtenWith ?? "";
     message.problem = object.problem ?? "";
+    message.isAlias = object.isAlias ?? false;
     return message;
   },
 };

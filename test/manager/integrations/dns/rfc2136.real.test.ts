@@ -43,3 +43,9 @@ for (const [title, changes, message, zone] of MISTAKES) {
     await t.throwsAsync(open(changes).read(name, signal), { message });
   });
 }
+
+test('a name below a delegation is not taken for a name without records', async (t) => {
+  await t.throwsAsync(open().read(nameOf('www.child.example.com'), signal), {
+    message: /delegates it/,
+  });
+});
