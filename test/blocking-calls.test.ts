@@ -26,7 +26,7 @@ const SYNCHRONOUS = [
   'agent/cluster/load-metrics/io/container-reader.ts',
   'agent/cluster/volumes/csi/io/watchdog.ts',
   'agent/cluster/volumes/replicated/io/{file-system,kernel,linux-copy}.ts',
-  'agent/cluster/volumes/replicated/io/support.ts',
+  'agent/cluster/volumes/replicated/io/{host-replication,support}.ts',
   'agent/containers/disk/io/{reserve,usage}.ts',
   'agent/containers/log-drivers/io/position-file.ts',
   'agent/containers/plugins/io/log-stream.ts',

@@ -24,6 +24,7 @@ export const LOADERS: Readonly<Record<string, () => Promise<Entry>>> = {
   network: async () => (await import('./network.ts')).network,
   route: async () => (await import('./route.ts')).route,
   cert: async () => (await import('./cert.ts')).cert,
+  dns: async () => (await import('./dns.ts')).dns,
   volume: async () => (await import('./volume.ts')).volume,
   top: async () => (await import('./top.ts')).top,
   dashboard: async () => (await import('./dashboard.ts')).dashboard,

@@ -204,6 +204,32 @@ function roleChange(verb: 'promote' | 'demote', after: object | undefined): Scen
   };
 }
 
+/** Settings that the leader applies after a few reads. */
+function dnsChange(line: string): Scenario {
+  return {
+    line,
+    script() {
+      let isChanged = false;
+      const hasFinished = thirdTime();
+      const lists = {
+        Zones: ['test'],
+        Delegated: [],
+        Addresses: [],
+        Withdrawn: [],
+        PrivateNodes: [],
+        Names: [],
+      };
+      return (call) => {
+        if (!call.includes('/cluster/dns')) return undefined;
+        if (call.startsWith('POST')) isChanged = true;
+        const Applied = isChanged && call.startsWith('GET') && hasFinished();
+        return { Provider: 'program', Server: '', Error: '', ...lists, Applied };
+      };
+    },
+    isDone: shows('GET /cluster/dns', /"Applied":true/),
+  };
+}
+
 async function createVolume({ host, shoal }: Setting): Promise<void> {
   await shoal('volume create --driver disk --required-bytes 1G --detach data');
   await provision(host, 'data');
@@ -341,17 +367,20 @@ export const SCENARIOS: readonly Scenario[] = [
     once: /^DELETE \/nodes\//,
     isDone: (host) => nodeId(host, 'h2') === '',
   },
-  {
-    // The other steps of the command run over SSH on the new server, and use no manager.
-    line: 'node add',
-    async run(engine) {
-      await updateNode(engine, 'h2', (spec) => ({ ...spec, Labels: { added: '' } }));
-      const isReady = async () =>
-        (await engine.get<NodeJson>('/nodes/h2')).Status.State === 'ready';
-      await waitFor('the node to be ready', 60_000, isReady);
-    },
-    isDone: (host) => host.store.get('node', nodeId(host, 'h2'))?.spec?.labels.added === '',
-  },
+  // These commands need SSH. They change and await nodes with the same two functions.
+  ...['node add', 'node replace', 'cluster prepare', 'cluster readdress'].map(
+    (line): Scenario => ({
+      line,
+      async run(engine) {
+        await updateNode(engine, 'h2', (spec) => ({ ...spec, Labels: { added: '' } }));
+        const isReady = async () =>
+          (await engine.get<NodeJson>('/nodes/h2')).Status.State === 'ready';
+        await waitFor('the node to be ready', 60_000, isReady);
+      },
+      isDone: (host) => host.store.get('node', nodeId(host, 'h2'))?.spec?.labels.added === '',
+    }),
+  ),
+  ...['dns enable --ttl 5s', 'dns adopt shop.test', 'dns resume'].map(dnsChange),
   {
     line: 'cluster update --no-mesh',
     script() {
