@@ -13,6 +13,10 @@ export const NIGHTLY = [
   'test/e2e/package.test.ts',
   // The stories about DNS, clones and snapshots in test/sim, test/manager/integrations/dns and test/cli/provision.
   'test/e2e/{dns,lost-server}.test.ts',
+  // test/agent/containers/runtime/versions.real.test.ts.
+  'test/e2e/containerd.test.ts',
+  // autoscale.test.ts, relay.test.ts and test/manager/autoscaler.
+  'test/e2e/autoscale-source.test.ts',
   // test/cli/migrate.
   'test/e2e/migrate.test.ts',
   // provision.test.ts and mesh.test.ts, which use the same site.
