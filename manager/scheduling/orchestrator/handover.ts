@@ -1,9 +1,11 @@
 // When the old task of a slot stops, once an update or a move has created its replacement.
+
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
 import { closedPortsOf, servesRoutes } from '../../model/routes/route-readiness.ts';
 import { isPrepared } from '../../safety/working-copy.ts';
+import { writesOfTask } from '../../safety/written-data.ts';
 import { isDirty, type ServiceContext } from './context.ts';
 import {
   type Entry,
@@ -70,6 +72,8 @@ function handoverAtMs(
 ): number | undefined {
   const { service } = draft;
   const { cluster } = context;
+  // An old task that has not started has nothing to hand over, and could start on the data beside the new one.
+  if (observed(old) < TaskState.STARTING && writesOfTask(old.task).length > 0) return 0;
   if (
     service &&
     next.task.desiredState < TaskState.RUNNING &&
