@@ -226,7 +226,6 @@ const ROWS: readonly Row[] = [
   ['a plan does not compare boot IDs', `${PLAN}/node-step.ts`, 'report.bootId !== record.bootId', 'true', /untouched node|marked as down/, plan('reboot')],
   ['a host reboots again after its reboot', FOLLOWER, 'order.bootId !== this.#state.bootId', 'false', /rebooted twice|running tasks|marked as down/, plan('reboot')],
   ['an installer that is running is restarted', FOLLOWER, "if (installation === 'running') continue;\n      if (installation !== 'absent')", "if (installation === 'running' && hasStarted) continue;\n      if (typeof installation !== 'string')", /ran twice|marked as down/, plan('upgrade')],
-  ['a task that was created for a lost node outlives a rollback', `${ORCHESTRATOR}/handover.ts`, 'writesOfTask(old.task).length > 0', 'false', /after its rollback|^one writer/, story('an update is rolled back while it waits for the node of a member')],
   // Conversions
   ['a conversion has no final pass', `${REPLACE}/runner.ts`, 'await this.#carry(target, true, this.#signal);', '', LOST, CONVERSION],
   ['the final pass of a conversion does not wait for the tasks', `${REPLACE}/runner.ts`, 'if (await this.#stopUsers(replacement)) return;', '', LOST, CONVERSION],

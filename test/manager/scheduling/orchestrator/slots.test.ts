@@ -29,6 +29,7 @@ import {
   clusterFixture,
   nodeFixture,
   serviceFixture,
+  taskOf,
   taskSpecFixture,
 } from '../../../support/objects.ts';
 import fc from '../../../support/properties.ts';
@@ -324,4 +325,23 @@ test('a task that is assigned to a node that has just gone down is replaced', (t
   cluster.settle(orchestrator);
   t.is(cluster.store.get('task', task.id)?.desiredState, TaskState.SHUTDOWN);
   t.is(cluster.store.count('task'), 2);
+});
+
+test('an outdated task with data that has not started does not wait for the current one', (t) => {
+  const cluster = new Cluster();
+  const mounts = [{ type: 'volume', source: 'data', target: '/data' }];
+  const specOf = (image: string) => taskSpecFixture({ container: { image, mounts } });
+  const service = serviceFixture({ specVersion: 3, spec: { task: specOf('db:1') } });
+  const status = cluster.status(TaskState.PENDING, false);
+  cluster.write([
+    createAction('service', service),
+    createAction('task', taskOf(service, { status, specVersion: 2, spec: specOf('db:2') })),
+    createAction('task', taskOf(service, { status, sequence: 2 })),
+  ]);
+  cluster.settle(cluster.startOrchestrator(1));
+  const wanted = [...cluster.store.all('task')].filter((task) => isWanted(task.desiredState));
+  t.deepEqual(
+    wanted.map(({ spec }) => spec?.container?.image),
+    ['db:1'],
+  );
 });

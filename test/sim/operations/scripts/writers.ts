@@ -2,7 +2,7 @@
 import { MovePhase, type ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { STACK } from '../client.ts';
-import { type SpecOptions, serviceSpec, stackSpec, withContainer } from '../specs.ts';
+import { type SpecOptions, serviceSpec, stackSpec } from '../specs.ts';
 import { on, type Steps, type Story } from './story.ts';
 
 const DEPLOYED = { 'stack.meaning': 'compose' };
@@ -81,24 +81,6 @@ export const WRITER_STORIES = {
     );
     const nodes = new Set(names.flatMap((name) => steps.nodesOf(`shop_${name}`)));
     steps.expect(nodes.size === 1, 'the loss of more than one node would stop the stack');
-  },
-  'an update is rolled back while it waits for the node of a member': async (steps) => {
-    const { world } = steps;
-    const [, , last] = await steps.startMembers();
-    world.host(last).die();
-    await steps.drain(last);
-    await steps.update('db', withContainer({ image: 'bad:1' }));
-    await world.run(10_000);
-    await steps.update('db', (spec) => spec, { rollback: true });
-    await world.run(10_000);
-    world.observers.push({
-      starting: (_, { spec }) =>
-        steps.expect(spec?.container?.image === 'db:1', 'the version starts after its rollback'),
-    });
-    world.host(last).repair();
-    await world.run(3_000);
-    await steps.activate(last);
-    await world.run(30_000);
   },
   'the source of a requested move is lost': (steps) => loseSource(steps),
   'a move is cancelled after its source was lost': (steps) =>
