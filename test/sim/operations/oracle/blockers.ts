@@ -117,7 +117,9 @@ function* blockersOf({ store, backups }: World, nodeId: string, action: Action):
   if (BLOCK_LABEL in (node?.spec?.labels ?? {})) yield 'its label';
   for (const task of ready) {
     const { spec, updateStatus } = store.get('service', task.serviceId) ?? {};
-    if (BLOCK_LABEL in (spec?.labels ?? {})) yield `the label of ${task.serviceName}`;
+    // The tasks of a removed service are about to stop anyway.
+    if (spec === undefined) continue;
+    if (BLOCK_LABEL in spec.labels) yield `the label of ${task.serviceName}`;
     if (
       store
         .byKey('release', 'stack', stackOf(task) ?? '')
