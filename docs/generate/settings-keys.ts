@@ -29,7 +29,7 @@ export const FLAG_DETAILS: Readonly<Partial<Record<(typeof FLAGS)[number][0], Fl
     note: 'See [Replicated volumes](../guides/replicated-volumes.md).',
   },
   'replication-directory': {
-    note: "Read DRBD's warning in [Files instead of LVM](../guides/replicated-volumes.md#files-instead-of-lvm) first.",
+    note: "Read DRBD's warning in [Files instead of LVM](../guides/replicated-volumes.md#files-or-lvm) first.",
   },
   'volume-watchdog-device': { note: 'See [The watchdog](cluster-volumes.md#the-watchdog).' },
   maintenance: {

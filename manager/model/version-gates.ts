@@ -1,13 +1,13 @@
 import type { Node } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { isOpen } from '../../shared/maintenance/plan.ts';
+import { involvesReplication, isOpenPhase } from '../../shared/model/volume/replacement.ts';
 import { blockingNode, supports, unsupportedMessage } from '../../shared/version-gates/support.ts';
 import { type Feature, type Subjects, VERSION_GATES } from '../../shared/version-gates/table.ts';
 import { changedFeatures, usedFeatures } from '../../shared/version-gates/usage.ts';
 import { requireAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { precondition } from './errors.ts';
-import { involvesReplication, openReplacements } from './volumes/replacements.ts';
 
 /** Throws ShoalError `failed-precondition` if a node has to be upgraded before the cluster can use the feature. */
 export function checkFeature(view: Pick<ReadView, 'all'>, feature: Feature): void {
@@ -76,8 +76,9 @@ function* featuresInUse(view: ReadView): Generator<Feature, void, void> {
   if (view.countByKey('task', 'kind', 'one-off') > 0) yield 'one-off-tasks';
   if (view.count('release') > 0) yield 'stack-releases';
   if (view.cluster()?.recovery?.isFinished === false) yield 'recovery';
-  for (const replacement of openReplacements(view))
-    yield involvesReplication(replacement) ? 'volume-conversion' : 'volume-replacement';
+  for (const replacement of view.cluster()?.volumeReplacements ?? [])
+    if (isOpenPhase(replacement.phase))
+      yield involvesReplication(replacement) ? 'volume-conversion' : 'volume-replacement';
   const { plan, window } = view.cluster()?.maintenance ?? {};
   if (window !== undefined || isOpen(plan)) yield 'maintenance';
   yield* usedFeatures('cluster', view.cluster()?.spec);

@@ -175,7 +175,7 @@ const TABLE = {
       'The node is [down](liveness.md), unless a plan is rebooting it. It is a warning if the node is drained, or has left the cluster.',
     delayMs: 0,
     remedy:
-      'check the host, its network and "systemctl status shoald". If the host is gone for good, run "shoal node replace NAME root@SERVER" or "shoal node rm --force NAME"',
+      'check the host, its network and "systemctl status shoald". If the host is gone for good, run "shoal node replace NAME root@SERVER", or run "shoal node rm --force NAME"',
   },
   'manager-unreachable': {
     subject: 'node',
@@ -200,7 +200,7 @@ const TABLE = {
       "The node's disk has [returned to an earlier state](../guides/lost-server.md#clones-and-snapshots). It is a warning if the node has no volume.",
     delayMs: 0,
     remedy:
-      'check the data, look for a newer backup with "shoal backup ls", and then run "shoal node label NAME --rm shoal.restored"',
+      'check the data, restore a newer backup if there is one, and then run "shoal node label NAME --rm shoal.restored"',
   },
   'join-incomplete': {
     subject: 'node',

@@ -49,6 +49,7 @@ import { volumeRoutes, volumeRoutesOfNodes } from '../../agent/api/relay/volume-
 import { nodeTaskLogRoutes, taskLogRoutes } from '../../agent/api/task-logs/routes.ts';
 import { nodeVolumeRoutes } from '../../agent/api/volumes/node-routes.ts';
 import { readVolumeOverview } from '../../agent/api/volumes/overview.ts';
+import { replicationRoutes } from '../../agent/api/volumes/replication-route.ts';
 import { volumeRestoreRoutes } from '../../agent/api/volumes/restore-route.ts';
 import { ContextChunks } from '../../agent/builder/context/io/context-chunks.ts';
 import { FetchedContexts } from '../../agent/builder/context/io/fetched-contexts.ts';
@@ -509,6 +510,7 @@ export class EngineHost {
       ...volumeRoutesOfNodes(routes, relay),
       ...volumeRestoreRoutes({ ...deps, ...relay, ...ownArchives }),
       ...bindSourceRoutes({ ...relay, ...deps, probe: probe('own') }),
+      ...replicationRoutes({ ...relay, ...deps, dial: async () => undefined }),
       ...diskUsageRoutes({
         ...deps,
         ...relay,

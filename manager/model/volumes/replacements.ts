@@ -6,7 +6,7 @@ import type {
   VolumeReplacement,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
-import { isOpenPhase } from '../../../shared/model/volume/replacement.ts';
+import { involvesReplication, isOpenPhase } from '../../../shared/model/volume/replacement.ts';
 import { requireAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 
@@ -65,10 +65,6 @@ export function replacementActions(
     ...(changed.some(involvesReplication) ? [requireAction('volume-conversion')] : []),
     updateAction('cluster', { ...cluster, volumeReplacements }),
   ];
-}
-
-export function involvesReplication({ volumes }: Pick<VolumeReplacement, 'volumes'>): boolean {
-  return volumes.some(({ spec, isConversion }) => spec !== undefined || isConversion);
 }
 
 export function failedReplacement(one: VolumeReplacement, problem: string): VolumeReplacement {

@@ -23,3 +23,12 @@ export function replacementProgress({ phase, problem, readBytes, volumes }: Prog
   const read = readBytes > 0 ? ` (${formatBinarySize(readBytes, ' ')} read)` : '';
   return `preparing the new content of ${next.volume}${read}`;
 }
+
+type Replaced = Readonly<{ spec?: unknown; isConversion: boolean }>;
+
+/** Reports whether a volume is replicated before or after a replacement. */
+export function involvesReplication({
+  volumes,
+}: Readonly<{ volumes: readonly Replaced[] }>): boolean {
+  return volumes.some(({ spec, isConversion }) => spec !== undefined || isConversion);
+}

@@ -12,6 +12,7 @@ import { matches } from '../support/differences.ts';
 const NOT_COMPARED = {
   'Compose does not have the feature': [
     'x-single-node',
+    'x-replicate',
     'services.*.x-*',
     'services.*.deploy.x-*',
     'services.*.deploy.resources.reservations.generic_resources',

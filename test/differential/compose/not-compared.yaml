@@ -1,5 +1,6 @@
 # The keys that the projects do not use. This file is validated, but never deployed.
 x-single-node: true
+x-replicate: true
 
 services:
   # Shoal warns that these keys have no effect in a cluster.
@@ -72,7 +73,7 @@ services:
   extensions-of-service:
     image: example.test/app:1
     x-autoscale: {max: 3, cpu: 60%}
-    volumes: [{type: bind, source: /srv/uploads, target: /uploads, x-shared: true}]
+    volumes: [{type: bind, source: /srv/uploads, target: /uploads, x-shared: true, x-replicate: {size: 1G, limit: 2G}}]
     x-availability-group: db
     x-canary: {replicas: 1}
     x-cron: "0 3 * * *"
@@ -115,7 +116,7 @@ networks:
 
 volumes:
   legacy: {external: {name: old-volume}}
-  uploads: {x-shared: true}
+  uploads: {x-shared: true, x-replicate: {size: 1G, limit: 2G}}
   cluster:
     driver: csi.example.test
     x-cluster-spec:

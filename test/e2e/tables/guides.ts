@@ -278,6 +278,10 @@ export const LANES: readonly (readonly Guide[])[] = [
 /** The other guides, by the reason why tutorial.test.ts does not run them. */
 export const NOT_RUN: Readonly<Record<string, readonly string[]>> = {
   'Another test runs the page': ['ci', 'databases', 'recovery'],
+  'dns.test.ts and lost-server.test.ts run its commands with other arguments': [
+    'dns',
+    'lost-server',
+  ],
   'The page shows a refusal, which test/cli/stack-plan.test.ts provokes': ['plan'],
   'The page needs a second cluster, and test/cli/project runs its commands': ['environments'],
   'The page drains nodes that the lanes use': ['availability-groups', 'local-volumes', 'nodes'],

@@ -117,18 +117,9 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
     },
     choices: [0, 1],
   },
-  // test/e2e/server-loss.test.ts runs the first alternative.
+  // test/e2e/lost-server.test.ts runs the first alternative.
   'node-down': { produce: workerDown, choices: [1] },
   'node-restored': { produce: ({ shoal }) => shoal('node label h2 shoal.restored=data') },
-  'dns-failing': {
-    produce: ({ changeCluster }) =>
-      changeCluster(({ spec }) => ({
-        spec: {
-          ...spec,
-          dns: { provider: 'program', zones: ['shop.test'], ttlSeconds: 60, suspended: true },
-        },
-      })),
-  },
   'join-incomplete': {
     produce: ({ changeWorker }) =>
       changeWorker(({ description }) => ({
@@ -223,6 +214,7 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
   'metric-unreadable': SERVER,
   'certificate-failed': SERVER,
   'certificate-expiring': SERVER,
+  'dns-failing': SERVER,
   'sink-failing': SERVER,
   'host-pool-failing': SERVER,
 };

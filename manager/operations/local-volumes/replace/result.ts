@@ -7,6 +7,7 @@ import {
   type VolumeReplacement,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
+import { involvesReplication } from '../../../../shared/model/volume/replacement.ts';
 import {
   locationActions,
   relocated,
@@ -14,7 +15,6 @@ import {
 } from '../../../model/volumes/locations/records.ts';
 import { slotCount } from '../../../model/volumes/locations/slot-volumes.ts';
 import { newLocation } from '../../../model/volumes/locations/volume-set.ts';
-import { involvesReplication } from '../../../model/volumes/replacements.ts';
 import { volumesOf } from '../../../safety/written-data.ts';
 import { removeAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';

@@ -7,7 +7,10 @@ import type { ReplacedVolume, VolumeReplacement } from '../../../../shared/gen/s
 import type { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { isWanted } from '../../../../shared/model/service/task-state.ts';
-import { isCancellablePhase } from '../../../../shared/model/volume/replacement.ts';
+import {
+  involvesReplication,
+  isCancellablePhase,
+} from '../../../../shared/model/volume/replacement.ts';
 import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import type { LeaderDeps } from '../../../model/loop/loop.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
@@ -15,7 +18,6 @@ import { replicaTasks } from '../../../model/services/replica-tasks.ts';
 import { locationActions } from '../../../model/volumes/locations/records.ts';
 import {
   failedReplacement,
-  involvesReplication,
   mountedFor,
   openReplacements,
   replacementActions,
