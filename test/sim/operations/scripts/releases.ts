@@ -1,10 +1,12 @@
 // Histories of a stack with a database, a migration job, a web server and a worker, each depending on the one before.
+
 import { isRunning } from '../../../../manager/model/services/releases.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { type ServiceSpec, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { STACK } from '../client.ts';
 import { type Outcome, outcomeOf } from '../outcome.ts';
+import { HEALTH_CHECK } from '../specs.ts';
 import { type Code, type Observer, WRITE_FAULTS, type WriteFault } from '../world/environment.ts';
 import { imagesOf, StackFixture, spec } from './stack.ts';
 
@@ -108,7 +110,10 @@ function stackOf(number: number, version: Version = 'good'): ServiceSpec[] {
     spec('db', `db:${number}`),
     spec('migrate', `${version === 'bad migration' ? 'bad-' : ''}job:${number}`),
     spec('web', `web:${number}`, { replicas: 2 }),
-    spec('worker', `${version === 'bad worker' ? 'bad' : 'worker'}:${number}`),
+    // Without a health check, a slow commit can hide a crash for longer than the short monitor period of these specs.
+    spec('worker', `${version === 'bad worker' ? 'bad' : 'worker'}:${number}`, {
+      task: { container: { healthcheck: HEALTH_CHECK } },
+    }),
     spec(`extra${number}`, 'extra'),
   ];
 }
