@@ -84,7 +84,7 @@ test.serial(
     t.is(second.code, 0);
     t.regex(
       second.stderr,
-      /^Plan for stack shop on .*\nUpdate shop_web: image web:2 -> web:1\S*\n$/,
+      /^Plan for stack shop on .*\nUpdate shop_web: image web:2 -> web:1\S*\nLosing h1 .*\n {2}-> .*\n$/,
     );
     t.deepEqual(images('shop'), first);
     t.like(await stack('diff', '--release', '1', 'shop'), { stdout: 'No changes.\n' });
@@ -102,7 +102,7 @@ test.serial('only a new stack can expire, and removing a stack removes its histo
   t.regex((await deploy('db:1', 'web:1', 'pr')).stderr, /deploy with --expires never/);
   const permanent = await deploy('db:1', 'web:1', '--expires', 'never', 'pr');
   t.is(permanent.code, 0);
-  t.regex(permanent.stderr, /^Plan for stack pr .*\n$/);
+  t.regex(permanent.stderr, /^Plan for stack pr .*\nLosing h1 .*\n {2}-> .*\n$/);
   t.like(await stack('rm', 'shop', 'pr'), { code: 0 });
   t.is(host.store.count('release'), 0);
 });

@@ -164,6 +164,20 @@ test.serial('a node that is removed while running stops its tasks and can rejoin
   t.not((await selfOf(h3)).NodeID, NodeID);
 });
 
+test.serial('a node that was removed while it was off leaves after its boot', async (t) => {
+  const [h1, h3] = [cluster.host(1), cluster.host(3)];
+  const { NodeID } = await selfOf(h3);
+  await cluster.giveRole(h1, 'demote', NodeID);
+  await cluster.worker(h3);
+  await cluster.local('kill', '--host', 'h3');
+  await cluster.ok(h1, 'node', 'rm', '--force', NodeID);
+  await cluster.local('start', '--host', 'h3');
+  await until('h3 to give up', async () => (await selfOf(h3)).LocalNodeState === 'inactive');
+  await joinAs('manager', h3, h1);
+  await managers(h1, ['h1', 'h2', 'h3']);
+  t.not((await selfOf(h3)).NodeID, NodeID);
+});
+
 test.serial('a manager that lost its Raft log rejoins automatically', async (t) => {
   const [h1, h3] = [cluster.host(1), cluster.host(3)];
   const { NodeID } = await selfOf(h3);

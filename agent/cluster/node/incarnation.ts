@@ -99,9 +99,10 @@ export class IncarnationKeeper {
 
   /** Repeats the check until it has a result. */
   async verdict(signal: AbortSignal): Promise<Exclude<Verdict, 'unknown'>> {
-    for (;;) {
+    for (let attempt = 0; ; attempt++) {
       const verdict = await this.check(signal);
       if (verdict !== 'unknown') return verdict;
+      if (attempt === 0) this.#deps.log.warn('waiting for a manager that has a leader');
       await sleep(this.#deps.clock, POLL_MS, signal);
     }
   }

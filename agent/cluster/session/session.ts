@@ -1,6 +1,6 @@
 import { Backoff } from '../../../shared/async/backoff.ts';
 import { sleep, sleepOrAbort } from '../../../shared/clock.ts';
-import { isShoalError, messageOf, NodeRemovedError, ShoalError } from '../../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type {
   AttachNetworkRequest,
@@ -14,6 +14,7 @@ import type { TaskStatusChange } from '../../../shared/gen/shoal/v1/store.ts';
 import { RoundTrip } from '../../../shared/net/round-trip.ts';
 import { type Random, randomInt } from '../../../shared/random.ts';
 import { OpenSession, type OpenSessionDeps } from './open-session.ts';
+import { reportRefusal } from './refusal.ts';
 import { ReportQueue } from './reports.ts';
 import { TopicDecoder } from './topic-decoder.ts';
 import type { Session } from './types.ts';
@@ -206,9 +207,7 @@ export class AgentSession implements Session {
         } catch (error) {
           if (!this.#isOver() && !this.#isMoving) {
             this.#noteLoss(session, error);
-            if (error instanceof NodeRemovedError) handler.onRemoved?.();
-            else if (isShoalError(error, 'unauthenticated')) handler.refused?.();
-            else if (isShoalError(error, 'already-exists')) handler.superseded?.();
+            reportRefusal(handler, error);
           }
         }
         this.#current = undefined;

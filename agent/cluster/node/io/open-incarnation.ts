@@ -20,6 +20,8 @@ export type IncarnationParts = Readonly<{
   runDir: string;
   identity: IdentitySource;
   targets(): readonly string[];
+  /** Receives the error of each failed call. */
+  onError?(error: unknown): void;
   log: Log;
 }>;
 
@@ -33,6 +35,7 @@ export async function openIncarnation({
   runDir,
   identity,
   targets,
+  onError,
   log,
 }: IncarnationParts) {
   const channels = new Map<string, Channel>();
@@ -47,6 +50,7 @@ export async function openIncarnation({
       // A new channel does not back off, and has the current certificate.
       if (channels.get(target) === channel) channels.delete(target);
       channel.close();
+      onError?.(error);
       throw error;
     }
   };

@@ -43,6 +43,7 @@ import { MaintenanceFollower } from '../../maintenance/follower.ts';
 import { SystemdHost } from '../../maintenance/io/systemd-host.ts';
 import { managerLink } from '../../session/io/manager-link.ts';
 import { ManagerDirectory } from '../../session/managers.ts';
+import { reportRefusal } from '../../session/refusal.ts';
 import { AgentSession } from '../../session/session.ts';
 import { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
 import { HostCsi } from '../../volumes/csi/io/host-csi.ts';
@@ -291,6 +292,7 @@ export async function startMember(
     clock,
   });
   const clusterVolumes = new ClusterVolumes([replication.loader, csi.loader], log);
+  const handler = ClusterMember.handler(() => member);
   const incarnation: Awaited<ReturnType<typeof openIncarnation>> = await openIncarnation({
     nodeId: record.nodeId,
     store,
@@ -298,6 +300,8 @@ export async function startMember(
     identity,
     // The local manager is asked only whether there is a leader.
     targets: () => (incarnation.keeper.report ? remotes() : directory.targets()),
+    // After a boot, no session begins until a manager has answered, which it does not for an outdated certificate.
+    onError: (error) => reportRefusal(handler, error),
     log,
   });
   const watchDisk: ClusterMemberDeps['watchIncarnation'] = async (events, signal) => {
@@ -459,7 +463,7 @@ export async function startMember(
   const session = new AgentSession({
     link: managerLink(identity),
     managers: directory,
-    handler: ClusterMember.handler(() => member),
+    handler,
     clock,
     random: systemRandom,
     log: log.with({ part: 'session' }),
