@@ -67,3 +67,8 @@ export function nodeOf({ cluster }: ServiceContext, task: Task): Node | undefine
 
 /** The store writes for one service, and when to reconcile the service again even if nothing changes. */
 export type Outcome = Readonly<{ units: readonly Unit[]; wakeAtMs: number | undefined }>;
+
+/** Returns when this leader saw a running task start, or else the time of the task's status. */
+export function runningSinceMs({ id, status }: Task, { cluster, nowMs }: ServiceContext): number {
+  return cluster.lifetime(id)?.runningSinceMs ?? Math.min(nowMs, cluster.adjust(status?.atMs ?? 0));
+}

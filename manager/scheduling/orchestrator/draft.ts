@@ -92,6 +92,8 @@ export class ServiceDraft {
   readonly oneOffs = new Slot('', 0, '');
   /** Whether clients connect to the service's tasks. `update.ts` computes it on demand. */
   hasClients: boolean | undefined;
+  /** Caches when the first task of the current version started to run. */
+  firstUpdatedMs: number | undefined;
   /** The service's budget for planned stops. `permit.ts` creates it on demand. */
   budget: StopBudget | undefined;
   /** Whether the safety rules have limited a stop. Their decision is valid only if the draft has all slots. */

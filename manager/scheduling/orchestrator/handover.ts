@@ -6,7 +6,7 @@ import { isTerminal } from '../../../shared/model/service/task-state.ts';
 import { closedPortsOf, servesRoutes } from '../../model/routes/route-readiness.ts';
 import { isPrepared } from '../../safety/working-copy.ts';
 import { writesOfTask } from '../../safety/written-data.ts';
-import { isDirty, type ServiceContext } from './context.ts';
+import { isDirty, runningSinceMs, type ServiceContext } from './context.ts';
 import {
   type Entry,
   isRunning,
@@ -19,6 +19,7 @@ import { fallbackOf } from './fallback.ts';
 import { awaitsHandover, isNeededForRoutes } from './order.ts';
 import { permitStop, RECHECK_RULES_MS } from './permit.ts';
 import { startDueMs } from './tasks.ts';
+import { keptUntilMs } from './together.ts';
 
 /** How long a running but unready task blocks the next step. It equals the time that agents wait for an open port. */
 export const READY_TIMEOUT_MS = 30_000;
@@ -86,7 +87,12 @@ function handoverAtMs(
   }
   if (!isRunning(next)) return undefined;
   if (hasRoutes(draft) && isNeededForRoutes(old.task, next.task, context)) return undefined;
-  return isServing(old) ? unreadyUntilMs(draft, next, context) : 0;
+  if (!isServing(old)) return 0;
+  const isUpdated = isDirty(context, old.task) && !context.leaving(old.task);
+  return Math.max(
+    unreadyUntilMs(draft, next, context),
+    isUpdated ? keptUntilMs(draft, next.task, context) : 0,
+  );
 }
 
 export function hasRoutes({ service }: ServiceDraft): boolean {
@@ -103,10 +109,7 @@ export function unreadyUntilMs(
   if (status === undefined || status.healthy) return 0;
   draft.hasClients ??= hasClients(draft, context);
   if (!draft.hasClients) return 0;
-  const seenMs = context.cluster.lifetime(task.id)?.runningSinceMs;
-  return (
-    (seenMs ?? Math.min(context.nowMs, context.cluster.adjust(status.atMs))) + READY_TIMEOUT_MS
-  );
+  return runningSinceMs(task, context) + READY_TIMEOUT_MS;
 }
 
 /**
@@ -141,6 +144,8 @@ function furthest(entries: readonly Entry[], context: ServiceContext): Entry | u
       readiness(b) - readiness(a) ||
       doubt(a) - doubt(b) ||
       closed(a) - closed(b) ||
+      // The later version may still be in its monitor period.
+      a.task.specVersion - b.task.specVersion ||
       (a.task.id < b.task.id ? -1 : 1),
   )[0];
 }

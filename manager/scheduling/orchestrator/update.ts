@@ -32,6 +32,7 @@ import { budgetOf, permitStop, RECHECK_RULES_MS, type SlotPermit } from './permi
 import { exitedOnItsOwn, isPaused } from './restart.ts';
 import { isOccupied } from './scale.ts';
 import { createdAtMs, newTask, startDueMs } from './tasks.ts';
+import { slotsToStartTogether } from './together.ts';
 import { canOverlap } from './volumes.ts';
 
 /** Startup time added to the monitor period if this leader did not observe when a failed task started. */
@@ -43,7 +44,8 @@ const ANALYSIS_SKIPPED = 'canary analysis skipped because no task of the old ver
 /**
  * Performs one step of a rolling update. Progress is derived from the tasks in the store (their versions, creation
  * times and exit states), so any leader can continue it. At most `parallelism` slots are in transition at a time, each
- * until its new task has run long enough (see `pauseAfterStart`). Slots without a running task are updated first.
+ * until its new task has run long enough (see `pauseAfterStart`), unless `together.ts` applies. Slots without a running
+ * task are updated first.
  */
 export function stepUpdate(draft: ServiceDraft, service: Service, context: ServiceContext): void {
   const slots = [...draft.slots.values()].filter(isOccupied);
@@ -82,10 +84,9 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   }
   const maxCanaries = Math.max(0, Math.min(count, canaries));
   const blocker = diskPressureCheck(service, context);
-  const picked = dirty
-    .filter((slot) => blocker(slot) === undefined)
-    .sort(brokenFirst)
-    .slice(0, maxCanaries);
+  const candidates = dirty.filter((slot) => blocker(slot) === undefined).sort(brokenFirst);
+  const picked =
+    slotsToStartTogether(service, slots, candidates, context) ?? candidates.slice(0, maxCanaries);
   const permits = picked.map((slot) => updateSlot(draft, service, slot, policy, context));
   // Waiting for a new task to become ready is the normal course of an update.
   const refusal =

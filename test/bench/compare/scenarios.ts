@@ -1,6 +1,7 @@
 import { api } from './api.ts';
 import { cli } from './cli.ts';
 import { dataPath } from './data-path.ts';
+import { deploy } from './deploy.ts';
 import { election, equalHeartbeats, failover } from './failures.ts';
 import { churn, density, idle } from './idle.ts';
 import { join } from './join.ts';
@@ -22,6 +23,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   rested: idle('after activity'),
   routed,
   'routed-idle': routedIdle,
+  deploy,
   logs,
   churn,
   api,

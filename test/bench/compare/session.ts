@@ -191,6 +191,10 @@ export class Session {
   /** Removes a service, and waits until no host has a container. */
   async removeService(service: string): Promise<void> {
     await this.call('DELETE', `/services/${service}`);
+    await this.awaitNoContainers();
+  }
+
+  async awaitNoContainers(): Promise<void> {
     for (const host of this.cluster.hosts) {
       await poll('the containers to be removed', async () => {
         return (

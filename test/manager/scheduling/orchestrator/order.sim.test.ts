@@ -281,3 +281,77 @@ test('overlapping updates never run a second task beside one with a writable mou
     t.deepEqual(cluster.serving(id).map(imageOf), ['web:29']);
   }
 });
+
+/** Starts a routed service on three nodes, and updates it. `seen` has the extremes during the update. */
+async function updateOnThreeNodes(
+  t: ExecutionContext,
+  replicas: number,
+  fields: Fields = {},
+  behaviour: Partial<Behaviour> = {},
+) {
+  const cluster = await SimulatedCluster.start({ nodes: 3 });
+  t.teardown(() => cluster.stopLeading());
+  const all: Fields = { mode: { $case: 'replicated', value: { replicas } }, ...fields };
+  const id = await cluster.create(
+    serviceFixture({ spec: specOf('web:1', all), automaticOrder: true }),
+  );
+  await cluster.until(() => cluster.serving(id).length === replicas);
+  await cluster.run(100);
+  const perNode = (tasks: readonly Task[]) =>
+    [...Map.groupBy(tasks, ({ nodeId }) => nodeId).values()].map(({ length }) => length);
+  const seen = { fewest: NEVER, most: 0, mostOnNode: 0 };
+  cluster.onStep = () => {
+    const running = cluster.running(id);
+    seen.fewest = Math.min(seen.fewest, cluster.tasks(id).filter(servesRoutes).length);
+    seen.most = Math.max(seen.most, running.length);
+    seen.mostOnNode = Math.max(seen.mostOnNode, ...perNode(running));
+  };
+  cluster.behaviour = (task) => (imageOf(task) === 'web:2' ? behaviour : {});
+  const startMs = cluster.nowMs;
+  await cluster.update(id, () => specOf('web:2', all));
+  await cluster.until(() => cluster.service(id).updateStatus?.state !== 'updating');
+  const periods = Math.floor((cluster.nowMs - startMs) / 5_000);
+  return { cluster, id, seen, periods, spread: perNode(cluster.serving(id)) };
+}
+
+for (const [name, replicas, fields, expected] of [
+  ['two replicas', 2, {}, { most: 4, mostOnNode: 2, periods: 1, spread: [1, 1] }],
+  ['nine replicas', 9, {}, { most: 12, mostOnNode: 4, periods: 2, spread: [3, 3, 3] }],
+  [
+    'an explicit parallelism',
+    3,
+    { update: { parallelism: 1 } },
+    { most: 4, mostOnNode: 2, periods: 2, spread: [1, 1, 1] },
+  ],
+  [
+    'a reservation',
+    3,
+    { task: { resources: { reservations: { memoryBytes: 1 << 24 } } } },
+    { most: 4, mostOnNode: 2, periods: 2, spread: [1, 1, 1] },
+  ],
+] satisfies [string, number, Fields, object][]) {
+  test(`an update with ${name} runs ${expected.most} tasks at once`, async (t) => {
+    const { seen, periods, spread } = await updateOnThreeNodes(t, replicas, fields);
+    t.deepEqual({ ...seen, periods, spread }, { ...expected, fewest: replicas });
+  });
+}
+
+test('a version that crashes in its monitor period replaces no task', async (t) => {
+  const end = { state: TaskState.FAILED, afterMs: 4_000 };
+  const { cluster, id, seen } = await updateOnThreeNodes(t, 3, {}, { end });
+  t.is(cluster.service(id).updateStatus?.state, 'paused');
+  await cluster.run(20_000);
+  t.deepEqual(cluster.serving(id).map(imageOf), ['web:1', 'web:1', 'web:1']);
+  t.is(seen.fewest, 3);
+});
+
+test('a further update during the monitor period keeps the tasks of the first version', async (t) => {
+  for (const count of [2, 3, 4, 5]) {
+    const { cluster, id } = await start(t);
+    for (let version = 2; version <= count + 1; version++) {
+      await cluster.update(id, () => specOf(`web:${version}`));
+      await cluster.run(2_000);
+    }
+    t.deepEqual(cluster.serving(id).map(imageOf).sort(), ['web:1', `web:${count + 1}`]);
+  }
+});
