@@ -255,8 +255,10 @@ const update = command({
     const build = serviceBuilder(engine, parseBuildPlace(flags['build-on']));
     const path = `/services/${encodeURIComponent(name)}`;
     const { ID, Spec } = await engine.get<ServiceJson>(path);
-    const image =
-      flags.image ?? (await build(imageRepository(Spec), buildOptions(flags.build ?? '', flags)));
+    const [image = ''] =
+      flags.image === undefined
+        ? await build([imageRepository(Spec)], buildOptions(flags.build ?? '', flags))
+        : [flags.image];
     const stopped = await incompleteDataWarnings(engine, { service: [ID] }, 'update');
     const warnings = await updateService(engine, ID, {
       change: (current) => withImage(current.Spec, image),

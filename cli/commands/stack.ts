@@ -7,6 +7,7 @@ import { findingsJson } from '../../shared/project/changes/text.ts';
 import { MAX_EXPIRY_MS, noteOf } from '../../shared/project/deploy/limits.ts';
 import { removeStack } from '../../shared/project/plan/apply.ts';
 import { BUILD_ON_FLAG, parseBuildPlace } from '../build/build-options.ts';
+import { withBriefLog } from '../build/io/build-log.ts';
 import { serviceBuilder } from '../build/io/service-builder.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import {
@@ -182,7 +183,8 @@ export async function deployStack(
     const place = parseBuildPlace(flags['build-on']);
     const builder = serviceBuilder(engine, place, { isDisposable: true });
     const change = await changeOf(engine, flags, rest, {
-      build: (all) => builtImages(builder, all, place),
+      build: (all) =>
+        builtImages(builder, all, place, (names, run) => withBriefLog(names, run, signal)),
       ...(!flags['allow-destructive'] && {
         beforeBuild: (preview) => refuseBeforeBuild(engine, preview, options),
       }),

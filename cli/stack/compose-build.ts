@@ -5,6 +5,7 @@ import { isOutsideError } from '../../shared/reasons/outside.ts';
 import type { Output } from '../autoscale/autoscale.ts';
 import type { BuildPlace } from '../build/build-options.ts';
 import { checkBuild } from '../build/io/build-files.ts';
+import type { BuildLog } from '../build/io/build-log.ts';
 import type { ServiceBuilder } from '../build/io/service-builder.ts';
 import { yamlText } from '../files/io/yaml-file.ts';
 import { buildsOfCompose, type ComposeBuild } from './compose-file.ts';
@@ -27,31 +28,37 @@ export async function composeBuild(
   return { json: { services }, text: await yamlText({ services }) };
 }
 
+/** Runs a build for the named services. */
+type BuildRunner = (
+  services: string,
+  build: (log?: BuildLog) => Promise<string[]>,
+) => Promise<string[]>;
+
 /** Runs the builds one at a time, and returns the image references by service name. */
 export async function builtImages(
   build: ServiceBuilder,
   builds: readonly ComposeBuild[],
   place: BuildPlace,
+  run: BuildRunner = (_, start) => start(),
 ): Promise<ReadonlyMap<string, string>> {
   const refusals = await buildRefusals(builds, place);
   if (refusals.length > 0) throw new Error(refusals.join('\n'));
   const images = new Map<string, string>();
-  // Services that share a `build` section and an image name get the same image, even with `no_cache`.
-  const finished = new Map<string, string>();
-  for (const { service, repository, bases, options } of builds) {
+  // Services that share a `build` section get the same image, even with `no_cache`.
+  const groups = Map.groupBy(builds, ({ bases, options }) => JSON.stringify([bases, options]));
+  for (const group of groups.values()) {
+    const { bases, options } = group[0] as ComposeBuild;
     const built = Object.entries(bases).map(([name, base]) => [
       name,
       `docker-image://${images.get(base)}`,
     ]);
-    const resolved = {
-      ...options,
-      contexts: { ...options.contexts, ...Object.fromEntries(built) },
-    };
-    const key = JSON.stringify([repository, resolved]);
-    const image =
-      finished.get(key) ?? (await build(repository, resolved).catch(withMissingFileHint));
-    finished.set(key, image);
-    images.set(service, image);
+    const contexts = { ...options.contexts, ...Object.fromEntries(built) };
+    const repositories = [...new Set(group.map(({ repository }) => repository))];
+    const references = await run(group.map(({ service }) => service).join(', '), (log) =>
+      build(repositories, { ...options, contexts }, log),
+    ).catch(withMissingFileHint);
+    for (const { service, repository } of group)
+      images.set(service, references[repositories.indexOf(repository)] ?? '');
   }
   return images;
 }

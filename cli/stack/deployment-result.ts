@@ -4,7 +4,7 @@ import { addressText } from '../../shared/dashboard/route-text.ts';
 import { serverLossLines } from '../../shared/dashboard/server-loss-text.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { RoutesJson } from '../../shared/docker/api/routes.ts';
-import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { formatCompactDuration } from '../../shared/docker/duration.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
@@ -13,8 +13,8 @@ import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { readServerLoss } from '../engine/io/problems.ts';
 import { printLine, printNote, warn } from '../output/io/output.ts';
-import { readUrlBase } from './io/url-base.ts';
-import { serviceUrls } from './urls.ts';
+import { readHttpsPort } from './io/https-port.ts';
+import { readyAddress, serviceUrls } from './urls.ts';
 
 const NS_PER_SECOND = 1e9;
 
@@ -72,11 +72,13 @@ function durationOf({ CreatedAt, FinishedAt = CreatedAt }: ReleaseJson): string 
 /** The deployment has succeeded, so a failed read is only a warning. */
 async function printUrls(engine: Engine, stack: string): Promise<void> {
   try {
-    const [services, losses = []] = await Promise.all([
+    const [services, losses = [], httpsPort, managers] = await Promise.all([
       engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] }),
       readServerLoss(engine, stack),
+      readHttpsPort(engine),
+      engine.get<NodeJson[]>('/nodes', { role: ['manager'] }),
     ]);
-    for (const url of serviceUrls(services, await readUrlBase(engine, services)))
+    for (const url of serviceUrls(services, { httpsPort, nodeAddress: readyAddress(managers) }))
       printLine(`  ${url}`);
     for (const line of losses.flatMap((loss) => serverLossLines(loss, Date.now())))
       printNote(`${printable(line)}\n`);

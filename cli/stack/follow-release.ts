@@ -15,6 +15,9 @@ import { isApplied, progressLines, releaseProgress } from '../service/progress-l
 import { failureAdvice, failureSummary } from './deployment-result.ts';
 import { STEP_LABELS } from './step-labels.ts';
 
+/** The user waits for the end of a release, and one small read shows it. */
+const POLL_MS = 100;
+
 export type FollowOptions = Readonly<{
   signal: AbortSignal;
   /** If true, the client stops following once the services are changed, without waiting until they are ready. */
@@ -93,7 +96,7 @@ async function untilEnded(
     return undefined;
   };
   try {
-    return await follow(operationOf(first, signal), poll);
+    return await follow({ ...operationOf(first, signal), intervalMs: POLL_MS }, poll);
   } finally {
     if (isLive)
       for (const line of progressLines(releaseProgress(latest))) printLine(printable(line));

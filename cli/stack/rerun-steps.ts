@@ -12,28 +12,42 @@ import type { Engine } from '../engine/io/engine.ts';
 
 type Change = (spec: ServiceSpecJson) => ServiceSpecJson;
 
+type States = Readonly<{
+  names: readonly string[];
+  services: readonly ServiceJson[];
+  tasks: readonly TaskJson[];
+}>;
+
+/** Reads the state of the existing services of a file. Scheduled jobs wait for their schedule, and are left out. */
+export async function readRerunStates(
+  engine: Pick<Engine, 'get'>,
+  wanted: Stack,
+  live: readonly ServiceSpecJson[],
+): Promise<States> {
+  const existing = new Set(live.map(({ Name }) => Name));
+  const names = wanted.services
+    .filter(({ Name, Labels }) => existing.has(Name) && Labels?.[CRON_SCHEDULE_LABEL] === undefined)
+    .map(({ Name }) => Name);
+  if (names.length === 0) return { names, services: [], tasks: [] };
+  const [services, tasks] = await Promise.all([
+    engine.get<ServiceJson[]>('/services?status=true', { name: names }),
+    engine.get<TaskJson[]>('/tasks', { service: names, '_up-to-date': ['true'] }),
+  ]);
+  return { names, services, tasks };
+}
+
 /**
  * Returns steps for the unchanged services that a deployment runs again. These are jobs, as in Docker, services with
  * `restart: "no"` or without `restart` that have exited, as in `docker compose up`, servers that have exited, and
- * services that have stopped at a failure. Scheduled jobs wait for their schedule.
+ * services that have stopped at a failure.
  */
-export async function rerunSteps(
-  engine: Pick<Engine, 'get'>,
+export function rerunSteps(
   after: Stack,
   steps: readonly Step[],
-  live: readonly ServiceSpecJson[],
-): Promise<readonly Step[]> {
+  { names, services, tasks }: States,
+): readonly Step[] {
   const changed = new Set(steps.filter(({ kind }) => kind === 'update').map(({ name }) => name));
-  const existing = new Set(live.map(({ Name }) => Name));
-  const unchanged = after.services
-    .filter(({ Labels }) => Labels?.[CRON_SCHEDULE_LABEL] === undefined)
-    .map(({ Name }) => Name)
-    .filter((name) => existing.has(name) && !changed.has(name));
-  if (unchanged.length === 0) return [];
-  const [services, tasks] = await Promise.all([
-    engine.get<ServiceJson[]>('/services?status=true', { name: unchanged }),
-    engine.get<TaskJson[]>('/tasks', { service: unchanged, '_up-to-date': ['true'] }),
-  ]);
+  const unchanged = names.filter((name) => !changed.has(name));
   return unchanged.flatMap((name): Step[] => {
     const service = services.find(({ Spec }) => Spec.Name === name);
     const own = tasks.filter(({ ServiceID }) => ServiceID === service?.ID);

@@ -1,6 +1,6 @@
 import type { ClusterVolumeBody } from '../../shared/docker/api/cluster-volume.ts';
 import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
-import type { StackSourceJson } from '../../shared/docker/api/release.ts';
+import type { ReleaseJson, StackSourceJson } from '../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { ROTATED_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
@@ -68,8 +68,9 @@ import { matchingVersion, obsoleteVersions } from './file-versions.ts';
 import { bytesIn, type ProjectFiles } from './io/compose-files.ts';
 import { contentVersion } from './io/content-version.ts';
 import { localBindFiles } from './io/project-files.ts';
-import { rerunSteps } from './rerun-steps.ts';
+import { readRerunStates, rerunSteps } from './rerun-steps.ts';
 import { shipmentSteps } from './shipments.ts';
+import { releasesOf } from './stack-history.ts';
 import { imageExists, withLiveImages, withWantedImages } from './stack-images.ts';
 import { chooseMeanings, type HeldChange } from './stack-meanings.ts';
 import { filesOf, type PlanInput, transitionOf } from './stack-plan.ts';
@@ -80,6 +81,8 @@ export type StackChange = Readonly<{
   isNew: boolean;
   /** Whether all managers support releases. */
   hasReleases: boolean;
+  /** The stack's newest release. It is read only for a change that will be deployed. */
+  newest: ReleaseJson | undefined;
   /** The files and variables to store with the release, if the cluster can store them. */
   source: StackSourceJson | undefined;
   steps: readonly Step[];
@@ -140,7 +143,8 @@ export async function stackChange(
     (await engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] })).map(
       ({ Spec }) => Spec,
     );
-  let stored = await liveSpecs();
+  const [first, features] = await Promise.all([liveSpecs(), clusterFeatures(engine)]);
+  let stored = first;
   let specs = stored.map(withDeclaredMounts);
   const published = await publishedServices(
     source.load(acceptChanges ? ALL_COMPOSE : deployedMeanings(specs, stack), stack),
@@ -169,7 +173,6 @@ export async function stackChange(
       check,
     });
   };
-  const features = await clusterFeatures(engine);
   const situation = { stack, live: specs, features, acceptChanges };
   const { meaningOf, held, notes: heldNotes } = await chooseMeanings(situation, convert);
   const project = load(meaningOf);
@@ -191,17 +194,19 @@ export async function stackChange(
     wanted = await convert(meaningOf, images);
     replication = await replicationOf(wanted);
   }
-  const networks = await engine.get<NetworkJson[]>('/networks');
+  const { storage } = wanted;
+  const hasReleases = features.has('stack-releases');
+  // These reads are independent, and each takes a round trip.
+  const [networks, files, shipped, liveVolumes, states, releases] = await Promise.all([
+    engine.get<NetworkJson[]>('/networks'),
+    fileChange(engine, desiredFiles(wanted, project, bytesIn), specs, images !== undefined),
+    shipmentSteps(engine, stack, storage.shipments),
+    wanted.volumes.length > 0 ? clusterVolumes(engine) : [],
+    readRerunStates(engine, wanted, specs),
+    hasReleases && build ? releasesOf(engine, stack) : [],
+  ]);
   const networkNames = new Map(networks.map(({ Id, Name }) => [Id, Name]));
   const before = withLiveImages(stackOf(specs, stack, networkNames), specs);
-  const files = await fileChange(
-    engine,
-    desiredFiles(wanted, project, bytesIn),
-    specs,
-    images !== undefined,
-  );
-  const { storage } = wanted;
-  const shipped = await shipmentSteps(engine, stack, storage.shipments);
   const renamed = withFileVersions(wanted, files.names);
   const { stack: pinned, warnings } = withWantedImages(renamed, wanted.images);
   const after = withLiveSettings(pinned, specs, features);
@@ -212,9 +217,8 @@ export async function stackChange(
       ? before
       : { ...before, services: before.services.filter(({ Name }) => inFile.has(Name)) };
   const steps = planOf(kept, after, new Set(networkNames.values()));
-  const liveVolumes = wanted.volumes.length > 0 ? await clusterVolumes(engine) : [];
   const volumes = planVolumes(after.volumes, liveVolumes);
-  const reruns = await rerunSteps(engine, after, steps, specs);
+  const reruns = rerunSteps(after, steps, states);
   const serviceSteps = [...steps, ...reruns].map((step) =>
     recordingMeaning(step, meaningOf(step.name.slice(stack.length + 1))),
   );
@@ -231,7 +235,8 @@ export async function stackChange(
   return {
     stack,
     isNew: specs.length === 0,
-    hasReleases: features.has('stack-releases'),
+    hasReleases,
+    newest: releases[0],
     source:
       build && features.has('stack-sources')
         ? captureSource(source.inputs, project, { stack, meaningOf })
@@ -426,10 +431,13 @@ async function fileChange(
   const outdated: StackChange['outdated'][number][] = [];
   let rotated = new Set<string>();
   const used = new Set(specs.flatMap(namesOfFiles));
-  for (const kind of ['secret', 'config'] as const) {
+  const lists = await Promise.all(
+    (['secret', 'config'] as const)
+      .filter((kind) => files.some((file) => file.kind === kind))
+      .map(async (kind) => ({ kind, objects: await engine.get<FileJson[]>(`/${kind}s`) })),
+  );
+  for (const { kind, objects } of lists) {
     const own = files.filter((file) => file.kind === kind);
-    if (own.length === 0) continue;
-    const objects = await engine.get<FileJson[]>(`/${kind}s`);
     if (kind === 'secret')
       rotated = rotatedSecrets(
         objects.map(({ Spec }) => ({ name: Spec.Name, labels: Spec.Labels ?? {} })),

@@ -188,7 +188,7 @@ export async function deploy(
   options: DeployOptions,
 ): Promise<void> {
   const { stack, steps, plan, outdated, storage } = change;
-  await checkReleaseOptions(engine, change, options);
+  checkReleaseOptions(change, options);
   const { refusals, findings } = await checkChange(engine, change, options);
   const review = { stack, files: plan.files, findings };
   if (refusals.length > 0) throw refusalError(engine, review, options.consent, refusals);
@@ -210,26 +210,28 @@ export async function deploy(
 
   const release = await recordRelease(engine, change, findings, options);
   const ended = release && (await followRelease(engine, release, options));
-  if (ended === undefined) await changeServices(engine, change, options);
+  const [[newest] = []] =
+    ended === undefined
+      ? await Promise.all([
+          change.hasReleases ? releasesOf(engine, stack) : [],
+          changeServices(engine, change, options),
+        ])
+      : [];
   for (const { kind, objects } of options.detach ? [] : outdated)
     await removeUnused(engine, kind, objects);
   if (ended !== undefined) await printRelease(engine, ended);
-  else if (!options.detach) {
-    const releases = change.hasReleases ? await releasesOf(engine, change.stack) : [];
-    await printReadyStack(engine, change.stack, releases[0]);
-  }
+  else if (!options.detach) await printReadyStack(engine, stack, newest);
 }
 
 /** Rejects the options that the release would be refused for, before anything is created. */
-async function checkReleaseOptions(
-  engine: Engine,
-  { stack, hasReleases, isNew }: StackChange,
+function checkReleaseOptions(
+  { stack, hasReleases, isNew, newest }: StackChange,
   { atomic, expiresInMs, note }: DeployOptions,
-): Promise<void> {
+): void {
   if (!hasReleases) {
     if (atomic || expiresInMs) throw withoutReleases(atomic ? '--atomic' : '--expires');
     if (note) warn('the note is not recorded, because not all managers support stack releases');
-  } else if (expiresInMs && !isNew && !(await releasesOf(engine, stack))[0]?.ExpiresAt) {
+  } else if (expiresInMs && !isNew && !newest?.ExpiresAt) {
     throw new Error(`stack ${stack} is permanent, so it cannot expire: use another name`);
   }
 }
@@ -250,17 +252,18 @@ async function recordRelease(
     consent,
   }: DeployOptions,
 ): Promise<ReleaseJson | undefined> {
-  const { stack, hasReleases, steps, services, needs, source } = change;
+  const { stack, hasReleases, newest, steps, services, needs, source } = change;
   if (!hasReleases || (services.length === 0 && !steps.some(changesService))) return undefined;
   signal.throwIfAborted();
-  const { Release, Warnings } = await startDeployment(engine, stack, {
+  const { Release, Warnings } = await startDeployment(engine, stack, newest?.Number ?? 0, {
     ...{ steps, services, needs, source, note, atomic, expiresInMs, allowDowntime, timeoutMs },
     allowSharedVolumes,
     plan: planFields(change, consent, findings),
     loginFor: (image) => engine.loginFor(image),
   });
   for (const warning of Warnings) warn(warning);
-  const { ExpiresAt } = Release ?? (await releasesOf(engine, stack))[0] ?? {};
+  const { ExpiresAt } =
+    Release ?? (expiresInMs === undefined ? newest : (await releasesOf(engine, stack))[0]) ?? {};
   const when = ExpiresAt && expiryText(ExpiresAt, Date.now());
   if (when && expiresInMs) printLine(`Stack ${stack} expires ${when}`);
   else if (when) warn(`stack ${stack} expires ${when}: to keep it, deploy with --expires never`);

@@ -16,39 +16,47 @@ import { releasesOf } from './stack-history.ts';
 
 type Change = Pick<ReleaseServiceJson, 'Name' | 'Action' | 'Spec'>;
 
-/** Records the release of a deployment. */
+/** Records the release of a deployment. `before` is the number of a release that preceded it, or 0. */
 export function startDeployment(
   engine: Engine,
   stack: string,
+  before: number,
   request: ReleaseRequest,
 ): Promise<CreatedReleaseJson> {
   const post = <T>(path: string, body: unknown) => {
     const wanted = summaryOf((body as { Changes: readonly Change[] }).Changes);
     const isOwn = ({ Kind, Note, Services }: ReleaseJson) =>
       Kind === 'deploy' && Note === (request.note ?? '') && summaryOf(Services) === wanted;
-    return startOnce(engine, stack, () => engine.post(path, body), isOwn) as Promise<T>;
+    return startOnce(engine, stack, before, () => engine.post(path, body), isOwn) as Promise<T>;
   };
   return submitRelease({ getForUpdate: (path) => engine.getForUpdate(path), post }, stack, request);
 }
 
 /** Records a rollback. Without `To`, a second request would return to the release that the first one has replaced. */
-export function startRollback(
+export async function startRollback(
   engine: Engine,
   stack: string,
   body: Readonly<{ To: number }>,
 ): Promise<CreatedReleaseJson> {
   const isOwn = ({ Kind, RollbackTo }: ReleaseJson) =>
     Kind === 'rollback' && (body.To === 0 || RollbackTo === body.To);
-  return startOnce(engine, stack, () => engine.post(`${stackPath(stack)}/rollback`, body), isOwn);
+  const before = (await releasesOf(engine, stack))[0]?.Number ?? 0;
+  return startOnce(
+    engine,
+    stack,
+    before,
+    () => engine.post(`${stackPath(stack)}/rollback`, body),
+    isOwn,
+  );
 }
 
-async function startOnce(
+function startOnce(
   engine: Engine,
   stack: string,
+  before: number,
   send: () => Promise<CreatedReleaseJson>,
   isOwn: (release: ReleaseJson) => boolean,
 ): Promise<CreatedReleaseJson> {
-  const before = (await releasesOf(engine, stack))[0]?.Number ?? 0;
   const start = async (isRetry: boolean): Promise<CreatedReleaseJson> => {
     const releases = isRetry
       ? await engine.get<ReleaseJson[]>(`${stackPath(stack)}/releases?specs=1`)

@@ -66,6 +66,8 @@ export class SshFixture {
     return {
       PATH: `${home}/bin:${process.env.PATH}`,
       HOME: home,
+      // The client keeps the sockets of its shared connections there.
+      TMPDIR: home,
       DOCKER_CONFIG: `${home}/.docker`,
     };
   }

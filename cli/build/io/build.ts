@@ -9,41 +9,58 @@ import { isRemoteContext } from '../../../shared/docker/build-context.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { buildLogins } from '../../image/io/registry-logins.ts';
-import { printNote, warn } from '../../output/io/output.ts';
+import { warn } from '../../output/io/output.ts';
 import type { BuildOptions } from '../build-options.ts';
 import { type Dockerfile, dockerfileOf, secretContent } from './build-files.ts';
-import { contextTar, noFiles } from './context-tar.ts';
+import { type BuildLog, FULL_LOG } from './build-log.ts';
+import { contextFiles, contextTar } from './context-files.ts';
 import { uploadContext } from './context-upload.ts';
+import { UploadMeter } from './upload-meter.ts';
 
-type Result = Partial<ServiceImageJson>;
+type Result = Pick<ServiceImageJson, 'ID'> & Partial<ServiceImageJson>;
+const JSON_BODY = { 'content-type': 'application/json' };
+const NO_RESULT = 'the build finished, but the daemon did not return an image ID';
+
 type Line = Readonly<{ stream?: string; aux?: Result; error?: string }>;
 
-/** Builds an image on the daemon, prints the build progress, and returns the image ID. */
-export async function buildImage(engine: Engine, options: BuildOptions): Promise<string> {
+/** Builds an image on the daemon, and returns the image ID. */
+export async function buildImage(
+  engine: Engine,
+  options: BuildOptions,
+  log = FULL_LOG,
+): Promise<string> {
   const dockerfile = await dockerfileOf(options);
   const path = `/build?${queryOf(options, dockerfile)}`;
-  return run(engine, path, await archiveOf(options, dockerfile), 'ID');
+  return (await run(engine, path, await archiveOf(options, dockerfile), log)).ID;
 }
 
-/** Builds the image of a service on the daemon, after uploading the changes of its contexts. Returns the image's reference. */
+/**
+ * Builds the image of a service on the daemon, after uploading the changes of its contexts. Returns its reference, followed
+ * by those in the repositories `also`, unless the daemon is older than 0.5.0.
+ */
 export async function buildOnCluster(
   engine: Engine,
   name: ServiceImageQuery,
+  also: readonly string[],
   options: BuildOptions,
-): Promise<string> {
+  log: BuildLog,
+): Promise<string[]> {
   const dockerfile = await dockerfileOf(options);
-  const path = `${BUILD_PATH}?${queryOf(options, dockerfile)}&${new URLSearchParams(name)}`;
-  const archive = () => archiveOf(options, dockerfile);
-  const inputs = hasInputs(options) ? await uploadInputs(engine, options) : undefined;
+  const names = new URLSearchParams(name);
+  for (const repository of also) names.append('also', repository);
+  const path = `${BUILD_PATH}?${queryOf(options, dockerfile)}&${names}`;
+  const meter = new UploadMeter('the build context');
+  const inputs = hasInputs(options) ? await uploadInputs(engine, options, meter) : undefined;
   const chunks = isRemoteContext(options.directory)
     ? { Index: [], Data: [] }
-    : await uploadContext(engine, archive);
-  if (chunks === undefined) {
-    if (inputs !== undefined) throw tooLarge(options.directory);
-    return run(engine, path, await archive(), 'Reference');
-  }
-  const body = Readable.from([JSON.stringify({ ...chunks, ...inputs })]);
-  return run(engine, path, body, 'Reference', { 'content-type': 'application/json' });
+    : await uploadContext(engine, () => contextFiles(options.directory, dockerfile), meter);
+  if (chunks === undefined && inputs !== undefined) throw tooLarge(options.directory);
+  if (chunks !== undefined) log.uploaded(meter.sentBytes);
+  const { Reference, Also = [] } = await (chunks === undefined
+    ? run(engine, path, await archiveOf(options, dockerfile), log)
+    : run(engine, path, Readable.from([JSON.stringify({ ...chunks, ...inputs })]), log, JSON_BODY));
+  if (Reference === undefined) throw new Error(NO_RESULT);
+  return [Reference, ...Also];
 }
 
 /** Reports whether a build has options that only `BuildInputsJson` can express. */
@@ -51,7 +68,11 @@ export function hasInputs({ secrets, contexts, noCacheStages }: BuildOptions): b
   return secrets.length + Object.keys(contexts).length + noCacheStages.length > 0;
 }
 
-async function uploadInputs(engine: Engine, options: BuildOptions): Promise<BuildInputsJson> {
+async function uploadInputs(
+  engine: Engine,
+  options: BuildOptions,
+  meter: UploadMeter,
+): Promise<BuildInputsJson> {
   const secrets: [string, string][] = [];
   for (const secret of options.secrets)
     secrets.push([secret.id, (await secretContent(secret)).toString('base64')]);
@@ -59,7 +80,7 @@ async function uploadInputs(engine: Engine, options: BuildOptions): Promise<Buil
   for (const [name, source] of Object.entries(options.contexts)) {
     const context = isRemoteContext(source)
       ? { URL: source }
-      : await uploadContext(engine, () => contextTar(source));
+      : await uploadContext(engine, () => contextFiles(source), meter);
     if (context === undefined) throw tooLarge(source);
     contexts.push([name, context]);
   }
@@ -81,8 +102,9 @@ export async function buildAndPin(
   engine: Engine,
   repository: string,
   options: BuildOptions,
+  log: BuildLog,
 ): Promise<string> {
-  const id = await buildImage(engine, options);
+  const id = await buildImage(engine, options, log);
   const tag = id.replace('sha256:', '').slice(0, 12);
   const query = new URLSearchParams({ repo: repository, tag });
   await engine.post(`/images/${id}/tag?${query}`);
@@ -114,31 +136,30 @@ function queryOf(options: BuildOptions, dockerfile: Dockerfile): URLSearchParams
 }
 
 async function archiveOf({ directory }: BuildOptions, dockerfile: Dockerfile): Promise<Readable> {
-  return isRemoteContext(directory) ? noFiles() : contextTar(directory, dockerfile);
+  return isRemoteContext(directory) ? Readable.from([]) : contextTar(directory, dockerfile);
 }
 
-/** Sends a build request with the client's registry logins, prints the progress, and returns one field of the result. */
+/** Sends a build request with the client's registry logins, and returns the result. */
 async function run(
   engine: Engine,
   path: string,
   body: Readable,
-  field: keyof Result,
+  log: BuildLog,
   headers: Readonly<Record<string, string>> = {},
-): Promise<string> {
+): Promise<Result> {
   // Most builds need no credentials, so an unreadable configuration must not prevent them.
   const logins = await buildLogins().catch((error: unknown) => {
     warn(`building without registry credentials: ${messageOf(error)}`);
     return undefined;
   });
   const all = { ...headers, ...(logins !== undefined && { 'x-registry-config': logins }) };
-  let result: string | undefined;
+  let result: Result | undefined;
   for await (const text of engine.uploadLines(path, body, all)) {
     const { stream, aux, error } = JSON.parse(text) as Line;
     if (error !== undefined) throw new Error(error);
-    if (stream !== undefined) printNote(stream);
-    result = aux?.[field] ?? result;
+    if (stream !== undefined) log.write(stream);
+    result = aux ?? result;
   }
-  if (result === undefined)
-    throw new Error('the build finished, but the daemon did not return an image ID');
+  if (result === undefined) throw new Error(NO_RESULT);
   return result;
 }

@@ -1,50 +1,45 @@
 // Uploads only the chunks of a build context that the daemon lacks. Headers and contents are chunked separately, because
 // a fresh checkout changes the modification time of every file but none of its contents.
 import { hash } from 'node:crypto';
-import type { Readable } from 'node:stream';
 import {
   CHUNKS_FULL_STATUS,
   CHUNKS_PATH,
   type ChunkedContextJson,
   type ContentListJson,
-  type ContextEntry,
   MAX_CHUNKS,
   MISSING_PATH,
 } from '../../../shared/docker/api/service-images.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { Chunker } from '../chunker.ts';
-import { entriesOf } from './tar-entries.ts';
-import { UploadMeter } from './upload-meter.ts';
+import { type ContextFile, inTurns } from './context-files.ts';
+import type { UploadMeter } from './upload-meter.ts';
 
 type Chunk = Readonly<{ part: keyof ChunkedContextJson; digest: string; bytes: Uint8Array }>;
 type Lists = { Index: string[]; Data: string[] };
 
 /**
- * Uploads the context that `open` packs, and returns its chunks. Returns undefined if the context has too many chunks
+ * Uploads the context that `open` lists, and returns its chunks. Returns undefined if the context has too many chunks
  * or does not fit in the daemon's cache.
  */
 export async function uploadContext(
   engine: Engine,
-  open: () => Promise<Readable>,
+  open: () => Promise<Iterable<ContextFile>>,
+  meter: UploadMeter,
 ): Promise<ChunkedContextJson | undefined> {
   const planned: Lists = { Index: [], Data: [] };
-  for await (const { part, digest } of chunksOf(await open())) {
+  for await (const { part, digest } of inTurns(chunksOf(await open()))) {
     planned[part].push(digest);
     if (planned.Index.length + planned.Data.length > MAX_CHUNKS) return undefined;
   }
   const all = [...planned.Index, ...planned.Data];
   const { Chunks: missing } = await engine.post<ContentListJson>(MISSING_PATH, { Chunks: all });
-  const meter = new UploadMeter('the build context');
-  if (missing.length === 0) {
-    meter.report();
-    return planned;
-  }
+  if (missing.length === 0) return planned;
   // Files can change before they are read again, so the result lists the chunks of this second pass.
   const stored = new Set(all);
   for (const digest of missing) stored.delete(digest);
   const sent: Lists = { Index: [], Data: [] };
   const frames = async function* (): AsyncGenerator<Uint8Array> {
-    for await (const { part, digest, bytes } of chunksOf(await open())) {
+    for await (const { part, digest, bytes } of inTurns(chunksOf(await open()))) {
       sent[part].push(digest);
       if (stored.has(digest)) continue;
       stored.add(digest);
@@ -59,21 +54,16 @@ export async function uploadContext(
     if (error instanceof EngineError && error.status === CHUNKS_FULL_STATUS) return undefined;
     throw error;
   }
-  meter.report();
   return sent;
 }
 
-async function* chunksOf(tar: Readable): AsyncGenerator<Chunk> {
+function* chunksOf(files: Iterable<ContextFile>): Generator<Chunk> {
   const [index, data] = [new Chunker(), new Chunker()];
   const named = (part: Chunk['part'], chunks: readonly Uint8Array[]) =>
     chunks.map((bytes) => ({ part, digest: `sha256:${hash('sha256', bytes)}`, bytes }));
-  for await (const { header, content } of entriesOf(tar)) {
-    const { name, type, mode = 0, mtime, size = 0, linkname } = header;
-    const kind = type === 'directory' || type === 'symlink' ? type : 'file';
-    const seconds = Math.floor((mtime?.getTime() ?? 0) / 1000);
-    const entry: ContextEntry = [name, kind, mode, seconds, size, linkname ?? ''];
+  for (const { entry, content } of files) {
     yield* named('Index', index.add(Buffer.from(`${JSON.stringify(entry)}\n`)));
-    for await (const part of content) yield* named('Data', data.add(part));
+    for (const part of content) yield* named('Data', data.add(part));
   }
   yield* named('Index', index.end());
   yield* named('Data', data.end());

@@ -11,6 +11,7 @@ import {
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { addEntry, tarOf } from '../../files/io/tar-entry.ts';
 import { printNote } from '../../output/io/output.ts';
+import { uploadText } from './build-log.ts';
 import type { SavedImage } from './saved-image.ts';
 import { UploadMeter } from './upload-meter.ts';
 
@@ -47,10 +48,11 @@ async function uploadLayers(
       if (missing.includes(diffId)) await addEntry(archive, diffId, path, await stat(path));
     }
   });
-  const meter = new UploadMeter(`${missing.length} of ${layers.size} layers of ${repository}`);
+  const subject = `${missing.length} of ${layers.size} layers of ${repository}`;
+  const meter = new UploadMeter(subject);
   const path = `${LOAD_PATH}?${new URLSearchParams(name)}`;
   const response = await engine.upload(path, Readable.from(meter.compressed(tar)));
-  if (missing.length > 0) meter.report();
+  if (missing.length > 0) printNote(uploadText(meter.sentBytes, subject));
   else printNote(`No layers to upload for ${repository}\n`);
   return (JSON.parse(response) as ServiceImageJson).Reference;
 }

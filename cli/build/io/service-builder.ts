@@ -13,14 +13,19 @@ import { warn } from '../../output/io/output.ts';
 import type { BuildOptions, BuildPlace } from '../build-options.ts';
 import { nodePlatforms } from '../node-platform.ts';
 import { buildAndPin, buildOnCluster, hasInputs } from './build.ts';
+import { type BuildLog, FULL_LOG } from './build-log.ts';
 import { uploadImage } from './image-upload.ts';
 import { LocalDocker, localName } from './local-docker.ts';
 
 /**
- * Builds the image of a service and stores it on the daemon. The tag is a prefix of the image's ID, so services restart
- * only if the image changed. The returned reference includes the digest, which lets other nodes pull the image.
+ * Builds an image and stores it on the daemon in each repository. The tag is a prefix of the image's ID, so services restart
+ * only if the image changed. The returned references include the digest, which lets other nodes pull the image.
  */
-export type ServiceBuilder = (repository: string, options: BuildOptions) => Promise<string>;
+export type ServiceBuilder = (
+  repositories: readonly string[],
+  options: BuildOptions,
+  log?: BuildLog,
+) => Promise<string[]>;
 
 /** What a daemon supports: only Docker's routes, uploads (0.3.0), or also `BuildInputsJson` (0.4.0). */
 type Support = 'docker' | 'uploads' | 'inputs';
@@ -41,7 +46,12 @@ export function serviceBuilder(
   let supported: Support | undefined;
   /** Maps the images of earlier local builds, as contexts, to their names in the local Docker. */
   const localContexts = new Map<string, string>();
-  const build: ServiceBuilder = async (repository, given) => {
+  /** Returns the references for at least the first repository. */
+  const build = async (
+    [repository = '', ...also]: readonly string[],
+    given: BuildOptions,
+    log: BuildLog,
+  ): Promise<string[]> => {
     supported ??= await supportOf(engine);
     const options = {
       ...given,
@@ -54,8 +64,8 @@ export function serviceBuilder(
         );
       }
       return supported === 'docker'
-        ? buildAndPin(engine, repository, options)
-        : buildOnCluster(engine, nameOf(repository), options);
+        ? [await buildAndPin(engine, repository, options, log)]
+        : buildOnCluster(engine, nameOf(repository), also, options, log);
     }
     if (supported === 'docker')
       throw new Error('--build-on local requires Shoal 0.3.0 on the manager: upgrade the cluster');
@@ -64,11 +74,18 @@ export function serviceBuilder(
     );
     const image = await buildLocally(engine, nameOf(repository), { ...options, contexts });
     localContexts.set(`docker-image://${image}`, `docker-image://${localName(repository)}`);
-    return image;
+    return [image];
   };
-  // A build whose manager is lost starts again on the next one.
-  return (repository, given) =>
-    repeat(() => build(repository, given), { subject: `the build of ${repository}` });
+  return async (repositories, given, log = FULL_LOG) => {
+    const images: string[] = [];
+    while (images.length < repositories.length) {
+      const left = repositories.slice(images.length);
+      // A build whose manager is lost starts again on the next one.
+      const operation = { subject: `the build of ${left[0]}` };
+      images.push(...(await repeat(() => build(left, given, log), operation)));
+    }
+    return images;
+  };
 }
 
 /**

@@ -5,7 +5,7 @@ import { printNote } from '../../output/io/output.ts';
 
 const PROGRESS_MS = 5_000;
 
-/** Compresses an upload, and prints its progress and its size. */
+/** Compresses an upload, and prints its progress. */
 export class UploadMeter {
   readonly #subject: string;
   #sentBytes = 0;
@@ -27,11 +27,7 @@ export class UploadMeter {
     }
   }
 
-  report(): void {
-    printNote(
-      this.#sentBytes === 0
-        ? `Nothing to upload for ${this.#subject}\n`
-        : `Uploaded ${humanSize(this.#sentBytes)} for ${this.#subject}\n`,
-    );
+  get sentBytes(): number {
+    return this.#sentBytes;
   }
 }

@@ -1,8 +1,11 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { findMarker, type Greeting } from '../relay-protocol.ts';
 import type { Address } from './address.ts';
 import { NoDaemonError } from './connection.ts';
 import { sshArguments } from './ssh.ts';
+import { sharedSocketOf, sharingOptions } from './ssh-sharing.ts';
 
 export type SshAddress = Extract<Address, { kind: 'ssh' }>;
 
@@ -22,6 +25,11 @@ const LAST_OUTPUT_MS = 200;
 
 /** Leaves a completion enough time to try the next manager. */
 const UNATTENDED_CONNECT_SECONDS = 2;
+
+/** Time for a shared connection to start the relay. */
+const REUSE_MS = 2_500;
+/** ssh would log in if the shared connection is gone, which could need a prompt. */
+const NO_LOGIN = ['-o', 'ProxyCommand=false'];
 
 const NO_CLIENT = 'the "ssh" command is not installed: install an OpenSSH client';
 /** The causes of a failure, by the exit code of ssh. For other codes, ssh or the relay has printed the cause. */
@@ -47,6 +55,24 @@ export async function startRelay(
   const args = isUnattended
     ? ['-o', 'BatchMode=yes', ...sshArguments(target, command, UNATTENDED_CONNECT_SECONDS)]
     : sshArguments(target, command, connectTimeoutSeconds);
+  const shared = await sharedSocketOf(sshArguments(target, 'true'));
+  if (shared === undefined) return runRelay(url, args, isUnattended);
+  if (existsSync(shared)) {
+    // The server can have lost power, or the user can have joined a group since the login. A new login decides.
+    const reuse = ['-o', `ControlPath=${shared}`, ...NO_LOGIN, ...args];
+    const relay = await runRelay(url, reuse, true, REUSE_MS).catch(() => undefined);
+    if (relay !== undefined) return relay;
+    await rm(shared, { force: true });
+  }
+  return runRelay(url, [...sharingOptions(shared), ...args], isUnattended);
+}
+
+async function runRelay(
+  url: string,
+  args: readonly string[],
+  isUnattended: boolean,
+  withinMs?: number,
+): Promise<RelayProcess> {
   // The ssh of a jump host does not inherit BatchMode, so it gets neither a terminal nor a password dialog.
   const options = isUnattended
     ? { detached: true, env: { ...process.env, SSH_ASKPASS_REQUIRE: 'never' } }
@@ -63,6 +89,7 @@ export async function startRelay(
     stop();
     if (process.listenerCount(signal) === 0) process.kill(process.pid, signal);
   };
+  const timer = withinMs === undefined ? undefined : setTimeout(stop, withinMs);
   process.once('exit', stop);
   for (const signal of EXIT_SIGNALS) process.prependOnceListener(signal, interrupt);
   try {
@@ -72,6 +99,7 @@ export async function startRelay(
     for (const pipe of [ssh.stdin, ssh.stdout, ssh.stderr]) pipe.destroy();
     throw error;
   } finally {
+    clearTimeout(timer);
     process.off('exit', stop);
     for (const signal of EXIT_SIGNALS) process.off(signal, interrupt);
   }

@@ -54,16 +54,22 @@ async function statesOf(
   ignoresUpdates: boolean,
 ): Promise<ServiceStates> {
   if (names.length === 0) return new Map();
-  const all = await engine.get<ServiceJson[]>('/services?status=true', { name: names });
+  const reads = [
+    engine.get<ServiceJson[]>('/services?status=true', { name: names }),
+    engine.get<TaskJson[]>('/tasks', {
+      service: names,
+      ...(!ignoresUpdates && { '_up-to-date': ['true'] }),
+    }),
+  ] as const;
+  // The second read fails for a removed service, which the first one explains.
+  await Promise.allSettled(reads);
+  const all = await reads[0];
   // The API's `name` filter also matches prefixes, so keep only exact matches.
   const services = all.filter(({ Spec }) => names.includes(Spec.Name));
   const gone = names.find((name) => !services.some(({ Spec }) => Spec.Name === name));
   if (gone !== undefined)
     throw new Error(`service ${gone} was removed while waiting for its tasks`);
-  const tasks = await engine.get<TaskJson[]>('/tasks', {
-    service: services.map(({ ID }) => ID),
-    ...(!ignoresUpdates && { '_up-to-date': ['true'] }),
-  });
+  const tasks = await reads[1];
   const stateOf = (service: ServiceJson) =>
     stateOfJson(ignoresUpdates ? { ...service, UpdateStatus: {} } : service, tasks);
   return new Map(services.map((service) => [service.Spec.Name, stateOf(service)]));

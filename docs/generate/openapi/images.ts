@@ -75,7 +75,10 @@ export const IMAGES: Section = {
       description:
         'Takes the parameters of `POST /build` except `t`, `session`, `buildid` and `version`. The body can also be a tar archive.',
       ...IN_SCOPE,
-      query: NAME,
+      query: {
+        ...NAME,
+        also: string('A further repository for the image. It can be repeated.'),
+      },
       body: {
         schema: fromCodec(buildBody, {
           Index:
@@ -88,7 +91,7 @@ export const IMAGES: Section = {
         }),
       },
       responses: returns(
-        'The lines of `POST /build`. The last line has `aux.Reference`.',
+        'The lines of `POST /build`. The last line has `aux.Reference`, and `aux.Also` with the references in the further repositories.',
         openObject({}),
       ),
     },

@@ -48,5 +48,9 @@ export const MAX_CHUNKS = 50_000;
 /** Name of the image configuration in the archive of `LOAD_PATH`. The other files are layers, and can have any name. */
 export const CONFIG_FILE = 'config.json';
 
-/** A built or uploaded image. `Reference` has a tag and a digest. */
-export type ServiceImageJson = Readonly<{ ID: string; Reference: string }>;
+/** A built or uploaded image. `Reference` has a tag and a digest, and `Also` has one for each parameter `also` of a build. */
+export type ServiceImageJson = Readonly<{
+  ID: string;
+  Reference: string;
+  Also?: readonly string[];
+}>;

@@ -27,11 +27,13 @@ export async function checkSteps(api: ClusterApi, steps: readonly Step[]): Promi
     (sum, step) => sum + ('file' in step ? step.file.Data.length : 0),
     0,
   );
-  const changes: Readonly<{ step: Step; change: Change }>[] = [];
-  for (const step of steps) {
-    const change = await changeOf(api, step, dataCharacters > MAX_DATA_CHARACTERS);
-    if (change !== undefined) changes.push({ step, change });
-  }
+  const all = await Promise.all(
+    steps.map(async (step) => {
+      const change = await changeOf(api, step, dataCharacters > MAX_DATA_CHARACTERS);
+      return change === undefined ? [] : [{ step, change }];
+    }),
+  );
+  const changes = all.flat();
   if (changes.length === 0) return [];
   const { Errors } = await check(
     api,

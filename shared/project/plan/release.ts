@@ -112,8 +112,10 @@ async function bodyOf(
   { steps, services, needs, loginFor, ...options }: ReleaseRequest,
 ) {
   const Changes = [];
-  for (const step of steps.filter(changesService)) {
-    const Spec = await specAfter(api, step);
+  const changing = steps.filter(changesService);
+  const specs = await Promise.all(changing.map((step) => specAfter(api, step)));
+  for (const [index, step] of changing.entries()) {
+    const Spec = specs[index];
     const RegistryAuth = Spec && (await loginFor?.(Spec.TaskTemplate.ContainerSpec?.Image ?? ''));
     Changes.push({ Action: step.kind, Name: step.name, Spec, RegistryAuth });
   }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { buildOptions } from '../../../cli/build/build-options.ts';
-import { contextTar } from '../../../cli/build/io/context-tar.ts';
+import { contextTar } from '../../../cli/build/io/context-files.ts';
 import { buildsOfCompose } from '../../../cli/stack/compose-file.ts';
 import { parseIgnore } from '../../../shared/docker/dockerignore.ts';
 import { loadFiles } from '../../support/compose.ts';

@@ -52,7 +52,7 @@ test('the builder receives the exact context, and only changed chunks are upload
   const stored = () => readdirSync(join(host.folder, 'chunks')).length;
   const build = async () => {
     t.regex(
-      await serviceBuilder(engine)('web', buildOptions(directory, {})),
+      String(await serviceBuilder(engine)(['web'], buildOptions(directory, {}))),
       /^web:(ab){6}@sha256:/,
     );
     t.is(received, describe(directory));
@@ -89,7 +89,10 @@ test('a context that does not fit in the cache is sent as an archive', async (t)
   const { blocks, bsize } = statfsSync(chunks);
   writeFileSync(join(chunks, 'sparse'), '');
   truncateSync(join(chunks, 'sparse'), Math.ceil(blocks * 0.021) * bsize);
-  await serviceBuilder(new Engine(`unix://${host.socketPath}`))('web', buildOptions(directory, {}));
+  await serviceBuilder(new Engine(`unix://${host.socketPath}`))(
+    ['web'],
+    buildOptions(directory, {}),
+  );
   t.is(received, describe(directory));
   t.deepEqual(readdirSync(chunks), ['sparse']);
 });
@@ -122,7 +125,7 @@ test('the builder receives secrets, additional contexts and a Dockerfile from ou
     t.is(String(await client.secret('empty', signal)), '');
     t.like(request, { noCache: ['test'], network: 'none', platform: 'linux/riscv64' });
   };
-  await serviceBuilder(new Engine(`unix://${host.socketPath}`))('web', {
+  await serviceBuilder(new Engine(`unix://${host.socketPath}`))(['web'], {
     ...buildOptions(join(project, 'app'), { file: '../Dockerfile' }),
     secrets: [
       { id: 'token', file: join(project, 'token') },
@@ -139,7 +142,7 @@ test('the builder receives secrets, additional contexts and a Dockerfile from ou
 test('a daemon that would ignore build secrets does not receive the build', async (t) => {
   const post = async () => ({ Layers: [], Chunks: [] }) as never;
   const options = { ...buildOptions('.', {}), secrets: [{ id: 'token', value: 'hunter2' }] };
-  await t.throwsAsync(serviceBuilder(partialFake<Engine>({ post }))('web', options), {
+  await t.throwsAsync(serviceBuilder(partialFake<Engine>({ post }))(['web'], options), {
     message: /require Shoal 0.4.0 on the manager/,
   });
 });
@@ -152,6 +155,6 @@ test('a builder checks once whether the daemon accepts uploads', async (t) => {
   };
   const build = serviceBuilder(partialFake<Engine>({ post }), 'local');
   for (const name of ['web', 'worker'])
-    await t.throwsAsync(build(name, buildOptions('.', {})), { message: /upgrade the cluster/ });
+    await t.throwsAsync(build([name], buildOptions('.', {})), { message: /upgrade the cluster/ });
   t.is(paths.length, 1);
 });

@@ -60,7 +60,7 @@ type Job = Readonly<{
   /** See `BuildRequest.owner`. */
   owner?: string | undefined;
   /** Replaces the names in the query. */
-  serviceName?: ServiceImageName;
+  serviceNames?: readonly ServiceImageName[];
   /** Runs after a successful build, and returns the `aux` field of the last line of the output. */
   onBuilt?: (imageId: string) => Promise<object>;
 }>;
@@ -170,7 +170,9 @@ async function buildAndTag(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise
   try {
     const built = await builder.build({ ...request, owner }, onEvent, signal).catch(throwWithLine);
     try {
-      const { imageId } = await built.store(job.serviceName ?? query.names, onEvent, signal);
+      const [first = query.names, ...others] = job.serviceNames ?? [];
+      const { imageId } = await built.store(first, onEvent, signal);
+      for (const name of others) await built.store(name, onEvent, signal);
       publishBuilt(deps.events, imageId, query.names);
       return imageId;
     } finally {

@@ -92,11 +92,16 @@ async function build(deps: Deps, call: Call): Promise<Reply> {
   const query = parseBuildQuery(call.query);
   const owner = ownerOf(call.caller);
   if (owner !== undefined && query.remote !== '') throw denied('building from a URL');
-  const serviceName = nameOf(call);
+  const serviceNames = [nameOf(call), ...call.query.getAll('also').map((one) => nameOf(call, one))];
   const onBuilt = async (id: string) => {
-    const name = contentName(serviceName.repository, id);
-    publishImageEvent(deps, 'tag', await images.get(name), name);
-    return imageJson(deps, { id, name });
+    const stored: ServiceImageJson[] = [];
+    for (const { repository } of serviceNames) {
+      const name = contentName(repository, id);
+      publishImageEvent(deps, 'tag', await images.get(name), name);
+      stored.push(await imageJson(deps, { id, name }));
+    }
+    const Also = stored.slice(1).map(({ Reference }) => Reference);
+    return { ...stored[0], ...(Also.length > 0 && { Also }) };
   };
   const { body, extra } = await inputsOf(deps, call);
   const job = {
@@ -106,7 +111,7 @@ async function build(deps: Deps, call: Call): Promise<Reply> {
     extra,
     signal,
     owner,
-    serviceName,
+    serviceNames,
     onBuilt,
   };
   return progress(await primed(classicOutput(deps, job)), deps.disk);
@@ -146,8 +151,7 @@ async function load(deps: Deps, call: Call): Promise<Reply> {
   return json(await imageJson(deps, stored));
 }
 
-function nameOf({ query, caller }: Call): ServiceImageName {
-  const repository = query.get('repo') ?? '';
+function nameOf({ query, caller }: Call, repository = query.get('repo') ?? ''): ServiceImageName {
   if (repository === '') throw new HttpError(400, 'repo is required');
   const owner = ownerOf(caller);
   // An owner is not allowed to remove images, so its images are always removed automatically.

@@ -35,15 +35,21 @@ export async function* contextArchive(
     () => tar.finalize(),
     (error: Error) => tar.destroy(error),
   );
+  let [parts, bytes] = [[] as Buffer[], 0];
   for await (const part of tar as AsyncIterable<Buffer>) {
+    parts.push(part);
+    bytes += part.length;
+    if (bytes < MAX_CHUNK_BYTES) continue;
     const { promise, resolve } = Promise.withResolvers<void>();
     isRead = promise;
     try {
-      yield part;
+      yield Buffer.concat(parts);
     } finally {
       resolve();
     }
+    [parts, bytes] = [[], 0];
   }
+  yield Buffer.concat(parts);
 }
 
 async function addEntries(
@@ -58,7 +64,13 @@ async function addEntries(
     const [name, type, mode, seconds, size, linkname] = parseEntry(await lines.line());
     const header = { name, type, mode, mtime: new Date(seconds * 1000), size, linkname };
     await waitForReader();
-    await pipeline(Readable.from(contents.parts(size)), tar.entry(header));
+    // A stream for each small file would take most of the time of a cached build.
+    if (size > MAX_CHUNK_BYTES)
+      await pipeline(Readable.from(contents.parts(size)), tar.entry(header));
+    else {
+      const content = await contents.bytes(size);
+      await new Promise((resolve) => tar.entry(header, content, resolve));
+    }
   }
   if (await contents.hasMore()) throw invalid('it has more data than its index lists');
 }

@@ -46,14 +46,18 @@ test('equal builds run once, and a build receives the image of its base', async 
   const builds = [
     { ...build, service: 'web' },
     { ...build, service: 'worker' },
+    { ...build, service: 'cron', repository: 'cron' },
     { ...build, service: 'tool', bases: { base: 'web' } },
   ];
   const contexts: unknown[] = [];
   const images = await builtImages(
-    async (_, given) => `app:${contexts.push(given.contexts)}`,
+    async (repositories, given) => {
+      const count = contexts.push(given.contexts);
+      return repositories.map((name) => `${name}:${count}`);
+    },
     builds,
     'cluster',
   );
-  t.deepEqual([...images.values()], ['app:1', 'app:1', 'app:2']);
+  t.deepEqual([...images.values()], ['app:1', 'app:1', 'cron:1', 'app:2']);
   t.deepEqual(contexts, [{}, { base: 'docker-image://app:1' }]);
 });
