@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { SourceMap } from 'node:module';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { setFlagsFromString } from 'node:v8';
 import { Script } from 'node:vm';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
 import { writeOutput } from '../output.ts';
@@ -9,6 +10,8 @@ import { type BundleIndex, OWN_TARGET, packOrigin, WORD_BYTES } from './format.t
 
 /** Packages that only optional features load. They stay in `node_modules`, so that they cost nothing until then. */
 const EXTERNAL = ['@grpc/proto-loader', '@nats-io/*', 'ioredis', 'nodemailer', 'openid-client'];
+
+const DAEMONS = ['agent/main.ts', 'manager/main.ts'];
 
 const COMMON = {
   bundle: true,
@@ -80,7 +83,7 @@ async function bundleProgram(
   });
   const output = (suffix: string) =>
     outputFiles.find(({ path }) => path.endsWith(suffix))?.text ?? '';
-  return bundleFile(toAscii(output('.js')), output('.map'));
+  return bundleFile(toAscii(output('.js')), output('.map'), DAEMONS.includes(program));
 }
 
 /** Keeps `import.meta` pointing to where each module would be in the output directory if it were not bundled. */
@@ -112,7 +115,7 @@ function toAscii(source: string): string {
   );
 }
 
-function bundleFile(source: string, sourceMap: string): Buffer {
+function bundleFile(source: string, sourceMap: string, isDaemon: boolean): Buffer {
   const map = new SourceMap(JSON.parse(sourceMap));
   const files = map.payload.sources;
   const fileIndexes = new Map(files.map((file, index) => [file, index]));
@@ -124,7 +127,7 @@ function bundleFile(source: string, sourceMap: string): Buffer {
     const fileIndex = fileIndexes.get(entry.originalSource) ?? -1;
     lineTable.writeUInt32LE(packOrigin(fileIndex, entry.originalLine + 1), number * WORD_BYTES);
   }
-  const codeCache = new Script(source).createCachedData();
+  const codeCache = codeCacheOf(source, isDaemon);
   const index: BundleIndex = {
     sourceBytes: source.length,
     lineTableBytes: lineTable.length,
@@ -136,4 +139,13 @@ function bundleFile(source: string, sourceMap: string): Buffer {
   const indexLength = Buffer.alloc(WORD_BYTES);
   indexLength.writeUInt32LE(indexBytes.length);
   return Buffer.concat([Buffer.from(source), lineTable, codeCache, indexBytes, indexLength]);
+}
+
+/** A daemon's cache has all functions, so that its first task compiles nothing. A short-lived program would only load more. */
+function codeCacheOf(source: string, isDaemon: boolean): Buffer {
+  if (isDaemon) setFlagsFromString('--no-lazy');
+  const script = new Script(source);
+  // The cache records the flags, which have to be those of the daemon.
+  setFlagsFromString('--lazy');
+  return script.createCachedData();
 }

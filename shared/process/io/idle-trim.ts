@@ -17,6 +17,11 @@ type Addon = { mallocTrim(): void; collect?(): void; startCollection?(): void };
 
 /** Number of collections after which V8 discards the compiled code of an unused function. It stores the age in 16 bits. */
 const CODE_MAX_AGE = 60_000;
+/**
+ * Makes V8 collect the young generation after 4 MiB of new buffers. By default, the buffers of a stream reach the limit
+ * of a small heap first, and every 10 MiB cause a full collection. A running thread keeps the size of its young generation.
+ */
+const EARLY_SCAVENGES = '--scavenger-max-new-space-capacity-mb=1';
 
 /**
  * Releases memory while this thread is idle. V8 collects garbage only when something allocates, so the garbage from
@@ -47,6 +52,7 @@ export function trimWhenIdle(isAtWork: () => boolean = () => false): void {
     // With V8's default of six collections, the first request after a pause would have to compile its code again. On the
     // command line, this flag would invalidate the code cache of Node's built-in modules, which doubles the startup time.
     setFlagsFromString(`--bytecode-old-age=${CODE_MAX_AGE}`);
+    setFlagsFromString(EARLY_SCAVENGES);
     if (collection === 'incremental') startCollection?.();
     else collect?.();
     if (isMainThread) mallocTrim();
