@@ -108,13 +108,6 @@ check() { # check NAME COMMAND...: runs one check and prints its output only if 
     count 0 1; echo "FAIL  $name"$'\n'"$(sed 's/^/      /' "$out/check" | tail -n 80)"
   fi
 }
-# dependency-cruiser succeeds even if it cannot read the source tree, so also check how many modules it analyzed.
-layers() {
-  local report modules
-  report=$(depcruise shared manager agent cli web --config .dependency-cruiser.cjs 2>&1) || { echo "$report"; return 1; }
-  modules=$(sed -n 's/.*(\([0-9]*\) modules.*/\1/p' <<<"$report" | tail -n 1)
-  [ "${modules:-0}" -ge 100 ] || { echo "$report"; echo "only ${modules:-0} modules were seen"; return 1; }
-}
 
 # Runs the selected files of a suite with ava. test/support/tally.ts records the result of every test, including tests that
 # hang. ava's own output is printed only on failure.
@@ -158,7 +151,7 @@ run_background() {
     # Each additional checker repeats some of the work.
     check 'types' tsc --checkers 1
     check 'types of the dashboard' tsc -p web
-    check 'layers' bash -c "$(declare -f layers); layers"
+    check 'layers' node test/runner/layers.ts
     check 'generated code' sh proto/gen.sh --check
     check 'generated docs' node docs/generate/main.ts --check
     check 'dead code' knip --no-progress

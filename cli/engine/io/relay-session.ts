@@ -23,8 +23,9 @@ export async function serveSession(socketPath: string): Promise<void> {
   session.setLocalWindowSize(SESSION_WINDOW_BYTES);
   session.on('stream', async (stream: ServerHttp2Stream, headers) => {
     stream.on('error', () => undefined); // The client can reset a stream at any time.
-    if (headers[':method'] === 'CONNECT') relayStream(stream, socketPath);
-    else await (await import('./relay-backups.ts')).serveBackups(stream, headers[':path'] ?? '');
+    if (headers[':method'] === 'CONNECT') return relayStream(stream, socketPath);
+    const { serveBackups } = await import('./relay-backups.ts');
+    await serveBackups(stream, headers[':path'] ?? '');
   });
   await Promise.race([once(process.stdin, 'end'), once(session, 'close')]);
   process.exit(); // Closes the connections to the daemon that are still open.

@@ -67,7 +67,8 @@ export class HostCsi {
   /** Serves a call to a controller. The peer must already be authenticated as a manager of this cluster. */
   accept(socket: Duplex): void {
     socket.on('error', () => socket.destroy());
-    Promise.all([import('./relay.ts'), import('../slow-calls.ts')])
+    const modules = Promise.all([import('./relay.ts'), import('../slow-calls.ts')]);
+    modules
       .then(([{ relayCall }, { SlowCalls }]) => {
         this.#slowCalls ??= new SlowCalls(this.#settings.clock);
         return relayCall(socket, this.drivers, this.#slowCalls);
