@@ -650,6 +650,14 @@ const TABLE = {
     detect: {},
     requiredInLog: true,
   },
+  'zstd-backups': {
+    title: 'zstd in the backups of volumes',
+    usage: 'Scheduled backups. Until all nodes support it, they use gzip.',
+    since: '0.5.0',
+    detect: {},
+    requiredInLog: false,
+    requiresAllNodes: true,
+  },
   'route-probes': {
     title: 'the probe settings of HTTP routes',
     usage:

@@ -7,12 +7,12 @@ import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { compressed } from '../../agent/api/volumes/io/compress.ts';
 import type { ContainerState } from '../../agent/containers/runtime/types.ts';
 import { BackupReceiver } from '../../agent/containers/volume/backup-receiver.ts';
 import { SETTLE_MS } from '../../agent/containers/volume/io/volume-copies.ts';
 import { syncFileSystem } from '../../agent/host/disk/io/tree-sync.ts';
 import { FileTool } from '../../agent/host/file-tool/io/file-tool.ts';
+import { compressedArchive } from '../../shared/backups/io/archive-compression.ts';
 import { sealBackup } from '../../shared/backups/io/sealed-backup.ts';
 import { systemClock } from '../../shared/io/system.ts';
 import { containerConfig } from '../support/container-config.ts';
@@ -70,7 +70,7 @@ async function backUp(hasSpace: boolean) {
     signal: new AbortController().signal,
   });
   const header = { clusterId: '', createdAt: '', index: 0, objects: 0 };
-  for await (const _part of sealBackup('passphrase', compressed(tar), header));
+  for await (const _part of sealBackup('passphrase', compressedArchive(tar, 'zstd'), header));
   return {
     copy: hasSpace,
     'pause (ms)': Math.round(pause.endMs - pause.startMs),

@@ -1,3 +1,4 @@
+import { compressedArchive } from '../../../shared/backups/io/archive-compression.ts';
 import { LONGEST_PAUSE_MS } from '../../../shared/backups/volume-selection.ts';
 import { BACKUP_CONTENT_TYPE } from '../../../shared/backups/wire.ts';
 import type { Clock } from '../../../shared/clock.ts';
@@ -26,7 +27,6 @@ import { decompressed } from '../../image/io/decompress.ts';
 import { withStallTimeout } from '../engine/streams/stall-timeout.ts';
 import { type Call, empty, HttpError, json, type Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
-import { compressed } from './io/compress.ts';
 import { withKeepAlive } from './keep-alive.ts';
 
 export const VOLUME_RESTORE_PATH = '/volume-restore';
@@ -87,6 +87,7 @@ function backup(
   const [ids, names, lease] = [query.getAll('id'), query.getAll('name'), query.get('lease')];
   if (ids.length + names.length === 0) throw new HttpError(400, 'no volume is specified');
   const maxPauseMs = Math.min(Number(query.get('maxPauseMs')) || 0, LONGEST_PAUSE_MS);
+  const compression = query.get('compression') === 'zstd' ? 'zstd' : 'gzip';
   const receiver = new BackupReceiver(clock, lease ? LEADER_WITH_LEASE : LEADER_WITHOUT_LEASE);
   const warningLists = [...ids, ...names].map((): string[] => []);
   async function* tars(signal: AbortSignal): AsyncGenerator<Uint8Array> {
@@ -103,7 +104,7 @@ function backup(
     if (lease) leases.set(lease, receiver);
     try {
       for (const warnings of warningLists) {
-        const archive = withKeepAlive(clock, compressed(nextArchive(chunks)));
+        const archive = withKeepAlive(clock, compressedArchive(nextArchive(chunks), compression));
         if (!(yield* framedArchive(archive, warnings))) return;
       }
     } finally {

@@ -3,14 +3,9 @@ import { posix } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { extract } from 'tar-stream';
 import { ShoalError } from '../../../shared/errors.ts';
+import { type Compression, compressionOf, peek } from '../../../shared/io/compression.ts';
 import type { Blob, ContentStore } from './content.ts';
-import {
-  type Compression,
-  compressionOf,
-  decompressed,
-  peek,
-  unreadableArchive,
-} from './decompress.ts';
+import { decompressed, unreadableArchive } from './decompress.ts';
 
 /** Maximum number of files in an archive. Old Docker versions write four files per layer. */
 const MAX_FILES = 65_536;

@@ -1,11 +1,12 @@
 // Computes the diff IDs of layers from their content. Unpacking also does that, but skips a layer whose snapshot exists.
 import { createHash, randomUUID } from 'node:crypto';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
+import { type Compression, compressionOf, peek } from '../../../shared/io/compression.ts';
 import { type Descriptor, OCI_LAYER } from '../manifest.ts';
 import type { ImageSource } from '../source.ts';
 import { type ArchivedFile, type BlobStore, storeFile } from './archive.ts';
 import type { ContentStore } from './content.ts';
-import { type Compression, compressionOf, decompressed, peek } from './decompress.ts';
+import { decompressed } from './decompress.ts';
 import { layerOf } from './load.ts';
 import { withRetries } from './retrying.ts';
 

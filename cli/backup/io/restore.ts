@@ -1,8 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Readable } from 'node:stream';
-import { createGzip } from 'node:zlib';
+import { gzippedArchive } from '../../../shared/backups/io/archive-compression.ts';
 import { openStoredVolume } from '../../../shared/backups/io/volume-backup.ts';
 import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
 import { writeStreamToFile } from '../../../shared/io/write-stream.ts';
@@ -42,10 +41,7 @@ export async function restoreVolumeBackup(
     const origin = `as of ${header.createdAt} (${kind})`;
     if ('file' in to) {
       await createFileAtomically(to.file, async (file) => {
-        const compressed = from.source.holdsTar
-          ? Readable.from(counted).compose(createGzip())
-          : counted;
-        for await (const chunk of compressed) await file.writeFile(chunk);
+        for await (const chunk of gzippedArchive(counted)) await file.writeFile(chunk);
       });
       return `wrote volume ${from.volume} ${origin} to ${to.file}`;
     }

@@ -1,12 +1,16 @@
 /** The compressed archive of a volume without files is smaller than this, even with some directories. */
 const MAX_EMPTY_BYTES = 4096;
+/** A small archive can hold a huge file of zeros, whose header is found without reading all of it. */
+const MAX_TAR_BYTES = 4 << 20;
 const BLOCK_BYTES = 512;
 /** The tar types of a directory, and of the extended headers that describe the next entry. */
 const NOT_A_FILE = ['5', 'x', 'g', 'L'];
 
+export type Uncompress = (archive: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
+
 /** Observes a compressed tar archive while it is streamed, to find out whether it has only directories. */
 export class EmptyArchiveCheck {
-  readonly #chunks: Uint8Array<ArrayBuffer>[] = [];
+  readonly #chunks: Uint8Array[] = [];
   #bytes = 0;
 
   add(chunk: Uint8Array): void {
@@ -15,13 +19,20 @@ export class EmptyArchiveCheck {
   }
 
   /** An archive that cannot be decompressed counts as empty, because no file can be restored from it. */
-  async isEmpty(): Promise<boolean> {
+  async isEmpty(uncompress: Uncompress): Promise<boolean> {
     if (this.#bytes > MAX_EMPTY_BYTES) return false;
-    const stream = new Blob(this.#chunks).stream().pipeThrough(new DecompressionStream('gzip'));
-    return await new Response(stream).arrayBuffer().then(
-      (tar) => !hasFile(Buffer.from(tar)),
-      () => true,
-    );
+    const parts: Uint8Array[] = [];
+    let bytes = 0;
+    try {
+      for await (const part of uncompress(ReadableStream.from(this.#chunks))) {
+        parts.push(part);
+        bytes += part.length;
+        if (bytes > MAX_TAR_BYTES) break;
+      }
+    } catch {
+      return true;
+    }
+    return !hasFile(Buffer.concat(parts));
   }
 }
 

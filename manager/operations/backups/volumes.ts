@@ -6,7 +6,7 @@ import type {
   VolumeBackupSettings,
   VolumeBackupStatus,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { EmptyArchiveCheck } from './empty-archive.ts';
+import { EmptyArchiveCheck, type Uncompress } from './empty-archive.ts';
 import { type NodeArchivesDeps, nodeArchives } from './node-archives.ts';
 import type { SelectedVolume } from './pause-groups.ts';
 import { type PausePermitDeps, PausePermits } from './pause-permit.ts';
@@ -29,6 +29,7 @@ export type VolumeBackupDeps = NodeArchivesDeps &
       messages: AsyncIterable<Uint8Array>,
       header?: Omit<FileHeader, 'kdf'>,
     ): AsyncIterable<Readonly<{ bytes: Uint8Array }>>;
+    uncompress: Uncompress;
   }>;
 
 export type VolumeRun = SeriesRun &
@@ -168,7 +169,7 @@ async function backUpGroup(
 }
 
 async function storeArchive(
-  { clock, seal }: VolumeBackupDeps,
+  { clock, seal, uncompress }: VolumeBackupDeps,
   { clusterId, passphrase, files }: VolumeRun,
   { row, consistency }: SelectedVolume,
   name: string,
@@ -195,5 +196,8 @@ async function storeArchive(
     if (files.encodeVolume) yield* files.encodeVolume(header, messages());
     else for await (const { bytes } of seal(passphrase, messages(), header)) yield bytes;
   }
-  return { bytes: await files.putStream(name, file(), signal), isEmpty: await check.isEmpty() };
+  return {
+    bytes: await files.putStream(name, file(), signal),
+    isEmpty: await check.isEmpty(uncompress),
+  };
 }

@@ -1,3 +1,4 @@
+import { uncompressedArchive } from '../../../shared/backups/io/archive-compression.ts';
 import { sealBackup } from '../../../shared/backups/io/sealed-backup.ts';
 import { verifyBackup } from '../../../shared/backups/io/verify-backup.ts';
 import { verifyImages } from '../../../shared/backups/io/verify-images.ts';
@@ -62,6 +63,7 @@ export function openLeader({ start, log }: ManagerContext) {
     backUpImages: imageBackups({ store, nodes: nodeImages(identity, clock), log }),
     pruneImages: (run, signal) => pruneImages(run, undefined, signal),
     seal: sealBackup,
+    uncompress: uncompressedArchive,
     verify: verifyBackup,
     verifyImages,
     ...dnsPorts(deps, start),

@@ -1,8 +1,7 @@
-import { pipeline } from 'node:stream/promises';
-import { createGunzip } from 'node:zlib';
 import { BackupMessage } from '../../gen/shoal/v1/control.ts';
 import { BackupFileError, damaged, type FileHeader } from '../format.ts';
 import { TarStructureCheck } from '../tar-structure.ts';
+import { isCorruptArchive, uncompressedArchive } from './archive-compression.ts';
 import { openSealedBackup } from './open-sealed-backup.ts';
 import { openVolumeTar } from './volume-tar.ts';
 
@@ -57,11 +56,7 @@ async function checkTar(tar: AsyncIterable<Uint8Array>): Promise<void> {
 }
 
 async function checkArchive(archive: AsyncIterable<Uint8Array>): Promise<void> {
-  await pipeline(archive, createGunzip({ chunkSize: 256 << 10 }), checkTar).catch(
-    (error: NodeJS.ErrnoException) => {
-      throw error.code?.startsWith('Z_')
-        ? damaged('the archive cannot be decompressed', error)
-        : error;
-    },
-  );
+  await checkTar(uncompressedArchive(archive)).catch((error: unknown) => {
+    throw isCorruptArchive(error) ? damaged('the archive cannot be decompressed', error) : error;
+  });
 }

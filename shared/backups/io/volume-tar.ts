@@ -1,10 +1,10 @@
 // The backup of a volume in a restic repository. restic encrypts and authenticates it, and can deduplicate it only if it
 // is neither compressed nor encrypted. It is the volume's tar archive after a pax global header, whose comment holds the
 // description of the backup. tar ignores that comment.
-import { pipeline, Readable } from 'node:stream';
-import { createGunzip } from 'node:zlib';
+
 import { isString, objectWith, recordOf } from '../../json/shape.ts';
 import { BackupFileError, damaged, type FileHeader } from '../format.ts';
+import { uncompressedArchive } from './archive-compression.ts';
 
 type Bytes = AsyncIterable<Uint8Array>;
 type Header = Omit<FileHeader, 'kdf'>;
@@ -34,9 +34,7 @@ export async function* encodeVolumeTar(
 ): AsyncGenerator<Uint8Array> {
   const labels: unknown = JSON.parse(String((await messages.next()).value));
   yield globalHeader(JSON.stringify({ header, labels }));
-  const source = Readable.from(messages, { objectMode: false });
-  // A failure destroys the last stream, so the reader receives the error.
-  yield* pipeline(source, createGunzip({ chunkSize: 256 << 10 }), () => undefined);
+  yield* uncompressedArchive(messages);
 }
 
 /** Reads the description of a backup. Throws a BackupFileError if the file is not the backup of a volume. */

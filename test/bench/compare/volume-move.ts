@@ -1,4 +1,7 @@
 import { execFile } from 'node:child_process';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { BOUNDS, type Host, type Output } from '../../e2e/support/cluster.ts';
 import { cpuMsOf, timed } from './bash-time.ts';
@@ -14,7 +17,7 @@ mkdir small && head -c 16M /dev/urandom | split -b 16K -a 3 - small/
 sync table?`;
 const TAR = 'mkdir "$1.tar"; tar -c -C "$1" . | tar -x -C "$1.tar"';
 
-/** Compares the CPU time of all hosts during a volume move, including the task's restart, with that of `tar | tar`. */
+/** Compares the CPU time of all hosts during a volume move, including the task's restart, with that of `tar | tar`. Then backs up the volume. */
 export const volumeMove: Scenario = {
   rounds: 2,
   only: 'shoal',
@@ -27,22 +30,17 @@ export const volumeMove: Scenario = {
     await runOn(session, host, 'bash', '-ec', FILL, 'bash', path);
   },
   async round(session, record) {
-    const { cluster, manager } = session;
+    const { cluster } = session;
     const { host, path } = await locate(session);
     const tarMs = cpuMsOf((await runOn(session, host, ...timed(TAR, path))).stderr);
     await runOn(session, host, 'rm', '-r', `${path}.tar`);
     const to = cluster.host(host === cluster.host(2) ? 3 : 2);
     const move = ['volume', 'move', NAME, '--to', to.name, '--remove-source'];
-    const { cpuMs } = await session.cost(() =>
-      promisify(execFile)(
-        `${session.checkout}deploy/shoal`,
-        ['-H', `unix://${manager.socket}`, ...move],
-        BOUNDS,
-      ),
-    );
+    const { cpuMs } = await session.cost(() => shoal(session, ...move));
     record('tar piped into tar, ms of CPU time per MiB', tarMs / TOTAL_MIB);
     record('volume move, ms of CPU time per MiB', cpuMs / TOTAL_MIB);
     record('volume move, CPU time relative to tar', cpuMs / tarMs);
+    record('volume backup, ms of CPU time per MiB', (await backupCpuMs(session)) / TOTAL_MIB);
   },
   async tearDown(session) {
     const { host } = await locate(session);
@@ -52,6 +50,27 @@ export const volumeMove: Scenario = {
     });
   },
 };
+
+function shoal({ checkout, manager }: Session, ...args: string[]): Promise<unknown> {
+  const all = ['-H', `unix://${manager.socket}`, ...args];
+  return promisify(execFile)(`${checkout}deploy/shoal`, all, BOUNDS);
+}
+
+/** Includes the backup of the cluster's state, and the derivation of the keys. */
+async function backupCpuMs(session: Session): Promise<number> {
+  const directory = await mkdtemp(join(tmpdir(), 'shoal-bench-'));
+  const Name = session.newName();
+  try {
+    await session.call('POST', '/secrets/create', { Name, Data: btoa('a long passphrase') });
+    const flags = ['--to', directory, '--passphrase-secret', Name, '--volume', NAME];
+    await shoal(session, 'backup', 'schedule', ...flags, '@yearly');
+    const { cpuMs } = await session.cost(() => shoal(session, 'backup', 'now'));
+    await shoal(session, 'backup', 'off');
+    return cpuMs;
+  } finally {
+    await rm(directory, { recursive: true });
+  }
+}
 
 /** Waits until the task runs, and returns its host and the directory of its volume. */
 async function locate(session: Session): Promise<Readonly<{ host: Host; path: string }>> {

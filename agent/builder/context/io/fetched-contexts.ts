@@ -1,10 +1,11 @@
 import { mkdir, mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { compressionOf, peek } from '../../../../shared/io/compression.ts';
 import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
 import type { FreeSpace } from '../../../host/disk/free-space.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
-import { compressionOf, decompressed, peek } from '../../../image/io/decompress.ts';
+import { decompressed } from '../../../image/io/decompress.ts';
 import type { ClientSecrets } from '../../types.ts';
 import { parseGitUrl } from '../git-url.ts';
 import type { Contexts, FetchedContext, RemoteContext } from '../types.ts';

@@ -1,6 +1,7 @@
 import { createReadStream } from 'node:fs';
 import { isShoalError } from '../../../../shared/errors.ts';
-import { decompressed, peek } from '../../../image/io/decompress.ts';
+import { peek } from '../../../../shared/io/compression.ts';
+import { decompressed } from '../../../image/io/decompress.ts';
 
 const HEADER_BYTES = 512;
 const SUM_FROM = 148;

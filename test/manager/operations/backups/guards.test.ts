@@ -1,10 +1,12 @@
 // Tests that the leader loop keeps the stored backups through leader changes, lost data and steps of the clock.
+
 import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
-import { gzipSync } from 'node:zlib';
+import { gzipSync, zstdCompressSync } from 'node:zlib';
 import test from 'ava';
 import { EmptyArchiveCheck } from '../../../../manager/operations/backups/empty-archive.ts';
 import { backupShrunk } from '../../../../manager/problems/cluster.ts';
+import { uncompressedArchive } from '../../../../shared/backups/io/archive-compression.ts';
 import { parseBackupName } from '../../../../shared/backups/names.ts';
 import {
   NodeRole,
@@ -153,13 +155,16 @@ test('the check for an empty archive ends for any input', async (t) => {
   const isEmpty = (data: Uint8Array) => {
     const check = new EmptyArchiveCheck();
     check.add(data);
-    return check.isEmpty();
+    return check.isEmpty(uncompressedArchive);
   };
-  t.true(await isEmpty(gzipSync(tar(DIRECTORIES))));
-  t.false(await isEmpty(gzipSync(withFile(Buffer.alloc(0)))));
-  for (let seed = 0; seed < 100; seed++) {
-    const dice = new Dice(seed);
-    await t.notThrowsAsync(isEmpty(gzipSync(damaged(dice, tar(DIRECTORIES)))));
-    await t.notThrowsAsync(isEmpty(damaged(dice, gzipSync(tar(DIRECTORIES)))));
+  for (const compress of [gzipSync, zstdCompressSync]) {
+    t.true(await isEmpty(compress(tar(DIRECTORIES))));
+    t.false(await isEmpty(compress(withFile(Buffer.alloc(0)))));
+    t.false(await isEmpty(compress(withFile(Buffer.alloc(8 << 20)))));
+    for (let seed = 0; seed < 50; seed++) {
+      const dice = new Dice(seed);
+      await t.notThrowsAsync(isEmpty(compress(damaged(dice, tar(DIRECTORIES)))));
+      await t.notThrowsAsync(isEmpty(damaged(dice, compress(tar(DIRECTORIES)))));
+    }
   }
 });

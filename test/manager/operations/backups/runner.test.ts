@@ -69,6 +69,7 @@ test('the leader backs up on schedule, reports failures and removes old backups'
       log: silentLog,
       openStore: backupStoreOpener(store, clock, folder),
       seal: sealBackup,
+      uncompress: (archive) => archive,
       getFromNode: () => Promise.reject(new Error('no volumes are selected')),
       pruneImages: async () => undefined,
     },

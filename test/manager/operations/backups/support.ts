@@ -2,6 +2,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import type { BackupStore } from '../../../../manager/operations/backups/backup-store.ts';
 import { type BackupsDeps, runBackups } from '../../../../manager/operations/backups/runner.ts';
+import { uncompressedArchive } from '../../../../shared/backups/io/archive-compression.ts';
 import { BackupSchedule } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { controlFixture } from '../../../support/control.ts';
@@ -60,6 +61,7 @@ export async function scheduledCluster(
       ...the,
       log: silentLog,
       openStore: () => target,
+      uncompress: uncompressedArchive,
       async *seal(_passphrase, messages) {
         for await (const bytes of messages) yield { bytes };
       },

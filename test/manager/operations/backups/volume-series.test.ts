@@ -1,8 +1,10 @@
 // Runs several backups of a cluster whose volumes move, and checks what is selected, paused together and retained.
+
 import { Readable } from 'node:stream';
 import test from 'ava';
 import type { BackupStore } from '../../../../manager/operations/backups/backup-store.ts';
 import { backUpVolumes } from '../../../../manager/operations/backups/volumes.ts';
+import { uncompressedArchive } from '../../../../shared/backups/io/archive-compression.ts';
 import { backupName, parseBackupName, volumeStem } from '../../../../shared/backups/names.ts';
 import {
   BackupSchedule,
@@ -117,7 +119,7 @@ function target(selection: Partial<VolumeBackupSettings> = { all: true }, keepCo
     }
     const attempt = { forMs: (day - Number(continues)) * DAY_MS, nameMs: day * DAY_MS, continues };
     const result = await backUpVolumes(
-      { store, writer, clock, log: silentLog, seal, getFromNode },
+      { store, writer, clock, log: silentLog, seal, uncompress: uncompressedArchive, getFromNode },
       { clusterId: 'c', schedule, settings, passphrase: '', attempt, files },
       new AbortController().signal,
     );

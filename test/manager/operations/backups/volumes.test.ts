@@ -6,6 +6,7 @@ import {
 } from '../../../../manager/operations/backups/volumes.ts';
 import { grantStop } from '../../../../manager/safety/grant.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
+import { uncompressedArchive } from '../../../../shared/backups/io/archive-compression.ts';
 import {
   BackupSchedule,
   NodeState,
@@ -70,7 +71,7 @@ async function clusterOf(
   };
   const backUp = async (getFromNode: NodeGet) => {
     const { status } = await backUpVolumes(
-      { store, writer, clock, log: silentLog, seal, getFromNode },
+      { store, writer, clock, log: silentLog, seal, uncompress: uncompressedArchive, getFromNode },
       { ...run, files: partialFake({ list: async () => [], putStream, encodeVolume: undefined }) },
       new AbortController().signal,
     );

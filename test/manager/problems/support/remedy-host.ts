@@ -69,6 +69,7 @@ export async function remedyHost() {
       {
         ...deps,
         openStore,
+        uncompress: (archive) => archive,
         async *seal(_passphrase, messages) {
           for await (const bytes of messages) yield { bytes };
         },

@@ -40,6 +40,7 @@ export class Backups {
     async *seal(_passphrase, messages) {
       for await (const bytes of messages) yield { bytes };
     },
+    uncompress: (archive) => archive,
     verify: async () => undefined,
     verifyImages: async () => undefined,
     backUpImages: async () => ({ status: undefined, prune: async () => undefined }),

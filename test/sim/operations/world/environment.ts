@@ -54,7 +54,7 @@ export type Leader = Readonly<{
 
 export type BackupPorts = Pick<
   LeaderPorts,
-  'openStore' | 'getFromNode' | 'seal' | 'verify' | 'verifyImages' | 'backUpImages'
+  'openStore' | 'getFromNode' | 'seal' | 'uncompress' | 'verify' | 'verifyImages' | 'backUpImages'
 >;
 
 /** A host, as the other models see it. `host.ts` documents the members. */
