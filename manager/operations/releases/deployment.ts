@@ -175,10 +175,13 @@ function undoSpecOf(
   const isUnfinished = isRunning(newest)
     ? newest.atomic || (earlier !== undefined && live !== undefined)
     : isUpdating(live);
-  const isAwaitingCreation = isRecreation(entry) && entry.applied === 0;
+  const isPending = entry.action !== 'keep' && entry.applied === 0;
+  // A change that was never applied has left the spec of the release before it, which can be unfinished too.
+  const leftId = isPending ? entry.baseSpecId : entry.specId;
+  const isAwaitingCreation = isPending && isRecreation(entry);
   const isFromRelease = isEquivalent(
     current,
-    isAwaitingCreation ? undefined : specOf(view, entry.specId),
+    isAwaitingCreation ? undefined : specOf(view, leftId),
   );
   return isUnfinished && isFromRelease && !isEquivalent(current, earlier) ? earlier : current;
 }

@@ -144,7 +144,16 @@ export async function planUndo(
     undone: suspectSecrets(store, failed),
   });
   const replacements = reversedReplacements(store, failed);
-  const rules = { found, earlierOf, allowsEmpty: false, isUndo: true };
+  const restored = history.find((one) => stateOf(one) === 'deployed');
+  // The specs from before superseded releases may never have run together, so only a deployed release shows what is shared.
+  const isMixed = failed.services.some(({ baseSpecId, undoSpecId }) => baseSpecId !== undoSpecId);
+  const sharing = isMixed && restored ? specsOf(store, restored) : earlier;
+  const rules = {
+    found,
+    earlierOf: (name: string) => sharing.get(name),
+    allowsEmpty: false,
+    isUndo: true,
+  };
   const { possible, omitted } = withoutRefused(store, planned.entries, rules);
   const carried = planCarries(store, possible, replacements, {
     history,
@@ -155,7 +164,6 @@ export async function planUndo(
   // A change that will be refused comes last, so that the other services still return.
   const refused = new Set(refusals.map(({ entry }) => entry.name));
   entries.sort((a, b) => Number(refused.has(a.name)) - Number(refused.has(b.name)));
-  const restored = history.find((one) => stateOf(one) === 'deployed');
   return {
     kind: 'undo',
     entries,

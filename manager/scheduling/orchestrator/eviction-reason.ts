@@ -26,7 +26,8 @@ export function evictionReasonOf(
   const node = nodeOf(context, task);
   if (node === undefined) return 'gone';
   if (losesVolume(context.cluster.storage, task)) return 'volume';
-  if (rebootEffect(node, service, task) === 'restart') {
+  const restarts = rebootEffect(node, service, task) === 'restart';
+  if (restarts) {
     // The replacement waits for the node, even if the node is marked as down.
     if (!isOnNode(task)) return undefined;
     if (stopsAllTasks(node)) return 'reboot';
@@ -37,8 +38,8 @@ export function evictionReasonOf(
   // A task stays on a drained node until its local volumes have been copied, whatever the drain's deadline is.
   if (isDrained(node) && !tie && !isNeededPlugin(context.cluster, service, node.id))
     return 'drained';
-  // Tasks on a paused node are left alone.
-  if (node.spec?.availability !== NodeAvailability.ACTIVE) return undefined;
+  // Tasks on a paused node are left alone. During a reboot, the replacement would be tied to the same node.
+  if (restarts || node.spec?.availability !== NodeAvailability.ACTIVE) return undefined;
   return breaksConstraints(service, task, node, context.dirty) ? 'constraint' : undefined;
 }
 

@@ -6,6 +6,8 @@ import { CANARY, HEALTH_CHECK, type SpecOptions, stackSpec } from './specs.ts';
 export const TEAM = 'a';
 /** A node with this label does not meet the constraint that some services have. */
 export const RETIRED_LABEL = 'retired';
+const ROUTE_LABEL = 'shoal.http.host';
+const PLAIN_HOST = 'app.example.com';
 /** A cluster volume that every node can attach at once. */
 export const SHARED_VOLUME = 'uploads';
 
@@ -70,7 +72,7 @@ export class StackFile {
         [POLICY_LABEL]: random.pick(policies),
         ...more,
       });
-    const route = random.pick<Labels>([{}, { 'shoal.http.host': 'shop.example.com' }, CANARY]);
+    const route = random.pick<Labels>([{}, { [ROUTE_LABEL]: PLAIN_HOST }, CANARY]);
     this.#settings = {
       db: draw(false),
       sql: draw(false),
@@ -150,7 +152,10 @@ function drawSettings(random: SeededRandom, canStartFirst: boolean, labels: Labe
     labels,
     task: {
       placement: { constraints },
-      resources: { reservations: { memoryBytes: 2 ** 28 } },
+      // Only tasks without a reservation are updated together, and can always stay on their nodes.
+      ...(labels[ROUTE_LABEL] !== PLAIN_HOST && {
+        resources: { reservations: { memoryBytes: 2 ** 28 } },
+      }),
       container: random.chance(0.5) ? { healthcheck: HEALTH_CHECK } : {},
     },
   };

@@ -105,6 +105,35 @@ test('an undo returns the volume, also after a new leader and a superseded renam
   t.deepEqual([world.images(), sourceOf(world, 'db')], [{ db: 'db' }, 'data']);
 });
 
+/** Renames `db` in an atomic release that is still waiting for `worker`. */
+async function beginRenaming(world: StackFixture): Promise<void> {
+  await world.deploy([writer('db', 'data')]);
+  await world.submit([writer('pg', 'data'), spec('worker', 'slow')], { atomic: true });
+  await world.cluster.run(3 * STOP_MS);
+}
+
+test('an undo removes a renamed service, also if a superseded release has not changed it yet', async (t) => {
+  const { world } = t.context;
+  await beginRenaming(world);
+  const needs = [{ service: 'shop_pg', on: 'shop_worker', until: 'healthy', isOptional: false }];
+  const changed = [writer('pg', 'data', 'pg2'), spec('worker', 'slow')];
+  await world.submit(changed, { atomic: true, needs });
+  await world.submit(changed, { atomic: true, needs, timeoutMs: 3000, note: 'again' });
+  t.like(await world.untilEnded(), { kind: 'undo', state: 'deployed' });
+  t.deepEqual([world.images(), sourceOf(world, 'db')], [{ db: 'db' }, 'data']);
+});
+
+test('an undo does not return a service beside its successor that someone has changed', async (t) => {
+  const { world } = t.context;
+  await beginRenaming(world);
+  await world.edit('pg', (current) => ({ ...current, labels: { ...current.labels, by: 'hand' } }));
+  const edited = world.service('pg')?.spec ?? writer('pg', 'data');
+  await world.submit([edited, spec('worker', 'slow')], { atomic: true, timeoutMs: 3000 });
+  const { kind, warnings } = await world.untilEnded();
+  t.deepEqual([kind, world.images()], ['undo', { pg: 'pg' }]);
+  t.regex(warnings.join(), /shop_db is not rolled back: .* at the same time as shop_pg/);
+});
+
 test('a volume passes between two services that stay, without a removal', async (t) => {
   const { world } = t.context;
   await world.deploy([spec('a', 'a'), writer('b', 'data')]);

@@ -4,6 +4,7 @@ import { blockerRule, interruptionRule } from './blockers.ts';
 import { dataRule, oneWriterRule } from './data.ts';
 import { deferredWorkRule } from './deferred-work.ts';
 import { problemRule } from './problems.ts';
+import { spreadRule } from './spread.ts';
 import { workingCopyRule } from './working-copy.ts';
 
 const RULES = [
@@ -15,6 +16,7 @@ const RULES = [
   deferredWorkRule,
   dataRule,
   problemRule,
+  spreadRule,
 ];
 
 /** Starts a cluster in which every rule is checked after every commit. */

@@ -54,4 +54,16 @@ export const OVERRIDE_STORIES = {
       () => steps.ready('files').filter(({ nodeId }) => !nodeIds.includes(nodeId)).length === 2,
     );
   },
+  'a node stops meeting a constraint while it prepares for a reboot': async (steps) => {
+    const task = { placement: { constraints: ['node.labels.retired!=true'] } };
+    const spec = serviceSpec('files', 'files:1', { data: ['/srv/files'], task });
+    const id = await steps.startOne(spec);
+    await steps.reboot(id, 5_000);
+    await steps.untilPhase(id, 'moving');
+    await steps.updateNode(id, { labels: { retired: 'true' } });
+    await steps.untilPlanEnds();
+    await steps.world.until('the task to leave', () =>
+      steps.ready('files').some(({ nodeId }) => nodeId !== id),
+    );
+  },
 } satisfies Record<string, Story>;
