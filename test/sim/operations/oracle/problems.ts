@@ -14,6 +14,8 @@ type Fault = Readonly<{
   withinMs: number;
   /** False while the managers cannot observe the fault, or a plan excuses it. Its problem must still not end. */
   isDue: boolean;
+  /** The version of the service. A problem of one version can end with it. */
+  specVersion?: number;
 }>;
 
 type Tracked = { fault: Fault; dueSinceMs: number; isReported: boolean };
@@ -35,6 +37,8 @@ export function problemRule(world: World): Observer {
       const entry = tracked.get(name) ?? { fault, dueSinceMs: world.nowMs, isReported: false };
       tracked.set(name, entry);
       if (!isStable || !fault.isDue) entry.dueSinceMs = world.nowMs;
+      entry.isReported &&= entry.fault.specVersion === fault.specVersion;
+      entry.fault = fault;
       // A problem that an earlier fault has left can end before the managers observe this one.
       entry.isReported ||= changes.some(
         ({ action, object }) => action === 'create' && fault.problems.includes(object.id),
@@ -154,6 +158,7 @@ function* faultsOfService(
     problems,
     withinMs: isFirstStart ? 340_000 : 80_000,
     isDue: !isPlanned,
+    specVersion,
   };
 }
 

@@ -6,6 +6,7 @@ import {
   type Task,
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { meetsConstraints, parseConstraints } from '../../../../shared/model/service/constraint.ts';
 import type { Write } from '../world/environment.ts';
 import {
   isDrained,
@@ -97,6 +98,8 @@ function causeOf(view: ReadView, service: Service, task: Task): Cause {
   if (locationsOf(view, task).length > 0 || task.localVolumes !== undefined) return 'update';
   if (isInPhase(node, 'moving')) return 'reboot';
   if (service.moves?.taskIds.includes(task.id)) return 'rebalance';
+  const constraints = parseConstraints(service.spec?.task?.placement?.constraints ?? []);
+  if (node !== undefined && !meetsConstraints(constraints, node)) return 'update';
   return node?.description?.overlayReach === OverlayReach.UNREACHABLE ? 'unreachable' : 'update';
 }
 
