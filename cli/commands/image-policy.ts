@@ -1,7 +1,7 @@
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { inputFile } from '../files/io/input-file.ts';
-import { printOutput } from '../output/io/output.ts';
+import { printOutput, warn } from '../output/io/output.ts';
 
 type Policy = Readonly<{
   Keys: readonly string[];
@@ -57,12 +57,21 @@ export const policy = command({
       const keys = await Promise.all(
         files.map(async (file) => (await inputFile(file)).text.trim()),
       );
+      const before = await engine.get<Policy>(path);
       await engine.post(path, {
         Keys: keys,
         Repositories: repositories,
         VulnerabilityDb: db,
         LeastSeverity: severity,
       });
+      if (!off && before.Keys.length > 0 && keys.length === 0)
+        warn(
+          'the new policy no longer requires signatures: to keep that, repeat it with --signed-by',
+        );
+      if (!off && before.VulnerabilityDb && db === '')
+        warn(
+          'the new policy no longer checks vulnerabilities: to keep that, repeat it with --vulnerability-db',
+        );
     }
     const now = await engine.get<Policy>(path);
     printOutput(flags, { json: now, text: policyText(now) });

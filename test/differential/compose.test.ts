@@ -7,7 +7,7 @@ import { referenceVersion } from './support/reference.ts';
 
 const PROJECTS = fileURLToPath(new URL('compose/projects', import.meta.url));
 const names = readdirSync(PROJECTS);
-const UNLISTED = `differences from dockerd ${referenceVersion()} that docs/reference/compatibility.md does not list`;
+const UNLISTED = `differences from dockerd ${referenceVersion()} that test/differential/DIFFERENCES.md does not list`;
 
 const unlisted = (differences: readonly Difference[]) =>
   differences.flatMap(({ field, values, isListed }) => (isListed ? [] : `${field}: ${values}`));

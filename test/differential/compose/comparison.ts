@@ -30,7 +30,7 @@ export type Difference = Readonly<{
   /** As in `compose PROJECT/SERVICE .environment.PATH`. */
   field: string;
   values: string;
-  /** Whether docs/reference/compatibility.md lists the difference. */
+  /** Whether test/differential/DIFFERENCES.md lists the difference. */
   isListed: boolean;
 }>;
 

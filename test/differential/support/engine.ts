@@ -59,7 +59,7 @@ export class Engine {
     this.running = running;
   }
 
-  /** Records a value. `kind` is the first word of a pattern in docs/reference/compatibility.md. */
+  /** Records a value. `kind` is the first word of a pattern in test/differential/DIFFERENCES.md. */
   record(kind: string, value: unknown, options: RecordOptions = {}): void {
     this.#record(kind, { '': value }, options);
   }

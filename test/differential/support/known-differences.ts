@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 
-/** A pattern from the first column of a table in docs/reference/compatibility.md. */
+/** A pattern from the first column of a table in test/differential/DIFFERENCES.md. */
 export type KnownDifference = Readonly<{ section: string; pattern: string }>;
 
-const PAGE = new URL('../../../docs/reference/compatibility.md', import.meta.url);
+const PAGE = new URL('../DIFFERENCES.md', import.meta.url);
 
 export function readKnownDifferences(): KnownDifference[] {
   return parseKnownDifferences(readFileSync(PAGE, 'utf8'));

@@ -29,7 +29,7 @@ export type Scenario = (engine: Engine) => Promise<void>;
 export type SuiteOptions = Readonly<{
   /** Up to three characters, unique among the test files. */
   name: string;
-  /** The section of docs/reference/compatibility.md that this file owns. A full run fails if a pattern there matches nothing. */
+  /** The section of test/differential/DIFFERENCES.md that this file owns. A full run fails if a pattern there matches nothing. */
   section?: string;
   /** Whether each engine starts as the manager of a new cluster. */
   swarm?: boolean;
@@ -45,7 +45,7 @@ export type SuiteOptions = Readonly<{
 
 /**
  * Starts dockerd and Shoal on hosts of their own for one test file. Returns a function that declares a test: it runs a scenario
- * on all engines at once, and fails on each difference between their observations that docs/reference/compatibility.md does not list.
+ * on all engines at once, and fails on each difference between their observations that test/differential/DIFFERENCES.md does not list.
  */
 export function differentialSuite(options: SuiteOptions): (title: string, run: Scenario) => void {
   const reference = referenceVersion();
@@ -98,7 +98,7 @@ export function differentialSuite(options: SuiteOptions): (title: string, run: S
       t.is(
         lines.length,
         0,
-        `differences from dockerd ${reference} that docs/reference/compatibility.md does not list`,
+        `differences from dockerd ${reference} that test/differential/DIFFERENCES.md does not list`,
       );
     });
   };
