@@ -2,7 +2,7 @@
 openapi: 3.1.0
 info:
   title: Shoal API extensions
-  version: 0.4.0
+  version: 0.5.0
   description: |
     Shoal serves Docker's Engine API. This document describes the routes and fields that Shoal adds to it.
     Operations with `x-shoal-extends-docker` are Docker's routes, and only the additions to them are described.
@@ -757,24 +757,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties:
-                  Release:
-                    $ref: '#/components/schemas/Release'
-                  Warnings:
-                    description: Problems with images and proxies.
-                    type: array
-                    items:
-                      type: string
-                  Refusals:
-                    description: For a dry run, why the nodes or the data would prevent the rollback.
-                    type: array
-                    items:
-                      type: string
-                  Facts:
-                    $ref: '#/components/schemas/PlanFacts'
-                required:
-                  - Warnings
+                $ref: '#/components/schemas/CreatedRelease'
         default:
           $ref: '#/components/responses/Error'
     delete:
@@ -987,21 +970,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties:
-                  Refusals:
-                    type: array
-                    items:
-                      type: string
-                  Warnings:
-                    type: array
-                    items:
-                      type: string
-                  Facts:
-                    $ref: '#/components/schemas/PlanFacts'
-                required:
-                  - Refusals
-                  - Warnings
+                $ref: '#/components/schemas/ReleaseCheck'
         default:
           $ref: '#/components/responses/Error'
   /stacks/{name}/rollback:
@@ -1064,24 +1033,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties:
-                  Release:
-                    $ref: '#/components/schemas/Release'
-                  Warnings:
-                    description: Problems with images and proxies.
-                    type: array
-                    items:
-                      type: string
-                  Refusals:
-                    description: For a dry run, why the nodes or the data would prevent the rollback.
-                    type: array
-                    items:
-                      type: string
-                  Facts:
-                    $ref: '#/components/schemas/PlanFacts'
-                required:
-                  - Warnings
+                $ref: '#/components/schemas/CreatedRelease'
         default:
           $ref: '#/components/responses/Error'
   /stacks/{name}/cancel:
@@ -1362,34 +1314,7 @@ paths:
               schema:
                 type: array
                 items:
-                  type: object
-                  properties:
-                    ServiceID:
-                      type: string
-                    Tasks:
-                      description: The number of tasks that the figures include.
-                      type: integer
-                      format: int64
-                    CPU:
-                      description: The sum in cores, averaged since the previous request or over about a minute at most.
-                      type: number
-                    MemoryBytes:
-                      description: The sum of the tasks' working sets.
-                      type: integer
-                      format: int64
-                    MaxMemoryBytes:
-                      description: The largest working set of a task.
-                      type: integer
-                      format: int64
-                    Warnings:
-                      description: Why tasks are missing from the figures.
-                      type: array
-                      items:
-                        type: string
-                  required:
-                    - ServiceID
-                    - Tasks
-                    - Warnings
+                  $ref: '#/components/schemas/ServiceUsage'
         default:
           $ref: '#/components/responses/Error'
   /recommendations:
@@ -1597,40 +1522,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties:
-                  Now:
-                    description: The daemon's time.
-                    type: string
-                    format: date-time
-                  Routes:
-                    type: array
-                    items:
-                      $ref: '#/components/schemas/Route'
-                  Proxies:
-                    description: Number of nodes that should run a proxy.
-                    type: integer
-                    format: int64
-                  ProxyProblems:
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        NodeID:
-                          type: string
-                        Hostname:
-                          type: string
-                        Message:
-                          type: string
-                      required:
-                        - NodeID
-                        - Hostname
-                        - Message
-                required:
-                  - Now
-                  - Routes
-                  - Proxies
-                  - ProxyProblems
+                $ref: '#/components/schemas/Routes'
         default:
           $ref: '#/components/responses/Error'
   /cluster/load:
@@ -1651,20 +1543,7 @@ paths:
               schema:
                 type: array
                 items:
-                  type: object
-                  properties:
-                    NodeID:
-                      type: string
-                    CPU:
-                      description: Fraction of all CPUs in use.
-                      type: number
-                    Memory:
-                      description: Fraction of memory in use.
-                      type: number
-                  required:
-                    - NodeID
-                    - CPU
-                    - Memory
+                  $ref: '#/components/schemas/NodeLoad'
         default:
           $ref: '#/components/responses/Error'
   /cluster/addresses:
@@ -1724,49 +1603,7 @@ paths:
               schema:
                 type: array
                 items:
-                  type: object
-                  properties:
-                    Stack:
-                      type: string
-                    Servers:
-                      type: array
-                      items:
-                        type: object
-                        properties:
-                          NodeID:
-                            type: string
-                          Hostname:
-                            type: string
-                          Services:
-                            type: array
-                            items:
-                              type: string
-                          Data:
-                            type: array
-                            items:
-                              description: A volume or a host path that only this server has.
-                              type: string
-                          BackupAt:
-                            description: The oldest of the last backups. Absent if there is none.
-                            type: string
-                          WithoutBackup:
-                            type: array
-                            items:
-                              description: An entry of `Data` that has no backup.
-                              type: string
-                        required:
-                          - NodeID
-                          - Hostname
-                          - Services
-                          - Data
-                          - WithoutBackup
-                    Advice:
-                      description: The step that improves the result most, or empty.
-                      type: string
-                  required:
-                    - Stack
-                    - Servers
-                    - Advice
+                  $ref: '#/components/schemas/ServerLoss'
         default:
           $ref: '#/components/responses/Error'
   /cluster/operations:
@@ -1794,39 +1631,7 @@ paths:
               schema:
                 type: array
                 items:
-                  type: object
-                  properties:
-                    Kind:
-                      type: string
-                      enum:
-                        - recovery
-                        - upgrade
-                        - reboot
-                        - drain
-                        - volume-move
-                        - volume-replacement
-                        - release
-                        - update
-                        - backup
-                    Object:
-                      description: The stack, service, node or volume. Absent for an operation on the whole cluster.
-                      type: object
-                      properties:
-                        ID:
-                          type: string
-                        Name:
-                          type: string
-                      required:
-                        - ID
-                        - Name
-                    Progress:
-                      description: The current step, or what the operation waits for.
-                      type: string
-                    StartedAt:
-                      type: string
-                  required:
-                    - Kind
-                    - Progress
+                  $ref: '#/components/schemas/Operation'
         default:
           $ref: '#/components/responses/Error'
   /cluster/task-summary:
@@ -1845,51 +1650,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties:
-                  Nodes:
-                    description: Nodes without such tasks are omitted.
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        NodeID:
-                          type: string
-                        Tasks:
-                          description: Number of tasks that have not terminated.
-                          type: integer
-                          format: int64
-                        NanoCPUs:
-                          description: Sum of the CPU reservations of these tasks.
-                          type: number
-                        MemoryBytes:
-                          description: Sum of the memory reservations of these tasks.
-                          type: number
-                      required:
-                        - NodeID
-                        - Tasks
-                        - NanoCPUs
-                        - MemoryBytes
-                  Problems:
-                    description: The reasons why services have fewer running tasks than desired.
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        ServiceID:
-                          type: string
-                        Reason:
-                          type: string
-                      required:
-                        - ServiceID
-                        - Reason
-                  NodesVersion:
-                    description: Changes whenever a node is added, changed or removed.
-                    type: string
-                required:
-                  - Nodes
-                  - Problems
-                  - NodesVersion
+                $ref: '#/components/schemas/TaskSummary'
         default:
           $ref: '#/components/responses/Error'
   /cluster/task-page:
@@ -1940,36 +1701,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties:
-                  All:
-                    description: Number of tasks that match the search.
-                    type: integer
-                    format: int64
-                  Bad:
-                    description: Number of failed tasks that match the search.
-                    type: integer
-                    format: int64
-                  Busy:
-                    description: Number of tasks that match the search and are not running yet.
-                    type: integer
-                    format: int64
-                  Tasks:
-                    type: array
-                    items:
-                      description: A task, as in `GET /tasks`.
-                      type: object
-                      properties:
-                        ID:
-                          type: string
-                      required:
-                        - ID
-                      additionalProperties: true
-                required:
-                  - All
-                  - Bad
-                  - Busy
-                  - Tasks
+                $ref: '#/components/schemas/TaskPage'
         default:
           $ref: '#/components/responses/Error'
   /cluster/backup:
@@ -2149,105 +1881,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties:
-                  Plan:
-                    type: object
-                    properties:
-                      ID:
-                        type: string
-                      Kind:
-                        description: '`upgrade` or `reboot`.'
-                        type: string
-                      State:
-                        description: '`running`, `paused`, `stopped`, `cancelling`, `cancelled` or `completed`.'
-                        type: string
-                      Message:
-                        description: Why the plan has stopped, or why it cannot start the next node.
-                        type: string
-                      Version:
-                        description: The version of an upgrade.
-                        type: string
-                      StartedAt:
-                        description: When the plan was started.
-                        type: string
-                        format: date-time
-                      Scheduled:
-                        description: Whether the reboot window has started the plan.
-                        type: boolean
-                      AllowDowntime:
-                        description: Whether the plan ignores the availability of services.
-                        type: boolean
-                    required:
-                      - ID
-                      - Kind
-                      - State
-                      - Message
-                      - Version
-                      - StartedAt
-                      - Scheduled
-                  Window:
-                    type: object
-                    properties:
-                      Times:
-                        type: string
-                      TimeZone:
-                        type: string
-                      TimeoutMs:
-                        type: integer
-                        format: int64
-                      LBDelayMs:
-                        type: integer
-                        format: int64
-                    required:
-                      - Times
-                      - TimeZone
-                  Nodes:
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        ID:
-                          type: string
-                        Hostname:
-                          type: string
-                        Manager:
-                          type: boolean
-                        Version:
-                          description: The node's version of Shoal.
-                          type: string
-                        FollowsPlans:
-                          description: Whether that version supports plans.
-                          type: boolean
-                        Refusals:
-                          description: Why the host refuses an `upgrade` or a `reboot`.
-                          type: object
-                          additionalProperties:
-                            type: string
-                        NeedsReboot:
-                          type: boolean
-                        Phase:
-                          description: Empty if the plan does not include the node.
-                          type: string
-                        Note:
-                          description: What the node waits for, or why it is skipped.
-                          type: string
-                        Error:
-                          description: Why the node has stopped the plan.
-                          type: string
-                      required:
-                        - ID
-                        - Hostname
-                        - Manager
-                        - Version
-                        - FollowsPlans
-                        - Refusals
-                        - NeedsReboot
-                        - Phase
-                        - Note
-                        - Error
-                required:
-                  - Nodes
+                $ref: '#/components/schemas/Maintenance'
         default:
           $ref: '#/components/responses/Error'
     post:
@@ -2354,53 +1988,7 @@ paths:
                     description: The result of `preview`.
                     type: array
                     items:
-                      type: object
-                      properties:
-                        ID:
-                          type: string
-                        Hostname:
-                          type: string
-                        SkipReason:
-                          description: Why the plan would skip the node.
-                          type: string
-                        Obstacle:
-                          description: Why the node would have to wait.
-                          type: string
-                        Interruptions:
-                          type: array
-                          items:
-                            type: object
-                            properties:
-                              Service:
-                                description: The service's name.
-                                type: string
-                              StoppedTasks:
-                                description: Number of tasks that stop before a replacement runs.
-                                type: integer
-                                format: int64
-                              Replicas:
-                                description: The service's replica count.
-                                type: integer
-                                format: int64
-                              RemainingReplicas:
-                                description: Number of ready replicas that keep running meanwhile.
-                                type: integer
-                                format: int64
-                              WaitsForNode:
-                                description: Whether the tasks restart only after the reboot, on the same node.
-                                type: boolean
-                            required:
-                              - Service
-                              - StoppedTasks
-                              - Replicas
-                              - RemainingReplicas
-                              - WaitsForNode
-                      required:
-                        - ID
-                        - Hostname
-                        - SkipReason
-                        - Obstacle
-                        - Interruptions
+                      $ref: '#/components/schemas/NodePreview'
                 required:
                   - ID
         default:
@@ -2447,66 +2035,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties:
-                  Backup:
-                    description: The value of `recoverFrom`. Empty if no recovery created the cluster.
-                    type: string
-                  UntilMs:
-                    description: The value of `untilMs`.
-                    type: integer
-                    format: int64
-                  Nodes:
-                    description: The value of `nodes`.
-                    type: integer
-                    format: int64
-                  Drill:
-                    description: Whether the cluster is a drill.
-                    type: boolean
-                  Finished:
-                    description: Whether the recovery has ended.
-                    type: boolean
-                  Marks:
-                    description: The steps that are recorded as done.
-                    type: array
-                    items:
-                      type: string
-                  Replacements:
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        LostID:
-                          type: string
-                        NewID:
-                          type: string
-                      required:
-                        - LostID
-                        - NewID
-                  Held:
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        ID:
-                          type: string
-                        Name:
-                          type: string
-                        Reason:
-                          type: string
-                      required:
-                        - ID
-                        - Name
-                        - Reason
-                required:
-                  - Backup
-                  - UntilMs
-                  - Nodes
-                  - Drill
-                  - Finished
-                  - Marks
-                  - Replacements
-                  - Held
+                $ref: '#/components/schemas/Recovery'
         default:
           $ref: '#/components/responses/Error'
     post:
@@ -3503,76 +3032,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties:
-                  Provider:
-                    description: Empty while Shoal changes no records.
-                    type: string
-                  Zones:
-                    type: array
-                    items:
-                      type: string
-                  Secret:
-                    type: string
-                  Server:
-                    type: string
-                  TTL:
-                    type: integer
-                    format: int64
-                  Delegated:
-                    type: array
-                    items:
-                      type: string
-                  Suspended:
-                    type: boolean
-                  Applied:
-                    description: False until the leader has applied the settings.
-                    type: boolean
-                  Error:
-                    type: string
-                  Addresses:
-                    type: array
-                    items:
-                      type: string
-                  Withdrawn:
-                    type: array
-                    items:
-                      description: An address that records or caches can still have.
-                      type: string
-                  PrivateNodes:
-                    type: array
-                    items:
-                      description: A node without a public address.
-                      type: string
-                  Names:
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        Host:
-                          type: string
-                        State:
-                          type: string
-                        Problem:
-                          type: string
-                      required:
-                        - Host
-                        - State
-                        - Problem
-                required:
-                  - Provider
-                  - Zones
-                  - Secret
-                  - Server
-                  - TTL
-                  - Delegated
-                  - Suspended
-                  - Applied
-                  - Error
-                  - Addresses
-                  - Withdrawn
-                  - PrivateNodes
-                  - Names
+                $ref: '#/components/schemas/Dns'
         default:
           $ref: '#/components/responses/Error'
     post:
@@ -4323,23 +3783,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties:
-                  Layers:
-                    type: array
-                    items:
-                      type: string
-                  Chunks:
-                    type: array
-                    items:
-                      type: string
-                  BuildInputs:
-                    description: Whether builds accept `Secrets`, `Contexts` and `NoCacheStages`.
-                    type: boolean
-                required:
-                  - Layers
-                  - Chunks
-                  - BuildInputs
+                $ref: '#/components/schemas/MissingContent'
         default:
           $ref: '#/components/responses/Error'
   /service-images/chunks:
@@ -4392,6 +3836,12 @@ paths:
           required: true
           schema:
             type: string
+        - name: also
+          in: query
+          description: A further repository for the image. It can be repeated.
+          required: false
+          schema:
+            type: string
       requestBody:
         required: true
         content:
@@ -4442,7 +3892,7 @@ paths:
               additionalProperties: false
       responses:
         '200':
-          description: The lines of `POST /build`. The last line has `aux.Reference`.
+          description: The lines of `POST /build`. The last line has `aux.Reference`, and `aux.Also` with the references in the further repositories.
           content:
             application/json:
               schema:
@@ -4485,16 +3935,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties:
-                  ID:
-                    type: string
-                  Reference:
-                    description: The name of the image, with a tag and a digest.
-                    type: string
-                required:
-                  - ID
-                  - Reference
+                $ref: '#/components/schemas/ServiceImage'
         default:
           $ref: '#/components/responses/Error'
   /images/{name}/signatures:
@@ -4708,203 +4149,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties:
-                  NodeID:
-                    description: The node that responded.
-                    type: string
-                  Volumes:
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        ID:
-                          description: Empty for a volume that belongs to one host.
-                          type: string
-                        Name:
-                          type: string
-                        Driver:
-                          type: string
-                        Labels:
-                          type: object
-                          additionalProperties:
-                            type: string
-                        Nodes:
-                          type: array
-                          items:
-                            type: object
-                            properties:
-                              ID:
-                                type: string
-                              Hostname:
-                                type: string
-                              Role:
-                                description: '`local`, `attached`, `primary` or `copy`.'
-                                type: string
-                            required:
-                              - ID
-                              - Hostname
-                              - Role
-                        Copy:
-                          description: 'For a local volume with a record: `current`, `outdated`, `left behind` or `not current`.'
-                          type: string
-                        Unwritten:
-                          description: Set for a bind that has only its shipped files, and for an empty volume of an image.
-                          type: boolean
-                        SizeBytes:
-                          type: integer
-                          format: int64
-                        UsedBytes:
-                          type: integer
-                          format: int64
-                        FreeBytes:
-                          type: integer
-                          format: int64
-                        Health:
-                          description: '`healthy`, `degraded`, `waiting`, `creating` or `removing`.'
-                          type: string
-                        Message:
-                          description: The reason for the health.
-                          type: string
-                        External:
-                          description: Whether a device, a file server or a plugin has the files.
-                          type: boolean
-                        Block:
-                          description: Whether the volume is a block device.
-                          type: boolean
-                        Users:
-                          description: The services whose specs mount the volume.
-                          type: array
-                          items:
-                            type: object
-                            properties:
-                              Service:
-                                type: string
-                              Stack:
-                                type: string
-                              NameInFile:
-                                description: The key of a named volume, the source of a bind, or the path in the container.
-                                type: string
-                            required:
-                              - Service
-                              - Stack
-                              - NameInFile
-                        Backup:
-                          type: object
-                          properties:
-                            Omitted:
-                              description: Why the backup schedule leaves the volume out.
-                              type: string
-                            LastAtMs:
-                              description: Unix time of the last scheduled backup, in milliseconds.
-                              type: integer
-                              format: int64
-                            Series:
-                              type: object
-                              properties:
-                                NodeKey:
-                                  description: The key of the node in the names of backups.
-                                  type: string
-                                DataKey:
-                                  description: The key of the volume's record in the names of backups, if it has a record.
-                                  type: string
-                                Follows:
-                                  description: Whether other nodes' backups without a data key can belong to the volume.
-                                  type: boolean
-                                OtherNodeKeys:
-                                  description: The nodes that can have another volume with this name.
-                                  type: array
-                                  items:
-                                    type: string
-                                OtherDataKeys:
-                                  description: The other records with this name.
-                                  type: array
-                                  items:
-                                    type: string
-                                LeftNodeKeys:
-                                  description: The nodes on which a failover left data behind.
-                                  type: array
-                                  items:
-                                    type: string
-                                WasReplicated:
-                                  description: True if the series includes the backups from before a conversion.
-                                  type: boolean
-                                MovedNodeKeys:
-                                  description: The nodes whose copy a move has outdated.
-                                  type: array
-                                  items:
-                                    type: string
-                                Abandoned:
-                                  description: The copies with data of their own that services no longer use.
-                                  type: array
-                                  items:
-                                    type: object
-                                    properties:
-                                      NodeKey:
-                                        type: string
-                                      UntilMs:
-                                        description: Unix time in milliseconds.
-                                        type: integer
-                                        format: int64
-                                    required:
-                                      - NodeKey
-                                      - UntilMs
-                              required:
-                                - NodeKey
-                                - DataKey
-                                - Follows
-                                - OtherNodeKeys
-                                - OtherDataKeys
-                                - LeftNodeKeys
-                                - MovedNodeKeys
-                                - Abandoned
-                      required:
-                        - ID
-                        - Name
-                        - Driver
-                        - Labels
-                        - Nodes
-                        - Health
-                        - Message
-                  HostPaths:
-                    description: The host paths that services can write. No backup has them.
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        Service:
-                          type: string
-                        Stack:
-                          type: string
-                        NameInFile:
-                          description: The key of a named volume, the source of a bind, or the path in the container.
-                          type: string
-                      required:
-                        - Service
-                        - Stack
-                        - NameInFile
-                  Warnings:
-                    description: The nodes and plugins that did not respond.
-                    type: array
-                    items:
-                      type: string
-                  NodeWarnings:
-                    description: The warnings that concern one node.
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        NodeID:
-                          type: string
-                        Warning:
-                          type: string
-                      required:
-                        - NodeID
-                        - Warning
-                required:
-                  - NodeID
-                  - Volumes
-                  - Warnings
+                $ref: '#/components/schemas/VolumeOverview'
         default:
           $ref: '#/components/responses/Error'
   /cluster/volume-locations:
@@ -5014,25 +4259,7 @@ paths:
               schema:
                 type: array
                 items:
-                  type: object
-                  properties:
-                    Name:
-                      type: string
-                    Volume:
-                      description: Empty for a backup of the cluster's state.
-                      type: string
-                    Node:
-                      description: The node that had a local volume.
-                      type: string
-                    Time:
-                      description: The time in the name.
-                      type: string
-                      format: date-time
-                  required:
-                    - Name
-                    - Volume
-                    - Node
-                    - Time
+                  $ref: '#/components/schemas/StoredBackup'
         default:
           $ref: '#/components/responses/Error'
   /cluster/replication:
@@ -5053,31 +4280,7 @@ paths:
               schema:
                 type: array
                 items:
-                  type: object
-                  properties:
-                    ID:
-                      type: string
-                    Hostname:
-                      type: string
-                    Problem:
-                      description: Why the node cannot hold a copy. Empty if it can.
-                      type: string
-                    FreeBytes:
-                      description: The space for new copies.
-                      type: integer
-                      format: int64
-                    UsesFiles:
-                      description: True if the copies are files on loop devices.
-                      type: boolean
-                    RoundTripMs:
-                      description: The time to connect to the node from the responding manager.
-                      type: number
-                  required:
-                    - ID
-                    - Hostname
-                    - Problem
-                    - FreeBytes
-                    - UsesFiles
+                  $ref: '#/components/schemas/ReplicationNode'
         default:
           $ref: '#/components/responses/Error'
   /cluster/volume-replacements:
@@ -5098,56 +4301,7 @@ paths:
               schema:
                 type: array
                 items:
-                  type: object
-                  properties:
-                    ID:
-                      type: string
-                    Phase:
-                      description: '`filling`, `stopping`, `swapping`, `done` or `failed`.'
-                      type: string
-                    Progress:
-                      description: The current step of a replacement that has not ended.
-                      type: string
-                    Problem:
-                      description: Why the replacement waits, or has failed for some or all volumes.
-                      type: string
-                    Warnings:
-                      type: array
-                      items:
-                        type: string
-                    Volumes:
-                      type: array
-                      items:
-                        type: object
-                        properties:
-                          Volume:
-                            type: string
-                          NodeID:
-                            type: string
-                          NodeName:
-                            type: string
-                          Backup:
-                            type: string
-                          PreviousNodeName:
-                            description: The node that had the volume before, if that is another one.
-                            type: string
-                          SetAside:
-                            description: The name of the previous content. Empty if the volume had none.
-                            type: string
-                        required:
-                          - Volume
-                          - NodeID
-                          - NodeName
-                          - Backup
-                          - PreviousNodeName
-                          - SetAside
-                  required:
-                    - ID
-                    - Phase
-                    - Progress
-                    - Problem
-                    - Warnings
-                    - Volumes
+                  $ref: '#/components/schemas/VolumeReplacement'
         default:
           $ref: '#/components/responses/Error'
     post:
@@ -5214,56 +4368,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties:
-                  ID:
-                    type: string
-                  Phase:
-                    description: '`filling`, `stopping`, `swapping`, `done` or `failed`.'
-                    type: string
-                  Progress:
-                    description: The current step of a replacement that has not ended.
-                    type: string
-                  Problem:
-                    description: Why the replacement waits, or has failed for some or all volumes.
-                    type: string
-                  Warnings:
-                    type: array
-                    items:
-                      type: string
-                  Volumes:
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        Volume:
-                          type: string
-                        NodeID:
-                          type: string
-                        NodeName:
-                          type: string
-                        Backup:
-                          type: string
-                        PreviousNodeName:
-                          description: The node that had the volume before, if that is another one.
-                          type: string
-                        SetAside:
-                          description: The name of the previous content. Empty if the volume had none.
-                          type: string
-                      required:
-                        - Volume
-                        - NodeID
-                        - NodeName
-                        - Backup
-                        - PreviousNodeName
-                        - SetAside
-                required:
-                  - ID
-                  - Phase
-                  - Progress
-                  - Problem
-                  - Warnings
-                  - Volumes
+                $ref: '#/components/schemas/VolumeReplacement'
         default:
           $ref: '#/components/responses/Error'
   /cluster/volumes/{name}/archive:
@@ -6001,40 +5106,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties:
-                  Features:
-                    description: The version-gated features that the cluster can use.
-                    type: array
-                    items:
-                      type: string
-                  Nodes:
-                    description: Absent if the caller lacks the hosts permission.
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        ID:
-                          type: string
-                        Hostname:
-                          type: string
-                        Sources:
-                          description: '`present`, `missing` or `unknown` for each source. A volume is `written` if it differs from its shipped files.'
-                          type: object
-                          additionalProperties:
-                            type: string
-                        Problem:
-                          description: Why the node did not respond.
-                          type: string
-                        Outdated:
-                          description: True if the version of the node cannot look up sources.
-                          type: boolean
-                      required:
-                        - ID
-                        - Hostname
-                        - Sources
-                required:
-                  - Features
+                $ref: '#/components/schemas/BindSources'
         default:
           $ref: '#/components/responses/Error'
   /secrets/{id}/blob:
@@ -6138,95 +5210,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties:
-                  Nodes:
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        ID:
-                          type: string
-                        Hostname:
-                          type: string
-                        Usage:
-                          type: object
-                          properties:
-                            Disks:
-                              type: array
-                              items:
-                                type: object
-                                properties:
-                                  Path:
-                                    type: string
-                                  SizeBytes:
-                                    type: integer
-                                    format: int64
-                                  FreeBytes:
-                                    type: integer
-                                    format: int64
-                                  KeptBytes:
-                                    description: The free space at which Shoal stops writing.
-                                    type: integer
-                                    format: int64
-                                required:
-                                  - Path
-                                  - SizeBytes
-                                  - FreeBytes
-                                  - KeptBytes
-                            Stores:
-                              description: Empty if the caller lacks the hosts permission.
-                              type: array
-                              items:
-                                type: object
-                                properties:
-                                  Name:
-                                    description: One of container-images, service-images, unused-images, build-cache, build-contexts, build-history, shipped-files, container-files, container-logs, task-logs, access-log, volumes, cluster-state, restic-cache, packages, plugins. Later versions can add names.
-                                    type: string
-                                  UsedBytes:
-                                    description: Absent if the size could not be measured in time.
-                                    type: integer
-                                    format: int64
-                                  LimitBytes:
-                                    type: integer
-                                    format: int64
-                                required:
-                                  - Name
-                            Volumes:
-                              description: The local volumes. Without the hosts permission, only those in the caller's scope.
-                              type: array
-                              items:
-                                type: object
-                                properties:
-                                  Name:
-                                    type: string
-                                  UsedBytes:
-                                    description: Absent if the size could not be measured in time.
-                                    type: integer
-                                    format: int64
-                                  Unused:
-                                    description: True if it is known that no container or service uses it.
-                                    type: boolean
-                                required:
-                                  - Name
-                                  - Unused
-                          required:
-                            - Disks
-                            - Stores
-                            - Volumes
-                        Problem:
-                          description: Why the usage is unknown.
-                          type: string
-                      required:
-                        - ID
-                        - Hostname
-                  Warnings:
-                    type: array
-                    items:
-                      type: string
-                required:
-                  - Nodes
-                  - Warnings
+                $ref: '#/components/schemas/DiskUsage'
         default:
           $ref: '#/components/responses/Error'
   /metrics:
@@ -6321,30 +5305,7 @@ paths:
                   Findings:
                     type: array
                     items:
-                      type: object
-                      properties:
-                        Check:
-                          description: Name of the check, such as `overlay`.
-                          type: string
-                        Level:
-                          type: string
-                          enum:
-                            - ok
-                            - warning
-                            - problem
-                        Text:
-                          type: string
-                        Remedy:
-                          description: Empty if the level is `ok`.
-                          type: string
-                        Address:
-                          description: The address of the manager or the host that the node cannot reach.
-                          type: string
-                      required:
-                        - Check
-                        - Level
-                        - Text
-                        - Remedy
+                      $ref: '#/components/schemas/Finding'
                 required:
                   - Findings
         default:
@@ -7370,246 +6331,6 @@ components:
           type: string
       required:
         - Name
-    StackSource:
-      type: object
-      properties:
-        Directory:
-          description: The project's directory on the client.
-          type: string
-        Roots:
-          description: The names of the files that are merged, in order.
-          type: array
-          items:
-            type: string
-        Files:
-          description: The Compose files before interpolation, by name.
-          type: object
-          additionalProperties:
-            type: string
-        Profiles:
-          type: array
-          items:
-            type: string
-        VariablesFile:
-          description: The name of the env file that supplies variables, if any.
-          type: string
-        Generated:
-          description: Whether the file was first generated from running services.
-          type: boolean
-        Variables:
-          description: Override the variables of `VariablesFile`. Stored in a secret.
-          type: object
-          additionalProperties:
-            type: string
-        EnvFiles:
-          description: All other files, by name. Stored in the same secret.
-          type: object
-          additionalProperties:
-            type: string
-      required:
-        - Directory
-        - Roots
-        - Files
-        - Profiles
-        - VariablesFile
-        - Generated
-        - Variables
-        - EnvFiles
-    PlanFacts:
-      type: object
-      properties:
-        Storage:
-          description: '`written`, `unwritten` or `missing` for each local volume and host path that the changes concern. A source whose state is unknown has no entry.'
-          type: object
-          additionalProperties:
-            type: string
-        RotatedSecrets:
-          description: The release's secrets whose content `shoal secret rotate` has replaced.
-          type: array
-          items:
-            type: string
-        EarlierSpecs:
-          description: The specs from before the changes that you may not know about. Without `Release`, the change was made outside of a release.
-          type: array
-          items:
-            type: object
-            properties:
-              Spec:
-                $ref: '#/components/schemas/ServiceSpec'
-              Release:
-                type: integer
-                format: int64
-              User:
-                type: string
-            required:
-              - Spec
-        EnvFiles:
-          description: The env files of the last deployment, if it has recorded them.
-          type: array
-          items:
-            type: string
-        FormerVolumes:
-          description: The local volumes that the services to be created have used before they were removed.
-          type: array
-          items:
-            type: object
-            properties:
-              Service:
-                type: string
-              Volume:
-                type: string
-            required:
-              - Service
-              - Volume
-      required:
-        - Storage
-        - RotatedSecrets
-        - EarlierSpecs
-    Release:
-      type: object
-      properties:
-        Stack:
-          type: string
-        Number:
-          type: integer
-          format: int64
-        Kind:
-          description: '`undo` is the rollback of a failed atomic release. `baseline` records a stack that existed before its history.'
-          type: string
-          enum:
-            - deploy
-            - rollback
-            - undo
-            - baseline
-        State:
-          type: string
-          enum:
-            - deploying
-            - paused
-            - deployed
-            - failed
-            - cancelled
-            - superseded
-        Message:
-          description: Why the release is paused or has failed, or who has cancelled it.
-          type: string
-        User:
-          type: string
-        Note:
-          type: string
-        Atomic:
-          type: boolean
-        AllowDowntime:
-          type: boolean
-        CreatedAt:
-          type: string
-        FinishedAt:
-          type: string
-        ExpiresAt:
-          description: When the stack is removed. Only the newest release's value applies.
-          type: string
-        RollbackTo:
-          description: The release that a rollback returns to.
-          type: integer
-          format: int64
-        FailedService:
-          type: string
-        FailedTaskID:
-          description: The task whose exit caused the failure.
-          type: string
-        Warnings:
-          type: array
-          items:
-            type: string
-        Services:
-          description: The stack's services in the caller's scope.
-          type: array
-          items:
-            type: object
-            properties:
-              Name:
-                type: string
-              Action:
-                type: string
-                enum:
-                  - create
-                  - update
-                  - remove
-                  - keep
-              Applied:
-                description: The position of the change among the applied ones, or 0.
-                type: integer
-                format: int64
-              Spec:
-                $ref: '#/components/schemas/ServiceSpec'
-            required:
-              - Name
-              - Action
-              - Applied
-        Modified:
-          description: The services that were changed after the newest release.
-          type: array
-          items:
-            type: string
-        Waiting:
-          description: The services that a release in progress waits for.
-          type: array
-          items:
-            type: object
-            properties:
-              Name:
-                type: string
-              Text:
-                type: string
-              Notice:
-                type: string
-            required:
-              - Name
-              - Text
-              - Notice
-        Needs:
-          description: The dependencies between the services, if `source` is set.
-          type: array
-          items:
-            type: object
-            properties:
-              Service:
-                type: string
-              'On':
-                type: string
-              Until:
-                type: string
-              Optional:
-                type: boolean
-            required:
-              - Service
-              - 'On'
-              - Until
-              - Optional
-        Source:
-          $ref: '#/components/schemas/StackSource'
-        VariablesFiles:
-          description: The env files that have supplied the variables of `Source`.
-          type: array
-          items:
-            type: string
-        SourceWithheld:
-          description: Set if `source` is set, but you are not allowed to read the source.
-          type: boolean
-      required:
-        - Stack
-        - Number
-        - Kind
-        - State
-        - Message
-        - User
-        - Note
-        - Atomic
-        - CreatedAt
-        - Warnings
-        - Services
-        - Modified
-        - Waiting
     AutoscaleSpec:
       type: object
       properties:
@@ -8323,358 +7044,6 @@ components:
         - Counted
         - Missing
         - NotReady
-    Problems:
-      type: object
-      properties:
-        Now:
-          description: The manager's time.
-          type: string
-          format: date-time
-        Current:
-          description: False if the manager cannot reach a leader, and returns what it last knew.
-          type: boolean
-        KnownAt:
-          description: The last contact with a leader, if the list is not current.
-          type: string
-          format: date-time
-        Problems:
-          description: The most severe problems come first.
-          type: array
-          items:
-            $ref: '#/components/schemas/Problem'
-      required:
-        - Now
-        - Current
-        - Problems
-    Problem:
-      type: object
-      properties:
-        ID:
-          description: The same for as long as the problem lasts.
-          type: string
-        Kind:
-          type: string
-        Severity:
-          type: string
-          enum:
-            - critical
-            - warning
-            - info
-        Object:
-          type: object
-          properties:
-            Type:
-              type: string
-              enum:
-                - service
-                - stack
-                - node
-                - volume
-                - certificate
-                - sink
-                - cluster
-            ID:
-              type: string
-            Name:
-              type: string
-            Stack:
-              type: string
-          required:
-            - Type
-            - ID
-            - Name
-        Since:
-          type: string
-          format: date-time
-        Cause:
-          type: string
-        Remedy:
-          type: string
-        Unobserved:
-          description: The object cannot be observed, and `Cause` is its last known state.
-          type: boolean
-        Preview:
-          description: The object belongs to a stack that expires.
-          type: boolean
-      required:
-        - ID
-        - Kind
-        - Severity
-        - Object
-        - Since
-        - Cause
-        - Remedy
-    Failures:
-      type: object
-      properties:
-        ServiceID:
-          type: string
-        ServiceName:
-          type: string
-        Now:
-          description: The manager's time.
-          type: string
-          format: date-time
-        Failures:
-          description: Number of recent failures in the task history.
-          type: integer
-          format: int64
-        Truncated:
-          description: True if the task history limit has removed further recent failures.
-          type: boolean
-        Slots:
-          description: At most five replicas, with unrecovered ones first.
-          type: array
-          items:
-            $ref: '#/components/schemas/FailedSlot'
-        MoreSlots:
-          description: Number of affected replicas that were omitted.
-          type: integer
-          format: int64
-        Log:
-          description: The end of the log of the first task in `Slots`. Absent if the task was rejected.
-          type: object
-          properties:
-            TaskID:
-              type: string
-            Lines:
-              description: At most 500 bytes of each line, without control characters.
-              type: array
-              items:
-                type: string
-            Note:
-              description: Why lines are missing.
-              type: string
-          required:
-            - TaskID
-            - Lines
-      required:
-        - ServiceID
-        - ServiceName
-        - Now
-        - Failures
-        - Truncated
-        - Slots
-        - MoreSlots
-    FailedSlot:
-      type: object
-      properties:
-        TaskID:
-          description: The task that failed most recently.
-          type: string
-        Name:
-          description: The name that `docker service ps` shows.
-          type: string
-        Hostname:
-          type: string
-        At:
-          type: string
-          format: date-time
-        Cause:
-          type: string
-          enum:
-            - exit
-            - out-of-memory
-            - unhealthy
-            - rejected
-            - error
-        ExitCode:
-          type: integer
-          format: int64
-        Signal:
-          description: The signal that an exit code above 128 stands for.
-          type: string
-        MemoryLimitBytes:
-          type: integer
-          format: int64
-        Error:
-          type: string
-        Reason:
-          description: The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none.
-          type: object
-          properties:
-            Code:
-              description: Such as `exited` or `no-suitable-node`.
-              type: string
-            Fields:
-              type: object
-              properties: {}
-              additionalProperties: true
-          required:
-            - Code
-            - Fields
-        Failures:
-          description: Number of recent failures of this replica.
-          type: integer
-          format: int64
-        Outcome:
-          description: The state of the replacement. `abandoned` means that the restart policy allows none, and `stopped` that none is needed. A failed `pre_start` step is `paused` while it holds up the update, and `superseded` afterwards.
-          type: string
-          enum:
-            - waiting
-            - starting
-            - running
-            - completed
-            - stopped
-            - abandoned
-            - paused
-            - superseded
-        BackoffMs:
-          description: The restart delay, while the outcome is `waiting`.
-          type: integer
-          format: int64
-        NextAttempt:
-          description: The end of the restart delay.
-          type: string
-          format: date-time
-      required:
-        - TaskID
-        - Name
-        - Hostname
-        - At
-        - Cause
-        - Error
-        - Failures
-        - Outcome
-    Recommendation:
-      type: object
-      properties:
-        ServiceID:
-          type: string
-        ServiceName:
-          type: string
-        ComposeService:
-          description: The service's name without the prefix of its stack.
-          type: string
-        Confidence:
-          description: '`none` means too little data.'
-          type: string
-          enum:
-            - none
-            - low
-            - medium
-            - high
-        Current:
-          $ref: '#/components/schemas/TaskResources'
-        Recommended:
-          description: A setting is absent if there is too little data for it.
-          $ref: '#/components/schemas/TaskResources'
-        Evidence:
-          type: object
-          properties:
-            From:
-              type: string
-              format: date-time
-            To:
-              type: string
-              format: date-time
-            Samples:
-              type: integer
-              format: int64
-            CPU:
-              description: Cores per task, averaged over a minute.
-              $ref: '#/components/schemas/Percentiles'
-            Memory:
-              description: Working set per task in bytes.
-              $ref: '#/components/schemas/Percentiles'
-            Throttled:
-              description: Fraction of scheduling periods that the current limit throttled.
-              type: number
-            OOMKills:
-              type: integer
-              format: int64
-            OOMKillBytes:
-              description: The highest memory usage at which a process was killed.
-              type: integer
-              format: int64
-          required:
-            - Samples
-            - OOMKills
-        Nodes:
-          type: object
-          properties:
-            Reporting:
-              description: Number of nodes that returned usage of the service.
-              type: integer
-              format: int64
-            Skipped:
-              description: Number of nodes with tasks of the service that were not queried.
-              type: integer
-              format: int64
-            Missing:
-              description: Nodes with tasks of the service that are unreachable or too old.
-              type: array
-              items:
-                type: object
-                properties:
-                  NodeID:
-                    type: string
-                  Hostname:
-                    type: string
-                  Reason:
-                    type: string
-                required:
-                  - NodeID
-                  - Hostname
-                  - Reason
-          required:
-            - Reporting
-            - Skipped
-            - Missing
-        Notes:
-          type: array
-          items:
-            type: string
-      required:
-        - ServiceID
-        - ServiceName
-        - ComposeService
-        - Confidence
-        - Current
-        - Recommended
-        - Evidence
-        - Nodes
-        - Notes
-    TaskResources:
-      type: object
-      properties:
-        Reservations:
-          type: object
-          properties:
-            NanoCPUs:
-              type: integer
-              format: int64
-            MemoryBytes:
-              type: integer
-              format: int64
-        Limits:
-          type: object
-          properties:
-            NanoCPUs:
-              type: integer
-              format: int64
-            MemoryBytes:
-              type: integer
-              format: int64
-      required:
-        - Reservations
-        - Limits
-    Percentiles:
-      type: object
-      properties:
-        P50:
-          type: number
-        P90:
-          type: number
-        P99:
-          type: number
-        Peak:
-          type: number
-      required:
-        - P50
-        - P90
-        - P99
-        - Peak
     TaskLogLine:
       description: A line or a warning.
       type: object
@@ -8723,101 +7092,6 @@ components:
         NotFound:
           description: Set in a warning if a service, stack or task does not exist now.
           type: boolean
-    Route:
-      type: object
-      properties:
-        ServiceID:
-          type: string
-        ServiceName:
-          type: string
-        Name:
-          description: The route's name within the service. An unnamed route is `default`.
-          type: string
-        Hosts:
-          type: array
-          items:
-            type: object
-            properties:
-              Host:
-                type: string
-              Certificate:
-                description: The certificate that the proxies present.
-                type: object
-                properties:
-                  Source:
-                    type: string
-                    enum:
-                      - cluster
-                      - acme
-                      - secret
-                  Issuer:
-                    type: string
-                  NotAfter:
-                    type: string
-                    format: date-time
-                required:
-                  - Source
-                  - Issuer
-                  - NotAfter
-              CertificatePending:
-                description: Whether an ACME order is in progress.
-                type: boolean
-              CertificateError:
-                description: Why a certificate could not be obtained or renewed.
-                type: string
-            required:
-              - Host
-              - CertificatePending
-        Path:
-          type: string
-        Port:
-          description: The port that the tasks listen on.
-          type: integer
-          format: int64
-        ReadyBackends:
-          description: Number of tasks that receive requests.
-          type: integer
-          format: int64
-        DesiredBackends:
-          description: Number of tasks that should run.
-          type: integer
-          format: int64
-        PortProblem:
-          description: Present if a task does not listen on the port. Names the ports that it listens on. Also reports a target of forward-auth that has no route with its port.
-          type: string
-        Failure:
-          description: Present while the last three or more requests have all failed.
-          type: string
-        ProbeError:
-          description: Present if the probe that `probe` has asked for has failed.
-          type: string
-        RedirectTo:
-          description: The URL that the route redirects to. Such a route does not use the port or the tasks.
-          type: string
-        Traffic:
-          description: Absent while no proxy reports to the leader.
-          $ref: '#/components/schemas/RouteTraffic'
-        Canary:
-          description: Present during a canary update.
-          type: object
-          properties:
-            Share:
-              description: The fraction of the requests that the canary tasks receive.
-              type: number
-            Traffic:
-              description: The canary tasks' part of the route's traffic.
-              $ref: '#/components/schemas/RouteTraffic'
-          required:
-            - Share
-      required:
-        - ServiceID
-        - ServiceName
-        - Name
-        - Hosts
-        - Path
-        - Port
-        - ReadyBackends
-        - DesiredBackends
     AccessLogLine:
       description: A request or a warning.
       type: object
@@ -8898,43 +7172,6 @@ components:
         Outdated:
           description: Set in a warning if a node is too old to have an access log.
           type: boolean
-    RouteTraffic:
-      type: object
-      properties:
-        Window:
-          description: The measured period in nanoseconds, which is at most 30 s.
-          type: integer
-          format: int64
-        RequestsPerSecond:
-          type: number
-        ErrorsPerSecond:
-          description: Responses with a 5xx status, and responses that a task broke off.
-          type: number
-        Concurrent:
-          description: Mean number of requests in progress, including open WebSockets.
-          type: number
-        Latency:
-          description: Percentiles of the time until the response headers, in nanoseconds.
-          type: object
-          properties:
-            P50:
-              type: integer
-              format: int64
-            P95:
-              type: integer
-              format: int64
-            P99:
-              type: integer
-              format: int64
-          required:
-            - P50
-            - P95
-            - P99
-      required:
-        - Window
-        - RequestsPerSecond
-        - ErrorsPerSecond
-        - Concurrent
     IngressSettings:
       type: object
       properties:
@@ -9102,98 +7339,6 @@ components:
         Signature:
           description: The signature of the payload, in base64.
           type: string
-    VolumeLocation:
-      type: object
-      properties:
-        ID:
-          type: string
-        Volume:
-          type: string
-        NodeID:
-          description: Empty if the volume starts empty on the node of its next task.
-          type: string
-        NodeName:
-          type: string
-        CopyID:
-          type: string
-        Services:
-          description: The services that use the volume or move with it.
-          type: array
-          items:
-            type: string
-        Policy:
-          description: '`prefer`, `follow` or `require`.'
-          type: string
-        Waiting:
-          description: Why the tasks wait for a lost node.
-          type: string
-        LeftOn:
-          description: The nodes with earlier data that the tasks continued without.
-          type: array
-          items:
-            type: string
-        Move:
-          type: object
-          properties:
-            ID:
-              description: The `CopyID` after the move.
-              type: string
-            Phase:
-              description: '`waiting`, `copying` or `stopping`.'
-              type: string
-            NodeName:
-              description: The destination.
-              type: string
-            Problem:
-              description: Why the move does not advance.
-              type: string
-            Reason:
-              description: The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none.
-              type: object
-              properties:
-                Code:
-                  description: Such as `exited` or `no-suitable-node`.
-                  type: string
-                Fields:
-                  type: object
-                  properties: {}
-                  additionalProperties: true
-              required:
-                - Code
-                - Fields
-            SizeBytes:
-              type: integer
-              format: int64
-            CopiedBytes:
-              type: integer
-              format: int64
-          required:
-            - ID
-            - Phase
-            - NodeName
-            - Problem
-            - SizeBytes
-            - CopiedBytes
-        MoveError:
-          description: Why the last requested move failed.
-          type: string
-        PendingCleanups:
-          description: The IDs of the nodes that have not yet marked an outdated copy.
-          type: array
-          items:
-            type: string
-      required:
-        - ID
-        - Volume
-        - NodeID
-        - NodeName
-        - CopyID
-        - Services
-        - Policy
-        - Waiting
-        - LeftOn
-        - MoveError
-        - PendingCleanups
     VolumeState:
       type: object
       properties:
@@ -9679,3 +7824,1915 @@ components:
           description: Why addresses or ports could not be allocated.
           type: string
       additionalProperties: true
+    Release:
+      description: A release of a stack, as `GET /stacks/{name}/releases` returns it.
+      type: object
+      properties:
+        Stack:
+          type: string
+        Number:
+          type: integer
+          format: int64
+        Kind:
+          description: '`undo` is the rollback of a failed atomic release. `baseline` records a stack that existed before its history.'
+          type: string
+          enum:
+            - deploy
+            - rollback
+            - undo
+            - baseline
+        State:
+          type: string
+          enum:
+            - deploying
+            - paused
+            - deployed
+            - failed
+            - cancelled
+            - superseded
+        Message:
+          description: Why the release is paused or has failed, or who has cancelled it.
+          type: string
+        User:
+          type: string
+        Note:
+          type: string
+        Atomic:
+          type: boolean
+        AllowDowntime:
+          type: boolean
+          const: true
+        CreatedAt:
+          type: string
+        FinishedAt:
+          type: string
+        ExpiresAt:
+          description: When the stack is removed. Only the newest release's value applies.
+          type: string
+        RollbackTo:
+          type: integer
+          format: int64
+          description: The number of the release that a rollback returns to.
+        FailedService:
+          type: string
+        FailedTaskID:
+          description: The task whose exit caused the failure.
+          type: string
+        Warnings:
+          type: array
+          items:
+            type: string
+        Services:
+          description: The stack's services in the caller's scope.
+          type: array
+          items:
+            $ref: '#/components/schemas/ReleaseService'
+        Modified:
+          description: The services that were changed, removed or added after the release. It is empty except for the newest release.
+          type: array
+          items:
+            type: string
+        Waiting:
+          description: The services that a release in progress waits for.
+          type: array
+          items:
+            type: object
+            properties:
+              Name:
+                type: string
+              Text:
+                type: string
+              Notice:
+                type: string
+            required:
+              - Name
+              - Text
+              - Notice
+        Needs:
+          description: The dependencies between the services. Present if the source was requested and the release has any.
+          type: array
+          items:
+            type: object
+            properties:
+              Service:
+                type: string
+              'On':
+                type: string
+              Until:
+                type: string
+              Optional:
+                type: boolean
+            required:
+              - Service
+              - 'On'
+              - Until
+              - Optional
+        Source:
+          description: Present if it was requested, the release has one, and the caller can change the whole stack.
+          $ref: '#/components/schemas/StackSource'
+        VariablesFiles:
+          description: The env files that have supplied the variables of `Source`, if the release has recorded them.
+          type: array
+          items:
+            type: string
+        SourceWithheld:
+          description: Set if the source was requested and exists, but the caller is not allowed to read it.
+          type: boolean
+          const: true
+      required:
+        - Stack
+        - Number
+        - Kind
+        - State
+        - Message
+        - User
+        - Note
+        - Atomic
+        - CreatedAt
+        - Warnings
+        - Services
+        - Modified
+        - Waiting
+    StackSource:
+      description: The files and variables from which a deployment was computed. File names are relative to `Directory` if possible.
+      type: object
+      properties:
+        Directory:
+          description: The project's directory on the client.
+          type: string
+        Roots:
+          description: The names of the files that are merged, in order.
+          type: array
+          items:
+            type: string
+        Files:
+          type: object
+          additionalProperties:
+            type: string
+          description: The Compose files before interpolation, including those of `include` and `extends`.
+        Profiles:
+          type: array
+          items:
+            type: string
+        VariablesFile:
+          description: The name of the env file that supplies variables, which need not exist. Empty if no file does.
+          type: string
+        Generated:
+          description: Whether the file was first generated from running services.
+          type: boolean
+        Variables:
+          type: object
+          additionalProperties:
+            type: string
+          description: The variables that override those of `VariablesFile`. They are stored in a secret.
+        EnvFiles:
+          type: object
+          additionalProperties:
+            type: string
+          description: All files other than Compose files. They are stored in the same secret.
+      required:
+        - Directory
+        - Roots
+        - Files
+        - Profiles
+        - VariablesFile
+        - Generated
+        - Variables
+        - EnvFiles
+    CreatedRelease:
+      description: The response of `POST /stacks/{name}/releases` and of `POST /stacks/{name}/rollback`.
+      type: object
+      properties:
+        Release:
+          description: Absent if the stack already matches the request and no release is in progress.
+          $ref: '#/components/schemas/Release'
+        Warnings:
+          description: Problems with images and proxies.
+          type: array
+          items:
+            type: string
+        Refusals:
+          description: Present for the dry run of a rollback that the nodes or the data would prevent.
+          type: array
+          items:
+            type: string
+        Facts:
+          description: Present for the dry run of a rollback with `AllowDestructive`.
+          $ref: '#/components/schemas/PlanFacts'
+      required:
+        - Warnings
+    ReleaseCheck:
+      description: The response of `POST /stacks/{name}/check`. Versions before 0.5.0 return only `Refusals`.
+      type: object
+      properties:
+        Refusals:
+          type: array
+          items:
+            type: string
+        Warnings:
+          type: array
+          items:
+            type: string
+        Facts:
+          description: Present if the request has `AllowDestructive`.
+          $ref: '#/components/schemas/PlanFacts'
+      required:
+        - Refusals
+    Problems:
+      description: The response of `GET /problems`.
+      type: object
+      properties:
+        Now:
+          type: string
+          format: date-time
+          description: The manager's time.
+        Current:
+          description: False if the manager cannot reach a leader. The list then has `no-quorum` and the last known problems.
+          type: boolean
+        KnownAt:
+          type: string
+          format: date-time
+          description: When the manager last had contact with a leader. Absent if the list is current, or if that time is unknown.
+        Problems:
+          description: The most severe problems come first.
+          type: array
+          items:
+            $ref: '#/components/schemas/Problem'
+      required:
+        - Now
+        - Current
+        - Problems
+    Failures:
+      description: The response of `GET /services/{id}/failures`.
+      type: object
+      properties:
+        ServiceID:
+          type: string
+        ServiceName:
+          type: string
+        Now:
+          type: string
+          format: date-time
+          description: The manager's time, so that clients with a wrong clock show correct durations.
+        Failures:
+          type: integer
+          format: int64
+          description: Number of recent failures in the task history.
+        Truncated:
+          description: True if the task history limit has removed further recent failures.
+          type: boolean
+        Slots:
+          description: At most five replicas, with unrecovered ones first.
+          type: array
+          items:
+            $ref: '#/components/schemas/FailedSlot'
+        MoreSlots:
+          type: integer
+          format: int64
+          description: Number of affected replicas that were omitted.
+        Log:
+          description: The end of the log of the first slot's failed task.
+          $ref: '#/components/schemas/FailureLog'
+      required:
+        - ServiceID
+        - ServiceName
+        - Now
+        - Failures
+        - Truncated
+        - Slots
+        - MoreSlots
+    ServiceUsage:
+      description: One element of the response of `GET /cluster/service-usage`. A figure that is unknown is absent.
+      type: object
+      properties:
+        ServiceID:
+          type: string
+        Tasks:
+          type: integer
+          format: int64
+          description: The number of tasks that the figures include.
+        CPU:
+          description: The sum of the tasks' usage, in cores.
+          type: number
+        MemoryBytes:
+          type: integer
+          format: int64
+          description: The sum of the tasks' working sets.
+        MaxMemoryBytes:
+          type: integer
+          format: int64
+          description: The largest working set of a task.
+        Warnings:
+          description: Why tasks are missing from the figures.
+          type: array
+          items:
+            type: string
+      required:
+        - ServiceID
+        - Tasks
+        - Warnings
+    Recommendation:
+      description: One element of the response of `GET /recommendations`.
+      type: object
+      properties:
+        ServiceID:
+          type: string
+        ServiceName:
+          type: string
+        ComposeService:
+          description: The service's key in its Compose file.
+          type: string
+        Confidence:
+          description: '`none` means too little data.'
+          type: string
+          enum:
+            - none
+            - low
+            - medium
+            - high
+        Current:
+          $ref: '#/components/schemas/TaskResources'
+        Recommended:
+          description: A setting is absent if there is too little data for it.
+          $ref: '#/components/schemas/TaskResources'
+        Evidence:
+          type: object
+          properties:
+            From:
+              type: string
+              format: date-time
+            To:
+              type: string
+              format: date-time
+            Samples:
+              type: integer
+              format: int64
+            CPU:
+              description: Usage per task in cores.
+              $ref: '#/components/schemas/Percentiles'
+            Memory:
+              description: Working set per task in bytes.
+              $ref: '#/components/schemas/Percentiles'
+            Throttled:
+              description: Fraction of the scheduling periods in which the current CPU limit throttled a task.
+              type: number
+            OOMKills:
+              type: integer
+              format: int64
+            OOMKillBytes:
+              type: integer
+              format: int64
+              description: The highest memory usage at which a process was killed.
+          required:
+            - Samples
+            - OOMKills
+        Nodes:
+          type: object
+          properties:
+            Reporting:
+              type: integer
+              format: int64
+              description: Number of nodes that returned usage of the service.
+            Skipped:
+              type: integer
+              format: int64
+              description: Number of nodes with tasks of the service that were not queried.
+            Missing:
+              description: Nodes with tasks of the service that are unreachable or too old.
+              type: array
+              items:
+                type: object
+                properties:
+                  NodeID:
+                    type: string
+                  Hostname:
+                    type: string
+                  Reason:
+                    type: string
+                required:
+                  - NodeID
+                  - Hostname
+                  - Reason
+          required:
+            - Reporting
+            - Skipped
+            - Missing
+        Notes:
+          type: array
+          items:
+            type: string
+      required:
+        - ServiceID
+        - ServiceName
+        - ComposeService
+        - Confidence
+        - Current
+        - Recommended
+        - Evidence
+        - Nodes
+        - Notes
+    Routes:
+      description: The response of `GET /routes`, which Docker does not have.
+      type: object
+      properties:
+        Now:
+          type: string
+          format: date-time
+          description: The daemon's time, for the remaining lifetime of the certificates. Older daemons omit it.
+        Routes:
+          type: array
+          items:
+            $ref: '#/components/schemas/Route'
+        Proxies:
+          type: integer
+          format: int64
+          description: Number of nodes that should run a proxy.
+        ProxyProblems:
+          type: array
+          items:
+            type: object
+            properties:
+              NodeID:
+                type: string
+              Hostname:
+                type: string
+              Message:
+                type: string
+            required:
+              - NodeID
+              - Hostname
+              - Message
+      required:
+        - Routes
+        - Proxies
+        - ProxyProblems
+    NodeLoad:
+      description: The current resource usage of a node, including processes that are not tasks.
+      type: object
+      properties:
+        NodeID:
+          type: string
+        CPU:
+          description: Fraction of all CPUs in use.
+          type: number
+        Memory:
+          description: Fraction of memory in use.
+          type: number
+      required:
+        - NodeID
+        - CPU
+        - Memory
+    ServerLoss:
+      description: An entry in the response of `GET /cluster/server-loss`.
+      type: object
+      properties:
+        Stack:
+          type: string
+        Servers:
+          description: The servers whose loss would stop the stack until someone acts, with the most data first.
+          type: array
+          items:
+            type: object
+            properties:
+              NodeID:
+                type: string
+              Hostname:
+                type: string
+              Services:
+                type: array
+                items:
+                  type: string
+              Data:
+                description: The volumes and host paths that only this server has.
+                type: array
+                items:
+                  type: string
+              BackupAt:
+                description: The time of the oldest of their last backups. Absent if none of them has one.
+                type: string
+              WithoutBackup:
+                description: The part of `Data` that has no backup.
+                type: array
+                items:
+                  type: string
+            required:
+              - NodeID
+              - Hostname
+              - Services
+              - Data
+              - WithoutBackup
+        Advice:
+          description: The step that improves the result most. Empty if there is none.
+          type: string
+      required:
+        - Stack
+        - Servers
+        - Advice
+    Operation:
+      description: An entry in the response of `GET /cluster/operations`.
+      type: object
+      properties:
+        Kind:
+          description: '`backup`, `drain`, `reboot`, `recovery`, `release`, `update`, `upgrade`, `volume-move` or `volume-replacement`. Later versions can add kinds.'
+          type: string
+        Object:
+          description: The stack, service, node or volume. Absent for an operation on the whole cluster.
+          type: object
+          properties:
+            ID:
+              type: string
+            Name:
+              type: string
+          required:
+            - ID
+            - Name
+        Progress:
+          description: The current step, or what the operation waits for.
+          type: string
+        StartedAt:
+          description: Absent if the start is not recorded.
+          type: string
+      required:
+        - Kind
+        - Progress
+    TaskSummary:
+      type: object
+      properties:
+        Nodes:
+          description: The number of tasks that have not terminated, and their reservations. Nodes without such tasks are omitted.
+          type: array
+          items:
+            type: object
+            properties:
+              NodeID:
+                type: string
+              Tasks:
+                type: integer
+                format: int64
+                description: Number of tasks that have not terminated.
+              NanoCPUs:
+                description: Sum of the CPU reservations of these tasks.
+                type: number
+              MemoryBytes:
+                description: Sum of the memory reservations of these tasks.
+                type: number
+            required:
+              - NodeID
+              - Tasks
+              - NanoCPUs
+              - MemoryBytes
+        Problems:
+          description: The reasons why services have fewer running tasks than desired.
+          type: array
+          items:
+            type: object
+            properties:
+              ServiceID:
+                type: string
+              Reason:
+                type: string
+            required:
+              - ServiceID
+              - Reason
+        NodesVersion:
+          description: Changes whenever a stored node changes. It is absent if the dashboard computed the summary itself.
+          type: string
+      required:
+        - Nodes
+        - Problems
+    TaskPage:
+      description: One page of tasks, and the number of tasks that match the search for each filter.
+      type: object
+      properties:
+        All:
+          type: integer
+          format: int64
+          description: Number of tasks that match the search.
+        Bad:
+          type: integer
+          format: int64
+          description: Number of failed tasks that match the search.
+        Busy:
+          type: integer
+          format: int64
+          description: Number of tasks that match the search and are not running yet.
+        Tasks:
+          type: array
+          items:
+            $ref: '#/components/schemas/Task'
+      required:
+        - All
+        - Bad
+        - Busy
+        - Tasks
+    Maintenance:
+      description: The response of `GET /cluster/maintenance`.
+      type: object
+      properties:
+        Plan:
+          description: The current plan, or the last one.
+          $ref: '#/components/schemas/MaintenancePlan'
+        Window:
+          $ref: '#/components/schemas/RebootWindow'
+        Nodes:
+          type: array
+          items:
+            $ref: '#/components/schemas/MaintenanceNode'
+      required:
+        - Nodes
+    NodePreview:
+      description: What the reboot or removal of a node would do. The action `preview` of `POST /cluster/maintenance` returns it.
+      type: object
+      properties:
+        ID:
+          type: string
+        Hostname:
+          type: string
+        SkipReason:
+          description: Why the plan would skip the node.
+          type: string
+        Obstacle:
+          description: Why the node would have to wait.
+          type: string
+        Interruptions:
+          type: array
+          items:
+            $ref: '#/components/schemas/Interruption'
+      required:
+        - ID
+        - Hostname
+        - SkipReason
+        - Obstacle
+        - Interruptions
+    Recovery:
+      description: The response of `GET /cluster/recovery`. `Backup` is empty unless `shoal backup recover` created the cluster.
+      type: object
+      properties:
+        Backup:
+          description: The value of `recoverFrom`. Empty if no recovery created the cluster.
+          type: string
+        UntilMs:
+          type: integer
+          format: int64
+          description: The value of `untilMs`.
+        Nodes:
+          type: integer
+          format: int64
+          description: The value of `nodes`.
+        Drill:
+          description: Whether the cluster is a drill.
+          type: boolean
+        Finished:
+          description: Whether the recovery has ended.
+          type: boolean
+        Marks:
+          description: The steps that are recorded as done.
+          type: array
+          items:
+            type: string
+        Replacements:
+          type: array
+          items:
+            $ref: '#/components/schemas/NodeReplacement'
+        Held:
+          type: array
+          items:
+            type: object
+            properties:
+              ID:
+                type: string
+              Name:
+                type: string
+              Reason:
+                type: string
+            required:
+              - ID
+              - Name
+              - Reason
+      required:
+        - Backup
+        - UntilMs
+        - Nodes
+        - Drill
+        - Finished
+        - Marks
+        - Replacements
+        - Held
+    Dns:
+      description: The response of `GET /cluster/dns`.
+      type: object
+      properties:
+        Suspended:
+          type: boolean
+        Applied:
+          description: False until the leader has applied the settings.
+          type: boolean
+        Error:
+          type: string
+        Addresses:
+          type: array
+          items:
+            type: string
+        Withdrawn:
+          description: The addresses that records or caches can still have.
+          type: array
+          items:
+            type: string
+        PrivateNodes:
+          description: The host names of the nodes that have no public address.
+          type: array
+          items:
+            type: string
+        Names:
+          description: All host names of routes. `State` is `created`, `adopted`, `pending`, `alias`, `not kept` or `outside the zones`.
+          type: array
+          items:
+            type: object
+            properties:
+              Host:
+                type: string
+              State:
+                type: string
+              Problem:
+                type: string
+            required:
+              - Host
+              - State
+              - Problem
+        Provider:
+          description: Empty while Shoal changes no records.
+          type: string
+        Zones:
+          type: array
+          items:
+            type: string
+        Secret:
+          type: string
+        Server:
+          type: string
+        TTL:
+          type: integer
+          format: int64
+        Delegated:
+          type: array
+          items:
+            type: string
+      required:
+        - Addresses
+        - Applied
+        - Delegated
+        - Error
+        - Names
+        - PrivateNodes
+        - Provider
+        - Secret
+        - Server
+        - Suspended
+        - TTL
+        - Withdrawn
+        - Zones
+    MissingContent:
+      description: The response of `MISSING_PATH`. `BuildInputs` is set if the host accepts `BuildInputsJson`.
+      type: object
+      properties:
+        BuildInputs:
+          description: Whether builds accept `Secrets`, `Contexts` and `NoCacheStages`.
+          type: boolean
+          const: true
+        Layers:
+          type: array
+          items:
+            type: string
+        Chunks:
+          type: array
+          items:
+            type: string
+      required:
+        - Chunks
+        - Layers
+    ServiceImage:
+      description: A built or uploaded image. `Reference` has a tag and a digest, and `Also` has one for each parameter `also` of a build.
+      type: object
+      properties:
+        ID:
+          type: string
+        Reference:
+          description: The name of the image, with a tag and a digest.
+          type: string
+        Also:
+          type: array
+          items:
+            type: string
+      required:
+        - ID
+        - Reference
+    VolumeOverview:
+      type: object
+      properties:
+        NodeID:
+          description: The node that responded.
+          type: string
+        Volumes:
+          type: array
+          items:
+            $ref: '#/components/schemas/VolumeRow'
+        HostPaths:
+          description: The host paths that services can write, as `NameInFile`. Present together with `Users`.
+          type: array
+          items:
+            $ref: '#/components/schemas/VolumeUser'
+        Warnings:
+          description: Why the list can be incomplete, such as a node that did not respond.
+          type: array
+          items:
+            type: string
+        NodeWarnings:
+          description: The entries of `Warnings` that concern one node, if there are any.
+          type: array
+          items:
+            type: object
+            properties:
+              NodeID:
+                type: string
+              Warning:
+                type: string
+            required:
+              - NodeID
+              - Warning
+      required:
+        - NodeID
+        - Volumes
+        - Warnings
+    VolumeLocation:
+      description: An entry in the response of `GET /cluster/volume-locations`.
+      type: object
+      properties:
+        ID:
+          type: string
+        Volume:
+          type: string
+        NodeID:
+          description: Empty if the volume starts empty on the node of its next task.
+          type: string
+        NodeName:
+          type: string
+        CopyID:
+          type: string
+        Services:
+          description: The services that use the volume or move with it.
+          type: array
+          items:
+            type: string
+        Policy:
+          description: '`prefer`, `follow` or `require`.'
+          type: string
+        Waiting:
+          description: Why the tasks wait for a lost node. Empty if they do not.
+          type: string
+        LeftOn:
+          description: The names of the nodes with earlier data that the tasks continued without, oldest last.
+          type: array
+          items:
+            type: string
+        Move:
+          description: Present while the volume is moving or has to move.
+          type: object
+          properties:
+            ID:
+              description: The `CopyID` that the volume has after the move. Empty until the move has begun.
+              type: string
+            Phase:
+              description: '`waiting`, `copying` or `stopping`.'
+              type: string
+              enum:
+                - waiting
+                - copying
+                - stopping
+            NodeName:
+              description: The destination.
+              type: string
+            Problem:
+              description: Why the move does not advance.
+              type: string
+            Reason:
+              description: The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none.
+              $ref: '#/components/schemas/Reason'
+            SizeBytes:
+              type: integer
+              format: int64
+            CopiedBytes:
+              type: integer
+              format: int64
+          required:
+            - ID
+            - Phase
+            - NodeName
+            - Problem
+            - SizeBytes
+            - CopiedBytes
+        MoveError:
+          description: Why the last requested move failed.
+          type: string
+        PendingCleanups:
+          description: The ids of the nodes that have not yet marked or removed an outdated copy.
+          type: array
+          items:
+            type: string
+      required:
+        - ID
+        - Volume
+        - NodeID
+        - NodeName
+        - CopyID
+        - Services
+        - Policy
+        - Waiting
+        - LeftOn
+        - MoveError
+        - PendingCleanups
+    StoredBackup:
+      description: An entry in the response of `GET /cluster/backups`. `Volume` is empty for a backup of the cluster's state.
+      type: object
+      properties:
+        Name:
+          type: string
+        Volume:
+          description: Empty for a backup of the cluster's state.
+          type: string
+        Node:
+          description: The node that had a local volume.
+          type: string
+        Time:
+          type: string
+          format: date-time
+          description: The time in the name.
+      required:
+        - Name
+        - Volume
+        - Node
+        - Time
+    ReplicationNode:
+      description: An entry in the response of `GET /cluster/replication`.
+      type: object
+      properties:
+        ID:
+          type: string
+        Hostname:
+          type: string
+        Problem:
+          description: Why the node cannot hold a copy of a replicated volume. Empty if it can.
+          type: string
+        FreeBytes:
+          type: integer
+          format: int64
+          description: The space for new copies.
+        UsesFiles:
+          description: True if the copies are files on loop devices.
+          type: boolean
+        RoundTripMs:
+          description: The time to connect to the node from the responding manager. Absent for that manager, and if the connection failed.
+          type: number
+      required:
+        - ID
+        - Hostname
+        - Problem
+        - FreeBytes
+        - UsesFiles
+    VolumeReplacement:
+      description: An entry in the response of `GET /cluster/volume-replacements`.
+      type: object
+      properties:
+        ID:
+          type: string
+        Phase:
+          description: '`filling`, `stopping`, `swapping`, `done` or `failed`.'
+          type: string
+        Progress:
+          description: The current step of a replacement that has not ended.
+          type: string
+        Problem:
+          description: Why the replacement waits or has failed. A replacement that is `done` can have failed for further volumes.
+          type: string
+        Warnings:
+          type: array
+          items:
+            type: string
+        Volumes:
+          type: array
+          items:
+            type: object
+            properties:
+              Volume:
+                type: string
+              NodeID:
+                type: string
+              NodeName:
+                type: string
+              Backup:
+                type: string
+              PreviousNodeName:
+                description: The node that had the volume before, if that is another one.
+                type: string
+              SetAside:
+                description: The name of the previous content. Empty if the volume had none.
+                type: string
+            required:
+              - Volume
+              - NodeID
+              - NodeName
+              - Backup
+              - PreviousNodeName
+              - SetAside
+      required:
+        - ID
+        - Phase
+        - Progress
+        - Problem
+        - Warnings
+        - Volumes
+    BindSources:
+      description: The response of `GET /cluster/bind-sources`.
+      type: object
+      properties:
+        Features:
+          description: The version-gated features that the cluster can use.
+          type: array
+          items:
+            type: string
+        Nodes:
+          description: Absent if the caller lacks the hosts permission.
+          type: array
+          items:
+            $ref: '#/components/schemas/NodeSources'
+      required:
+        - Features
+    DiskUsage:
+      type: object
+      properties:
+        Nodes:
+          type: array
+          items:
+            $ref: '#/components/schemas/NodeDiskUsage'
+        Warnings:
+          type: array
+          items:
+            type: string
+      required:
+        - Nodes
+        - Warnings
+    Finding:
+      description: One finding in the response of `GET /doctor`.
+      type: object
+      properties:
+        Check:
+          description: Name of the check, such as `overlay`.
+          type: string
+        Level:
+          description: '`ok`, `warning` or `problem`.'
+          type: string
+        Text:
+          type: string
+        Remedy:
+          description: Empty if the level is `ok`.
+          type: string
+        Address:
+          description: The address of the manager or the host that the node cannot reach.
+          type: string
+      required:
+        - Check
+        - Level
+        - Text
+        - Remedy
+    ReleaseService:
+      type: object
+      properties:
+        Name:
+          type: string
+        Action:
+          type: string
+          enum:
+            - create
+            - update
+            - remove
+            - keep
+        Applied:
+          type: integer
+          format: int64
+          description: The position of the change among the applied ones, starting at 1. It is 0 until the change is applied.
+        Spec:
+          description: Present if the specs were requested, unless the release removes the service.
+          $ref: '#/components/schemas/ServiceSpec'
+      required:
+        - Name
+        - Action
+        - Applied
+    PlanFacts:
+      description: What only the managers know about the changes of a release.
+      type: object
+      properties:
+        Storage:
+          description: The states of the local volumes and host paths that the changes concern, as far as they are certain.
+          type: object
+          additionalProperties:
+            type: string
+            enum:
+              - written
+              - unwritten
+              - missing
+        RotatedSecrets:
+          description: The release's secrets whose content `secret rotate` has replaced.
+          type: array
+          items:
+            type: string
+        EarlierSpecs:
+          description: The specs from before the changes that the caller may not know about. Without `Release`, no release has made them.
+          type: array
+          items:
+            type: object
+            properties:
+              Spec:
+                $ref: '#/components/schemas/ServiceSpec'
+              Release:
+                type: integer
+                format: int64
+              User:
+                type: string
+            required:
+              - Spec
+        EnvFiles:
+          description: The env files of the last deployment, if it has recorded them.
+          type: array
+          items:
+            type: string
+        FormerVolumes:
+          description: The local volumes that the services to be created have used before they were removed.
+          type: array
+          items:
+            type: object
+            properties:
+              Service:
+                type: string
+              Volume:
+                type: string
+            required:
+              - Service
+              - Volume
+      required:
+        - Storage
+        - RotatedSecrets
+        - EarlierSpecs
+    Problem:
+      type: object
+      properties:
+        ID:
+          description: The same for as long as the problem lasts, and on every manager.
+          type: string
+        Kind:
+          type: string
+        Severity:
+          type: string
+          enum:
+            - critical
+            - warning
+            - info
+        Object:
+          type: object
+          properties:
+            Type:
+              type: string
+              enum:
+                - service
+                - stack
+                - node
+                - volume
+                - certificate
+                - sink
+                - cluster
+            ID:
+              type: string
+            Name:
+              type: string
+            Stack:
+              type: string
+          required:
+            - Type
+            - ID
+            - Name
+        Since:
+          type: string
+          format: date-time
+        Cause:
+          type: string
+        Remedy:
+          type: string
+        Unobserved:
+          description: Set if the object cannot be observed, so that `Cause` is its last known state.
+          type: boolean
+          const: true
+        Preview:
+          description: Set if the object belongs to a stack that expires.
+          type: boolean
+          const: true
+      required:
+        - ID
+        - Kind
+        - Severity
+        - Object
+        - Since
+        - Cause
+        - Remedy
+    FailedSlot:
+      type: object
+      properties:
+        TaskID:
+          description: The task that failed most recently.
+          type: string
+        Name:
+          description: The name that `docker service ps` shows.
+          type: string
+        Hostname:
+          type: string
+        At:
+          type: string
+          format: date-time
+        Cause:
+          type: string
+          enum:
+            - exit
+            - out-of-memory
+            - unhealthy
+            - rejected
+            - error
+        ExitCode:
+          type: integer
+          format: int64
+        Signal:
+          description: The signal that an exit code above 128 stands for.
+          type: string
+        MemoryLimitBytes:
+          type: integer
+          format: int64
+        Error:
+          type: string
+        Reason:
+          description: The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none.
+          $ref: '#/components/schemas/Reason'
+        Failures:
+          type: integer
+          format: int64
+          description: Number of recent failures of this replica.
+        Outcome:
+          description: The state of the replacement. `abandoned` means that the restart policy allows none, and `stopped` that none is needed. A failed `pre_start` step is `paused` while it holds up the update, and `superseded` afterwards.
+          type: string
+        BackoffMs:
+          type: integer
+          format: int64
+          description: The restart delay, while the outcome is `waiting`.
+        NextAttempt:
+          type: string
+          format: date-time
+          description: The end of the restart delay.
+      required:
+        - TaskID
+        - Name
+        - Hostname
+        - At
+        - Cause
+        - Error
+        - Failures
+        - Outcome
+    FailureLog:
+      description: '`Note` explains why lines are missing.'
+      type: object
+      properties:
+        TaskID:
+          type: string
+        Lines:
+          description: At most 500 bytes of each line, without control characters.
+          type: array
+          items:
+            type: string
+        Note:
+          description: Why lines are missing.
+          type: string
+      required:
+        - TaskID
+        - Lines
+    TaskResources:
+      description: The resources of a task, named as in Docker's `TaskTemplate.Resources`. A setting without a value is absent.
+      type: object
+      properties:
+        Reservations:
+          type: object
+          properties:
+            NanoCPUs:
+              type: integer
+              format: int64
+            MemoryBytes:
+              type: integer
+              format: int64
+        Limits:
+          type: object
+          properties:
+            NanoCPUs:
+              type: integer
+              format: int64
+            MemoryBytes:
+              type: integer
+              format: int64
+      required:
+        - Reservations
+        - Limits
+    Percentiles:
+      type: object
+      properties:
+        P50:
+          type: number
+        P90:
+          type: number
+        P99:
+          type: number
+        Peak:
+          type: number
+      required:
+        - P50
+        - P90
+        - P99
+        - Peak
+    Route:
+      type: object
+      properties:
+        ServiceID:
+          type: string
+        ServiceName:
+          type: string
+        Name:
+          description: The route's name within the service. An unnamed route is `default`.
+          type: string
+        Hosts:
+          type: array
+          items:
+            $ref: '#/components/schemas/RouteHost'
+        Path:
+          type: string
+        Port:
+          type: integer
+          format: int64
+          description: The port that the tasks listen on.
+        ReadyBackends:
+          type: integer
+          format: int64
+          description: Number of tasks that receive requests.
+        DesiredBackends:
+          type: integer
+          format: int64
+          description: Number of tasks that should run.
+        PortProblem:
+          description: Explains why a task does not listen on `Port`, or that the target of `forward-auth` is missing.
+          type: string
+        Failure:
+          description: Present while the last requests have all failed.
+          type: string
+        ProbeError:
+          description: Present if the probe that the request has asked for has failed.
+          type: string
+        RedirectTo:
+          description: The URL that the route redirects to. Such a route does not use `Port` or the tasks.
+          type: string
+        Traffic:
+          description: Absent while no proxy reports.
+          $ref: '#/components/schemas/RouteTraffic'
+        Canary:
+          description: Present during a canary update.
+          type: object
+          properties:
+            Share:
+              description: The fraction of the requests that the canary tasks receive.
+              type: number
+            Traffic:
+              description: The canary tasks' part of the route's traffic.
+              $ref: '#/components/schemas/RouteTraffic'
+          required:
+            - Share
+      required:
+        - ServiceID
+        - ServiceName
+        - Name
+        - Hosts
+        - Path
+        - Port
+        - ReadyBackends
+        - DesiredBackends
+    MaintenancePlan:
+      type: object
+      properties:
+        ID:
+          type: string
+        Kind:
+          description: '`upgrade` or `reboot`.'
+          type: string
+        State:
+          description: '`running`, `paused`, `stopped`, `cancelling`, `cancelled` or `completed`.'
+          type: string
+        Message:
+          description: Why the plan has stopped, or why it cannot start the next node.
+          type: string
+        Version:
+          description: The version of an upgrade.
+          type: string
+        StartedAt:
+          type: string
+          format: date-time
+          description: When the plan was started.
+        Scheduled:
+          description: Whether the reboot window has started the plan.
+          type: boolean
+        AllowDowntime:
+          description: Whether the plan ignores the availability of services.
+          type: boolean
+      required:
+        - ID
+        - Kind
+        - State
+        - Message
+        - Version
+        - StartedAt
+        - Scheduled
+    RebootWindow:
+      type: object
+      properties:
+        Times:
+          type: string
+        TimeZone:
+          type: string
+        TimeoutMs:
+          type: integer
+          format: int64
+        LBDelayMs:
+          type: integer
+          format: int64
+      required:
+        - Times
+        - TimeZone
+    MaintenanceNode:
+      type: object
+      properties:
+        ID:
+          type: string
+        Hostname:
+          type: string
+        Manager:
+          type: boolean
+        Version:
+          description: The node's version of Shoal.
+          type: string
+        FollowsPlans:
+          description: False if the node's version is too old for maintenance plans.
+          type: boolean
+        Refusals:
+          description: Why the host refuses an `upgrade` or a `reboot`, by the kind of plan.
+          type: object
+          additionalProperties:
+            type: string
+        NeedsReboot:
+          type: boolean
+        Phase:
+          description: Empty if the plan does not include the node.
+          type: string
+        Note:
+          description: What the node waits for, or why it is skipped.
+          type: string
+        Error:
+          description: Why the node has stopped the plan.
+          type: string
+      required:
+        - ID
+        - Hostname
+        - Manager
+        - Version
+        - FollowsPlans
+        - NeedsReboot
+        - Phase
+        - Note
+        - Error
+    Interruption:
+      description: The tasks of one service that stop before a replacement runs.
+      type: object
+      properties:
+        Service:
+          description: The service's name.
+          type: string
+        StoppedTasks:
+          type: integer
+          format: int64
+          description: Number of tasks that stop before a replacement runs.
+        RemainingReplicas:
+          type: integer
+          format: int64
+          description: Number of ready replicas that keep running meanwhile.
+        Replicas:
+          type: integer
+          format: int64
+          description: The service's replica count.
+        WaitsForNode:
+          description: True if the tasks restart on the node after its reboot. False if they restart on another node before it.
+          type: boolean
+      required:
+        - Service
+        - StoppedTasks
+        - RemainingReplicas
+        - Replicas
+        - WaitsForNode
+    NodeReplacement:
+      type: object
+      properties:
+        LostID:
+          type: string
+        NewID:
+          type: string
+      required:
+        - LostID
+        - NewID
+    VolumeRow:
+      description: A volume in the response of `GET /cluster/volumes`. Figures that are unknown are omitted.
+      type: object
+      properties:
+        ID:
+          description: Empty for a volume that belongs to one host.
+          type: string
+        Name:
+          type: string
+        Driver:
+          type: string
+        Labels:
+          type: object
+          additionalProperties:
+            type: string
+        Nodes:
+          description: '`Role` is `local`, `attached`, `primary` or `copy`.'
+          type: array
+          items:
+            type: object
+            properties:
+              ID:
+                type: string
+              Hostname:
+                type: string
+              Role:
+                description: '`local`, `attached`, `primary` or `copy`.'
+                type: string
+            required:
+              - ID
+              - Hostname
+              - Role
+        Copy:
+          description: Omitted for a volume that has no record.
+          type: string
+          enum:
+            - current
+            - outdated
+            - left behind
+            - not current
+        Unwritten:
+          description: Set for a bind that has only its shipped files, and for an empty volume of an image. Neither holds data.
+          type: boolean
+          const: true
+        SizeBytes:
+          type: integer
+          format: int64
+        UsedBytes:
+          type: integer
+          format: int64
+        FreeBytes:
+          type: integer
+          format: int64
+        Health:
+          type: string
+          enum:
+            - healthy
+            - degraded
+            - waiting
+            - creating
+            - removing
+          description: '`healthy`, `degraded`, `waiting`, `creating` or `removing`.'
+        Message:
+          description: The reason for the health.
+          type: string
+        External:
+          description: Set if a device, a file server or a plugin has the files of a host's volume.
+          type: boolean
+          const: true
+        Block:
+          description: Whether the volume is a block device.
+          type: boolean
+          const: true
+        Users:
+          description: '`Users` and `Backup` are present if a manager responds to a request with `backups`.'
+          type: array
+          items:
+            $ref: '#/components/schemas/VolumeUser'
+        Backup:
+          type: object
+          properties:
+            Omitted:
+              description: Why the backup schedule leaves the volume out.
+              type: string
+              enum:
+                - not selected
+                - excluded
+                - anonymous
+                - external storage
+                - block device
+                - not mounted
+                - unwritten
+                - outdated
+                - left behind
+            LastAtMs:
+              type: integer
+              format: int64
+              description: Unix time of the last scheduled backup, in milliseconds.
+            Series:
+              $ref: '#/components/schemas/VolumeSeries'
+      required:
+        - ID
+        - Name
+        - Driver
+        - Labels
+        - Nodes
+        - Health
+        - Message
+    VolumeUser:
+      description: A service that mounts a volume. `NameInFile` is the key of a named volume, the source of a bind, or the path in the container.
+      type: object
+      properties:
+        Service:
+          type: string
+        Stack:
+          type: string
+        NameInFile:
+          description: The key of a named volume, the source of a bind, or the path in the container.
+          type: string
+      required:
+        - Service
+        - Stack
+        - NameInFile
+    Reason:
+      description: A reason in the Engine API. It is not in Docker's API.
+      type: object
+      properties:
+        Code:
+          type: string
+        Fields:
+          type: object
+          additionalProperties: {}
+      required:
+        - Code
+        - Fields
+    NodeSources:
+      type: object
+      properties:
+        ID:
+          type: string
+        Hostname:
+          type: string
+        Sources:
+          description: Empty if the node did not respond.
+          $ref: '#/components/schemas/SourceStates'
+        Problem:
+          description: The reason why the node did not respond.
+          type: string
+        Outdated:
+          description: Set if the node's version cannot look up sources.
+          type: boolean
+          const: true
+      required:
+        - ID
+        - Hostname
+        - Sources
+    NodeDiskUsage:
+      description: A node has either `Usage` or the `Problem` that makes its usage unknown. `ID` is empty outside of a cluster.
+      type: object
+      properties:
+        ID:
+          type: string
+        Hostname:
+          type: string
+        Usage:
+          $ref: '#/components/schemas/HostDiskUsage'
+        Problem:
+          description: Why the usage is unknown.
+          type: string
+      required:
+        - ID
+        - Hostname
+    RouteHost:
+      type: object
+      properties:
+        Host:
+          type: string
+        Certificate:
+          description: The certificate that the proxies present.
+          type: object
+          properties:
+            Source:
+              description: '`acme`, `cluster` or `secret`.'
+              type: string
+            Issuer:
+              type: string
+            NotAfter:
+              type: string
+              format: date-time
+          required:
+            - Source
+            - Issuer
+            - NotAfter
+        CertificatePending:
+          description: Whether an ACME order is in progress.
+          type: boolean
+        CertificateError:
+          description: Why a certificate could not be obtained or renewed.
+          type: string
+      required:
+        - Host
+        - CertificatePending
+    RouteTraffic:
+      description: Durations are in nanoseconds.
+      type: object
+      properties:
+        Window:
+          type: integer
+          format: int64
+          description: The measured period in nanoseconds, which is at most 30 s.
+        RequestsPerSecond:
+          type: number
+        ErrorsPerSecond:
+          description: Responses with a 5xx status, and responses that a task broke off.
+          type: number
+        Concurrent:
+          description: Mean number of requests in progress, including open WebSockets.
+          type: number
+        Latency:
+          description: Percentiles of the time until the response headers, in nanoseconds.
+          type: object
+          properties:
+            P50:
+              type: integer
+              format: int64
+            P95:
+              type: integer
+              format: int64
+            P99:
+              type: integer
+              format: int64
+          required:
+            - P50
+            - P95
+            - P99
+      required:
+        - Window
+        - RequestsPerSecond
+        - ErrorsPerSecond
+        - Concurrent
+    VolumeSeries:
+      description: Identifies the backups of a local volume by the keys in their names (see `shared/backups/series.ts`).
+      type: object
+      properties:
+        NodeKey:
+          description: The key of the node in the names of backups.
+          type: string
+        DataKey:
+          description: Empty if the volume has no record.
+          type: string
+        Follows:
+          description: True if the backups of other nodes that have no data key can be from before a move of this volume.
+          type: boolean
+        OtherNodeKeys:
+          description: The nodes that have, or can have, another volume with this name.
+          type: array
+          items:
+            type: string
+        OtherDataKeys:
+          description: The other records with this name.
+          type: array
+          items:
+            type: string
+        LeftNodeKeys:
+          description: The nodes on which a failover left data of this volume behind.
+          type: array
+          items:
+            type: string
+        WasReplicated:
+          description: Set if the volume continues the series of the replicated volume that it was converted from.
+          type: boolean
+          const: true
+        MovedNodeKeys:
+          description: The nodes whose copy a move has outdated. Older managers omit this field and the next one.
+          type: array
+          items:
+            type: string
+        Abandoned:
+          description: The copies with data of their own that services no longer use.
+          type: array
+          items:
+            type: object
+            properties:
+              NodeKey:
+                type: string
+              UntilMs:
+                type: integer
+                format: int64
+                description: Unix time in milliseconds.
+            required:
+              - NodeKey
+              - UntilMs
+      required:
+        - NodeKey
+        - DataKey
+        - Follows
+        - OtherNodeKeys
+        - OtherDataKeys
+        - LeftNodeKeys
+    SourceStates:
+      description: The states of the requested paths and volumes on one node, by path or volume name.
+      type: object
+      additionalProperties:
+        description: What a node found for a path or a volume. A volume is `written` if it differs from the files that were shipped, or if it belongs to an image and is not empty.
+        type: string
+        enum:
+          - present
+          - written
+          - missing
+          - unknown
+    HostDiskUsage:
+      type: object
+      properties:
+        Disks:
+          type: array
+          items:
+            $ref: '#/components/schemas/Disk'
+        Stores:
+          description: Empty for a caller without the hosts permission.
+          type: array
+          items:
+            $ref: '#/components/schemas/Store'
+        Volumes:
+          description: The local volumes. Without the hosts permission, only those in the caller's scope.
+          type: array
+          items:
+            $ref: '#/components/schemas/DiskVolume'
+      required:
+        - Disks
+        - Stores
+        - Volumes
+    Disk:
+      type: object
+      properties:
+        Path:
+          type: string
+        SizeBytes:
+          type: integer
+          format: int64
+        FreeBytes:
+          type: integer
+          format: int64
+        KeptBytes:
+          type: integer
+          format: int64
+          description: The free space at which Shoal stops writing.
+      required:
+        - Path
+        - SizeBytes
+        - FreeBytes
+        - KeptBytes
+    Store:
+      description: A later version can report names that are not in `STORE_NAMES`. `UsedBytes` is absent if it is unknown.
+      type: object
+      properties:
+        Name:
+          description: One of container-images, service-images, unused-images, build-cache, build-contexts, build-history, shipped-files, container-files, container-logs, task-logs, access-log, volumes, cluster-state, restic-cache, packages, plugins. Later versions can add names.
+          type: string
+        UsedBytes:
+          type: integer
+          format: int64
+          description: Absent if the size could not be measured in time.
+        LimitBytes:
+          type: integer
+          format: int64
+      required:
+        - Name
+    DiskVolume:
+      description: '`Unused` is true if it is known that no container and no service uses the volume.'
+      type: object
+      properties:
+        Name:
+          type: string
+        UsedBytes:
+          type: integer
+          format: int64
+          description: Absent if the size could not be measured in time.
+        Unused:
+          description: True if it is known that no container or service uses it.
+          type: boolean
+      required:
+        - Name
+        - Unused

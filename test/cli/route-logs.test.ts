@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { Engine } from '../../cli/engine/io/engine.ts';
 import { accessLine } from '../../cli/output/access-lines.ts';
-import { HTTP_ROUTES } from '../../docs/generate/openapi/http-routes.ts';
+import { ref } from '../../docs/generate/openapi/schema.ts';
 import { updateAction } from '../../manager/store/tables.ts';
 import { SOCKET_CALLER } from '../../shared/access/caller.ts';
 import { loggingNode } from '../agent/api/access-log/fixture.ts';
@@ -52,7 +52,7 @@ test('route logs merges the nodes by time, as text or JSON', async (t) => {
   const json = await shoal('route', 'logs', '--filter', 'status=5xx', '--format', 'json');
   t.is(json.stderr, '');
   t.like(JSON.parse(json.stdout), { Node: 'h2', Path: '/b', Status: 502 });
-  t.deepEqual(violations(HTTP_ROUTES.schemas.AccessLogLine ?? {}, JSON.parse(json.stdout)), []);
+  t.deepEqual(violations(ref('AccessLogLine'), JSON.parse(json.stdout)), []);
 });
 
 test('route logs prints what it can read, and fails if a node is missing', async (t) => {

@@ -7,7 +7,6 @@ export const ALERT_SINKS: Section = {
   name: 'Alert sinks',
   description:
     'The sinks for Slack, Discord, ntfy and email, and the heartbeat URLs. A sink is a config with the label `shoal.event-sink`.',
-  schemas: {},
   operations: {
     'GET /cluster/alert-sinks': {
       id: 'AlertSinkList',

@@ -1,13 +1,12 @@
 import { MAX_BIND_SOURCES } from '../../../shared/docker/api/bind-sources.ts';
 import { returns, type Section } from './operation.ts';
-import { array, boolean, object, string, stringMap } from './schema.ts';
+import { array, boolean, object, ref, string } from './schema.ts';
 
 const CHANGES_SECRET = { role: 'operator', isScoped: true } as const;
 
 export const BINDS: Section = {
   name: 'Binds',
   description: 'The routes with which a stack provides its binds. See docs/reference/compose.md.',
-  schemas: {},
   operations: {
     'GET /cluster/bind-sources': {
       id: 'ClusterBindSources',
@@ -16,24 +15,7 @@ export const BINDS: Section = {
       query: {
         'source?': array(string(), `Up to ${MAX_BIND_SOURCES} absolute paths or volume names.`),
       },
-      responses: returns(
-        'The result of each node.',
-        object({
-          Features: array(string(), 'The version-gated features that the cluster can use.'),
-          'Nodes?': array(
-            object({
-              ID: string(),
-              Hostname: string(),
-              Sources: stringMap(
-                '`present`, `missing` or `unknown` for each source. A volume is `written` if it differs from its shipped files.',
-              ),
-              'Problem?': string('Why the node did not respond.'),
-              'Outdated?': boolean('True if the version of the node cannot look up sources.'),
-            }),
-            'Absent if the caller lacks the hosts permission.',
-          ),
-        }),
-      ),
+      responses: returns('The result of each node.', ref('BindSources')),
     },
     'GET /secrets/{id}/blob': {
       id: 'SecretBlobInspect',

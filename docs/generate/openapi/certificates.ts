@@ -19,7 +19,6 @@ const SETTINGS = fromCodec(acmeSettingsJson, {
 export const CERTIFICATES: Section = {
   name: 'Certificates',
   description: 'The TLS certificates of HTTP routes.',
-  schemas: {},
   operations: {
     'GET /cluster/ingress/acme': {
       id: 'AcmeInspect',

@@ -7,7 +7,6 @@ import { handoverJson } from '../../../agent/api/recovery/handover-routes.ts';
 import { recoveryChange } from '../../../agent/api/recovery/recovery-routes.ts';
 import { BACKUP_CONTENT_TYPE } from '../../../shared/backups/wire.ts';
 import { TASK_FILTERS } from '../../../shared/dashboard/tasks.ts';
-import { OPERATION_KINDS } from '../../../shared/docker/api/operations.ts';
 import { POOL_HOST_STATES } from '../../../shared/model/cluster/host-pool.ts';
 import { DONE, NO_CONTENT, returns, type Section } from './operation.ts';
 import {
@@ -15,13 +14,10 @@ import {
   boolean,
   fromCodec,
   integer,
-  number,
   object,
   oneOf,
-  openObject,
   ref,
   string,
-  stringMap,
   time,
   withFields,
 } from './schema.ts';
@@ -106,21 +102,7 @@ const POOL = fromCodec(hostPoolSpec, {
   Pack: 'Whether a host also counts as idle if its tasks fit on other nodes.',
 });
 
-const NODE_PREVIEW = object({
-  ID: string(),
-  Hostname: string(),
-  SkipReason: string('Why the plan would skip the node.'),
-  Obstacle: string('Why the node would have to wait.'),
-  Interruptions: array(
-    object({
-      Service: string("The service's name."),
-      StoppedTasks: integer('Number of tasks that stop before a replacement runs.'),
-      Replicas: integer("The service's replica count."),
-      RemainingReplicas: integer('Number of ready replicas that keep running meanwhile.'),
-      WaitsForNode: boolean('Whether the tasks restart only after the reboot, on the same node.'),
-    }),
-  ),
-});
+const NODE_PREVIEW = ref('NodePreview');
 
 export const CLUSTER: Section = {
   name: 'Cluster',
@@ -160,13 +142,7 @@ export const CLUSTER: Section = {
       role: 'viewer',
       responses: returns(
         'The usage, including processes that are not tasks.',
-        array(
-          object({
-            NodeID: string(),
-            CPU: number('Fraction of all CPUs in use.'),
-            Memory: number('Fraction of memory in use.'),
-          }),
-        ),
+        array(ref('NodeLoad')),
       ),
     },
     'POST /cluster/addresses': {
@@ -189,22 +165,7 @@ export const CLUSTER: Section = {
       query: { 'stack?': string('Return only this stack.') },
       responses: returns(
         "The stacks in the caller's scope that have a running task.",
-        array(
-          object({
-            Stack: string(),
-            Servers: array(
-              object({
-                NodeID: string(),
-                Hostname: string(),
-                Services: array(string()),
-                Data: array(string('A volume or a host path that only this server has.')),
-                'BackupAt?': string('The oldest of the last backups. Absent if there is none.'),
-                WithoutBackup: array(string('An entry of `Data` that has no backup.')),
-              }),
-            ),
-            Advice: string('The step that improves the result most, or empty.'),
-          }),
-        ),
+        array(ref('ServerLoss')),
       ),
     },
     'GET /cluster/operations': {
@@ -212,44 +173,13 @@ export const CLUSTER: Section = {
       summary: 'List the operations in progress',
       role: 'viewer',
       query: { 'stale?': boolean("Read this manager's replica. Works without a leader.") },
-      responses: returns(
-        "The operations in the caller's scope.",
-        array(
-          object({
-            Kind: oneOf(OPERATION_KINDS),
-            'Object?': object(
-              { ID: string(), Name: string() },
-              'The stack, service, node or volume. Absent for an operation on the whole cluster.',
-            ),
-            Progress: string('The current step, or what the operation waits for.'),
-            'StartedAt?': string(),
-          }),
-        ),
-      ),
+      responses: returns("The operations in the caller's scope.", array(ref('Operation'))),
     },
     'GET /cluster/task-summary': {
       id: 'ClusterTaskSummary',
       summary: 'Count the tasks of each node, and explain missing replicas',
       role: 'viewer',
-      responses: returns(
-        "A summary of the tasks in the caller's scope.",
-        object({
-          Nodes: array(
-            object({
-              NodeID: string(),
-              Tasks: integer('Number of tasks that have not terminated.'),
-              NanoCPUs: number('Sum of the CPU reservations of these tasks.'),
-              MemoryBytes: number('Sum of the memory reservations of these tasks.'),
-            }),
-            'Nodes without such tasks are omitted.',
-          ),
-          Problems: array(
-            object({ ServiceID: string(), Reason: string() }),
-            'The reasons why services have fewer running tasks than desired.',
-          ),
-          NodesVersion: string('Changes whenever a node is added, changed or removed.'),
-        }),
-      ),
+      responses: returns("A summary of the tasks in the caller's scope.", ref('TaskSummary')),
     },
     'GET /cluster/task-page': {
       id: 'ClusterTaskPage',
@@ -266,15 +196,7 @@ export const CLUSTER: Section = {
         'offset?': integer('Number of tasks to skip.'),
         'limit?': integer('Maximum number of tasks. The default is 100, and the maximum is 500.'),
       },
-      responses: returns(
-        "The tasks in the caller's scope.",
-        object({
-          All: integer('Number of tasks that match the search.'),
-          Bad: integer('Number of failed tasks that match the search.'),
-          Busy: integer('Number of tasks that match the search and are not running yet.'),
-          Tasks: array(openObject({ ID: string() }, 'A task, as in `GET /tasks`.')),
-        }),
-      ),
+      responses: returns("The tasks in the caller's scope.", ref('TaskPage')),
     },
     'GET /cluster/backup': {
       id: 'ClusterBackup',
@@ -309,40 +231,7 @@ export const CLUSTER: Section = {
       query: { 'open?': boolean('List the nodes only while a plan is open.') },
       responses: returns(
         'The current or last plan, the reboot window, and all nodes.',
-        object({
-          'Plan?': object({
-            ID: string(),
-            Kind: string('`upgrade` or `reboot`.'),
-            State: string(
-              '`running`, `paused`, `stopped`, `cancelling`, `cancelled` or `completed`.',
-            ),
-            Message: string('Why the plan has stopped, or why it cannot start the next node.'),
-            Version: string('The version of an upgrade.'),
-            StartedAt: time('When the plan was started.'),
-            Scheduled: boolean('Whether the reboot window has started the plan.'),
-            'AllowDowntime?': boolean('Whether the plan ignores the availability of services.'),
-          }),
-          'Window?': object({
-            Times: string(),
-            TimeZone: string(),
-            'TimeoutMs?': integer(),
-            'LBDelayMs?': integer(),
-          }),
-          Nodes: array(
-            object({
-              ID: string(),
-              Hostname: string(),
-              Manager: boolean(),
-              Version: string("The node's version of Shoal."),
-              FollowsPlans: boolean('Whether that version supports plans.'),
-              Refusals: stringMap('Why the host refuses an `upgrade` or a `reboot`.'),
-              NeedsReboot: boolean(),
-              Phase: string('Empty if the plan does not include the node.'),
-              Note: string('What the node waits for, or why it is skipped.'),
-              Error: string('Why the node has stopped the plan.'),
-            }),
-          ),
-        }),
+        ref('Maintenance'),
       ),
     },
     'POST /cluster/maintenance': {
@@ -388,19 +277,7 @@ export const CLUSTER: Section = {
     'GET /cluster/recovery': {
       id: 'RecoveryInspect',
       summary: 'Get the progress of a disaster recovery',
-      responses: returns(
-        'The progress.',
-        object({
-          Backup: string('The value of `recoverFrom`. Empty if no recovery created the cluster.'),
-          UntilMs: integer('The value of `untilMs`.'),
-          Nodes: integer('The value of `nodes`.'),
-          Drill: boolean('Whether the cluster is a drill.'),
-          Finished: boolean('Whether the recovery has ended.'),
-          Marks: array(string(), 'The steps that are recorded as done.'),
-          Replacements: array(object({ LostID: string(), NewID: string() })),
-          Held: array(object({ ID: string(), Name: string(), Reason: string() })),
-        }),
-      ),
+      responses: returns('The progress.', ref('Recovery')),
     },
     'POST /cluster/recovery': {
       id: 'RecoveryChange',

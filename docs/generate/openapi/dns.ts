@@ -1,14 +1,11 @@
 import { adoptionJson, dnsSettingsJson } from '../../../agent/api/engine/routes/dns.ts';
 import { DNS_PROVIDERS } from '../../../shared/model/http/dns-settings.ts';
 import { DONE, returns, type Section } from './operation.ts';
-import { array, boolean, fromCodec, integer, object, string } from './schema.ts';
-
-const NAMES = array(string());
+import { fromCodec, ref } from './schema.ts';
 
 export const DNS: Section = {
   name: 'DNS',
   description: 'The A and AAAA records of the host names of HTTP routes.',
-  schemas: {},
   operations: {
     'GET /cluster/dns': {
       id: 'DnsInspect',
@@ -16,21 +13,7 @@ export const DNS: Section = {
       role: 'viewer',
       responses: returns(
         "The settings of `POST /cluster/dns`, and the host names in the caller's scope.",
-        object({
-          Provider: string('Empty while Shoal changes no records.'),
-          Zones: NAMES,
-          Secret: string(),
-          Server: string(),
-          TTL: integer(),
-          Delegated: NAMES,
-          Suspended: boolean(),
-          Applied: boolean('False until the leader has applied the settings.'),
-          Error: string(),
-          Addresses: NAMES,
-          Withdrawn: array(string('An address that records or caches can still have.')),
-          PrivateNodes: array(string('A node without a public address.')),
-          Names: array(object({ Host: string(), State: string(), Problem: string() })),
-        }),
+        ref('Dns'),
       ),
     },
     'POST /cluster/dns': {

@@ -12,6 +12,7 @@ import { CLUSTER_VOLUMES } from './cluster-volumes.ts';
 import { DISK_USAGE } from './disk-usage.ts';
 import { DNS } from './dns.ts';
 import { DOCKER_ADDITIONS } from './docker-additions.ts';
+import { withDerivedSchemas } from './from-types.ts';
 import { HOST } from './host.ts';
 import { HTTP_ROUTES } from './http-routes.ts';
 import { IMAGES } from './images.ts';
@@ -49,9 +50,9 @@ export const OPERATIONS: ReadonlyMap<string, Operation> = new Map(
   SECTIONS.flatMap(({ operations }) => Object.entries(operations)),
 );
 
-export const SCHEMAS: Readonly<Record<string, Schema>> = Object.assign(
+const WRITTEN_SCHEMAS: Readonly<Record<string, Schema>> = Object.assign(
   { Error: object({ message: string('What failed and why.') }) },
-  ...SECTIONS.map(({ schemas }) => schemas),
+  ...SECTIONS.map(({ schemas = {} }) => schemas),
 );
 
 const INTRODUCTION = `Shoal serves Docker's Engine API. This document describes the routes and fields that Shoal adds to it.
@@ -129,7 +130,7 @@ export function renderOpenApi(): string {
       responses: {
         Error: responseObject({ description: 'The request failed.', schema: ref('Error') }),
       },
-      schemas: SCHEMAS,
+      schemas: withDerivedSchemas(WRITTEN_SCHEMAS, paths),
     },
   };
   const notice =

@@ -1,6 +1,6 @@
 import { RAW_STREAM } from '../../../agent/api/http/http.ts';
 import { NO_CONTENT, returns, type Section } from './operation.ts';
-import { array, boolean, object, oneOf, string } from './schema.ts';
+import { array, boolean, object, ref, string } from './schema.ts';
 
 const text = (description: string) => ({ description, type: 'text/plain', schema: string() });
 
@@ -9,7 +9,6 @@ export const HANG_UP = boolean('Close the terminal session when the client disco
 export const HOST: Section = {
   name: 'Host',
   description: 'Monitoring of one host, and access to containers.',
-  schemas: {},
   operations: {
     'GET /metrics': {
       id: 'Metrics',
@@ -41,17 +40,7 @@ export const HOST: Section = {
       responses: returns(
         'The results of the checks.',
         object({
-          Findings: array(
-            object({
-              Check: string('Name of the check, such as `overlay`.'),
-              Level: oneOf(['ok', 'warning', 'problem']),
-              Text: string(),
-              Remedy: string('Empty if the level is `ok`.'),
-              'Address?': string(
-                'The address of the manager or the host that the node cannot reach.',
-              ),
-            }),
-          ),
+          Findings: array(ref('Finding')),
         }),
       ),
     },

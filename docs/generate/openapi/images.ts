@@ -2,7 +2,7 @@ import { buildBody, contentList } from '../../../agent/api/engine/routes/service
 import { signatureRequest, verifyRequest } from '../../../agent/api/engine/routes/signatures.ts';
 import { CHUNKS_FULL_STATUS } from '../../../shared/docker/api/service-images.ts';
 import { returns, type Section } from './operation.ts';
-import { array, boolean, fromCodec, object, openObject, ref, string } from './schema.ts';
+import { array, fromCodec, object, openObject, ref, string } from './schema.ts';
 import { REGISTRY_AUTH } from './services.ts';
 
 const DIGEST = string('The digest that signatures refer to.');
@@ -45,14 +45,7 @@ export const IMAGES: Section = {
           Chunks: 'The SHA-256 digests of chunks of a build context.',
         }),
       },
-      responses: returns(
-        'The digests that this host lacks.',
-        object({
-          Layers: array(string()),
-          Chunks: array(string()),
-          BuildInputs: boolean('Whether builds accept `Secrets`, `Contexts` and `NoCacheStages`.'),
-        }),
-      ),
+      responses: returns('The digests that this host lacks.', ref('MissingContent')),
     },
     'POST /service-images/chunks': {
       id: 'ServiceImageChunks',
@@ -77,7 +70,7 @@ export const IMAGES: Section = {
       ...IN_SCOPE,
       query: {
         ...NAME,
-        also: string('A further repository for the image. It can be repeated.'),
+        'also?': string('A further repository for the image. It can be repeated.'),
       },
       body: {
         schema: fromCodec(buildBody, {
@@ -103,13 +96,7 @@ export const IMAGES: Section = {
       ...IN_SCOPE,
       query: NAME,
       body: { type: 'application/x-tar' },
-      responses: returns(
-        'The image is stored.',
-        object({
-          ID: string(),
-          Reference: string('The name of the image, with a tag and a digest.'),
-        }),
-      ),
+      responses: returns('The image is stored.', ref('ServiceImage')),
     },
     'GET /images/{name*}/signatures': {
       id: 'ImageSignatureList',

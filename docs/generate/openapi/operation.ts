@@ -30,7 +30,8 @@ export type Operation = Readonly<{
 export type Section = Readonly<{
   name: string;
   description: string;
-  schemas: Readonly<Record<string, Schema>>;
+  /** The schemas that are not derived from a type. */
+  schemas?: Readonly<Record<string, Schema>>;
   /** Operations by the pattern with which the route is registered. */
   operations: Readonly<Record<string, Operation>>;
 }>;

@@ -1,5 +1,5 @@
 import { returns, type Section } from './operation.ts';
-import { array, boolean, integer, object, oneOf, ref, string, stringMap } from './schema.ts';
+import { array, boolean, integer, object, oneOf, ref, string } from './schema.ts';
 import { CHANGES, READS } from './services.ts';
 
 const SPECS = { 'specs?': boolean('Includes the specs of the services.') };
@@ -60,100 +60,12 @@ const DEPLOYMENT = object({
 });
 const CREATED = returns(
   'The release was recorded, and the leader executes it.',
-  object({
-    'Release?': ref('Release'),
-    Warnings: array(string(), 'Problems with images and proxies.'),
-    'Refusals?': array(
-      string(),
-      'For a dry run, why the nodes or the data would prevent the rollback.',
-    ),
-    'Facts?': ref('PlanFacts'),
-  }),
+  ref('CreatedRelease'),
 );
 
 export const RELEASES: Section = {
   name: 'Releases',
   description: 'The deployments and rollbacks of stacks. See docs/guides/releases.md.',
-  schemas: {
-    StackSource: object({
-      Directory: string("The project's directory on the client."),
-      Roots: array(string(), 'The names of the files that are merged, in order.'),
-      Files: stringMap('The Compose files before interpolation, by name.'),
-      Profiles: array(string()),
-      VariablesFile: string('The name of the env file that supplies variables, if any.'),
-      Generated: boolean('Whether the file was first generated from running services.'),
-      Variables: stringMap('Override the variables of `VariablesFile`. Stored in a secret.'),
-      EnvFiles: stringMap('All other files, by name. Stored in the same secret.'),
-    }),
-    PlanFacts: object({
-      Storage: stringMap(
-        '`written`, `unwritten` or `missing` for each local volume and host path that the changes concern. A source whose state is unknown has no entry.',
-      ),
-      RotatedSecrets: array(
-        string(),
-        "The release's secrets whose content `shoal secret rotate` has replaced.",
-      ),
-      EarlierSpecs: array(
-        object({ Spec: ref('ServiceSpec'), 'Release?': integer(), 'User?': string() }),
-        'The specs from before the changes that you may not know about. Without `Release`, the change was made outside of a release.',
-      ),
-      'EnvFiles?': array(
-        string(),
-        'The env files of the last deployment, if it has recorded them.',
-      ),
-      'FormerVolumes?': array(
-        object({ Service: string(), Volume: string() }),
-        'The local volumes that the services to be created have used before they were removed.',
-      ),
-    }),
-    Release: object({
-      Stack: string(),
-      Number: integer(),
-      Kind: oneOf(
-        ['deploy', 'rollback', 'undo', 'baseline'],
-        '`undo` is the rollback of a failed atomic release. `baseline` records a stack that existed before its history.',
-      ),
-      State: oneOf(['deploying', 'paused', 'deployed', 'failed', 'cancelled', 'superseded']),
-      Message: string('Why the release is paused or has failed, or who has cancelled it.'),
-      User: string(),
-      Note: string(),
-      Atomic: boolean(),
-      'AllowDowntime?': boolean(),
-      CreatedAt: string(),
-      'FinishedAt?': string(),
-      'ExpiresAt?': string("When the stack is removed. Only the newest release's value applies."),
-      'RollbackTo?': integer('The release that a rollback returns to.'),
-      'FailedService?': string(),
-      'FailedTaskID?': string('The task whose exit caused the failure.'),
-      Warnings: array(string()),
-      Services: array(
-        object({
-          Name: string(),
-          Action: oneOf(['create', 'update', 'remove', 'keep']),
-          Applied: integer('The position of the change among the applied ones, or 0.'),
-          'Spec?': ref('ServiceSpec'),
-        }),
-        "The stack's services in the caller's scope.",
-      ),
-      Modified: array(string(), 'The services that were changed after the newest release.'),
-      Waiting: array(
-        object({ Name: string(), Text: string(), Notice: string() }),
-        'The services that a release in progress waits for.',
-      ),
-      'Needs?': array(
-        object({ Service: string(), On: string(), Until: string(), Optional: boolean() }),
-        'The dependencies between the services, if `source` is set.',
-      ),
-      'Source?': ref('StackSource'),
-      'VariablesFiles?': array(
-        string(),
-        'The env files that have supplied the variables of `Source`.',
-      ),
-      'SourceWithheld?': boolean(
-        'Set if `source` is set, but you are not allowed to read the source.',
-      ),
-    }),
-  },
   operations: {
     'GET /stacks/{name}/releases': {
       id: 'ReleaseList',
@@ -190,14 +102,7 @@ export const RELEASES: Section = {
         "Reports the changes that would give a service the data of another one. With `AllowDestructive`, also returns the facts for the plan. The deployment's networks, secrets and configs need not exist. Nothing is stored.",
       ...READS,
       body: { schema: DEPLOYMENT },
-      responses: returns(
-        'The result.',
-        object({
-          Refusals: array(string()),
-          Warnings: array(string()),
-          'Facts?': ref('PlanFacts'),
-        }),
-      ),
+      responses: returns('The result.', ref('ReleaseCheck')),
     },
     'POST /stacks/{name}/rollback': {
       id: 'ReleaseRollback',

@@ -1,19 +1,7 @@
 import { locationChange } from '../../../agent/api/engine/routes/volume-locations.ts';
 import { replacementRequest } from '../../../agent/api/engine/routes/volume-replacements.ts';
-import { REASON } from './docker-additions.ts';
 import { NO_CONTENT, type Operation, returns, type Section } from './operation.ts';
-import {
-  array,
-  boolean,
-  fromCodec,
-  integer,
-  number,
-  object,
-  ref,
-  string,
-  stringMap,
-  time,
-} from './schema.ts';
+import { array, boolean, fromCodec, integer, object, ref, string, stringMap } from './schema.ts';
 
 const TAR = 'application/x-tar';
 const RESTORED = returns(
@@ -21,45 +9,7 @@ const RESTORED = returns(
   object({ Warnings: array(string(), 'Metadata that the file system has rejected.') }),
 );
 
-const USER = object({
-  Service: string(),
-  Stack: string(),
-  NameInFile: string(
-    'The key of a named volume, the source of a bind, or the path in the container.',
-  ),
-});
-const SERIES = object({
-  NodeKey: string('The key of the node in the names of backups.'),
-  DataKey: string("The key of the volume's record in the names of backups, if it has a record."),
-  Follows: boolean("Whether other nodes' backups without a data key can belong to the volume."),
-  OtherNodeKeys: array(string(), 'The nodes that can have another volume with this name.'),
-  OtherDataKeys: array(string(), 'The other records with this name.'),
-  LeftNodeKeys: array(string(), 'The nodes on which a failover left data behind.'),
-  'WasReplicated?': boolean('True if the series includes the backups from before a conversion.'),
-  MovedNodeKeys: array(string(), 'The nodes whose copy a move has outdated.'),
-  Abandoned: array(
-    object({ NodeKey: string(), UntilMs: integer('Unix time in milliseconds.') }),
-    'The copies with data of their own that services no longer use.',
-  ),
-});
-
-const REPLACEMENT = object({
-  ID: string(),
-  Phase: string('`filling`, `stopping`, `swapping`, `done` or `failed`.'),
-  Progress: string('The current step of a replacement that has not ended.'),
-  Problem: string('Why the replacement waits, or has failed for some or all volumes.'),
-  Warnings: array(string()),
-  Volumes: array(
-    object({
-      Volume: string(),
-      NodeID: string(),
-      NodeName: string(),
-      Backup: string(),
-      PreviousNodeName: string('The node that had the volume before, if that is another one.'),
-      SetAside: string('The name of the previous content. Empty if the volume had none.'),
-    }),
-  ),
-});
+const REPLACEMENT = ref('VolumeReplacement');
 
 const REMOVE: Operation = {
   id: 'VolumeDelete',
@@ -132,31 +82,6 @@ export const VOLUMES: Section = {
   name: 'Volumes',
   description: 'Backup and transfer of volumes. The routes below `/nodes` require a manager.',
   schemas: {
-    VolumeLocation: object({
-      ID: string(),
-      Volume: string(),
-      NodeID: string('Empty if the volume starts empty on the node of its next task.'),
-      NodeName: string(),
-      CopyID: string(),
-      Services: array(string(), 'The services that use the volume or move with it.'),
-      Policy: string('`prefer`, `follow` or `require`.'),
-      Waiting: string('Why the tasks wait for a lost node.'),
-      LeftOn: array(string(), 'The nodes with earlier data that the tasks continued without.'),
-      'Move?': object({
-        ID: string('The `CopyID` after the move.'),
-        Phase: string('`waiting`, `copying` or `stopping`.'),
-        NodeName: string('The destination.'),
-        Problem: string('Why the move does not advance.'),
-        'Reason?': REASON,
-        SizeBytes: integer(),
-        CopiedBytes: integer(),
-      }),
-      MoveError: string('Why the last requested move failed.'),
-      PendingCleanups: array(
-        string(),
-        'The IDs of the nodes that have not yet marked an outdated copy.',
-      ),
-    }),
     VolumeState: object({
       Present: boolean('Whether the volume exists.'),
       Labels: stringMap(),
@@ -186,52 +111,7 @@ export const VOLUMES: Section = {
         'backups?': boolean('On a manager, add `Users`, `Backup` and `HostPaths`.'),
         'skipSizes?': boolean('Do not measure local volumes.'),
       },
-      responses: returns(
-        'The volumes.',
-        object({
-          NodeID: string('The node that responded.'),
-          Volumes: array(
-            object({
-              ID: string('Empty for a volume that belongs to one host.'),
-              Name: string(),
-              Driver: string(),
-              Labels: stringMap(),
-              Nodes: array(
-                object({
-                  ID: string(),
-                  Hostname: string(),
-                  Role: string('`local`, `attached`, `primary` or `copy`.'),
-                }),
-              ),
-              'Copy?': string(
-                'For a local volume with a record: `current`, `outdated`, `left behind` or `not current`.',
-              ),
-              'Unwritten?': boolean(
-                'Set for a bind that has only its shipped files, and for an empty volume of an image.',
-              ),
-              'SizeBytes?': integer(),
-              'UsedBytes?': integer(),
-              'FreeBytes?': integer(),
-              Health: string('`healthy`, `degraded`, `waiting`, `creating` or `removing`.'),
-              Message: string('The reason for the health.'),
-              'External?': boolean('Whether a device, a file server or a plugin has the files.'),
-              'Block?': boolean('Whether the volume is a block device.'),
-              'Users?': array(USER, 'The services whose specs mount the volume.'),
-              'Backup?': object({
-                'Omitted?': string('Why the backup schedule leaves the volume out.'),
-                'LastAtMs?': integer('Unix time of the last scheduled backup, in milliseconds.'),
-                'Series?': SERIES,
-              }),
-            }),
-          ),
-          'HostPaths?': array(USER, 'The host paths that services can write. No backup has them.'),
-          Warnings: array(string(), 'The nodes and plugins that did not respond.'),
-          'NodeWarnings?': array(
-            object({ NodeID: string(), Warning: string() }),
-            'The warnings that concern one node.',
-          ),
-        }),
-      ),
+      responses: returns('The volumes.', ref('VolumeOverview')),
     },
     'GET /cluster/volume-locations': {
       id: 'VolumeLocationList',
@@ -260,33 +140,14 @@ export const VOLUMES: Section = {
       query: { 'volume?': string('Lists only the backups of this volume.') },
       responses: returns(
         'The newest 10,000 backups, the newest first.',
-        array(
-          object({
-            Name: string(),
-            Volume: string("Empty for a backup of the cluster's state."),
-            Node: string('The node that had a local volume.'),
-            Time: time('The time in the name.'),
-          }),
-        ),
+        array(ref('StoredBackup')),
       ),
     },
     'GET /cluster/replication': {
       id: 'ClusterReplication',
       summary: 'Report which nodes can hold copies of replicated volumes',
       role: 'viewer',
-      responses: returns(
-        'The state of each node.',
-        array(
-          object({
-            ID: string(),
-            Hostname: string(),
-            Problem: string('Why the node cannot hold a copy. Empty if it can.'),
-            FreeBytes: integer('The space for new copies.'),
-            UsesFiles: boolean('True if the copies are files on loop devices.'),
-            'RoundTripMs?': number('The time to connect to the node from the responding manager.'),
-          }),
-        ),
-      ),
+      responses: returns('The state of each node.', array(ref('ReplicationNode'))),
     },
     'GET /cluster/volume-replacements': {
       id: 'VolumeReplacementList',

@@ -1,5 +1,6 @@
 // The responses of the routes that diagnose a service: its failures, its recent load and its resource recommendation.
 import type { ReasonJson } from '../../reasons/encoding.ts';
+import type { Integer, Timestamp } from './common.ts';
 
 export type FailureCause = 'exit' | 'out-of-memory' | 'unhealthy' | 'rejected' | 'error';
 
@@ -8,35 +9,55 @@ export type FailuresJson = Readonly<{
   ServiceID: string;
   ServiceName: string;
   /** The manager's time, so that clients with a wrong clock show correct durations. */
-  Now: string;
-  Failures: number;
+  Now: Timestamp;
+  /** Number of recent failures in the task history. */
+  Failures: Integer;
   /** True if the task history limit has removed further recent failures. */
   Truncated: boolean;
+  /** At most five replicas, with unrecovered ones first. */
   Slots: readonly FailedSlotJson[];
-  MoreSlots: number;
+  /** Number of affected replicas that were omitted. */
+  MoreSlots: Integer;
   /** The end of the log of the first slot's failed task. */
   Log?: FailureLogJson;
 }>;
 
 export type FailedSlotJson = Readonly<{
+  /** The task that failed most recently. */
   TaskID: string;
+  /** The name that `docker service ps` shows. */
   Name: string;
   Hostname: string;
-  At: string;
+  At: Timestamp;
   Cause: FailureCause;
-  ExitCode?: number;
+  ExitCode?: Integer;
+  /** The signal that an exit code above 128 stands for. */
   Signal?: string;
-  MemoryLimitBytes?: number;
+  MemoryLimitBytes?: Integer;
   Error: string;
+  /** The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none. */
   Reason?: ReasonJson;
-  Failures: number;
+  /** Number of recent failures of this replica. */
+  Failures: Integer;
+  /**
+   * The state of the replacement. `abandoned` means that the restart policy allows none, and `stopped` that none is
+   * needed. A failed `pre_start` step is `paused` while it holds up the update, and `superseded` afterwards.
+   */
   Outcome: string;
-  BackoffMs?: number;
-  NextAttempt?: string;
+  /** The restart delay, while the outcome is `waiting`. */
+  BackoffMs?: Integer;
+  /** The end of the restart delay. */
+  NextAttempt?: Timestamp;
 }>;
 
 /** `Note` explains why lines are missing. */
-export type FailureLogJson = Readonly<{ TaskID: string; Lines: readonly string[]; Note?: string }>;
+export type FailureLogJson = Readonly<{
+  TaskID: string;
+  /** At most 500 bytes of each line, without control characters. */
+  Lines: readonly string[];
+  /** Why lines are missing. */
+  Note?: string;
+}>;
 
 /** The autoscaler's readings at regular intervals, oldest first. Null marks an interval without a reading. */
 export type LoadHistoryJson = Readonly<{
@@ -55,7 +76,7 @@ export const MAX_RECOMMENDED_SERVICES = 20;
 
 /** The resources of a task, named as in Docker's `TaskTemplate.Resources`. A setting without a value is absent. */
 export type TaskResourcesJson = Readonly<
-  Record<'Reservations' | 'Limits', Readonly<{ NanoCPUs?: number; MemoryBytes?: number }>>
+  Record<'Reservations' | 'Limits', Readonly<{ NanoCPUs?: Integer; MemoryBytes?: Integer }>>
 >;
 
 export type PercentilesJson = Readonly<Record<'P50' | 'P90' | 'P99' | 'Peak', number>>;
@@ -66,26 +87,31 @@ export type RecommendationJson = Readonly<{
   ServiceName: string;
   /** The service's key in its Compose file. */
   ComposeService: string;
+  /** `none` means too little data. */
   Confidence: 'none' | 'low' | 'medium' | 'high';
   Current: TaskResourcesJson;
+  /** A setting is absent if there is too little data for it. */
   Recommended: TaskResourcesJson;
   Evidence: Readonly<{
-    From?: string;
-    To?: string;
-    Samples: number;
+    From?: Timestamp;
+    To?: Timestamp;
+    Samples: Integer;
     /** Usage per task in cores. */
     CPU?: PercentilesJson;
     /** Working set per task in bytes. */
     Memory?: PercentilesJson;
     /** Fraction of the scheduling periods in which the current CPU limit throttled a task. */
     Throttled?: number;
-    OOMKills: number;
+    OOMKills: Integer;
     /** The highest memory usage at which a process was killed. */
-    OOMKillBytes?: number;
+    OOMKillBytes?: Integer;
   }>;
   Nodes: Readonly<{
-    Reporting: number;
-    Skipped: number;
+    /** Number of nodes that returned usage of the service. */
+    Reporting: Integer;
+    /** Number of nodes with tasks of the service that were not queried. */
+    Skipped: Integer;
+    /** Nodes with tasks of the service that are unreachable or too old. */
     Missing: readonly Readonly<{ NodeID: string; Hostname: string; Reason: string }>[];
   }>;
   Notes: readonly string[];
@@ -98,13 +124,13 @@ export const MAX_MEASURED_SERVICES = 50;
 export type ServiceUsageJson = Readonly<{
   ServiceID: string;
   /** The number of tasks that the figures include. */
-  Tasks: number;
+  Tasks: Integer;
   /** The sum of the tasks' usage, in cores. */
   CPU?: number;
   /** The sum of the tasks' working sets. */
-  MemoryBytes?: number;
+  MemoryBytes?: Integer;
   /** The largest working set of a task. */
-  MaxMemoryBytes?: number;
+  MaxMemoryBytes?: Integer;
   /** Why tasks are missing from the figures. */
   Warnings: readonly string[];
 }>;

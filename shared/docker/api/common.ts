@@ -1,4 +1,14 @@
-/** A JSON object with string values, such as labels or driver options. */
+// The OpenAPI description is derived from the types in this directory and their comments.
+
+/**
+ * @asType integer
+ * @format int64
+ */
+export type Integer = number;
+
+/** @format date-time */
+export type Timestamp = string;
+
 export type StringMap = Readonly<Record<string, string>>;
 
 /** The fields that all Swarm objects have. An update must name the current `Version.Index`. */

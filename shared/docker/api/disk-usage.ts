@@ -1,3 +1,5 @@
+import type { Integer } from './common.ts';
+
 /** The route of `shoal node df`. */
 export const DISK_USAGE_PATH = '/cluster/disk-usage';
 
@@ -24,22 +26,39 @@ export type StoreName = (typeof STORE_NAMES)[number];
 
 export type DiskJson = Readonly<{
   Path: string;
-  SizeBytes: number;
-  FreeBytes: number;
+  SizeBytes: Integer;
+  FreeBytes: Integer;
   /** The free space at which Shoal stops writing. */
-  KeptBytes: number;
+  KeptBytes: Integer;
 }>;
 
 /** A later version can report names that are not in `STORE_NAMES`. `UsedBytes` is absent if it is unknown. */
-export type StoreJson = Readonly<{ Name: string; UsedBytes?: number; LimitBytes?: number }>;
+export type StoreJson = Readonly<{
+  /**
+   * One of container-images, service-images, unused-images, build-cache, build-contexts, build-history,
+   * shipped-files, container-files, container-logs, task-logs, access-log, volumes, cluster-state, restic-cache,
+   * packages, plugins. Later versions can add names.
+   */
+  Name: string;
+  /** Absent if the size could not be measured in time. */
+  UsedBytes?: Integer;
+  LimitBytes?: Integer;
+}>;
 
 /** `Unused` is true if it is known that no container and no service uses the volume. */
-export type DiskVolumeJson = Readonly<{ Name: string; UsedBytes?: number; Unused: boolean }>;
+export type DiskVolumeJson = Readonly<{
+  Name: string;
+  /** Absent if the size could not be measured in time. */
+  UsedBytes?: Integer;
+  /** True if it is known that no container or service uses it. */
+  Unused: boolean;
+}>;
 
 export type HostDiskUsageJson = Readonly<{
   Disks: readonly DiskJson[];
   /** Empty for a caller without the hosts permission. */
   Stores: readonly StoreJson[];
+  /** The local volumes. Without the hosts permission, only those in the caller's scope. */
   Volumes: readonly DiskVolumeJson[];
 }>;
 
@@ -48,6 +67,7 @@ export type NodeDiskUsageJson = Readonly<{
   ID: string;
   Hostname: string;
   Usage?: HostDiskUsageJson;
+  /** Why the usage is unknown. */
   Problem?: string;
 }>;
 

@@ -1,3 +1,5 @@
+import type { Integer } from './common.ts';
+
 /** The body of `POST /cluster/dns`. */
 export type DnsSettingsJson = Readonly<{
   /** Empty while Shoal changes no records. */
@@ -5,7 +7,7 @@ export type DnsSettingsJson = Readonly<{
   Zones: readonly string[];
   Secret: string;
   Server: string;
-  TTL: number;
+  TTL: Integer;
   Delegated: readonly string[];
 }>;
 

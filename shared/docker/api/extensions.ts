@@ -1,6 +1,6 @@
 // The responses of the routes that Shoal adds to Docker's API.
 import type { LoadHistoryJson } from './advice.ts';
-import type { StringMap } from './common.ts';
+import type { Integer, StringMap } from './common.ts';
 import type { TaskJson } from './swarm.ts';
 
 export type AutoscalingJson = Readonly<{
@@ -50,9 +50,12 @@ export type ReadingJson = Readonly<{
 
 /** One finding in the response of `GET /doctor`. */
 export type FindingJson = Readonly<{
+  /** Name of the check, such as `overlay`. */
   Check: string;
+  /** `ok`, `warning` or `problem`. */
   Level: string;
   Text: string;
+  /** Empty if the level is `ok`. */
   Remedy: string;
   /** The address of the manager or the host that the node cannot reach. */
   Address?: string;
@@ -62,8 +65,11 @@ export type TaskSummaryJson = Readonly<{
   /** The number of tasks that have not terminated, and their reservations. Nodes without such tasks are omitted. */
   Nodes: readonly Readonly<{
     NodeID: string;
-    Tasks: number;
+    /** Number of tasks that have not terminated. */
+    Tasks: Integer;
+    /** Sum of the CPU reservations of these tasks. */
     NanoCPUs: number;
+    /** Sum of the memory reservations of these tasks. */
     MemoryBytes: number;
   }>[];
   /** The reasons why services have fewer running tasks than desired. */
@@ -74,9 +80,12 @@ export type TaskSummaryJson = Readonly<{
 
 /** One page of tasks, and the number of tasks that match the search for each filter. */
 export type TaskPageJson = Readonly<{
-  All: number;
-  Bad: number;
-  Busy: number;
+  /** Number of tasks that match the search. */
+  All: Integer;
+  /** Number of failed tasks that match the search. */
+  Bad: Integer;
+  /** Number of tasks that match the search and are not running yet. */
+  Busy: Integer;
   Tasks: readonly TaskJson[];
 }>;
 

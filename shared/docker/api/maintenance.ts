@@ -1,3 +1,5 @@
+import type { Integer, Timestamp } from './common.ts';
+
 /** The response of `GET /cluster/maintenance`. */
 export type MaintenanceJson = Readonly<{
   /** The current plan, or the last one. */
@@ -9,18 +11,25 @@ export type MaintenanceJson = Readonly<{
 export type RebootWindowJson = Readonly<{
   Times: string;
   TimeZone: string;
-  TimeoutMs?: number | undefined;
-  LBDelayMs?: number | undefined;
+  TimeoutMs?: Integer | undefined;
+  LBDelayMs?: Integer | undefined;
 }>;
 
 export type MaintenancePlanJson = Readonly<{
   ID: string;
+  /** `upgrade` or `reboot`. */
   Kind: string;
+  /** `running`, `paused`, `stopped`, `cancelling`, `cancelled` or `completed`. */
   State: string;
+  /** Why the plan has stopped, or why it cannot start the next node. */
   Message: string;
+  /** The version of an upgrade. */
   Version: string;
-  StartedAt: string;
+  /** When the plan was started. */
+  StartedAt: Timestamp;
+  /** Whether the reboot window has started the plan. */
   Scheduled: boolean;
+  /** Whether the plan ignores the availability of services. */
   AllowDowntime?: boolean;
 }>;
 
@@ -28,6 +37,7 @@ export type MaintenanceNodeJson = Readonly<{
   ID: string;
   Hostname: string;
   Manager: boolean;
+  /** The node's version of Shoal. */
   Version: string;
   /** False if the node's version is too old for maintenance plans. */
   FollowsPlans: boolean;
@@ -36,7 +46,9 @@ export type MaintenanceNodeJson = Readonly<{
   NeedsReboot: boolean;
   /** Empty if the plan does not include the node. */
   Phase: string;
+  /** What the node waits for, or why it is skipped. */
   Note: string;
+  /** Why the node has stopped the plan. */
   Error: string;
 }>;
 
@@ -53,10 +65,14 @@ export type NodePreviewJson = Readonly<{
 
 /** The tasks of one service that stop before a replacement runs. */
 export type InterruptionJson = Readonly<{
+  /** The service's name. */
   Service: string;
-  StoppedTasks: number;
-  RemainingReplicas: number;
-  Replicas: number;
+  /** Number of tasks that stop before a replacement runs. */
+  StoppedTasks: Integer;
+  /** Number of ready replicas that keep running meanwhile. */
+  RemainingReplicas: Integer;
+  /** The service's replica count. */
+  Replicas: Integer;
   /** True if the tasks restart on the node after its reboot. False if they restart on another node before it. */
   WaitsForNode: boolean;
 }>;

@@ -13,7 +13,10 @@ export type OperationKind = (typeof OPERATION_KINDS)[number];
 
 /** An entry in the response of `GET /cluster/operations`. */
 export type OperationJson = Readonly<{
-  /** An `OperationKind`. Later versions can add kinds. */
+  /**
+   * `backup`, `drain`, `reboot`, `recovery`, `release`, `update`, `upgrade`, `volume-move` or `volume-replacement`.
+   * Later versions can add kinds.
+   */
   Kind: string;
   /** The stack, service, node or volume. Absent for an operation on the whole cluster. */
   Object?: Readonly<{ ID: string; Name: string }>;

@@ -1,13 +1,14 @@
 import type { Severity, SubjectType } from '../../problems/kinds.ts';
+import type { Timestamp } from './common.ts';
 
 /** The response of `GET /problems`. */
 export type ProblemsJson = Readonly<{
   /** The manager's time. */
-  Now: string;
+  Now: Timestamp;
   /** False if the manager cannot reach a leader. The list then has `no-quorum` and the last known problems. */
   Current: boolean;
   /** When the manager last had contact with a leader. Absent if the list is current, or if that time is unknown. */
-  KnownAt?: string;
+  KnownAt?: Timestamp;
   /** The most severe problems come first. */
   Problems: readonly ProblemJson[];
 }>;
@@ -18,7 +19,7 @@ export type ProblemJson = Readonly<{
   Kind: string;
   Severity: Severity;
   Object: Readonly<{ Type: SubjectType; ID: string; Name: string; Stack?: string }>;
-  Since: string;
+  Since: Timestamp;
   Cause: string;
   Remedy: string;
   /** Set if the object cannot be observed, so that `Cause` is its last known state. */

@@ -1,4 +1,4 @@
-import type { StringMap } from './common.ts';
+import type { Integer, StringMap } from './common.ts';
 import type { ServiceSpecJson } from './service-spec.ts';
 
 export type ReleaseState =
@@ -17,7 +17,8 @@ export type ReleaseAction = 'create' | 'update' | 'remove' | 'keep';
 /** A release of a stack, as `GET /stacks/{name}/releases` returns it. */
 export type ReleaseJson = Readonly<{
   Stack: string;
-  Number: number;
+  Number: Integer;
+  /** `undo` is the rollback of a failed atomic release. `baseline` records a stack that existed before its history. */
   Kind: ReleaseKind;
   State: ReleaseState;
   /** Why the release is paused or has failed, or who has cancelled it. */
@@ -31,11 +32,12 @@ export type ReleaseJson = Readonly<{
   /** When the stack is removed. Only the newest release's value applies. */
   ExpiresAt?: string;
   /** The number of the release that a rollback returns to. */
-  RollbackTo?: number;
+  RollbackTo?: Integer;
   FailedService?: string;
   /** The task whose exit caused the failure. */
   FailedTaskID?: string;
   Warnings: readonly string[];
+  /** The stack's services in the caller's scope. */
   Services: readonly ReleaseServiceJson[];
   /** The services that were changed, removed or added after the release. It is empty except for the newest release. */
   Modified: readonly string[];
@@ -53,6 +55,7 @@ export type ReleaseJson = Readonly<{
 
 /** The files and variables from which a deployment was computed. File names are relative to `Directory` if possible. */
 export type StackSourceJson = Readonly<{
+  /** The project's directory on the client. */
   Directory: string;
   /** The names of the files that are merged, in order. */
   Roots: readonly string[];
@@ -73,7 +76,7 @@ export type ReleaseServiceJson = Readonly<{
   Name: string;
   Action: ReleaseAction;
   /** The position of the change among the applied ones, starting at 1. It is 0 until the change is applied. */
-  Applied: number;
+  Applied: Integer;
   /** Present if the specs were requested, unless the release removes the service. */
   Spec?: ServiceSpecJson;
 }>;
@@ -82,6 +85,7 @@ export type ReleaseServiceJson = Readonly<{
 export type CreatedReleaseJson = Readonly<{
   /** Absent if the stack already matches the request and no release is in progress. */
   Release?: ReleaseJson;
+  /** Problems with images and proxies. */
   Warnings: readonly string[];
   /** Present for the dry run of a rollback that the nodes or the data would prevent. */
   Refusals?: readonly string[];
@@ -96,7 +100,7 @@ export type PlanFactsJson = Readonly<{
   /** The release's secrets whose content `secret rotate` has replaced. */
   RotatedSecrets: readonly string[];
   /** The specs from before the changes that the caller may not know about. Without `Release`, no release has made them. */
-  EarlierSpecs: readonly Readonly<{ Spec: ServiceSpecJson; Release?: number; User?: string }>[];
+  EarlierSpecs: readonly Readonly<{ Spec: ServiceSpecJson; Release?: Integer; User?: string }>[];
   /** The env files of the last deployment, if it has recorded them. */
   EnvFiles?: readonly string[];
   /** The local volumes that the services to be created have used before they were removed. */

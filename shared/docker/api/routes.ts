@@ -1,22 +1,28 @@
+import type { Integer, Timestamp } from './common.ts';
+
 /** The response of `GET /routes`, which Docker does not have. */
 export type RoutesJson = Readonly<{
   /** The daemon's time, for the remaining lifetime of the certificates. Older daemons omit it. */
-  Now?: string;
+  Now?: Timestamp;
   Routes: readonly RouteJson[];
   /** Number of nodes that should run a proxy. */
-  Proxies: number;
+  Proxies: Integer;
   ProxyProblems: readonly Readonly<{ NodeID: string; Hostname: string; Message: string }>[];
 }>;
 
 export type RouteJson = Readonly<{
   ServiceID: string;
   ServiceName: string;
+  /** The route's name within the service. An unnamed route is `default`. */
   Name: string;
   Hosts: readonly RouteHostJson[];
   Path: string;
-  Port: number;
-  ReadyBackends: number;
-  DesiredBackends: number;
+  /** The port that the tasks listen on. */
+  Port: Integer;
+  /** Number of tasks that receive requests. */
+  ReadyBackends: Integer;
+  /** Number of tasks that should run. */
+  DesiredBackends: Integer;
   /** Explains why a task does not listen on `Port`, or that the target of `forward-auth` is missing. */
   PortProblem?: string;
   /** Present while the last requests have all failed. */
@@ -27,21 +33,39 @@ export type RouteJson = Readonly<{
   RedirectTo?: string;
   /** Absent while no proxy reports. */
   Traffic?: RouteTrafficJson;
-  Canary?: Readonly<{ Share: number; Traffic?: RouteTrafficJson }>;
+  /** Present during a canary update. */
+  Canary?: Readonly<{
+    /** The fraction of the requests that the canary tasks receive. */
+    Share: number;
+    /** The canary tasks' part of the route's traffic. */
+    Traffic?: RouteTrafficJson;
+  }>;
 }>;
 
 export type RouteHostJson = Readonly<{
   Host: string;
-  Certificate?: Readonly<{ Source: string; Issuer: string; NotAfter: string }>;
+  /** The certificate that the proxies present. */
+  Certificate?: Readonly<{
+    /** `acme`, `cluster` or `secret`. */
+    Source: string;
+    Issuer: string;
+    NotAfter: Timestamp;
+  }>;
+  /** Whether an ACME order is in progress. */
   CertificatePending: boolean;
+  /** Why a certificate could not be obtained or renewed. */
   CertificateError?: string;
 }>;
 
 /** Durations are in nanoseconds. */
 export type RouteTrafficJson = Readonly<{
-  Window: number;
+  /** The measured period in nanoseconds, which is at most 30 s. */
+  Window: Integer;
   RequestsPerSecond: number;
+  /** Responses with a 5xx status, and responses that a task broke off. */
   ErrorsPerSecond: number;
+  /** Mean number of requests in progress, including open WebSockets. */
   Concurrent: number;
-  Latency?: Readonly<{ P50: number; P95: number; P99: number }>;
+  /** Percentiles of the time until the response headers, in nanoseconds. */
+  Latency?: Readonly<{ P50: Integer; P95: Integer; P99: Integer }>;
 }>;

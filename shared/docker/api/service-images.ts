@@ -14,7 +14,11 @@ export type ServiceImageQuery = Readonly<{ repo: string; disposable?: '1' }>;
 export type ContentListJson = Readonly<{ Layers: readonly string[]; Chunks: readonly string[] }>;
 
 /** The response of `MISSING_PATH`. `BuildInputs` is set if the host accepts `BuildInputsJson`. */
-export type MissingContentJson = ContentListJson & Readonly<{ BuildInputs?: true }>;
+export type MissingContentJson = ContentListJson &
+  Readonly<{
+    /** Whether builds accept `Secrets`, `Contexts` and `NoCacheStages`. */
+    BuildInputs?: true;
+  }>;
 
 /**
  * A build context that consists of stored chunks. The chunks of `Index` form one `ContextEntry` per line. The chunks of
@@ -51,6 +55,7 @@ export const CONFIG_FILE = 'config.json';
 /** A built or uploaded image. `Reference` has a tag and a digest, and `Also` has one for each parameter `also` of a build. */
 export type ServiceImageJson = Readonly<{
   ID: string;
+  /** The name of the image, with a tag and a digest. */
   Reference: string;
   Also?: readonly string[];
 }>;

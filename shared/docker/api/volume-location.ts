@@ -1,4 +1,5 @@
 import type { ReasonJson } from '../../reasons/encoding.ts';
+import type { Integer } from './common.ts';
 
 /** An entry in the response of `GET /cluster/volume-locations`. */
 export type VolumeLocationJson = Readonly<{
@@ -10,6 +11,7 @@ export type VolumeLocationJson = Readonly<{
   CopyID: string;
   /** The services that use the volume or move with it. */
   Services: readonly string[];
+  /** `prefer`, `follow` or `require`. */
   Policy: string;
   /** Why the tasks wait for a lost node. Empty if they do not. */
   Waiting: string;
@@ -19,12 +21,16 @@ export type VolumeLocationJson = Readonly<{
   Move?: Readonly<{
     /** The `CopyID` that the volume has after the move. Empty until the move has begun. */
     ID: string;
+    /** `waiting`, `copying` or `stopping`. */
     Phase: 'waiting' | 'copying' | 'stopping';
+    /** The destination. */
     NodeName: string;
+    /** Why the move does not advance. */
     Problem: string;
+    /** The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none. */
     Reason?: ReasonJson;
-    SizeBytes: number;
-    CopiedBytes: number;
+    SizeBytes: Integer;
+    CopiedBytes: Integer;
   }>;
   /** Why the last requested move failed. */
   MoveError: string;

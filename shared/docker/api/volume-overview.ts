@@ -1,4 +1,4 @@
-import type { StringMap } from './common.ts';
+import type { Integer, StringMap } from './common.ts';
 
 export const VOLUME_HEALTHS = ['healthy', 'degraded', 'waiting', 'creating', 'removing'] as const;
 export type VolumeHealth = (typeof VOLUME_HEALTHS)[number];
@@ -10,7 +10,12 @@ export type VolumeHealth = (typeof VOLUME_HEALTHS)[number];
 export type CopyState = 'current' | 'outdated' | 'left behind' | 'not current';
 
 /** A service that mounts a volume. `NameInFile` is the key of a named volume, the source of a bind, or the path in the container. */
-export type VolumeUserJson = Readonly<{ Service: string; Stack: string; NameInFile: string }>;
+export type VolumeUserJson = Readonly<{
+  Service: string;
+  Stack: string;
+  /** The key of a named volume, the source of a bind, or the path in the container. */
+  NameInFile: string;
+}>;
 
 /** Why the backup schedule leaves a volume out. */
 export type Omission =
@@ -26,6 +31,7 @@ export type Omission =
 
 /** Identifies the backups of a local volume by the keys in their names (see `shared/backups/series.ts`). */
 export type VolumeSeriesJson = Readonly<{
+  /** The key of the node in the names of backups. */
   NodeKey: string;
   /** Empty if the volume has no record. */
   DataKey: string;
@@ -33,6 +39,7 @@ export type VolumeSeriesJson = Readonly<{
   Follows: boolean;
   /** The nodes that have, or can have, another volume with this name. */
   OtherNodeKeys: readonly string[];
+  /** The other records with this name. */
   OtherDataKeys: readonly string[];
   /** The nodes on which a failover left data of this volume behind. */
   LeftNodeKeys: readonly string[];
@@ -41,7 +48,11 @@ export type VolumeSeriesJson = Readonly<{
   /** The nodes whose copy a move has outdated. Older managers omit this field and the next one. */
   MovedNodeKeys?: readonly string[];
   /** The copies with data of their own that services no longer use. */
-  Abandoned?: readonly Readonly<{ NodeKey: string; UntilMs: number }>[];
+  Abandoned?: readonly Readonly<{
+    NodeKey: string;
+    /** Unix time in milliseconds. */
+    UntilMs: Integer;
+  }>[];
 }>;
 
 /** A volume in the response of `GET /cluster/volumes`. Figures that are unknown are omitted. */
@@ -52,22 +63,36 @@ export type VolumeRowJson = Readonly<{
   Driver: string;
   Labels: StringMap;
   /** `Role` is `local`, `attached`, `primary` or `copy`. */
-  Nodes: readonly Readonly<{ ID: string; Hostname: string; Role: string }>[];
+  Nodes: readonly Readonly<{
+    ID: string;
+    Hostname: string;
+    /** `local`, `attached`, `primary` or `copy`. */
+    Role: string;
+  }>[];
   /** Omitted for a volume that has no record. */
   Copy?: CopyState;
   /** Set for a bind that has only its shipped files, and for an empty volume of an image. Neither holds data. */
   Unwritten?: true;
-  SizeBytes?: number;
-  UsedBytes?: number;
-  FreeBytes?: number;
+  SizeBytes?: Integer;
+  UsedBytes?: Integer;
+  FreeBytes?: Integer;
+  /** `healthy`, `degraded`, `waiting`, `creating` or `removing`. */
   Health: VolumeHealth;
+  /** The reason for the health. */
   Message: string;
   /** Set if a device, a file server or a plugin has the files of a host's volume. */
   External?: true;
+  /** Whether the volume is a block device. */
   Block?: true;
   /** `Users` and `Backup` are present if a manager responds to a request with `backups`. */
   Users?: readonly VolumeUserJson[];
-  Backup?: Readonly<{ Omitted?: Omission; LastAtMs?: number; Series?: VolumeSeriesJson }>;
+  Backup?: Readonly<{
+    /** Why the backup schedule leaves the volume out. */
+    Omitted?: Omission;
+    /** Unix time of the last scheduled backup, in milliseconds. */
+    LastAtMs?: Integer;
+    Series?: VolumeSeriesJson;
+  }>;
 }>;
 
 export type VolumeOverviewJson = Readonly<{

@@ -1,3 +1,5 @@
+import type { Timestamp } from './common.ts';
+
 /** The new content of a volume in `POST /cluster/volume-replacements`. Without `Backup` and `FromVolume`, it is empty. */
 export type VolumeContentJson = Readonly<{
   Volume: string;
@@ -37,7 +39,10 @@ export type VolumeReplacementJson = Readonly<{
 /** An entry in the response of `GET /cluster/backups`. `Volume` is empty for a backup of the cluster's state. */
 export type StoredBackupJson = Readonly<{
   Name: string;
+  /** Empty for a backup of the cluster's state. */
   Volume: string;
+  /** The node that had a local volume. */
   Node: string;
-  Time: string;
+  /** The time in the name. */
+  Time: Timestamp;
 }>;

@@ -7,7 +7,7 @@ import test, { type ExecutionContext } from 'ava';
 import { Engine } from '../../../cli/engine/io/engine.ts';
 import { selectLogs } from '../../../cli/logs/io/selection.ts';
 import { safeJson, taskLineFormatter } from '../../../cli/logs/task-lines.ts';
-import { TASK_LOGS } from '../../../docs/generate/openapi/task-logs.ts';
+import { ref } from '../../../docs/generate/openapi/schema.ts';
 import { updateAction } from '../../../manager/store/tables.ts';
 import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import type { TaskLogEntryJson, TaskLogLineJson } from '../../../shared/docker/api/task-logs.ts';
@@ -74,7 +74,7 @@ test("logs merges a project's stack by time, including a removed service", async
     Stream: 'stderr',
     Text: 'c\x1b[2J',
   });
-  t.deepEqual(violations(TASK_LOGS.schemas.TaskLogLine ?? {}, JSON.parse(stdout)), []);
+  t.deepEqual(violations(ref('TaskLogLine'), JSON.parse(stdout)), []);
 });
 
 test('logs -v omits the matching lines, and --since accepts days', async (t) => {

@@ -1,6 +1,12 @@
-import { SCHEMAS } from '../../../../docs/generate/openapi/document.ts';
+import { readFileSync } from 'node:fs';
+import { load } from 'js-yaml';
 import type { Schema } from '../../../../docs/generate/openapi/schema.ts';
 import { isObject } from '../../../../shared/json/fields.ts';
+
+const PUBLISHED = new URL('../../../../docs/reference/openapi.yaml', import.meta.url);
+const { schemas: SCHEMAS } = (
+  load(readFileSync(PUBLISHED, 'utf8')) as { components: { schemas: Record<string, Schema> } }
+).components;
 
 /**
  * Returns the ways in which a value differs from a schema. Unlike JSON Schema, this also reports a field that is not
@@ -34,6 +40,7 @@ export function violations(schema: Schema, value: unknown, path = '$'): string[]
 
 function hasType(schema: Schema, value: unknown): boolean {
   const { type, format, minimum = -Infinity, maximum = Infinity } = schema;
+  if (Array.isArray(type)) return type.some((each) => hasType({ ...schema, type: each }, value));
   if (value === null) return type === 'null';
   if (Array.isArray(value)) return type === 'array';
   if (typeof value === 'number') {
