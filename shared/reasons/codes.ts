@@ -54,6 +54,8 @@ export const FIELDS = {
   'port-closed': { text: 'string' },
   /** The task is about to stop, and waits until no node sends connections to it. */
   'drain-slow': { nodes: 'string' },
+  /** The task's process still runs after its stop signal, and is killed `seconds` after that signal. */
+  'stop-slow': { seconds: 'number' },
   /** The task is about to stop, and waits for the end of the import into its new data. */
   'awaits-import': { ports: 'string', minutes: 'number' },
   'data-incomplete': { text: 'string' },

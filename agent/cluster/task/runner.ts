@@ -275,6 +275,7 @@ export class TaskRunner {
       onPortsChanged: () => this.#reportPorts(),
       onDiagnosis: () => this.#reportDiagnosis(),
       onImportEnded: () => this.#reportImportEnd(),
+      onSlowStop: (graceMs) => this.#reportSlowStop(graceMs),
       removal: this.#removal.signal,
     });
     return this.#process.monitor(uptimeMs, this.#stop.signal);
@@ -308,6 +309,13 @@ export class TaskRunner {
   #reportImportEnd(): void {
     const last = this.#lastReport;
     if (last?.importing && this.isStarted && !this.#stop.signal.aborted) this.#report(last.report);
+  }
+
+  /** Repeats the last status of a task that the managers wait for, with the reason for the wait. */
+  #reportSlowStop(graceMs: number): void {
+    if (this.#lastReport === undefined || !this.#stop.signal.aborted) return;
+    const { error: _, ...last } = this.#lastReport.report;
+    this.#report({ ...last, message: { code: 'stop-slow', seconds: Math.round(graceMs / 1000) } });
   }
 
   /**

@@ -55,6 +55,8 @@ type TaskProcessOptions = Readonly<{
   onDiagnosis: () => void;
   /** Called when `isImporting` has become false. */
   onImportEnded: () => void;
+  /** Called when the process has not exited soon after its stop signal. */
+  onSlowStop: (graceMs: number) => void;
   /** Aborts when the task is removed. A removal does not wait for an import. */
   removal: AbortSignal;
 }>;
@@ -349,7 +351,8 @@ export class TaskProcess {
       exit: this.#exit,
       ...(drain.requestWaitMs > 0 && { graceMs: remainingGraceMs(task(), drain.requestWaitMs) }),
     };
-    return stopContainer(this.#deps, { ...stop, ...(await runPreStop(this.#deps, task(), stop)) });
+    const remaining = await runPreStop(this.#deps, task(), stop);
+    return stopContainer(this.#deps, { ...stop, ...remaining, onSlow: this.#options.onSlowStop });
   }
 
   /** Waits for a container to exit, retrying while containerd is unavailable. */

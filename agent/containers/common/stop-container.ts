@@ -9,6 +9,7 @@ import type { Runtime } from '../runtime/types.ts';
 const KILL_WAIT_MS = 10_000;
 /** Docker's default grace period. */
 const GRACE_MS = 10_000;
+const SLOW_STOP_MS = 2_000;
 
 /** The exit status of a process. */
 export type Outcome = Readonly<{
@@ -26,6 +27,8 @@ export type Stop = Readonly<{
   graceMs?: number;
   /** Settles when the process has exited. */
   exit: Promise<Outcome>;
+  /** Called if the process still runs two seconds after the signal, and the grace period has not ended. */
+  onSlow?: (graceMs: number) => void;
 }>;
 
 /** Sends the stop signal, waits for the grace period, and then sends SIGKILL. */
@@ -43,7 +46,11 @@ export async function stopContainer(
   const signal = signalNumber(stop.stopSignal || config?.stopSignal || '') ?? SIGTERM;
   await runtime.kill(containerId, signal);
   const graceMs = stop.graceMs ?? config?.stopGraceMs ?? GRACE_MS;
-  if (graceMs < 0 || (await within(clock, graceMs, exit))) return exit;
+  if (graceMs < 0) return exit;
+  const hasExited = within(clock, graceMs, exit);
+  if (stop.onSlow && graceMs > SLOW_STOP_MS && !(await within(clock, SLOW_STOP_MS, hasExited)))
+    stop.onSlow(graceMs);
+  if (await hasExited) return exit;
   await runtime.kill(containerId, SIGKILL);
   if (await within(clock, KILL_WAIT_MS, exit)) return exit;
   log.error('container did not exit after SIGKILL', { container: containerId });

@@ -121,6 +121,7 @@ const IMMEDIATE_EXIT_MS = 60_000;
 const REMEDIES = {
   step: 'A step must exit: give it a command such as a migration, and not the one that starts the server. If the step needs the port for longer, set its "x-timeout".',
   job: 'Wait for a server with "condition: service_healthy" or "service_started", and remove this job with "shoal service rm". If it is a job that needs the port for longer, set "healthcheck: {disable: true}".',
+  signal: 'If its process ignores SIGTERM, handle that signal or set "init: true".',
   restarted:
     'Wait for a server with "condition: service_healthy" or "service_started". For a job, remove "deploy.mode".',
 };
@@ -226,7 +227,10 @@ export function serviceState(
         'see "service ps"'
       : undefined,
     lastError: delay ?? lastError,
-    notice: delay ?? (lastError && `a task ${hasFailed ? 'failed' : 'is waiting'}: ${lastError}`),
+    notice:
+      delay ??
+      (lastError && `a task ${hasFailed ? 'failed' : 'is waiting'}: ${lastError}`) ??
+      (isBusy ? slowStopText([...tasks, ...replaced]) : undefined),
     isUnserved: !job && isDone && hasClients(labels, service.targetPorts),
     hasExited: replicas.some(({ state }) => state === 'exited'),
     lacksCommand:
@@ -259,6 +263,13 @@ export function serviceState(
         })
       : undefined,
   };
+}
+
+function slowStopText(tasks: readonly TaskFacts[]): string | undefined {
+  const reason = tasks.find(
+    (task) => !isEnded(task.state) && task.reason?.code === 'stop-slow',
+  )?.reason;
+  return reason && `an old task is ${reasonText(reason)}. ${REMEDIES.signal}`;
 }
 
 /** `older` is the number of running tasks that an update has not replaced. */

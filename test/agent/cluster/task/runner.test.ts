@@ -239,7 +239,7 @@ test('a task that exits or is stopped before it listens becomes FAILED or SHUTDO
 });
 
 test('a stop sends the signal, and SIGKILL after the grace period', async (t) => {
-  const { deps, states, runtime, clock } = setUp();
+  const { deps, states, reports, runtime, clock } = setUp();
   runtime.diesOf = new Set([9]);
   const task = wanted();
   const runner = new TaskRunner(deps, task, undefined);
@@ -247,7 +247,11 @@ test('a stop sends the signal, and SIGKILL after the grace period', async (t) =>
   runner.update(stopped(task));
   await settle();
   t.is(runtime.log.at(-1), 'kill 15');
-  await clock.advance(9_999);
+  await clock.advance(1_999);
+  t.is(reports.at(-1)?.message, 'started');
+  await clock.advance(8_000);
+  t.like(reports.at(-1), { state: TaskState.RUNNING, err: '' });
+  t.deepEqual(taskReason(reports.at(-1)), { code: 'stop-slow', seconds: 10 });
   t.is(runtime.log.at(-1), 'kill 15');
   await clock.advance(1);
   t.is(runtime.log.at(-1), 'kill 9');

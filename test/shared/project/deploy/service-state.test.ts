@@ -1,7 +1,12 @@
 import test from 'ava';
 import type { ServiceJson, TaskJson } from '../../../../shared/docker/api/swarm.ts';
+import type { TaskFacts } from '../../../../shared/model/replica/task.ts';
 import { stateOfJson } from '../../../../shared/project/deploy/json-state.ts';
 import { unreadyWarnings, withEndlessWait } from '../../../../shared/project/deploy/order.ts';
+import {
+  type ServiceFacts,
+  serviceState,
+} from '../../../../shared/project/deploy/service-state.ts';
 import { beginWait, checkWait } from '../../../../shared/project/deploy/wait.ts';
 
 const REPLICATED = { Replicated: { Replicas: 2 } };
@@ -63,6 +68,30 @@ for (const [mode, states, started, healthy, completed] of [
     t.deepEqual(stateOf(mode, states).reached, { started, healthy, completed });
   });
 }
+
+test('an update explains its wait for a process that ignores the stop signal', (t) => {
+  const facts = (state: string): ServiceFacts => ({
+    name: 'web',
+    labels: {},
+    replicas: 1,
+    job: undefined,
+    runningTasks: 1,
+    desiredTasks: 1,
+    maxAttempts: 0,
+    monitorMs: 0,
+    targetPorts: [],
+    update: { state, message: '', reason: undefined },
+    steps: undefined,
+    hasCommand: true,
+  });
+  const old = { state: 'running', reason: { code: 'stop-slow', seconds: 10 } } as TaskFacts;
+  t.like(serviceState(facts('updating'), [], [old]), {
+    notice:
+      'an old task is still running after its stop signal, and is killed after 10 s. If its process ignores SIGTERM, handle that signal or set "init: true".',
+    lastError: undefined,
+  });
+  t.is(serviceState(facts('completed'), [], [old]).notice, undefined);
+});
 
 test('a service that cannot make progress reports the reason', (t) => {
   t.is(stateOf(REPLICATED, ['failed', 'starting']).failure, undefined);
