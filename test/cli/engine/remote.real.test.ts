@@ -4,7 +4,15 @@
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -107,6 +115,27 @@ test.serial('all requests share one login, despite the output of a shell profile
   const connections = () => new Promise((resolve) => scripted.getConnections((_, n) => resolve(n)));
   await until('the relay to close its connections', async () => (await connections()) === 0);
   t.is(sshd.logins(), before + 1);
+});
+
+test.serial('later commands reuse the connection, and replace one that is silent', async (t) => {
+  // Other settings mean another connection.
+  fixture.configure('SetEnv TEST=reuse');
+  const list = async () => t.like(await shoal('-H', address(), 'service', 'ls').done, { code: 0 });
+  const before = sshd.logins();
+  await list();
+  await list();
+  t.is(sshd.logins(), before + 1);
+
+  const directory = join(fixture.home, `shoal-${process.getuid?.()}`);
+  const [socket = ''] = readdirSync(directory)
+    .map((name) => join(directory, name))
+    .sort((a, b) => statSync(b).ctimeMs - statSync(a).ctimeMs);
+  const { stderr } = await start('ssh', ['-S', socket, '-O', 'check', 'unused']).done;
+  const master = Number(/pid=(\d+)/.exec(stderr)?.[1]);
+  process.kill(master, 'SIGSTOP');
+  t.teardown(() => void process.kill(master, 'SIGKILL'));
+  await list();
+  t.is(sshd.logins(), before + 2);
 });
 
 test.serial('a lost connection fails each open request, and none is repeated', async (t) => {
