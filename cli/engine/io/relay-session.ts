@@ -24,8 +24,7 @@ export async function serveSession(socketPath: string): Promise<void> {
   session.on('stream', async (stream: ServerHttp2Stream, headers) => {
     stream.on('error', () => undefined); // The client can reset a stream at any time.
     if (headers[':method'] === 'CONNECT') return relayStream(stream, socketPath);
-    const { serveBackups } = await import('./relay-backups.ts');
-    await serveBackups(stream, headers[':path'] ?? '');
+    await relayBackups(stream, headers[':path'] ?? '');
   });
   await Promise.race([once(process.stdin, 'end'), once(session, 'close')]);
   process.exit(); // Closes the connections to the daemon that are still open.
@@ -44,4 +43,9 @@ function relayStream(stream: ServerHttp2Stream, path: string): void {
     // After a regular close, the socket still has to write the rest of the input.
     if (stream.rstCode !== 0 || !socket.readableEnded) socket.destroy();
   });
+}
+
+async function relayBackups(stream: ServerHttp2Stream, path: string): Promise<void> {
+  const { serveBackups } = await import('./relay-backups.ts');
+  await serveBackups(stream, path);
 }

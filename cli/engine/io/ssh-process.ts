@@ -5,7 +5,7 @@ import { findMarker, type Greeting } from '../relay-protocol.ts';
 import type { Address } from './address.ts';
 import { NoDaemonError } from './connection.ts';
 import { sshArguments } from './ssh.ts';
-import { sharedSocketOf, sharingOptions } from './ssh-sharing.ts';
+import { sharedSocketOf, sharingOptions, withoutSharingNotice } from './ssh-sharing.ts';
 
 export type SshAddress = Extract<Address, { kind: 'ssh' }>;
 
@@ -57,14 +57,26 @@ export async function startRelay(
     : sshArguments(target, command, connectTimeoutSeconds);
   const shared = await sharedSocketOf(sshArguments(target, 'true'));
   if (shared === undefined) return runRelay(url, args, isUnattended);
+  const reuse = () =>
+    runRelay(url, ['-o', `ControlPath=${shared}`, ...NO_LOGIN, ...args], true, REUSE_MS).catch(
+      () => undefined,
+    );
   if (existsSync(shared)) {
     // The server can have lost power, or the user can have joined a group since the login. A new login decides.
-    const reuse = ['-o', `ControlPath=${shared}`, ...NO_LOGIN, ...args];
-    const relay = await runRelay(url, reuse, true, REUSE_MS).catch(() => undefined);
+    const relay = await reuse();
     if (relay !== undefined) return relay;
     await rm(shared, { force: true });
   }
-  return runRelay(url, [...sharingOptions(shared), ...args], isUnattended);
+  const login = await runRelay(url, [...sharingOptions(shared), ...args], isUnattended);
+  // An ssh that shares its connection no longer ignores Ctrl-C, so the relay needs one that is detached from the terminal.
+  const detached = isUnattended ? undefined : await reuse();
+  if (detached !== undefined) discard(login.ssh);
+  return detached ?? login;
+}
+
+function discard(ssh: ChildProcessWithoutNullStreams): void {
+  ssh.kill();
+  for (const pipe of [ssh.stdin, ssh.stdout, ssh.stderr]) pipe.destroy();
 }
 
 async function runRelay(
@@ -81,7 +93,9 @@ async function runRelay(
     process.platform === 'win32'
       ? spawn('ssh', args)
       : spawn('/bin/sh', ['-c', IGNORE_SIGNALS, 'ssh', ...args], options);
-  ssh.stderr.on('data', (chunk: Buffer) => isUnattended || process.stderr.write(chunk));
+  ssh.stderr.on('data', (chunk: Buffer) => {
+    if (!isUnattended) process.stderr.write(withoutSharingNotice(chunk));
+  });
   ssh.stdin.on('error', () => undefined); // A failure is reported when ssh's output ends.
   // Later, ssh exits at the end of its input. At a prompt it does not read that input, and would outlive this process.
   const stop = () => ssh.kill();
@@ -95,8 +109,7 @@ async function runRelay(
   try {
     return { ssh, greeting: await readMarker(ssh, url) };
   } catch (error) {
-    stop();
-    for (const pipe of [ssh.stdin, ssh.stdout, ssh.stderr]) pipe.destroy();
+    discard(ssh);
     throw error;
   } finally {
     clearTimeout(timer);

@@ -42,6 +42,12 @@ export function sharingOptions(socket: string): string[] {
   );
 }
 
+/** Removes the harmless message that ssh prints if another command has logged in at the same time. */
+export function withoutSharingNotice(stderr: Buffer): Buffer {
+  const notice = /^ControlSocket \S+ already exists, disabling multiplexing\r?\n/m;
+  return Buffer.from(stderr.toString('latin1').replace(notice, ''), 'latin1');
+}
+
 async function isPrivateDirectory(path: string, uid: number): Promise<boolean> {
   await mkdir(path, { recursive: true, mode: 0o700 });
   const found = await lstat(path);

@@ -120,11 +120,12 @@ test.serial('all requests share one login, despite the output of a shell profile
 test.serial('later commands reuse the connection, and replace one that is silent', async (t) => {
   // Other settings mean another connection.
   fixture.configure('SetEnv TEST=reuse');
-  const list = async () => t.like(await shoal('-H', address(), 'service', 'ls').done, { code: 0 });
+  const list = async () =>
+    t.like(await shoal('-H', address(), 'service', 'ls').done, { code: 0, stderr: '' });
+  await Promise.all([list(), list(), list()]);
   const before = sshd.logins();
   await list();
-  await list();
-  t.is(sshd.logins(), before + 1);
+  t.is(sshd.logins(), before);
 
   const directory = join(fixture.home, `shoal-${process.getuid?.()}`);
   const [socket = ''] = readdirSync(directory)
@@ -135,7 +136,7 @@ test.serial('later commands reuse the connection, and replace one that is silent
   process.kill(master, 'SIGSTOP');
   t.teardown(() => void process.kill(master, 'SIGKILL'));
   await list();
-  t.is(sshd.logins(), before + 2);
+  t.is(sshd.logins(), before + 1);
 });
 
 test.serial('a lost connection fails each open request, and none is repeated', async (t) => {
