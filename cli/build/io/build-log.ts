@@ -1,3 +1,4 @@
+import { stripVTControlCharacters } from 'node:util';
 import { humanSize } from '../../../shared/docker/size.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { printNote, showStatus } from '../../output/io/output.ts';
@@ -57,7 +58,8 @@ export async function withBriefLog<T>(
     printNote(`Built ${printable(subject)} in ${seconds().toFixed(1)} s${upload}\n`);
     return result;
   } catch (error) {
-    if (!signal?.aborted) printNote(`The build of ${printable(subject)} has failed:\n${output}`);
+    const log = stripVTControlCharacters(output);
+    if (!signal?.aborted) printNote(`The build of ${printable(subject)} has failed:\n${log}`);
     throw error;
   } finally {
     clearInterval(timer);

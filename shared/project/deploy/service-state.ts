@@ -121,7 +121,7 @@ const IMMEDIATE_EXIT_MS = 60_000;
 const REMEDIES = {
   step: 'A step must exit: give it a command such as a migration, and not the one that starts the server. If the step needs the port for longer, set its "x-timeout".',
   job: 'Wait for a server with "condition: service_healthy" or "service_started", and remove this job with "shoal service rm". If it is a job that needs the port for longer, set "healthcheck: {disable: true}".',
-  signal: 'If its process ignores SIGTERM, handle that signal or set "init: true".',
+  signal: 'If its process ignores the signal, handle it or set "init: true".',
   restarted:
     'Wait for a server with "condition: service_healthy" or "service_started". For a job, remove "deploy.mode".',
 };

@@ -34,7 +34,7 @@ test.serial('a failed build prints its whole log, unless it was cancelled', asyn
         'web',
         async (log) => {
           log.write('Step 1/2 : FROM busybox\n');
-          log.write('make: not found\n');
+          log.write('\x1b[91mmake: not found\n\x1b[0m');
           throw new Error('exit code 127');
         },
         signal,

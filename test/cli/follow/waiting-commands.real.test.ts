@@ -141,6 +141,8 @@ test('a command that reaches follow() declares that it waits', (t) => {
 
 /** The files that use a timer, and their reasons. A wait for the cluster belongs in `follow()` instead. */
 const TIMERS = {
+  'build/io/build-log.ts': 'shows the duration of a build',
+  'build/io/context-files.ts': 'lets Ctrl-C interrupt the reading of files',
   'engine/io/liveness.ts': 'pings a daemon',
   'engine/io/ssh-process.ts': 'waits for the last output of ssh',
   'follow/io/follow.ts': 'follows operations',

@@ -87,7 +87,7 @@ test('an update explains its wait for a process that ignores the stop signal', (
   const old = { state: 'running', reason: { code: 'stop-slow', seconds: 10 } } as TaskFacts;
   t.like(serviceState(facts('updating'), [], [old]), {
     notice:
-      'an old task is still running after its stop signal, and is killed after 10 s. If its process ignores SIGTERM, handle that signal or set "init: true".',
+      'an old task is still running after its stop signal, and is killed after 10 s. If its process ignores the signal, handle it or set "init: true".',
     lastError: undefined,
   });
   t.is(serviceState(facts('completed'), [], [old]).notice, undefined);
