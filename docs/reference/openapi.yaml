@@ -7622,19 +7622,7 @@ components:
           type: object
           properties:
             Reason:
-              description: The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none.
-              type: object
-              properties:
-                Code:
-                  description: Such as `exited` or `no-suitable-node`.
-                  type: string
-                Fields:
-                  type: object
-                  properties: {}
-                  additionalProperties: true
-              required:
-                - Code
-                - Fields
+              $ref: '#/components/schemas/Reason'
           additionalProperties: true
         PreStartStatus:
           description: Present until all `PreStart` steps have succeeded.
@@ -7765,19 +7753,7 @@ components:
           type: object
           properties:
             Reason:
-              description: The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none.
-              type: object
-              properties:
-                Code:
-                  description: Such as `exited` or `no-suitable-node`.
-                  type: string
-                Fields:
-                  type: object
-                  properties: {}
-                  additionalProperties: true
-              required:
-                - Code
-                - Fields
+              $ref: '#/components/schemas/Reason'
             ClosedPorts:
               description: The ports of HTTP routes that the task does not listen on.
               type: object
@@ -7824,6 +7800,18 @@ components:
           description: Why addresses or ports could not be allocated.
           type: string
       additionalProperties: true
+    Reason:
+      description: The code of an error or message. Later versions add codes, and Docker and daemons before 0.5.0 send none.
+      type: object
+      properties:
+        Code:
+          type: string
+        Fields:
+          type: object
+          additionalProperties: true
+      required:
+        - Code
+        - Fields
     Release:
       description: A release of a stack, as `GET /stacks/{name}/releases` returns it.
       type: object
@@ -8715,7 +8703,6 @@ components:
               description: Why the move does not advance.
               type: string
             Reason:
-              description: The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none.
               $ref: '#/components/schemas/Reason'
             SizeBytes:
               type: integer
@@ -9075,7 +9062,6 @@ components:
         Error:
           type: string
         Reason:
-          description: The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none.
           $ref: '#/components/schemas/Reason'
         Failures:
           type: integer
@@ -9476,18 +9462,6 @@ components:
         - Service
         - Stack
         - NameInFile
-    Reason:
-      description: A reason in the Engine API. It is not in Docker's API.
-      type: object
-      properties:
-        Code:
-          type: string
-        Fields:
-          type: object
-          additionalProperties: {}
-      required:
-        - Code
-        - Fields
     NodeSources:
       type: object
       properties:

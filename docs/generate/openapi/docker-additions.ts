@@ -21,10 +21,6 @@ import {
 import { CHANGES, VERSION } from './services.ts';
 
 const AS_IN_DOCKER = { description: "As in Docker's API.", schema: openObject({}) };
-export const REASON = object(
-  { Code: string('Such as `exited` or `no-suitable-node`.'), Fields: openObject({}) },
-  'The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none.',
-);
 const ALLOCATION_ERROR = string('Why addresses or ports could not be allocated.');
 
 function clusterSwitch(what: string): Schema {
@@ -119,7 +115,7 @@ export const DOCKER_ADDITIONS: Section = {
         },
         'Present when you inspect an autoscaled service, if the leader responds in time.',
       ),
-      'UpdateStatus?': openObject({ 'Reason?': REASON }),
+      'UpdateStatus?': openObject({ 'Reason?': ref('Reason') }),
       'PreStartStatus?': object(
         {
           Completed: integer('Number of steps that have succeeded.'),
@@ -181,7 +177,7 @@ export const DOCKER_ADDITIONS: Section = {
         'The number of the step that the task runs, from 1, or 0 for a one-off task. Such a task has no `Slot`.',
       ),
       Status: openObject({
-        'Reason?': REASON,
+        'Reason?': ref('Reason'),
         'ClosedPorts?': openObject(
           {
             Ports: array(integer()),

@@ -50,7 +50,9 @@ function converted({ $ref, ...schema }: Schema, definitions: Schemas): Schema {
     ...(items && { items: convert(items) }),
     ...(properties && { properties: Object.fromEntries(fields) }),
     ...(typeof additionalProperties === 'object' && {
-      additionalProperties: convert(additionalProperties),
+      // An empty schema stands for `unknown`.
+      additionalProperties:
+        Object.keys(additionalProperties).length === 0 || convert(additionalProperties),
     }),
     ...(anyOf && { anyOf: anyOf.map(convert) }),
   };

@@ -35,7 +35,6 @@ export type FailedSlotJson = Readonly<{
   Signal?: string;
   MemoryLimitBytes?: Integer;
   Error: string;
-  /** The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none. */
   Reason?: ReasonJson;
   /** Number of recent failures of this replica. */
   Failures: Integer;

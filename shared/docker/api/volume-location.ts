@@ -27,7 +27,6 @@ export type VolumeLocationJson = Readonly<{
     NodeName: string;
     /** Why the move does not advance. */
     Problem: string;
-    /** The code of the error or message. Later versions add codes, and daemons before 0.5.0 send none. */
     Reason?: ReasonJson;
     SizeBytes: Integer;
     CopiedBytes: Integer;
