@@ -223,7 +223,7 @@ async function checkDeployments(
   t.true(first.sentBytes > ASSET_BYTES);
   const same = await round(1, 'first\n');
   t.deepEqual(same.ids, first.ids);
-  t.regex(same.stderr, /(Nothing|No layers) to upload/);
+  t.regex(same.stderr, /^(Built web in [\d.]+ s$|No layers to upload)/m);
   writeFileSync(`${PROJECT}/page`, 'second\n');
   // A fresh checkout also changes the times of the other files.
   utimesSync(`${PROJECT}/asset`, 1e9, 1e9);
