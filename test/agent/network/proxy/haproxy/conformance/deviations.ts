@@ -37,6 +37,13 @@ const DEVIATIONS: readonly Deviation[] = [
   { versions: ['3.0', '3.2'], scenarios: /task: a body shorter/, problems: /^0 errors/ },
   // The counters cannot separate this failure from a client that leaves.
   { versions: ['3.0'], scenarios: /task: stall in the response body/, problems: /^0 errors/ },
+  // In about one of 500 rows, HAProxy resets the client's stream and counts no abort of the task.
+  {
+    versions: ['2.6'],
+    scenarios: /^task: .* in a large upload/,
+    only: { client: 'h2', task: 'h2c' },
+    problems: /^0 errors/,
+  },
   // The counters cannot separate this reset from a truncated response.
   { versions: ['2.6'], scenarios: /a rejected upload, then task/, problems: /^1 errors/ },
   // These are the reason why 2.6 offers HTTP/2 only for host names with an h2c route.
