@@ -1,4 +1,5 @@
-// Stories in which a server is cloned or returns from a snapshot, and the planted bugs that they have to find.
+// Stories in which a server is cloned, returns from a snapshot or gets another address, and the planted bugs that they have to find.
+import { UNKNOWN_NODE } from '../../../agent/cluster/node/record.ts';
 import { StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
 import { RESTORED_LABEL } from '../../../shared/labels/names.ts';
 import { loaderOf } from '../load-code.ts';
@@ -19,6 +20,7 @@ type Scene = Cluster &
   }>;
 
 const SETTLE_MS = 40_000;
+const NEW_ADDRESS = '203.0.113.9';
 
 async function reboot({ world }: Scene, agent: Agent, downMs: number): Promise<void> {
   agent.powerOff();
@@ -32,6 +34,37 @@ function link({ world, managers }: Scene, agent: Agent, change: 'cut' | 'mend'):
     world.network[change](host, agent.host);
     world.network[change](agent.host, host);
   }
+}
+
+/** Boots a manager's server with a new address, which is on its interface unless it is behind one-to-one NAT. */
+async function readdress({ world, managers, agents }: Scene, isTranslated: boolean): Promise<void> {
+  const moved = world.random.pick(managers);
+  const { host } = moved;
+  const record = {
+    ...UNKNOWN_NODE,
+    advertiseAddress: moved.member.address,
+    advertise: { asked: host, flag: '', ...(!isTranslated && { device: 'eth0' }) },
+  };
+  const address = isTranslated ? '10.0.0.5' : NEW_ADDRESS;
+  const { advertiseAddress } = world.code.withCurrentAddress(
+    record,
+    { flag: '', interfaces: [{ name: 'eth0', address, internal: false }] },
+    world.logOf(host),
+    isTranslated ? { before: host, now: NEW_ADDRESS } : {},
+  );
+  if (!advertiseAddress.startsWith(NEW_ADDRESS))
+    world.fail('incarnations', host, `the server advertises ${advertiseAddress}`);
+  const agent = agents.find(({ nodeId }) => nodeId === host);
+  moved.crash();
+  agent?.powerOff();
+  moved.member = { ...moved.member, address: advertiseAddress, raftAddress: `${NEW_ADDRESS}:7946` };
+  moved.start();
+  agent?.start();
+  await world.run(SETTLE_MS);
+  // The quorum now depends on the server that has moved.
+  managers.find((one) => one !== moved)?.crash();
+  await world.run(SETTLE_MS);
+  if (leaderOf(managers) === undefined) world.fail('incarnations', host, 'the quorum is lost');
 }
 
 export const STORIES = {
@@ -95,6 +128,8 @@ export const STORIES = {
         world.fail('incarnations', deaf?.host ?? '', 'a deaf manager counts as healthy');
     }
   },
+  'a manager boots with another address': (scene: Scene) => readdress(scene, false),
+  'a manager boots with another address behind NAT': (scene: Scene) => readdress(scene, true),
 };
 
 /** Returns the violation, if there is one. */
@@ -133,7 +168,8 @@ export const loadCode = loaderOf<Code>('test/sim/cluster/code.ts');
 
 const KEEPER = 'agent/cluster/node/incarnation.ts';
 const COUNTERS = 'manager/nodes/dispatcher/incarnations.ts';
-const [BESIDE, CUT_OFF, SNAPSHOT, EARLIER_BOOT, POWER_CUT, DEAF] = Object.keys(STORIES);
+const [BESIDE, CUT_OFF, SNAPSHOT, EARLIER_BOOT, POWER_CUT, DEAF, MOVED, TRANSLATED] =
+  Object.keys(STORIES);
 
 // biome-ignore format: one bug per line
 export const MUTANTS = ([
@@ -147,6 +183,9 @@ export const MUTANTS = ([
   ['the session of the previous boot counts as a rival', KEEPER, '(heard.get(target) ?? rivalHeardMs) !== rivalHeardMs', 'true', POWER_CUT],
   ['the managers learn a counter that is not on the disk', KEEPER, 'await this.#deps.save(next);', '', POWER_CUT],
   ['any message makes a manager healthy', 'manager/raft/node/node-peers.ts', 'REPLIES.includes(type)', 'true', DEAF],
+  ['a server keeps an address that its interface has lost', 'agent/cluster/node/address.ts', 'successor?.address ?? ', '', MOVED],
+  ['a server ignores the address from which the managers see it', 'agent/cluster/node/addresses.ts', 'if (isTranslated && ', 'if (false && ', TRANSLATED],
+  ['the leader ignores the new address of a manager', 'manager/nodes/members/members.ts', 'await consensus.addMember(member, signal);', '', MOVED],
 ] as [string, string, string, string, keyof typeof STORIES][]).map(
   ([name, file, find, replace, story]) => ({ name, story, edit: { file, find, replace } satisfies Edit }),
 );

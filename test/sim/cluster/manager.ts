@@ -22,7 +22,7 @@ import { Store } from '../../../manager/store/store.ts';
 import { StoreWriter } from '../../../manager/store/writer.ts';
 import { within } from '../../../shared/async/within.ts';
 import { ShoalError } from '../../../shared/errors.ts';
-import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
+import type { JoinRaftRequest, RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import type { Parcel } from '../manager.ts';
 import { NodeDisk } from '../node-disk.ts';
 import { call } from './wire.ts';
@@ -51,7 +51,8 @@ export type Serving = Replica &
 
 /** The production components of a manager, assembled as in its `open.ts` files, with a simulated disk and network. */
 export class Manager {
-  readonly member: RaftMember;
+  /** Has the addresses at which the manager can be reached. */
+  member: RaftMember;
   /** Undefined while the manager is down or starting. */
   serving: Serving | undefined;
   readonly #deps: ManagerDeps;
@@ -161,8 +162,28 @@ export class Manager {
     const { signal: never } = new AbortController();
     await Promise.all([
       dispatcher.run(never),
+      this.#announce(replica, never),
       superviseLeadership(consensus, [{ name: 'liveness', run: reign }, ...all], clock, log, never),
     ]);
+  }
+
+  #announce({ process: clock, consensus }: Replica, signal: AbortSignal): Promise<void> {
+    const { world, managers } = this.#deps;
+    const log = world.logOf(this.host);
+    const join = async (request: JoinRaftRequest) => {
+      const leader = leaderOf(managers)?.serving;
+      if (leader === undefined) throw new ShoalError('unavailable', 'there is no leader');
+      const deps = { ...leader, clock: leader.process, random: world.random, log };
+      return call(world, [clock, leader.process], 5_000, () =>
+        new world.code.Members(deps).join(request),
+      );
+    };
+    const joins = {
+      joinHere: join,
+      joinAt: (_: string, request: JoinRaftRequest) => join(request),
+    };
+    const deps = { ...this.member, ...joins, consensus, remotes: [], clock, log };
+    return world.code.announceAddresses(deps, signal);
   }
 
   /** Returns the calls to the leader, with the same deadlines as in `manager-channels.ts`. */
@@ -190,9 +211,12 @@ export class Manager {
   #transport(process: Process): PeerTransport {
     const { world, managers } = this.#deps;
     let events: TransportEvents | undefined;
+    let peers: ReadonlyMap<RaftId, RaftMember> = new Map();
     const send = (to: RaftId, parcel: Parcel) => {
       const other = managers.find(({ member }) => member.raftId === to);
-      if (other !== undefined) world.network.send(this.host, other.host, parcel);
+      const { raftAddress } = peers.get(to) ?? other?.member ?? {};
+      if (other !== undefined && raftAddress === other.member.raftAddress)
+        world.network.send(this.host, other.host, parcel);
     };
     const receive = (parcel: Parcel) => {
       if (parcel.kind === 'message') events?.message(parcel.message);
@@ -217,7 +241,9 @@ export class Manager {
         process.after(800, () => events?.snapshotSent(message.to, false));
       },
       flush: () => undefined,
-      setPeers: () => undefined,
+      setPeers: (given) => {
+        peers = given;
+      },
       notifyRemoved: () => undefined,
       close: () => Promise.resolve(),
     };

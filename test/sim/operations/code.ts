@@ -2,6 +2,7 @@
 
 export { MaintenanceFollower } from '../../../agent/cluster/maintenance/follower.ts';
 export { formerWriters } from '../../../agent/cluster/task/predecessors.ts';
+export { UsageMonitor } from '../../../agent/cluster/volumes/replicated/usage-monitor.ts';
 export { Control } from '../../../manager/api/control/control.ts';
 export { Autoscaler } from '../../../manager/autoscaler/autoscaler.ts';
 export { AlertSinks } from '../../../manager/integrations/events/alert-sinks.ts';
@@ -9,5 +10,6 @@ export { TrafficMonitor } from '../../../manager/integrations/traffic/monitor.ts
 export { LeaderLiveness } from '../../../manager/nodes/dispatcher/leader-liveness.ts';
 export { Members } from '../../../manager/nodes/members/members.ts';
 export { Releases } from '../../../manager/operations/releases/releases.ts';
+export { proposeReplication } from '../../../manager/scheduling/volumes/replicated/proposals.ts';
 export { leaderLoops } from '../../../manager/server/leader/loops.ts';
 export { restoreCluster } from '../../../manager/server/startup/initial-state.ts';

@@ -10,6 +10,7 @@ import { type PlanScenario, runPlan } from './scripts/plans.ts';
 import { faultAt, runReleaseHistory, VERSIONS } from './scripts/releases.ts';
 import { STORIES } from './scripts/stories.ts';
 import { runStory } from './scripts/story.ts';
+import { runUsageStory, type UsageStory } from './scripts/usage.ts';
 import { WRITE_FAULTS } from './world/environment.ts';
 
 /** `trial` is the run that is tried first. If a change of the code has moved the bug's effect, the others follow. */
@@ -56,6 +57,10 @@ const RELEASE_FAULTS: Trials = {
     ),
 };
 const CONVERSION: Trials = { count: 10, run: convertAndRollBack };
+const usage = (name: UsageStory): Trials => ({
+  count: 3,
+  run: (seed, code) => runUsageStory(name, seed, code),
+});
 const RELEASES: Trials = { count: 30, run: runReleaseHistory };
 
 const BUDGET = 'manager/safety/availability.ts';
@@ -73,6 +78,8 @@ const RELEASE = 'manager/operations/releases';
 const REPLACE = 'manager/operations/local-volumes/replace';
 const DNS = 'manager/model/routes/dns.ts';
 const DNS_PLAN = 'manager/integrations/dns/plan.ts';
+const REPLICATED = 'manager/scheduling/volumes/replicated';
+const MONITOR = 'agent/cluster/volumes/replicated/usage-monitor.ts';
 const FOLLOWER = 'agent/cluster/maintenance/follower.ts';
 const [UNAVAILABLE, LOST, TWO_WRITERS] = [/^availability/, /has lost writes/, /^one writer/];
 const IS_GUARDED = 'return this.#covers(cause, task)';
@@ -231,11 +238,18 @@ const ROWS: readonly Row[] = [
   ['the final pass of a conversion does not wait for the tasks', `${REPLACE}/runner.ts`, 'if (await this.#stopUsers(replacement)) return;', '', LOST, CONVERSION],
   ['a conversion ends before the second copy is current', `${REPLACE}/staged-volume.ts`, ' || isRedundant(record)', ' || true', /waiting for the failover/, CONVERSION],
   ['the former spec of a service keeps the old copy', `${REPLACE}/exchange.ts`, 'convertedSpec(service.previousSpec, conversions)', 'service.previousSpec', /has lost writes|rollback is refused/, CONVERSION],
-  ['volumes that are used together get their copies on different nodes', 'manager/scheduling/volumes/replicated/placement.ts', '-siblingsOn(view, needs.spec, node, other),', '', /waiting for the failover|different nodes/, CONVERSION],
+  ['volumes that are used together get their copies on different nodes', `${REPLICATED}/placement.ts`, '-siblingsOn(view, needs.spec, node, other),', '', /waiting for the failover|different nodes/, CONVERSION],
   ['a cluster with one manager converts a volume', 'manager/api/control/volumes/replace-replicated.ts', 'checkManagers(view);', '', /was not refused/, story('a cluster with one manager is to replicate a volume')],
   ['the volumes of a new stack are spread', 'manager/scheduling/scheduler/plan.ts', 'if (stackData === undefined ||', 'if (true ||', /more than one node/, story('a new stack has three services with volumes')],
   ['a constraint evicts a task that waits for a reboot', 'manager/scheduling/orchestrator/eviction-reason.ts', 'if (restarts || node', 'if (node', /before its replacement is prepared/, story('a node stops meeting a constraint while it prepares for a reboot')],
   ['the spread counts the task that is being replaced', 'manager/scheduling/scheduler/group.ts', 'if (!isUpdating(service)) return undefined;', 'if (true) return undefined;', /share a node/, story('two replicas on two nodes are updated again and again')],
+  // Growth and stalled writes
+  ['a volume does not grow', MONITOR, 'needsSpace ?', 'false ?', /full below its limit/, usage('a volume fills up to its limit, across a failover')],
+  ['a volume grows beyond its limit', `${REPLICATED}/reconcile.ts`, 'usage.usedBytes, spec.limitBytes', 'usage.usedBytes, 0', /exceeds its limit/, usage('a volume fills up to its limit, across a failover')],
+  ['only one disk limits the growth', `${REPLICATED}/reconcile.ts`, 'Math.min(...free)', 'Math.max(...free)', /filled the disk/, usage('a volume fills up, and the disk of its other copy is small')],
+  ['a volume grows until the disk has pressure', `${REPLICATED}/placement.ts`, '? reservedBytes : 0', '? 0 : 0', /filled the disk/, usage('a volume fills up, and the disk of its other copy is small')],
+  ['stalled writes are no problem', `${PROBLEMS}/data.ts`, 'writesStalled(view, volume)', '{}', /waiting for the problem$/, usage('a volume is idle, and then hangs')],
+  ['an idle volume counts as stalled', MONITOR, 'inFlight === 0 || ', '', /idle volume/, usage('a volume is idle, and then hangs')],
   // DNS
   ['a lost node keeps its address', DNS, 'return isUp && ', 'return ', /waiting for the records/, story('a public node is lost together with the leader, and returns')],
   ['a node whose proxy fails keeps its address', DNS, ' && !proxyProblem', '', /waiting for the records/, story('the proxy of a public node fails')],
@@ -245,6 +259,7 @@ const ROWS: readonly Row[] = [
   ['a name loses its last address before it gets another', DNS_PLAN, 'b.values.length - a.values.length', '0', /has no address/, story('every public node is lost, and one with IPv6 follows')],
   ['foreign records are replaced', DNS_PLAN, 'foreign !== undefined && !isAdopting', 'false', /foreign name/, story('a routed name has the records of another server')],
   ['a name stays adopted after its owner has changed it', DNS_PLAN, ' || !own.includes(value)', '', /foreign name/, story('a routed name has the records of another server')],
+  ['a user with a scope claims any name', 'manager/api/control/ingress/routes.ts', 'checkDelegated(view, host);', '', /foreign name/, story('a user with a scope routes names in the zone')],
   ['a recovered cluster changes DNS', DNS, ' && !dns.suspended', '', /foreign name/, story('a cluster with DNS records is recovered')],
   ['a lost node does not name its host names', `${PROBLEMS}/nodes.ts`, ' + staleNames(view, node)', '', /name the host/, story('a node is lost whose address is in DNS by hand')],
   // The list of problems

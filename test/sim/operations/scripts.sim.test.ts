@@ -15,6 +15,7 @@ import { PHASES, PLAN_FAULTS, runPlan } from './scripts/plans.ts';
 import { faultAt, runReleaseHistory, VERSIONS } from './scripts/releases.ts';
 import { STORIES } from './scripts/stories.ts';
 import { runStory } from './scripts/story.ts';
+import { runUsageStory, USAGE_STORY_NAMES } from './scripts/usage.ts';
 import { WRITE_FAULTS } from './world/environment.ts';
 
 const FACTOR = Number(process.env.SHOAL_TEST_CASES ?? 1);
@@ -88,6 +89,12 @@ test.serial('no history of conversions, rollbacks and failures loses a write', a
   passes(t, await convertAndRollBack(1));
   for (const seed of seeds(10)) passes(t, await runConversionHistory(seed), `seed ${seed}`);
 });
+
+for (const name of USAGE_STORY_NAMES) {
+  test.serial(name, async (t) => {
+    for (const seed of seeds(2)) passes(t, await runUsageStory(name, seed), `seed ${seed}`);
+  });
+}
 
 let planSeed = 0;
 for (const kind of PLAN_KINDS) {

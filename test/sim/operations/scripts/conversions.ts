@@ -16,7 +16,7 @@ type Kind = 'replicated' | 'local';
 
 const VOLUMES = ['data', 'files'];
 
-class Shop extends Steps {
+export class Shop extends Steps {
   #conversions = 0;
 
   get conversion() {
@@ -31,9 +31,9 @@ class Shop extends Steps {
     return this.deploy([stackSpec('db', `db:${version}`, { data: VOLUMES, labels: FOLLOW })]);
   }
 
-  convert(convertTo: Kind): Promise<void> {
+  convert(convertTo: Kind, limitBytes = 0): Promise<void> {
     const labels = { [STACK_LABEL]: STACK };
-    const volumes = VOLUMES.map((volume) => ({ volume, convertTo, labels }));
+    const volumes = VOLUMES.map((volume) => ({ volume, convertTo, labels, limitBytes }));
     return this.replaceVolumes({ id: `conversion${++this.#conversions}`, volumes });
   }
 
@@ -65,7 +65,11 @@ class Shop extends Steps {
   }
 }
 
-async function withShop(seed: number, code: Code | undefined, run: (shop: Shop) => Promise<void>) {
+export async function withShop(
+  seed: number,
+  code: Code | undefined,
+  run: (shop: Shop) => Promise<void>,
+) {
   const world = await startCluster({ seed, code, managers: 3, workers: 2 });
   return await outcomeOf(world, async () => {
     const shop = new Shop(world);

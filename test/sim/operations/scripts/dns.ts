@@ -1,7 +1,9 @@
 // The DNS records of a route, while nodes fail, reboot and leave.
 import { Client } from '../client.ts';
+import { TEAM_USER } from '../operator.ts';
 import { loseAndRecover } from '../recovery.ts';
-import { ROUTED, ROUTED_HOST } from '../specs.ts';
+import { ROUTED, ROUTED_HOST, stackSpec } from '../specs.ts';
+import { TEAM } from '../stack-file.ts';
 import { DNS_SETTINGS, publicAddressOf } from '../world/zone.ts';
 import type { Steps, Story } from './story.ts';
 
@@ -86,6 +88,19 @@ export const DNS_STORIES = {
     world.zone.put(ROUTED_HOST, ['198.51.100.8']);
     world.host('n0').die();
     await world.run(30_000);
+  },
+  'a user with a scope routes names in the zone': async (steps) => {
+    const deploy = (host: string) => {
+      const web = stackSpec('web', 'web:1', { labels: { team: TEAM, 'shoal.http.host': host } });
+      return steps.release([web], { caller: TEAM_USER });
+    };
+    await publish(steps);
+    steps.world.zone.foreign.add('mail.example.com');
+    await steps.refused(deploy('mail.example.com'), /would get DNS records/);
+    await steps.updateCluster({ dns: { ...DNS_SETTINGS, delegated: ['*.team.example.com'] } });
+    await deploy('shop.team.example.com');
+    const isPublished = () => steps.world.zone.addressesOf('shop.team.example.com').length > 0;
+    await steps.world.until('the delegated name', isPublished, WITHDRAWAL_MS);
   },
   'a cluster with DNS records is recovered': async (steps) => {
     const { world } = steps;

@@ -65,10 +65,19 @@ export class ReplicatedCopies {
         );
         if ('rejected' in outcome) continue;
         world.commit('drbd', recordActions(world.store, volume, outcome.record));
+        if (kind === 'extended') this.#allocate(nodeId, record.sizeBytes - record.capacityBytes);
         world.host(nodeId).wake();
         break;
       }
     }
+  }
+
+  #allocate(nodeId: string, bytes: number): void {
+    const host = this.#world.host(nodeId);
+    const { storage } = host.description;
+    if (storage?.replication === undefined) return;
+    const freeBytes = storage.replication.freeBytes - bytes;
+    host.describe({ storage: { ...storage, replication: { ...storage.replication, freeBytes } } });
   }
 
   #proposal(id: string, record: Replication, nodeId: string): Proposal | undefined {
@@ -81,6 +90,10 @@ export class ReplicatedCopies {
     if (!current.includes(nodeId)) return undefined;
     if (successor === nodeId && !hasPeer) return 'take-over';
     if (leaving === peer) return 'retire';
+    if (record.capacityBytes < record.sizeBytes) {
+      if (!record.extended.includes(nodeId)) return 'extended';
+      if (primary === nodeId && record.extended.length === record.copies.length) return 'grown';
+    }
     const isClaimed = world.store
       .byKey('claim', 'volume', id)
       .some((claim) => claim.nodeId === nodeId && !isReleased(claim));
