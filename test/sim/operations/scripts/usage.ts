@@ -41,7 +41,10 @@ class Device {
     const { world } = this.#shop;
     const { code, store, clock, random } = world;
     const writer = {
-      write: async (actions: readonly StoreAction[]) => world.commit('usage', actions),
+      write: async (actions: readonly StoreAction[]) => {
+        world.commit('usage', actions);
+        return store.index;
+      },
     };
     const monitor = new code.UsageMonitor({
       nodeId,

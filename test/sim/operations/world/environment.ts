@@ -14,7 +14,13 @@ import type { LeaderPorts } from '../../../../manager/server/leader/loops.ts';
 import type { Store } from '../../../../manager/store/store.ts';
 import type { ChangeBatch, Writer } from '../../../../manager/store/types.ts';
 import type { Clock } from '../../../../shared/clock.ts';
-import type { Node, Task, TaskState, Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type {
+  Node,
+  NodeDescription,
+  Task,
+  TaskState,
+  Volume,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { PlanKind } from '../../../../shared/maintenance/plan.ts';
@@ -72,7 +78,9 @@ export interface Machine {
   readonly isConnected: boolean;
   readonly isDestroyed: boolean;
   readonly hasFailed: boolean;
+  readonly description: NodeDescription;
   changedAtMs: number;
+  describe(change: Partial<NodeDescription>): void;
   pull(image: string): boolean;
   wake(): void;
   destroy(): void;
