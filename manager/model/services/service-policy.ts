@@ -51,7 +51,7 @@ export type UpdatePolicy = Readonly<{
   canary: number;
 }>;
 
-const DEFAULT_MONITOR_MS = 5000; // Swarm's default
+export const DEFAULT_MONITOR_MS = 5000; // Swarm's default
 
 /** Returns the update or rollback policy. A failed rollback is never rolled back. It pauses instead. */
 export function updatePolicyOf(service: Service, rollback: boolean): UpdatePolicy {

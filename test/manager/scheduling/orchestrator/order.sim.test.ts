@@ -345,6 +345,27 @@ test('a version that crashes in its monitor period replaces no task', async (t) 
   t.is(seen.fewest, 3);
 });
 
+for (const update of [
+  { parallelism: 1 },
+  { parallelism: 1, failureAction: 'rollback' },
+  { parallelism: 0, failureAction: 'rollback', monitorNs: 60e9 },
+]) {
+  test(`a version that crashes takes no replica down with ${JSON.stringify(update)}`, async (t) => {
+    const end = { state: TaskState.FAILED, afterMs: 4_000 };
+    const { cluster, id, seen } = await updateOnThreeNodes(t, 1, { update }, { end });
+    await cluster.run(70_000);
+    t.deepEqual(cluster.serving(id).map(imageOf), ['web:1']);
+    t.is(seen.fewest, 1);
+  });
+}
+
+test('a long monitor period does not keep the old task for longer', async (t) => {
+  const { cluster, id } = await start(t);
+  await cluster.update(id, () => specOf('web:2', { update: { parallelism: 1, monitorNs: 60e9 } }));
+  await cluster.run(10_000);
+  t.deepEqual(cluster.serving(id).map(imageOf), ['web:2']);
+});
+
 test('a further update during the monitor period keeps the tasks of the first version', async (t) => {
   for (const count of [2, 3, 4, 5]) {
     const { cluster, id } = await start(t);
