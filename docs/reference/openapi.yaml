@@ -3838,7 +3838,7 @@ paths:
             type: string
         - name: also
           in: query
-          description: A further repository for the image. It can be repeated.
+          description: A further repository for the image. It can be given 32 times.
           required: false
           schema:
             type: string

@@ -2,6 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
+  MAX_ALSO,
   MISSING_PATH,
   type MissingContentJson,
   type ServiceImageQuery,
@@ -79,7 +80,7 @@ export function serviceBuilder(
   return async (repositories, given, log = FULL_LOG) => {
     const images: string[] = [];
     while (images.length < repositories.length) {
-      const left = repositories.slice(images.length);
+      const left = repositories.slice(images.length, images.length + 1 + MAX_ALSO);
       // A build whose manager is lost starts again on the next one.
       const operation = { subject: `the build of ${left[0]}` };
       images.push(...(await repeat(() => build(left, given, log), operation)));

@@ -1,6 +1,6 @@
 import { buildBody, contentList } from '../../../agent/api/engine/routes/service-images.ts';
 import { signatureRequest, verifyRequest } from '../../../agent/api/engine/routes/signatures.ts';
-import { CHUNKS_FULL_STATUS } from '../../../shared/docker/api/service-images.ts';
+import { CHUNKS_FULL_STATUS, MAX_ALSO } from '../../../shared/docker/api/service-images.ts';
 import { returns, type Section } from './operation.ts';
 import { array, fromCodec, object, openObject, ref, string } from './schema.ts';
 import { REGISTRY_AUTH } from './services.ts';
@@ -70,7 +70,7 @@ export const IMAGES: Section = {
       ...IN_SCOPE,
       query: {
         ...NAME,
-        'also?': string('A further repository for the image. It can be repeated.'),
+        'also?': string(`A further repository for the image. It can be given ${MAX_ALSO} times.`),
       },
       body: {
         schema: fromCodec(buildBody, {

@@ -7,6 +7,9 @@ export const CHUNKS_FULL_STATUS = 507;
 export const BUILD_PATH = '/service-images/build';
 export const LOAD_PATH = '/service-images/load';
 
+/** The number of further repositories that one request for `BUILD_PATH` can name. */
+export const MAX_ALSO = 32;
+
 /** The parameters that name the image of `BUILD_PATH` and `LOAD_PATH`. */
 export type ServiceImageQuery = Readonly<{ repo: string; disposable?: '1' }>;
 

@@ -1,6 +1,7 @@
 import type { ServiceJson } from '../../docker/api/swarm.ts';
 import type { ClusterApi } from './apply.ts';
 import type { Step } from './plan.ts';
+import { readTogether } from './read-together.ts';
 
 type Change = Readonly<{ Action: string; Name?: string; Body?: unknown }>;
 
@@ -27,12 +28,10 @@ export async function checkSteps(api: ClusterApi, steps: readonly Step[]): Promi
     (sum, step) => sum + ('file' in step ? step.file.Data.length : 0),
     0,
   );
-  const all = await Promise.all(
-    steps.map(async (step) => {
-      const change = await changeOf(api, step, dataCharacters > MAX_DATA_CHARACTERS);
-      return change === undefined ? [] : [{ step, change }];
-    }),
-  );
+  const all = await readTogether(steps, async (step) => {
+    const change = await changeOf(api, step, dataCharacters > MAX_DATA_CHARACTERS);
+    return change === undefined ? [] : [{ step, change }];
+  });
   const changes = all.flat();
   if (changes.length === 0) return [];
   const { Errors } = await check(

@@ -1,4 +1,5 @@
 // Submits the steps of a deployment as a release, and compares releases.
+
 import type {
   CreatedReleaseJson,
   PlanFactsJson,
@@ -12,6 +13,7 @@ import type { Finding } from '../changes/findings.ts';
 import type { Need } from '../compose/stack.ts';
 import type { ClusterApi } from './apply.ts';
 import type { Step } from './plan.ts';
+import { readTogether } from './read-together.ts';
 
 export type ReleaseRequest = Readonly<{
   /** Only the steps that change services are submitted. The caller applies the others first. */
@@ -113,7 +115,7 @@ async function bodyOf(
 ) {
   const Changes = [];
   const changing = steps.filter(changesService);
-  const specs = await Promise.all(changing.map((step) => specAfter(api, step)));
+  const specs = await readTogether(changing, (step) => specAfter(api, step));
   for (const [index, step] of changing.entries()) {
     const Spec = specs[index];
     const RegistryAuth = Spec && (await loginFor?.(Spec.TaskTemplate.ContainerSpec?.Image ?? ''));

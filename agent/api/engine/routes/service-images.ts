@@ -5,6 +5,7 @@ import {
   CHUNKS_FULL_STATUS,
   CHUNKS_PATH,
   LOAD_PATH,
+  MAX_ALSO,
   MISSING_PATH,
   type MissingContentJson,
   type ServiceImageJson,
@@ -92,7 +93,10 @@ async function build(deps: Deps, call: Call): Promise<Reply> {
   const query = parseBuildQuery(call.query);
   const owner = ownerOf(call.caller);
   if (owner !== undefined && query.remote !== '') throw denied('building from a URL');
-  const serviceNames = [nameOf(call), ...call.query.getAll('also').map((one) => nameOf(call, one))];
+  const also = call.query.getAll('also');
+  if (also.length > MAX_ALSO)
+    throw new HttpError(400, `parameter also can be given at most ${MAX_ALSO} times`);
+  const serviceNames = [nameOf(call), ...also.map((one) => nameOf(call, one))];
   const onBuilt = async (id: string) => {
     const stored: ServiceImageJson[] = [];
     for (const { repository } of serviceNames) {
