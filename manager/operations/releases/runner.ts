@@ -89,17 +89,20 @@ class Runner {
 
   /** Notes the stacks that a commit concerns, and reports whether a round is due. */
   notice({ changes }: ChangeBatch): boolean {
-    // The end of an update is usually the end of a release.
-    const endsUpdate = changes.some(
-      ({ table, object }) => table === 'service' && object.updateStatus?.state === 'completed',
-    );
     for (const { table, action, object } of changes) {
       if (table === 'release' || table === 'releaseSpec') this.#changed.add(object.stack);
       if ((table !== 'service' && table !== 'network') || action === 'update') continue;
       const stack = object.spec?.labels[STACK_LABEL] ?? '';
       if (this.#deps.store.countByKey('release', 'stack', stack) > 0) this.#changed.add(stack);
     }
-    return this.#changed.size > 0 || (endsUpdate && this.#progress.size > 0);
+    if (this.#changed.size > 0) return true;
+    // The end of an update is usually the end of a release.
+    return (
+      this.#progress.size > 0 &&
+      changes.some(
+        ({ table, object }) => table === 'service' && object.updateStatus?.state === 'completed',
+      )
+    );
   }
 
   /** Advances each stack by one step. Returns the delay until the next round, if one is due without a commit. */
