@@ -34,7 +34,10 @@ export async function* gzippedArchive(archive: Bytes): AsyncGenerator<Uint8Array
   const { head, rest } = await peek(archive);
   const kind = compressionOf(head);
   if (kind === 'gzip') yield* rest;
-  else yield* compressedArchive(kind === 'zstd' ? uncompressedArchive(rest) : rest, 'gzip');
+  else {
+    const tar = kind === 'zstd' ? uncompressedArchive(rest) : rest;
+    yield* through(tar, () => zlib.createGzip({ chunkSize }));
+  }
 }
 
 /** Reports whether an error of `uncompressedArchive` is about the data, and not about its source. */
