@@ -30,11 +30,12 @@ test.after.always(async () => {
   rmSync(keys, { recursive: true, force: true });
 });
 
-async function shoal(host: Host, ...args: string[]): Promise<string> {
+function runShoal(host: Host, ...args: string[]) {
   const env = { ...process.env, COSIGN_PASSWORD: 'pw', DOCKER_HOST: `unix://${host.socket}` };
-  const { stdout } = await promisify(execFile)(resolve('deploy/shoal'), args, { env, cwd: keys });
-  return stdout;
+  return promisify(execFile)(resolve('deploy/shoal'), args, { env, cwd: keys });
 }
+
+const shoal = async (host: Host, ...args: string[]) => (await runShoal(host, ...args)).stdout;
 
 test.serial(
   'an image runs only after it is signed, both as a container and as a service',
@@ -137,6 +138,8 @@ test.serial(
 
     know('1.1.0');
     t.is((await cluster.running(h1, 'app', 2)).length, 2);
+    const { stderr } = await runShoal(h1, 'image', 'policy', '--signed-by', 'ci.pub');
+    t.regex(stderr, /no longer checks vulnerabilities/);
     await shoal(h1, 'cluster', 'policy', '--off');
   },
 );
