@@ -19,7 +19,7 @@ import { cronText, hasSchedule, withForceUpdate } from '../jobs/cron.ts';
 import { serviceDetails } from '../output/details.ts';
 import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
-import { failuresText, serviceFailures } from '../service/failures.ts';
+import { delayedStopsText, failuresText, serviceFailures } from '../service/failures.ts';
 import {
   createService,
   hasImage,
@@ -376,7 +376,8 @@ const explain = command({
       service !== undefined && hasSchedule(service)
         ? { json: service, text: cronText(service, Date.now()) }
         : await serviceExplain(engine, name);
-    const parts = [failuresText(Failures), count.text, placementText(Placement)].filter(
+    const stops = await delayedStopsText(engine, name);
+    const parts = [failuresText(Failures), stops, count.text, placementText(Placement)].filter(
       (text) => text !== '',
     );
     printOutput(flags, { json: { ...count.json, Placement, Failures }, text: parts.join('\n') });

@@ -19,7 +19,7 @@ import {
 } from '../command-line/command.ts';
 import { parseTimeoutMs, TIMEOUT_FLAG } from '../command-line/timeout-flag.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import { interruptible } from '../follow/io/interruptible.ts';
+import { interruptible, RESUMABLE } from '../follow/io/interruptible.ts';
 import { registryLogins } from '../image/io/registry-logins.ts';
 import { printHint, printLine, printList, printOutput, warn } from '../output/io/output.ts';
 import { announceRemoval } from '../output/io/removal.ts';
@@ -179,7 +179,8 @@ export async function deployStack(
     expiresInMs: parseExpiryMs(flags.expires),
     consent: flags,
   };
-  await interruptible(engine, async (signal) => {
+  let outcome = 'no service was changed';
+  const run = async (signal: AbortSignal) => {
     const place = parseBuildPlace(flags['build-on']);
     const builder = serviceBuilder(engine, place, { isDisposable: true });
     const change = await changeOf(engine, flags, rest, {
@@ -191,8 +192,10 @@ export async function deployStack(
       checkName,
     });
     for (const note of change.notes) warn(note);
+    outcome = RESUMABLE;
     await deployChange(engine, change, { ...options, signal });
-  });
+  };
+  await interruptible(engine, run, () => outcome);
 }
 
 const deploy = command({

@@ -1,4 +1,5 @@
 import type { FailuresJson } from '../../shared/docker/api/advice.ts';
+import type { TaskJson } from '../../shared/docker/api/swarm.ts';
 import { causeText, failureSummary, outcomeText } from '../../shared/docker/failure-text.ts';
 import { printable } from '../../shared/text/text.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
@@ -15,6 +16,15 @@ export async function serviceFailures(
     if (error instanceof EngineError && [404, 501].includes(error.status)) return undefined;
     throw error;
   }
+}
+
+/** Says why tasks keep running although they were told to stop, such as during an import. Empty if there are none. */
+export async function delayedStopsText(engine: Engine, name: string): Promise<string> {
+  const filters = { service: [name], 'desired-state': ['shutdown'] };
+  return (await engine.get<TaskJson[]>('/tasks', filters))
+    .filter(({ Status }) => Status.State === 'running' && Status.Err)
+    .map(({ Slot, NodeID, Status }) => `${printable(`${name}.${Slot ?? NodeID}: ${Status.Err}`)}\n`)
+    .join('');
 }
 
 /** Formats the failures for `service explain`. The text is empty if there are none. */

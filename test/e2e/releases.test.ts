@@ -206,6 +206,10 @@ volumes:
     async () => (await cluster.tasks(manager, 'import_db', [])).some(isWaiting),
     LIMIT_MS,
   );
+  t.regex(
+    await cluster.shoal(manager, 'service', 'explain', 'import_db'),
+    /^import_db\.1: cannot stop yet/m,
+  );
   await cluster.execIn(first, 'psql -h /tmp -c', 'create table go ()');
   const isReplacement = ({ ID, Status }: TaskView) => ID !== first.ID && Status.State === 'running';
   const second = await until(

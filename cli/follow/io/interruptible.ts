@@ -7,6 +7,9 @@ import { InterruptedError } from '../../terminal/interrupted-error.ts';
 /** Time for an interrupted command to clean up. Work that ignores the signal, such as reading files, is abandoned then. */
 const CLEANUP_MS = 2_000;
 
+export const RESUMABLE =
+  'completed steps were not rolled back. Run the same command again to resume';
+
 /**
  * Calls `run` with a signal that Ctrl-C and SIGTERM abort. The signal also cancels the engine's requests, including a
  * build. A second Ctrl-C terminates the process.
@@ -14,7 +17,7 @@ const CLEANUP_MS = 2_000;
 export async function interruptible<T>(
   engine: Engine,
   run: (signal: AbortSignal) => Promise<T>,
-  outcome = 'completed steps were not rolled back. Run the same command again to resume',
+  outcome: () => string = () => RESUMABLE,
 ): Promise<T> {
   const stop = new AbortController();
   const abort = () => stop.abort();
@@ -30,7 +33,7 @@ export async function interruptible<T>(
     return await Promise.race([run(stop.signal), abandon()]);
   } catch (cause) {
     if (!stop.signal.aborted) throw cause;
-    throw new InterruptedError(`interrupted: ${outcome}`, { cause });
+    throw new InterruptedError(`interrupted: ${outcome()}`, { cause });
   } finally {
     process.off('SIGINT', abort);
     process.off('SIGTERM', abort);

@@ -84,7 +84,7 @@ async function awaitReplacement(
   const ended = await interruptible(
     engine,
     (signal) => followReplacement(engine, id, signal),
-    `the replacement continues. To ${revertEffect} it, run "${revertCommand(volumes)}"`,
+    () => `the replacement continues. To ${revertEffect} it, run "${revertCommand(volumes)}"`,
   );
   for (const warning of ended.Warnings) warn(printable(warning));
   return ended;

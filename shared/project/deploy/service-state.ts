@@ -210,7 +210,7 @@ export function serviceState(
             final?.cause.remedy,
           )
         : isStopped
-          ? `the update is paused: ${message}${causeText ? `: ${causeText}` : ''}`
+          ? `${pausedText(update.reason, message)}${causeText ? `: ${causeText}` : ''}`
           : undefined,
     failedTask: hasGivenUp && !isDone ? final?.task : exited,
     ...portState(service, started),
@@ -270,6 +270,12 @@ function slowStopText(tasks: readonly TaskFacts[]): string | undefined {
     (task) => !isEnded(task.state) && task.reason?.code === 'stop-slow',
   )?.reason;
   return reason && `an old task is ${reasonText(reason)}. ${REMEDIES.signal}`;
+}
+
+function pausedText(reason: Reason | undefined, message: string): string {
+  return reason?.code === 'update-failed' && !reason.isRollback
+    ? `the update is paused due to ${printable(reasonText(reason.cause))}`
+    : `the update is paused: ${message}`;
 }
 
 /** `older` is the number of running tasks that an update has not replaced. */
@@ -364,7 +370,7 @@ function stepState(
   }
   return {
     ...waitingState(name, message),
-    failure: isStopped ? `the update is paused: ${message}` : undefined,
+    failure: isStopped ? pausedText(update.reason, message) : undefined,
     failedTask: failedTaskId === undefined ? undefined : { id: failedTaskId, hasTty: false },
     notice: isStopped || !isOfStep ? undefined : message,
   };

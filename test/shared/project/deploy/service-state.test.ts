@@ -111,7 +111,7 @@ test('a paused update and a timeout report the task that has exited', (t) => {
   };
   const Message = 'update paused due to failure or early termination of task 0';
   t.like(waitFor(['failed preparing'], { UpdateStatus: { State: 'paused', Message } }), {
-    message: `web: the update is paused: ${Message}: exit 1`,
+    message: 'web: the update is paused due to failure or early termination of task 0: exit 1',
     task: { id: '0' },
   });
   t.like(waitFor(['failed failed ready']), { kind: 'failed', task: { id: '1' } });
