@@ -37,8 +37,14 @@ export function requireTerminal(): void {
  * shell's loop. A socket does not count, because programs such as Node give one to every child process.
  */
 export function hasRedirectedInput(): boolean {
-  const stats = fstatSync(0);
-  return stats.isFIFO() || (stats.isFile() && stats.size > 0);
+  try {
+    const stats = fstatSync(0);
+    return stats.isFIFO() || (stats.isFile() && stats.size > 0);
+  } catch (error) {
+    // A process on Windows can have no standard input at all.
+    if ((error as NodeJS.ErrnoException).code === 'EBADF') return false;
+    throw error;
+  }
 }
 
 /** Connects the standard streams of the CLI to a remote process until the connection closes. */
