@@ -11,7 +11,8 @@ import { type BundleIndex, OWN_TARGET, packOrigin, WORD_BYTES } from './format.t
 /** Packages that only optional features load. They stay in `node_modules`, so that they cost nothing until then. */
 const EXTERNAL = ['@grpc/proto-loader', '@nats-io/*', 'ioredis', 'nodemailer', 'openid-client'];
 
-const DAEMONS = ['agent/main.ts', 'manager/main.ts'];
+/** A cache with all functions lets the first task compile nothing. The manager would hold more memory without a measurable gain. */
+const COMPILED_AHEAD = 'agent/main.ts';
 
 const COMMON = {
   bundle: true,
@@ -83,7 +84,7 @@ async function bundleProgram(
   });
   const output = (suffix: string) =>
     outputFiles.find(({ path }) => path.endsWith(suffix))?.text ?? '';
-  return bundleFile(toAscii(output('.js')), output('.map'), DAEMONS.includes(program));
+  return bundleFile(toAscii(output('.js')), output('.map'), program === COMPILED_AHEAD);
 }
 
 /** Keeps `import.meta` pointing to where each module would be in the output directory if it were not bundled. */
@@ -115,7 +116,7 @@ function toAscii(source: string): string {
   );
 }
 
-function bundleFile(source: string, sourceMap: string, isDaemon: boolean): Buffer {
+function bundleFile(source: string, sourceMap: string, isComplete: boolean): Buffer {
   const map = new SourceMap(JSON.parse(sourceMap));
   const files = map.payload.sources;
   const fileIndexes = new Map(files.map((file, index) => [file, index]));
@@ -127,7 +128,7 @@ function bundleFile(source: string, sourceMap: string, isDaemon: boolean): Buffe
     const fileIndex = fileIndexes.get(entry.originalSource) ?? -1;
     lineTable.writeUInt32LE(packOrigin(fileIndex, entry.originalLine + 1), number * WORD_BYTES);
   }
-  const codeCache = codeCacheOf(source, isDaemon);
+  const codeCache = codeCacheOf(source, isComplete);
   const index: BundleIndex = {
     sourceBytes: source.length,
     lineTableBytes: lineTable.length,
@@ -141,9 +142,8 @@ function bundleFile(source: string, sourceMap: string, isDaemon: boolean): Buffe
   return Buffer.concat([Buffer.from(source), lineTable, codeCache, indexBytes, indexLength]);
 }
 
-/** A daemon's cache has all functions, so that its first task compiles nothing. A short-lived program would only load more. */
-function codeCacheOf(source: string, isDaemon: boolean): Buffer {
-  if (isDaemon) setFlagsFromString('--no-lazy');
+function codeCacheOf(source: string, isComplete: boolean): Buffer {
+  if (isComplete) setFlagsFromString('--no-lazy');
   const script = new Script(source);
   // The cache records the flags, which have to be those of the daemon.
   setFlagsFromString('--lazy');
