@@ -18,7 +18,7 @@ export async function serviceFailures(
   }
 }
 
-/** Says why tasks keep running although they were told to stop, such as during an import. Empty if there are none. */
+/** Returns one line for each task whose stop is delayed, for example by an import. */
 export async function delayedStopsText(engine: Engine, name: string): Promise<string> {
   const filters = { service: [name], 'desired-state': ['shutdown'] };
   return (await engine.get<TaskJson[]>('/tasks', filters))
