@@ -1,5 +1,5 @@
 import type { RouteSample } from '../../../shared/gen/shoal/v1/ingress.ts';
-import { LATENCY_BOUNDS_MS } from '../../../shared/model/http/latency.ts';
+import { CLIENT_GROUPS, LATENCY_BOUNDS_MS } from '../../../shared/model/http/latency.ts';
 
 /** Sums over a period. The values can be fractions, because a sample is split between the seconds that it covers. */
 export type Counts = {
@@ -12,11 +12,22 @@ export type Counts = {
   timed: number;
   /** Estimated number of all responses in each bucket of `LATENCY_BOUNDS_MS`. */
   latency: Float64Array;
+  /** Responses with which a task reported overload. Those with status 503 are also among `errors`. */
+  rejected: number;
+  /** Requests whose client left before the response began. They are not among `requests`. Absent if there were none. */
+  abandoned?: Abandoned;
 };
+
+type Abandoned = Readonly<{
+  /** By the time that the client waited, in the buckets of `LATENCY_BOUNDS_MS`. */
+  latency: Float64Array;
+  /** By a hash of the client's address. */
+  clients: Float64Array;
+}>;
 
 export function emptyCounts(): Counts {
   const latency = new Float64Array(LATENCY_BOUNDS_MS.length);
-  return { requests: 0, errors: 0, busyMs: 0, timed: 0, latency };
+  return { requests: 0, errors: 0, busyMs: 0, timed: 0, latency, rejected: 0 };
 }
 
 /** Adds `factor` times `added` to `sum`, and returns `sum`. */
@@ -25,10 +36,27 @@ export function addCounts(sum: Counts, added: Readonly<Counts>, factor = 1): Cou
   sum.errors += added.errors * factor;
   sum.busyMs += added.busyMs * factor;
   sum.timed += added.timed * factor;
-  for (let bucket = 0; bucket < sum.latency.length; bucket++) {
-    sum.latency[bucket] = (sum.latency[bucket] ?? 0) + (added.latency[bucket] ?? 0) * factor;
+  sum.rejected += added.rejected * factor;
+  addBuckets(sum.latency, added.latency, factor);
+  if (added.abandoned !== undefined) {
+    sum.abandoned ??= emptyAbandoned();
+    addBuckets(sum.abandoned.latency, added.abandoned.latency, factor);
+    addBuckets(sum.abandoned.clients, added.abandoned.clients, factor);
   }
   return sum;
+}
+
+function addBuckets(sum: Float64Array, added: ArrayLike<number>, factor: number): void {
+  for (let bucket = 0; bucket < sum.length; bucket++) {
+    sum[bucket] = (sum[bucket] ?? 0) + (added[bucket] ?? 0) * factor;
+  }
+}
+
+function emptyAbandoned(): Abandoned {
+  return {
+    latency: new Float64Array(LATENCY_BOUNDS_MS.length),
+    clients: new Float64Array(CLIENT_GROUPS),
+  };
 }
 
 /** More requests than this cannot be in progress in one proxy. */
@@ -36,16 +64,36 @@ const MAX_CONCURRENT = 10_000_000;
 
 /** Returns the counts of a sample, or undefined if its values are impossible. */
 export function countsOf(sample: RouteSample, windowMs: number): Counts | undefined {
-  const { requests, errors, concurrent, latencyCounts } = sample;
+  const { requests, errors, concurrent, latencyCounts, rejected = 0 } = sample;
   // The comparison also rejects NaN. The other fields are unsigned integers on the wire.
   if (!(concurrent >= 0 && concurrent <= MAX_CONCURRENT)) return undefined;
-  if (errors > requests || latencyCounts.length > LATENCY_BOUNDS_MS.length) return undefined;
+  if (Math.max(errors, rejected) > requests) return undefined;
+  if (latencyCounts.length > LATENCY_BOUNDS_MS.length) return undefined;
   const timed = latencyCounts.reduce((sum, count) => sum + count, 0);
   // Without this weight, a busy proxy that measures a part of its responses would count as little as an idle one.
   const weight = timed > 0 ? Math.max(1, requests / timed) : 0;
   const latency = new Float64Array(LATENCY_BOUNDS_MS.length);
   for (const [bucket, count] of latencyCounts.entries()) latency[bucket] = count * weight;
-  return { requests, errors, busyMs: concurrent * windowMs, timed, latency };
+  const counts = { requests, errors, busyMs: concurrent * windowMs, timed, latency, rejected };
+  if (sample.abandoned === undefined) return counts;
+  const abandoned = emptyAbandoned();
+  addBuckets(abandoned.latency, sample.abandoned.waitCounts, 1);
+  addBuckets(abandoned.clients, sample.abandoned.clientCounts, 1);
+  return { ...counts, abandoned };
+}
+
+/** Returns the number of requests that were abandoned after more than `afterMs`, or all of them by default. */
+export function abandonedOf({ abandoned }: Pick<Counts, 'abandoned'>, afterMs = 0): number {
+  return abandoned ? Math.max(0, responsesOf(abandoned) - responsesWithin(abandoned, afterMs)) : 0;
+}
+
+/**
+ * Returns the fraction of the abandoned requests that came from the client that abandoned the most. Clients can share a
+ * group, so the result is an upper bound.
+ */
+export function largestClientShare({ abandoned }: Pick<Counts, 'abandoned'>): number {
+  const total = abandoned?.clients.reduce((sum, count) => sum + count, 0);
+  return abandoned && total ? Math.max(...abandoned.clients) / total : 0;
 }
 
 /** Returns the number of responses in the histogram. */

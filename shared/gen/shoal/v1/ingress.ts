@@ -207,7 +207,26 @@ export interface RouteSample {
    */
   latencyCounts: number[];
   /** The number by which the requests that began in the window exceed those that were answered. */
-  unanswered?: number | undefined;
+  unanswered?:
+    | number
+    | undefined;
+  /**
+   * The responses among `requests` with which a task reported overload: status 503 or 429. The proxy's own responses
+   * are not included.
+   */
+  rejected?: number | undefined;
+  abandoned?: AbandonedRequests | undefined;
+}
+
+/** Complete requests whose client left before the response began. They are not included in `RouteSample.requests`. */
+export interface AbandonedRequests {
+  /**
+   * Counts by the time that the client waited after the request's last byte, per bucket of
+   * shared/model/http/latency.ts.
+   */
+  waitCounts: number[];
+  /** The same requests, counted by a hash of the client's address modulo CLIENT_GROUPS. All nodes use the same hash. */
+  clientCounts: number[];
 }
 
 export interface TaskIds {
@@ -1841,6 +1860,8 @@ function createBaseRouteSample(): RouteSample {
     concurrent: 0,
     latencyCounts: [],
     unanswered: undefined,
+    rejected: undefined,
+    abandoned: undefined,
   };
 }
 
@@ -1873,6 +1894,12 @@ export const RouteSample: MessageFns<RouteSample> = {
     }
     if (message.unanswered !== undefined) {
       writer.uint32(64).uint32(message.unanswered);
+    }
+    if (message.rejected !== undefined) {
+      writer.uint32(72).uint32(message.rejected);
+    }
+    if (message.abandoned !== undefined) {
+      AbandonedRequests.encode(message.abandoned, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -1964,6 +1991,22 @@ export const RouteSample: MessageFns<RouteSample> = {
             message.unanswered = reader.uint32();
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.rejected = reader.uint32();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.abandoned = AbandonedRequests.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1989,6 +2032,105 @@ export const RouteSample: MessageFns<RouteSample> = {
     message.concurrent = object.concurrent ?? 0;
     message.latencyCounts = object.latencyCounts?.map((e) => e) || [];
     message.unanswered = object.unanswered ?? undefined;
+    message.rejected = object.rejected ?? undefined;
+    message.abandoned = (object.abandoned !== undefined && object.abandoned !== null)
+      ? AbandonedRequests.fromPartial(object.abandoned)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseAbandonedRequests(): AbandonedRequests {
+  return { waitCounts: [], clientCounts: [] };
+}
+
+export const AbandonedRequests: MessageFns<AbandonedRequests> = {
+  encode(message: AbandonedRequests, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.waitCounts.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.waitCounts) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.clientCounts.length !== 0) {
+      writer.uint32(18).fork();
+      for (const v of message.clientCounts) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AbandonedRequests {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAbandonedRequests();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.waitCounts.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.waitCounts.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 2: {
+            if (tag === 16) {
+              message.clientCounts.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 18) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.clientCounts.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AbandonedRequests>): AbandonedRequests {
+    return AbandonedRequests.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AbandonedRequests>): AbandonedRequests {
+    const message = createBaseAbandonedRequests();
+    message.waitCounts = object.waitCounts?.map((e) => e) || [];
+    message.clientCounts = object.clientCounts?.map((e) => e) || [];
     return message;
   },
 };
