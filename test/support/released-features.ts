@@ -13,7 +13,7 @@ export const B03E9246_FEATURES: readonly string[] = [
 ];
 
 /** The feature names that nodes of commit 7149fa48, release 0.4.0, announce. */
-export const FEATURES_OF_7149FA48: readonly string[] = [
+const FEATURES_OF_7149FA48: readonly string[] = [
   ...B03E9246_FEATURES,
   'scheduled-jobs',
   'event-sinks',
@@ -61,4 +61,19 @@ export const FEATURES_OF_7149FA48: readonly string[] = [
   'cluster-dashboard',
   'mesh',
   'address-ranges',
+];
+
+/** The feature names that nodes of commit b0dae96c, release 0.5.0, announce. */
+export const FEATURES_OF_B0DAE96C: readonly string[] = [
+  ...FEATURES_OF_7149FA48,
+  'availability-groups',
+  'release-plans',
+  'log-exclusion',
+  'data-carries',
+  'zstd-backups',
+  'route-probes',
+  'volume-replacement',
+  'volume-conversion',
+  'dns-records',
+  'backup-targets',
 ];

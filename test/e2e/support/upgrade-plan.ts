@@ -18,6 +18,7 @@ const NEXT_VERSION = '99.0.0';
 export const RELEASES = [
   { commit: '16ae15a1', version: '0.3.0' },
   { commit: '7149fa48', version: '0.4.0' },
+  { commit: 'b0dae96c', version: '0.5.0' },
 ];
 
 export function testUpgradePlan({ commit, version }: (typeof RELEASES)[number]): void {

@@ -37,6 +37,7 @@ export const RELEASES: readonly Release[] = [
   { commit: '2ad154a9', ...ALL_STEPS, hasDowngrade: false },
   { commit: '16ae15a1', ...ALL_STEPS },
   { commit: '7149fa48', ...ALL_STEPS },
+  { commit: 'b0dae96c', ...ALL_STEPS },
 ];
 
 /** Writes a random value to an empty volume, so that a task that starts without its data has another value. */

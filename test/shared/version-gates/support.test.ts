@@ -8,84 +8,21 @@ import {
 } from '../../../shared/version-gates/support.ts';
 import { FEATURES, VERSION_GATES } from '../../../shared/version-gates/table.ts';
 import { nodeFixture } from '../../support/objects.ts';
-import { B03E9246_FEATURES, FEATURES_OF_7149FA48 } from '../../support/released-features.ts';
+import { B03E9246_FEATURES, FEATURES_OF_B0DAE96C } from '../../support/released-features.ts';
 
 const MANAGER = { role: NodeRole.MANAGER };
 const CURRENT = { features: [...FEATURES], shoalVersion: '0.2.0' };
 
 test('every name that was ever announced is still announced', (t) => {
-  const unreleased: readonly string[] = [
-    'availability-groups',
-    'release-plans',
-    'log-exclusion',
-    'data-carries',
-    'zstd-backups',
-    'route-probes',
-    'volume-replacement',
-    'volume-conversion',
-    'dns-records',
-    'backup-targets',
-  ];
-  t.deepEqual([...FEATURES].sort(), [...FEATURES_OF_7149FA48, ...unreleased].sort());
+  const unreleased: readonly string[] = [];
+  t.deepEqual([...FEATURES].sort(), [...FEATURES_OF_B0DAE96C, ...unreleased].sort());
 });
 
 test('supports() accepts commit b03e9246 for the features that it has, and faa161a for none', (t) => {
+  const unannounced = ['scheduled-jobs', 'event-sinks', 'backup-schedules', 'image-policy'];
   t.deepEqual(
-    FEATURES.filter((feature) => !supports(B03E9246_FEATURES, feature)),
-    [
-      'provider-accounts',
-      's3-options',
-      'volume-backups',
-      'backup-selection',
-      'backup-guards',
-      'drills',
-      'backup-verification',
-      'recovery',
-      'maintenance',
-      'move-images',
-      'problems',
-      'restic-targets',
-      'extended-specs',
-      'route-certificates',
-      'acme-profiles',
-      'default-routes',
-      'paced-sessions',
-      'canary-traffic',
-      'subnet-growth',
-      'load-forecasts',
-      'http-autoscaling',
-      'http-routes',
-      'route-options',
-      'automatic-update-order',
-      'access-log',
-      'stack-binds',
-      'stack-releases',
-      'stack-sources',
-      'volume-copies',
-      'port-addresses',
-      'container-options',
-      'compose-lifecycle',
-      'pre-start',
-      'one-off-tasks',
-      'log-exclusion',
-      'cluster-volumes',
-      'alert-sinks',
-      'sink-options',
-      'existing-volumes',
-      'token-api',
-      'cluster-dashboard',
-      'mesh',
-      'address-ranges',
-      'availability-groups',
-      'release-plans',
-      'data-carries',
-      'zstd-backups',
-      'route-probes',
-      'volume-replacement',
-      'volume-conversion',
-      'dns-records',
-      'backup-targets',
-    ],
+    FEATURES.filter((feature) => supports(B03E9246_FEATURES, feature)).sort(),
+    [...B03E9246_FEATURES, ...unannounced].sort(),
   );
   t.false(FEATURES.some((feature) => supports([], feature)));
 });

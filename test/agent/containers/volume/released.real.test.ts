@@ -2,7 +2,7 @@
 import { createReadStream } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
-import { gunzipSync } from 'node:zlib';
+import { gunzipSync, zstdDecompressSync } from 'node:zlib';
 import test from 'ava';
 import { verifyBackup } from '../../../../shared/backups/io/verify-backup.ts';
 import { openVolumeBackup } from '../../../../shared/backups/io/volume-backup.ts';
@@ -15,9 +15,9 @@ test('the manual and scheduled volume backups of every release are fully restore
   const host = await backupHost(t);
   const trees = await randomTrees(host.root);
   const archives = new Map<string, Buffer>();
-  for (const commit of ['b03e9246', '2ad154a9', '16ae15a1', '7149fa48'])
+  for (const commit of ['b03e9246', '2ad154a9', '16ae15a1', '7149fa48', 'b0dae96c'])
     archives.set(commit, await readFile(released(`${commit}-volume.tar.gz`)));
-  for (const commit of ['2ad154a9', '16ae15a1', '7149fa48']) {
+  for (const commit of ['2ad154a9', '16ae15a1', '7149fa48', 'b0dae96c']) {
     const open = () => createReadStream(released(`${commit}-volume.backup`));
     const { labels, header, archive } = await openVolumeBackup(
       open()[Symbol.asyncIterator](),
@@ -28,10 +28,8 @@ test('the manual and scheduled volume backups of every release are fully restore
     archives.set(`${commit}-scheduled`, await buffer(archive));
   }
   const original = (await readFile(released('volume.txt'), 'utf8')).trim().split('\n');
-  for (const [name, archive] of archives)
-    t.deepEqual(
-      await trees.describe(await host.restore(name, gunzipSync(archive))),
-      original,
-      name,
-    );
+  for (const [name, archive] of archives) {
+    const tar = name === 'b0dae96c-scheduled' ? zstdDecompressSync(archive) : gunzipSync(archive);
+    t.deepEqual(await trees.describe(await host.restore(name, tar)), original, name);
+  }
 });
