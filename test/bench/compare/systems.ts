@@ -7,7 +7,7 @@ import { Session, type System } from './session.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 /** Starts either engine on a host, with a proxy and a resolver that do not respond. */
-const LAUNCHER = `${ROOT}test/differential/support/host`;
+export const LAUNCHER = `${ROOT}test/differential/support/host`;
 
 type Program = Omit<System, 'cluster'>;
 
