@@ -41,8 +41,9 @@ export function placementText(explained: ExplanationJson): string {
   );
   const moves = Rebalancing === undefined ? '' : `\nRebalancing: ${Rebalancing}\n`;
   const canary = explained.Canary === undefined ? '' : `\nCanary: ${explained.Canary}\n`;
+  const kills = explained.KilledTasks === undefined ? '' : `\nWarning: ${explained.KilledTasks}\n`;
   const first = Tasks.length === 0 ? `${ServiceName} has no tasks\n` : `${tasks}${more}`;
-  return `${first}\n${nodes}${moves}${canary}`;
+  return `${first}\n${nodes}${moves}${canary}${kills}`;
 }
 
 export function plansOutput(plans: readonly PlanJson[]): Output {

@@ -4,7 +4,8 @@ import type { ReleaseJson, StackSourceJson } from '../../shared/docker/api/relea
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { ROTATED_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
-import { parseAutoscaleLabels } from '../../shared/model/autoscale/labels.ts';
+import { parseAutoscaleLabels, specInLabels } from '../../shared/model/autoscale/labels.ts';
+import { queueWarnings } from '../../shared/model/autoscale/queue-warnings.ts';
 import { routeAddresses, routeErrors, routesOf } from '../../shared/model/http/routes.ts';
 import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
 import { availabilityGroupErrors } from '../../shared/model/service/availability-group.ts';
@@ -282,9 +283,10 @@ export async function stackChange(
       ...existingNetworkNotes(after.networks, networks),
       ...warnings,
       ...wanted.services.flatMap(({ Name, Labels, TaskTemplate }) =>
-        labelWarnings(Labels ?? {}, TaskTemplate.ContainerSpec?.Labels ?? {}).map(
-          (warning) => `${Name}: ${warning}`,
-        ),
+        [
+          ...labelWarnings(Labels ?? {}, TaskTemplate.ContainerSpec?.Labels ?? {}),
+          ...queueWarnings(specInLabels(Labels ?? {}), TaskTemplate.ContainerSpec?.StopGracePeriod),
+        ].map((warning) => `${Name}: ${warning}`),
       ),
       ...(images === undefined && builds.length > 0
         ? [

@@ -6274,6 +6274,9 @@ components:
         Canary:
           description: The state or result of the latest update's canary.
           type: string
+        KilledTasks:
+          description: The tasks that were killed during recent scale-downs.
+          type: string
         Rebalancing:
           description: What automatic rebalancing would move, if the service enables it.
           type: string

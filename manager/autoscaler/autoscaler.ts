@@ -6,12 +6,13 @@ import type {
   ScaleReplay,
   ServiceAutoscaling,
 } from '../../shared/gen/shoal/v1/control.ts';
-import type { Autoscaling, Service } from '../../shared/gen/shoal/v1/objects.ts';
+import type { Autoscaling, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import type { SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import type { TrafficReader } from '../integrations/traffic/types.ts';
 import { find } from '../model/find.ts';
 import { type LeaderDeps, runLeaderLoop } from '../model/loop/loop.ts';
+import type { TaskActivity } from '../scheduling/orchestrator/context.ts';
 import { AutoscaleLoop } from './loop.ts';
 import { type Replayed, replay } from './replay.ts';
 import type { ExternalReader } from './sources.ts';
@@ -84,6 +85,11 @@ export class Autoscaler {
         };
       }),
     };
+  }
+
+  /** Returns the activity of a ready task of an autoscaled service, or undefined if it has no recent samples. */
+  activityOf({ id, serviceId }: Task): TaskActivity | undefined {
+    return this.#loop?.service(serviceId)?.tasks.activityOf(id, this.#deps.clock.monotonicMs());
   }
 
   /** Reports whether this manager can answer `describe`. */

@@ -1,5 +1,6 @@
 import type { TaskSample } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Signal } from '../model/services/scaling.ts';
+import type { TaskActivity } from '../scheduling/orchestrator/context.ts';
 import type { Windowed } from './types.ts';
 
 /**
@@ -25,6 +26,9 @@ const SLOTS = 24;
 
 export type Windows = Readonly<{ stableMs: number; fastMs: number }>;
 
+/** A task's activity covers only its last few samples, because a worker can have just taken or finished a job. */
+const ACTIVITY: Windows = { stableMs: 4_000, fastMs: 0 };
+
 const NOTHING: Windowed = { stable: undefined, fast: undefined };
 
 /**
@@ -36,11 +40,13 @@ export class SampleRing {
   #next = 0;
   #count = 0;
   #lastEndMs = Number.NEGATIVE_INFINITY;
+  #openConnections: number | undefined;
 
   /** Adds a sample taken at the monotonic time `endMs`. Samples that are not newer than the last one are ignored. */
   add(sample: TaskSample, endMs: number): void {
     if (endMs <= this.#lastEndMs) return;
     this.#lastEndMs = endMs;
+    this.#openConnections = sample.openConnections;
     const values = this.#values;
     const at = this.#next * STRIDE;
     values[at] = endMs;
@@ -53,6 +59,12 @@ export class SampleRing {
     values[at + PLACE.connections.at] = plausibleOrNaN(sample.connections);
     this.#next = (this.#next + 1) % SLOTS;
     this.#count = Math.min(SLOTS, this.#count + 1);
+  }
+
+  /** Returns the task's current activity, or undefined if it has no recent sample that began after `sinceMs`. */
+  activity(nowMs: number, sinceMs: number): TaskActivity | undefined {
+    const cpuCores = this.windowed('cpu', nowMs, ACTIVITY, sinceMs).stable;
+    return cpuCores === undefined ? undefined : { cpuCores, connections: this.#openConnections };
   }
 
   /**

@@ -3,6 +3,7 @@ import { type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { Signal } from '../model/services/scaling.ts';
+import type { TaskActivity } from '../scheduling/orchestrator/context.ts';
 import { SampleRing, type Windows } from './signals.ts';
 import type { MetricInput, TaskView, Windowed } from './types.ts';
 
@@ -79,6 +80,11 @@ export class WatchedTasks {
     if (task === undefined || task.nodeId !== nodeId) return;
     task.ring ??= new SampleRing();
     task.ring.add(sample, endMs);
+  }
+
+  activityOf(taskId: string, monotonicMs: number): TaskActivity | undefined {
+    const task = this.#tasks.get(taskId);
+    return task?.ring?.activity(monotonicMs, task.readyAtMs);
   }
 
   get ready(): number {

@@ -36,6 +36,7 @@ import {
 } from './finding.ts';
 import { groupNotSpread } from './groups.ts';
 import { portConflict } from './host-ports.ts';
+import { tasksKilled } from './killed-tasks.ts';
 import { taskFindings } from './replicas.ts';
 import { nameOfTask } from './task-text.ts';
 
@@ -56,6 +57,7 @@ export function evaluateService(facts: Facts, id: string): Evaluation | undefine
     'update-stalled': updateStalled(facts, service, tasks),
     'port-conflict': portConflict(view, service),
     'metric-unreadable': unreadableMetric(view.get('autoscaling', id), service),
+    'tasks-killed': tasksKilled(facts, service),
     'data-left-behind': dataLeftBehind(view, service),
     'group-not-spread': groupNotSpread(facts, service),
     'backup-missing': isPreview(view, stack) ? {} : backupMissing(facts, service),

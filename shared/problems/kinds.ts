@@ -120,6 +120,15 @@ const TABLE = {
     delayMs: MINUTE,
     remedy: "check the metric's source and its credentials",
   },
+  'tasks-killed': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      'A scale-down has killed a task at the end of its `stop_grace_period`. A program that ignores its stop signal counts only if its service is autoscaled and has no port or route. It ends with a new version of the service, or after a day.',
+    delayMs: 0,
+    remedy:
+      'set stop_grace_period to more than the longest job or request, make the program finish its work and exit after its stop signal, and deploy again',
+  },
   'data-unavailable': {
     subject: 'service',
     severity: 'critical',

@@ -60,6 +60,8 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'drain-slow': ({ nodes }) => `cannot stop yet: ${nodes} may still send connections to this task`,
   'stop-slow': ({ seconds }) =>
     `still running after its stop signal, and is killed after ${seconds} s`,
+  'stop-killed': ({ seconds, isIgnored }) =>
+    `killed at the end of its stop_grace_period of ${seconds} s${isIgnored ? ', and had no handler for its stop signal' : ''}`,
   'awaits-import': ({ ports, minutes }) =>
     `cannot stop yet: it may be importing its new data, so it keeps running until it listens on ${ports}, at most ${minutes} minutes after its start (to override, scale the service to 0)`,
   'data-incomplete': ({ text }) => text,

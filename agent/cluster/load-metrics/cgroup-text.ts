@@ -43,6 +43,19 @@ export function interfaceBytes(text: string): number | undefined {
   return Number.isFinite(sum) ? sum : undefined;
 }
 
+/**
+ * Returns the established TCP connections in /proc/PID/net/snmp, or undefined if the text is malformed. The kernel's
+ * counter includes outbound connections, so the result is limited to the number of connections that were ever accepted.
+ * A worker that only waits for its queue then has none. The socket table is exact, but each read takes about 5 ms.
+ */
+export function openConnections(text: string): number | undefined {
+  const [, names = '', values = ''] = /^Tcp: (.*)\nTcp: (.*)$/m.exec(text) ?? [];
+  const [keys, numbers] = [names.split(' '), values.split(' ')];
+  const counter = (name: string) => Number(numbers[keys.indexOf(name)]);
+  const open = Math.min(counter('CurrEstab'), counter('PassiveOpens'));
+  return open >= 0 ? open : undefined;
+}
+
 function numberAt(text: string, from: number): number | undefined {
   let value = 0;
   let at = from;

@@ -1,4 +1,4 @@
-import { interfaceBytes, keyedNumber, wholeNumber } from './cgroup-text.ts';
+import { interfaceBytes, keyedNumber, openConnections, wholeNumber } from './cgroup-text.ts';
 import type { Resources } from './types.ts';
 
 /**
@@ -24,9 +24,9 @@ export type ContainerFile = keyof (typeof CONTAINER_FILES)[1];
 
 /**
  * The contents of a container's cgroup files, without those that the host does not have. `network` is
- * /proc/PID/net/dev.
+ * /proc/PID/net/dev, and `snmp` is /proc/PID/net/snmp.
  */
-export type ContainerTexts = Readonly<Partial<Record<ContainerFile | 'network', string>>>;
+export type ContainerTexts = Readonly<Partial<Record<ContainerFile | 'network' | 'snmp', string>>>;
 
 const NS_PER_US = 1_000;
 
@@ -40,6 +40,7 @@ export function resourcesOf(version: 1 | 2, texts: ContainerTexts): Resources {
     memoryBytes: workingSet(version, texts),
     networkBytes: texts.network === undefined ? undefined : interfaceBytes(texts.network),
     pids: texts.pids === undefined ? undefined : wholeNumber(texts.pids),
+    openConnections: texts.snmp === undefined ? undefined : openConnections(texts.snmp),
   };
 }
 

@@ -43,6 +43,7 @@ export class TaskSeries {
       memoryBytes: now?.memoryBytes,
       networkBytes: perSecond(growth(before?.networkBytes, now?.networkBytes)),
       pids: now?.pids,
+      openConnections: now?.openConnections,
       requests: perSecond(this.#requests(last.traffic, reading.traffic)),
       connections: perSecond(growth(last.traffic?.connections, reading.traffic?.connections)),
     };

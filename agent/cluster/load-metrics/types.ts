@@ -4,7 +4,7 @@ export type MeasuredTask = Readonly<{
   serviceId: string;
   /** Undefined until the task's container is created. */
   containerId: string | undefined;
-  /** Whether to sample CPU, memory, network traffic and process count. */
+  /** Whether to sample CPU, memory, network traffic, process count and open connections. */
   resources: boolean;
   /** Whether to count requests and connections. */
   requests: boolean;
@@ -21,6 +21,7 @@ export type Resources = Readonly<{
   /** Bytes received and sent on all interfaces except `lo`. */
   networkBytes?: number | undefined;
   pids?: number | undefined;
+  openConnections?: number | undefined;
 }>;
 
 /** Reads the kernel's counters for containers. It is synchronous because these reads never touch a disk. */

@@ -228,7 +228,7 @@ export class TaskRunner {
       case 'draining':
         return required(this.#process).drain();
       case 'stopping':
-        return { kind: 'exited', outcome: await required(this.#process).stop() };
+        return required(this.#process).stop();
       case 'detaching':
         await container.detach();
         return DONE;

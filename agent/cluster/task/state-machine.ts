@@ -1,11 +1,13 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { MAX_IMPORT_MS } from '../../../shared/model/http/stop-time.ts';
-import type { Reason } from '../../../shared/reasons/codes.ts';
+import type { Reason, ReasonOf } from '../../../shared/reasons/codes.ts';
 import { errorFields, messageFields } from '../../../shared/reasons/write.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import type { Outcome } from '../../containers/common/stop-container.ts';
 import type { Container } from '../../containers/runtime/types.ts';
+
+export type Killed = ReasonOf<'stop-killed'>;
 
 /** The circumstances of a stop, which the task's last status describes. */
 type StopCause = Readonly<{
@@ -61,8 +63,8 @@ export type Result = Readonly<
   | { kind: 'started'; pid: number }
   | { kind: 'stop-requested'; incompleteData?: string }
   | { kind: 'unhealthy'; output: string }
-  /** `isRestart` is set if a user stopped the container with `docker restart`. */
-  | { kind: 'exited'; outcome: Outcome; isRestart?: boolean }
+  /** `isRestart` is set if a user stopped the container with `docker restart`, and `killed` if its grace period ran out. */
+  | { kind: 'exited'; outcome: Outcome; isRestart?: boolean; killed?: Killed | undefined }
   | { kind: 'failed'; error: Reason }
 >;
 
@@ -211,7 +213,7 @@ export function step(state: RunnerState, event: RunnerEvent, isStopRequested: bo
     }
 
     case 'stopping':
-      if (event.kind === 'exited') return finish(stopReport(state, event.outcome));
+      if (event.kind === 'exited') return finish(stopReport(state, event.outcome, event.killed));
       if (event.kind === 'failed') return fail(FAILED, event.error);
       break;
 
@@ -308,11 +310,17 @@ function exitReport(
 }
 
 /** Returns the status of a process that exited during a stop. */
-function stopReport({ unhealthyOutput, incompleteData }: StopCause, { exitCode }: Outcome): Report {
+function stopReport(
+  { unhealthyOutput, incompleteData }: StopCause,
+  { exitCode }: Outcome,
+  killed?: Killed,
+): Report {
   if (unhealthyOutput === undefined)
     return {
       ...SHUTDOWN,
       exitCode,
+      // A program that ignores its stop signal is killed at every stop, so that kill is not shown as an error.
+      ...(killed && (killed.isIgnored ? { message: killed } : { error: killed })),
       ...(incompleteData && { error: { code: 'data-incomplete', text: incompleteData } }),
     };
   const error: Reason = { code: 'unhealthy', output: summary(unhealthyOutput) };

@@ -4,7 +4,7 @@ import { type Clock, sleep } from '../../../shared/clock.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { type Healthcheck, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
-import { remainingGraceMs } from '../../../shared/model/http/stop-time.ts';
+import { remainingGraceMs, stopGraceMs } from '../../../shared/model/http/stop-time.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { incompleteDataText } from '../../../shared/model/volume/incomplete-data.ts';
 import type { Diagnosis } from '../../../shared/reasons/codes.ts';
@@ -24,7 +24,7 @@ import { type PortFinding, PortWatch } from './port-watch.ts';
 import { runPreStop } from './pre-stop.ts';
 import { serverPorts, watchForServer } from './server-watch.ts';
 import { networkOwnerName } from './shared-network.ts';
-import type { Progress, Result } from './state-machine.ts';
+import type { Killed, Progress, Result } from './state-machine.ts';
 
 export type TaskProcessDeps = Readonly<{
   runtime: Runtime;
@@ -33,6 +33,7 @@ export type TaskProcessDeps = Readonly<{
   portReader: (pid: number) => ReadPorts;
   pendingInput: ReadPendingInput;
   isEmpty: IsEmpty;
+  ignoresSignal?: (pid: number, signal: number) => boolean;
   /** Reports whether a service has a ready task. */
   hasBackend?: (serviceId: string) => boolean;
   /** Reports whether clients may be waiting for a service's first task. */
@@ -62,6 +63,7 @@ type TaskProcessOptions = Readonly<{
 }>;
 
 const WAIT_RETRY_MS = 200;
+const KILLED_EXIT_CODE = 137;
 /**
  * Maximum time for hosts to remove an unhealthy task from load balancing. Keeping it alive longer would not help its
  * clients.
@@ -343,8 +345,8 @@ export class TaskProcess {
   }
 
   /** Runs the pre-stop command and then stops the process. The two share the grace period. */
-  async stop(): Promise<Outcome> {
-    const { containerId, task, drain } = this.#options;
+  async stop(): Promise<Result> {
+    const { containerId, pid, task, drain, onSlowStop: onSlow } = this.#options;
     const stop = {
       containerId,
       stopSignal: containerSpec(task()).stopSignal,
@@ -352,7 +354,17 @@ export class TaskProcess {
       ...(drain.requestWaitMs > 0 && { graceMs: remainingGraceMs(task(), drain.requestWaitMs) }),
     };
     const remaining = await runPreStop(this.#deps, task(), stop);
-    return stopContainer(this.#deps, { ...stop, ...remaining, onSlow: this.#options.onSlowStop });
+    const seconds = stopGraceMs(task()) / 1000;
+    let killed: Killed | undefined;
+    const beforeKill = (signal: number) => {
+      // A grace period of zero asks for the kill.
+      if (seconds === 0) return;
+      const isIgnored = this.#deps.ignoresSignal?.(pid, signal);
+      killed = { code: 'stop-killed', seconds, ...(isIgnored && { isIgnored }) };
+    };
+    const outcome = await stopContainer(this.#deps, { ...stop, ...remaining, onSlow, beforeKill });
+    // The process can exit between the end of the grace period and the kill.
+    return { kind: 'exited', outcome, ...(outcome.exitCode === KILLED_EXIT_CODE && { killed }) };
   }
 
   /** Waits for a container to exit, retrying while containerd is unavailable. */

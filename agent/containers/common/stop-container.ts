@@ -29,6 +29,8 @@ export type Stop = Readonly<{
   exit: Promise<Outcome>;
   /** Called if the process still runs two seconds after the signal, and the grace period has not ended. */
   onSlow?: (graceMs: number) => void;
+  /** Called before SIGKILL if the process has outlasted `signal`, its stop signal. */
+  beforeKill?: (signal: number) => void;
 }>;
 
 /** Sends the stop signal, waits for the grace period, and then sends SIGKILL. */
@@ -51,6 +53,7 @@ export async function stopContainer(
   if (stop.onSlow && graceMs > SLOW_STOP_MS && !(await within(clock, SLOW_STOP_MS, hasExited)))
     stop.onSlow(graceMs);
   if (await hasExited) return exit;
+  if (signal !== SIGKILL) stop.beforeKill?.(signal);
   await runtime.kill(containerId, SIGKILL);
   if (await within(clock, KILL_WAIT_MS, exit)) return exit;
   log.error('container did not exit after SIGKILL', { container: containerId });

@@ -54,6 +54,7 @@ export const SERVICES: Section = {
       ),
       MoreTasks: integer('Number of tasks that were omitted.'),
       'Canary?': string("The state or result of the latest update's canary."),
+      'KilledTasks?': string('The tasks that were killed during recent scale-downs.'),
       'Rebalancing?': string('What automatic rebalancing would move, if the service enables it.'),
     }),
     Plan: object({

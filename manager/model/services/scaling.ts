@@ -35,7 +35,7 @@ export function holdsConnections(service: Service): boolean {
   return scaling.min === 0 || scaling.schedules.some(({ min }) => min === 0);
 }
 
-/** Returns what agents must sample for the service's tasks, or undefined if they need not sample anything. */
+/** Returns what agents must sample for the service's tasks, or undefined if the service is not autoscaled. */
 export function samplingOf(service: Service | undefined): Sampling | undefined {
   const scaling = scalingOf(service);
   if (service === undefined || scaling === undefined) return undefined;
@@ -49,11 +49,8 @@ export function samplingOf(service: Service | undefined): Sampling | undefined {
   const requests =
     watchesDirectClients ||
     signals.some((signal) => signal === 'requests' || signal === 'connections');
-  const resources = signals.some(
-    (signal) => signal !== undefined && signal !== 'requests' && signal !== 'connections',
-  );
-  if (!requests && !resources) return undefined;
-  return { serviceId: service.id, resources, requests };
+  // Whatever the metrics are, a scale-down needs the resources to find the idle tasks.
+  return { serviceId: service.id, resources: true, requests };
 }
 
 /** Reports whether a service has a route and no network or published port, so that the proxies see all its requests. */

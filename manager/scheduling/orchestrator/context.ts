@@ -13,6 +13,9 @@ import type { DirtyCheck } from './dirty.ts';
  */
 export type TaskLifetime = Readonly<{ runningSinceMs?: number; endedAtMs?: number }>;
 
+/** A task's recent CPU usage and its open connections. The connections are unknown on the host's network. */
+export type TaskActivity = Readonly<{ cpuCores: number; connections: number | undefined }>;
+
 /** The cluster state that reconciling a service depends on, as of the start of a round. */
 export interface ClusterContext {
   /** The store, for the rules of `manager/safety`. The tasks of the service that is being reconciled come from its draft. */
@@ -42,6 +45,8 @@ export interface ClusterContext {
   lifetime(taskId: string): TaskLifetime | undefined;
   /** Reports whether another service joins the network namespace of this one. If undefined, none does. */
   sharesNetwork?(serviceName: string): boolean;
+  /** Returns a task's activity. It is measured only for autoscaled services. */
+  activityOf?(task: Task): TaskActivity | undefined;
   newId(): string;
 }
 

@@ -98,7 +98,7 @@ export class ServiceDraft {
   budget: StopBudget | undefined;
   /** Whether the safety rules have limited a stop. Their decision is valid only if the draft has all slots. */
   dependsOnBudget = false;
-  /** The slots whose stops use the budget. They are written in one transaction with the service. */
+  /** The slots that are written in one transaction with the service, such as those whose stops use the budget. */
   readonly permitted = new Set<Slot>();
   /** Why a task that has to move to another node keeps running. */
   moveProblem: Reason | undefined;

@@ -11,6 +11,7 @@ import { ServiceDraft } from './draft.ts';
 import { recordMayFinish } from './finish.ts';
 import { finishSlot } from './handover.ts';
 import { stepJob } from './jobs.ts';
+import { killOf, recordKills } from './kills.ts';
 import { explainMoves, forgetVolumeMove, moveTasks } from './move.ts';
 import { superviseOneOffs } from './one-off.ts';
 import { stepPreStart } from './pre-start.ts';
@@ -73,6 +74,7 @@ export function reconcileService(
   reapSlot(draft, draft.steps, context, false);
   const updating = draft.service !== undefined && isUpdating(draft.service);
   for (const slot of draft.slots.values()) reapSlot(draft, slot, context, updating);
+  if (mode === 'replicated') recordKills(draft, context);
   const steady = service && steadyStateOf(draft, service, context);
   return { units: draft.units(), wakeAtMs: draft.wakeAtMs, steady };
 }
@@ -115,6 +117,7 @@ export function slotReconciler(
       startPrepared(draft, slot, context);
     }
     reapSlot(draft, slot, context, false);
+    if (slot.entries.some((entry) => killOf(service, entry))) return undefined;
     return { units: draft.units(), wakeAtMs: draft.wakeAtMs };
   };
 }

@@ -46,15 +46,18 @@ const ROUND_TASKS = 10_000;
 const BROKEN_RETRY_MS = 5000;
 const DEFAULT_HISTORY_LIMIT = 5; // Swarm's default
 
+export type OrchestratorDeps = LeaderDeps &
+  Readonly<{ autoscaler?: Required<Pick<ClusterContext, 'activityOf'>> }>;
+
 /** Runs the leader loop that orchestrates services and jobs. Resolves when `signal` aborts. */
-export function runOrchestrator(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
+export function runOrchestrator(deps: OrchestratorDeps, signal: AbortSignal): Promise<void> {
   return runLeaderLoop(deps, new Orchestrator(deps), signal);
 }
 
 /** Tracks which services and slots need reconciling and when. `reconcile.ts` makes the decisions. */
 export class Orchestrator implements LoopBody {
   readonly name = 'orchestrator';
-  readonly #deps: LeaderDeps;
+  readonly #deps: OrchestratorDeps;
   readonly #steps: ClockSteps;
   /** The services to reconcile in the next rounds. */
   readonly #dirty = new Set<string>();
@@ -71,7 +74,7 @@ export class Orchestrator implements LoopBody {
   /** The tasks that existed when this manager became the leader, until all of them are checked. */
   #scan: TaskScan | undefined;
 
-  constructor(deps: LeaderDeps) {
+  constructor(deps: OrchestratorDeps) {
     this.#deps = deps;
     this.#steps = new ClockSteps(deps.clock);
   }
@@ -204,6 +207,7 @@ export class Orchestrator implements LoopBody {
         [...store.all('service')].some(
           ({ spec }) => spec?.task?.container?.labels[NETWORK_OF_LABEL] === name,
         ),
+      activityOf: (task) => this.#deps.autoscaler?.activityOf(task),
       newId: () => newId(random),
     };
   }

@@ -1,16 +1,14 @@
 import { type Node, type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { POOL_HOST_LABEL } from '../../../shared/labels/names.ts';
 import { stopsAllTasks } from '../../../shared/maintenance/plan.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
-import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { isDown, isDrained, meets, takesNewTasks } from '../../model/nodes/node-state.ts';
 import type { Exemption } from '../../safety/causes.ts';
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
-import { isRunning, type ServiceDraft, type Slot, stateOf } from './draft.ts';
-import { fallbackOf } from './fallback.ts';
+import { type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { awaitedUntilMs } from './partition.ts';
 import { evictionCause } from './permit.ts';
+import { inRemovalOrder } from './removal-order.ts';
 import { exitedOnItsOwn, mustStopFirst, shouldRestart } from './restart.ts';
 import { newTask } from './tasks.ts';
 import { isNeededPlugin } from './volumes.ts';
@@ -68,39 +66,6 @@ export function scaleReplicated(
     draft.create(slot, newTask(cluster, service, { slot, desiredState, ...like }));
     missing -= 1;
   }
-}
-
-/**
- * Sorts slots in scale-down order. Slots without a running task come first, then those on the nodes with the most tasks
- * of the service, which keeps the spread even. Ties prefer autoscaled nodes, so that those nodes can become idle and be
- * removed, and then high slot numbers. A stack service with anonymous volumes always loses its highest slots, as in
- * Compose, because slot 1 has the data from before the service was scaled up.
- */
-function inRemovalOrder(
-  slots: readonly Slot[],
-  { spec }: Service,
-  cluster: ClusterContext,
-): Slot[] {
-  if (spec?.task?.container?.mounts.some(({ source }) => isAnonymousVolumeName(source)))
-    return slots.toSorted((a, b) => b.number - a.number);
-  const isPooled = (nodeId: string) =>
-    Number(cluster.node(nodeId)?.spec?.labels[POOL_HOST_LABEL] !== undefined);
-  const onNode = new Map<string, number>();
-  const ranked = [...slots]
-    .sort((a, b) => a.number - b.number)
-    .map((slot) => {
-      const nodeId = slot.wanted.find(isRunning)?.task.nodeId;
-      if (nodeId === undefined || fallbackOf(slot) !== undefined)
-        return { slot, rank: Number.POSITIVE_INFINITY, pooled: 0 };
-      const rank = (onNode.get(nodeId) ?? 0) + 1;
-      onNode.set(nodeId, rank);
-      return { slot, rank, pooled: isPooled(nodeId) };
-    });
-  return ranked
-    .sort((a, b) =>
-      a.rank === b.rank ? b.pooled - a.pooled || b.slot.number - a.slot.number : b.rank - a.rank,
-    )
-    .map(({ slot }) => slot);
 }
 
 /** Ensures that each eligible node has one task. */

@@ -150,4 +150,6 @@ export type ExplanationJson = Readonly<{
   Rebalancing?: string;
   /** The state or result of the latest update's canary. */
   Canary?: string;
+  /** Describes the tasks that were killed during recent scale-downs. */
+  KilledTasks?: string;
 }>;

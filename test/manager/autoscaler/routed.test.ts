@@ -84,7 +84,7 @@ test('clients that bypass the proxies prevent scaling to zero', async (t) => {
 
 test('agents count requests only if clients can bypass the proxies', (t) => {
   for (const metric of [LATENCY, REQUESTS]) {
-    t.is(samplingOf(routedService(metric)), undefined);
+    t.like(samplingOf(routedService(metric)), { requests: false });
     t.like(samplingOf(routedService(metric, { isPublished: true })), { requests: true });
   }
 });

@@ -191,6 +191,7 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
   'rotation-stalled': { notRun: 'It is that of node-down.' },
   'volume-nearly-full': { notRun: 'It needs a driver, as test/e2e/csi.test.ts has.' },
   'crash-loop': PROGRAM,
+  'tasks-killed': PROGRAM,
   'task-pending': PROGRAM,
   'service-incomplete': PROGRAM,
   'route-failing': PROGRAM,

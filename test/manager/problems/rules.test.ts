@@ -26,6 +26,7 @@ import {
 } from '../../../shared/labels/names.ts';
 import { problemOf } from '../../../shared/problems/problem.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
 import {
   clusterFixture,
   configFixture,
@@ -148,10 +149,31 @@ async function watch(objects: Objects, more: Partial<Shape<typeof trackProblems>
   return { ...fixture, after, end };
 }
 
+const killed = (fields: ServiceShape, isSignalIgnored = false) =>
+  web(
+    {
+      specVersion: 1,
+      killedTasks: {
+        count: 2,
+        atMs: new ManualClock().now(),
+        specVersion: 1,
+        graceSeconds: 10,
+        isSignalIgnored,
+      },
+      ...fields,
+    },
+    RUNNING,
+  );
+
 const NONE = /^$/;
 // biome-ignore format: one row per line
 const ROWS: readonly (readonly [title: string, objects: Objects, afterMs: number, expected: RegExp])[] = [
   ['a running service', web({}, RUNNING), DAY, NONE],
+  ['tasks that a scale-down has killed', killed({}), HOUR, /^tasks-killed warning: scaling down killed 2 tasks at the end of their stop_grace_period of 10 s, last at .* UTC$/],
+  ['tasks that were killed a day ago', killed({}), DAY + MINUTE, NONE],
+  ['killed tasks of an earlier version', killed({ specVersion: 2 }), MINUTE, NONE],
+  ['a killed worker that ignores its stop signal', killed({}, true), MINUTE, /^tasks-killed .*no handler for its stop signal$/],
+  ['a killed server that ignores its stop signal', killed({ spec: ROUTED }, true), MINUTE, NONE],
   ['a service that is scaled to zero', web({ spec: { mode: { $case: 'replicated', value: { replicas: 0 } } } }), DAY, NONE],
   ['a service that was allowed to finish', web({ spec: { labels: { [MAY_FINISH_LABEL]: 'true' } } }, COMPLETE), DAY, NONE],
   ['a server that has exited with 0 and is not restarted', web({ spec: runsOnce({ healthcheck: { test: ['CMD', 'true'] } }) }, COMPLETE), MINUTE, /^service-incomplete critical: 0 of 1 .*web\.1 exited with code 0, .*$/],

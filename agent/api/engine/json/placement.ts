@@ -27,6 +27,7 @@ export function explanationJson(explained: ExplainServiceResponse) {
     })),
     MoreTasks: explained.moreTasks,
     ...(explained.canary !== undefined && { Canary: explained.canary }),
+    ...(explained.killedTasks !== undefined && { KilledTasks: explained.killedTasks }),
     ...(explained.rebalancing !== '' && { Rebalancing: explained.rebalancing }),
   };
 }

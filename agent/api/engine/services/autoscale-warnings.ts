@@ -6,6 +6,7 @@ import {
   followsLoad,
   parseAutoscaleLabels,
 } from '../../../../shared/model/autoscale/labels.ts';
+import { queueWarnings } from '../../../../shared/model/autoscale/queue-warnings.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { explicitReplicas, replicasOf } from '../../../../shared/model/service/replicas.ts';
 
@@ -33,6 +34,9 @@ export function autoscaleWarnings(
     const known = parseAutoscaleLabels(before?.spec?.labels ?? {});
     if (!sameValue(known, labels)) warnings.push(ignoredLabelsWarning(spec));
   }
+  warnings.push(
+    ...queueWarnings(effectiveAutoscale(spec), spec.task?.container?.stopGracePeriodNs),
+  );
   const count = followsLoad(spec) ? countWarning(given, before, spec) : undefined;
   if (count !== undefined) warnings.push(count);
   return warnings.length === 0 ? null : warnings;

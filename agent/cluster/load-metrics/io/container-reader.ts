@@ -12,7 +12,7 @@ import type { ResourceReader, Resources } from '../types.ts';
 const FILES = Object.keys(CONTAINER_FILES[1]) as ContainerFile[];
 
 /**
- * Reads the cgroup and network counters of containers. It keeps five descriptors open per container, which cuts the
+ * Reads the cgroup and network counters of containers. It keeps six descriptors open per container, which cuts the
  * cost of a reading to a third. An open /proc/PID/net/dev keeps the container's network namespace alive until the next
  * reading finds that its cgroup is gone.
  */
@@ -42,7 +42,10 @@ export class ContainerReader implements ResourceReader {
     };
     for (const name of FILES) add(name, this.#path(cgroup, name));
     if (descriptors.size === 0) return;
-    if (hasOwnNetwork(pid)) add('network', `/proc/${pid}/net/dev`);
+    if (hasOwnNetwork(pid)) {
+      add('network', `/proc/${pid}/net/dev`);
+      add('snmp', `/proc/${pid}/net/snmp`);
+    }
     this.#opened.set(containerId, descriptors);
   }
 

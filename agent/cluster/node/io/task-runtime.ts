@@ -51,6 +51,7 @@ import { ProxyController, type ProxyControllerDeps } from '../../proxy/controlle
 import type { FetchSecret } from '../../task/driver-secrets.ts';
 import { assignmentFile } from '../../task/io/assignment-file.ts';
 import { pendingInput, portReader } from '../../task/io/listening.ts';
+import { ignoresSignal } from '../../task/io/signals.ts';
 import { TaskManager } from '../../task/manager.ts';
 import { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
 import type { DriverTasks } from '../../volumes/csi/io/driver-tasks.ts';
@@ -185,6 +186,7 @@ export function createTaskRuntime(
         });
         return false;
       }),
+    ignoresSignal,
     pendingInput: (pid) => pendingInput(pid, proxyAddress),
     host: {
       nodeId: record.nodeId,

@@ -18,6 +18,7 @@ import { isDrained, meets } from '../../../model/nodes/node-state.ts';
 import { isUnreachable } from '../../../model/nodes/outward-only.ts';
 import { portProblemOf } from '../../../model/routes/route-readiness.ts';
 import { explainCanary } from '../../../model/services/canary.ts';
+import { killsText, recentKills } from '../../../model/services/killed-tasks.ts';
 import { rebalancePolicyOf } from '../../../model/services/rebalance-labels.ts';
 import { claimId, claimObstacle } from '../../../model/volumes/claims.ts';
 import { moveText } from '../../../model/volumes/locations/placed.ts';
@@ -64,6 +65,7 @@ export function explainService(
   const tasks = [...store.tasksOfService(service.id)]
     .filter((task) => isWanted(task.desiredState) && !isTerminal(stateOf(task)))
     .sort((a, b) => Number(a.nodeId !== '') - Number(b.nodeId !== '') || a.slot - b.slot);
+  const kills = recentKills(service, clock.now());
   return {
     serviceId: service.id,
     serviceName: service.spec?.name ?? '',
@@ -71,6 +73,7 @@ export function explainService(
     tasks: explainTasks(store, service, cluster, tasks.slice(0, MAX_TASKS)),
     moreTasks: Math.max(0, tasks.length - MAX_TASKS),
     canary: explainCanary(store, service),
+    killedTasks: kills && killsText(kills),
     rebalancing: explainRebalancing(
       { store, cluster, nowMs: clock.now(), newId: createId },
       service,

@@ -241,7 +241,11 @@ export interface TaskSample {
   networkBytes?: number | undefined;
   pids?: number | undefined;
   requests?: number | undefined;
-  connections?: number | undefined;
+  connections?:
+    | number
+    | undefined;
+  /** Established TCP connections at the end of the window. It is 0 for a task that has never accepted a connection. */
+  openConnections?: number | undefined;
 }
 
 /** Connections that a node is holding because the service has no running task. */
@@ -2474,6 +2478,7 @@ function createBaseTaskSample(): TaskSample {
     pids: undefined,
     requests: undefined,
     connections: undefined,
+    openConnections: undefined,
   };
 }
 
@@ -2505,6 +2510,9 @@ export const TaskSample: MessageFns<TaskSample> = {
     }
     if (message.connections !== undefined) {
       writer.uint32(77).float(message.connections);
+    }
+    if (message.openConnections !== undefined) {
+      writer.uint32(80).uint32(message.openConnections);
     }
     return writer;
   },
@@ -2594,6 +2602,14 @@ export const TaskSample: MessageFns<TaskSample> = {
             message.connections = reader.float();
             continue;
           }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.openConnections = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2620,6 +2636,7 @@ export const TaskSample: MessageFns<TaskSample> = {
     message.pids = object.pids ?? undefined;
     message.requests = object.requests ?? undefined;
     message.connections = object.connections ?? undefined;
+    message.openConnections = object.openConnections ?? undefined;
     return message;
   },
 };

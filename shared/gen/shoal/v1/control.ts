@@ -102,7 +102,11 @@ export interface ExplainServiceResponse {
   /** Describes what automatic rebalancing would move, or why it would not. Empty if the service has not enabled it. */
   rebalancing: string;
   /** The state or result of the latest canary update. Absent if the latest update had no canary. */
-  canary?: string | undefined;
+  canary?:
+    | string
+    | undefined;
+  /** Describes the tasks that were killed during recent scale-downs, if there are any. */
+  killedTasks?: string | undefined;
 }
 
 export interface NodeVerdict {
@@ -687,7 +691,16 @@ export const ExplainServiceRequest: MessageFns<ExplainServiceRequest> = {
 };
 
 function createBaseExplainServiceResponse(): ExplainServiceResponse {
-  return { serviceId: "", serviceName: "", nodes: [], tasks: [], moreTasks: 0, rebalancing: "", canary: undefined };
+  return {
+    serviceId: "",
+    serviceName: "",
+    nodes: [],
+    tasks: [],
+    moreTasks: 0,
+    rebalancing: "",
+    canary: undefined,
+    killedTasks: undefined,
+  };
 }
 
 export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
@@ -712,6 +725,9 @@ export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
     }
     if (message.canary !== undefined) {
       writer.uint32(98).string(message.canary);
+    }
+    if (message.killedTasks !== undefined) {
+      writer.uint32(162).string(message.killedTasks);
     }
     return writer;
   },
@@ -785,6 +801,14 @@ export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
             message.canary = reader.string();
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.killedTasks = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -809,6 +833,7 @@ export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
     message.moreTasks = object.moreTasks ?? 0;
     message.rebalancing = object.rebalancing ?? "";
     message.canary = object.canary ?? undefined;
+    message.killedTasks = object.killedTasks ?? undefined;
     return message;
   },
 };

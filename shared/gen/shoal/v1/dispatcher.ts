@@ -635,7 +635,7 @@ export interface Endpoint {
 /** Specifies what the node samples, about once per second, for its tasks of one service. */
 export interface Sampling {
   serviceId: string;
-  /** CPU, memory, network and pids. */
+  /** CPU, memory, network, pids and open connections. */
   resources: boolean;
   /** Requests and connections. */
   requests: boolean;

@@ -824,12 +824,28 @@ export interface Service {
   carriedSpecVersion?:
     | number
     | undefined;
+  /** The tasks that were killed during recent scale-downs. The tasks themselves are deleted. */
+  killedTasks?:
+    | KilledTasks
+    | undefined;
   /** Set from the start of a disaster recovery until the service can run. */
   hold?:
     | RecoveryHold
     | undefined;
   /** Set only in the response to a creation or an update, and never stored. */
   warnings?: SpecWarnings | undefined;
+}
+
+/** Removed tasks that had not exited at the end of their grace period. */
+export interface KilledTasks {
+  count: number;
+  /** The time of the last kill, by the leader's clock. */
+  atMs: number;
+  /** The service's `spec_version` at that time. */
+  specVersion: number;
+  /** The grace period of the last task, and whether its process had no handler for the stop signal. */
+  graceSeconds: number;
+  isSignalIgnored: boolean;
 }
 
 export interface SpecWarnings {
@@ -8143,6 +8159,7 @@ function createBaseService(): Service {
     downtimeSpecVersion: undefined,
     moveProblem: undefined,
     carriedSpecVersion: undefined,
+    killedTasks: undefined,
     hold: undefined,
     warnings: undefined,
   };
@@ -8206,6 +8223,9 @@ export const Service: MessageFns<Service> = {
     }
     if (message.carriedSpecVersion !== undefined) {
       writer.uint32(240).int64(message.carriedSpecVersion);
+    }
+    if (message.killedTasks !== undefined) {
+      KilledTasks.encode(message.killedTasks, writer.uint32(362).fork()).join();
     }
     if (message.hold !== undefined) {
       RecoveryHold.encode(message.hold, writer.uint32(402).fork()).join();
@@ -8381,6 +8401,14 @@ export const Service: MessageFns<Service> = {
             message.carriedSpecVersion = longToNumber(reader.int64());
             continue;
           }
+          case 45: {
+            if (tag !== 362) {
+              break;
+            }
+
+            message.killedTasks = KilledTasks.decode(reader, reader.uint32());
+            continue;
+          }
           case 50: {
             if (tag !== 402) {
               break;
@@ -8449,12 +8477,118 @@ export const Service: MessageFns<Service> = {
     message.downtimeSpecVersion = object.downtimeSpecVersion ?? undefined;
     message.moveProblem = object.moveProblem ?? undefined;
     message.carriedSpecVersion = object.carriedSpecVersion ?? undefined;
+    message.killedTasks = (object.killedTasks !== undefined && object.killedTasks !== null)
+      ? KilledTasks.fromPartial(object.killedTasks)
+      : undefined;
     message.hold = (object.hold !== undefined && object.hold !== null)
       ? RecoveryHold.fromPartial(object.hold)
       : undefined;
     message.warnings = (object.warnings !== undefined && object.warnings !== null)
       ? SpecWarnings.fromPartial(object.warnings)
       : undefined;
+    return message;
+  },
+};
+
+function createBaseKilledTasks(): KilledTasks {
+  return { count: 0, atMs: 0, specVersion: 0, graceSeconds: 0, isSignalIgnored: false };
+}
+
+export const KilledTasks: MessageFns<KilledTasks> = {
+  encode(message: KilledTasks, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.count !== 0) {
+      writer.uint32(8).int64(message.count);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(16).int64(message.atMs);
+    }
+    if (message.specVersion !== 0) {
+      writer.uint32(24).int64(message.specVersion);
+    }
+    if (message.graceSeconds !== 0) {
+      writer.uint32(33).double(message.graceSeconds);
+    }
+    if (message.isSignalIgnored !== false) {
+      writer.uint32(40).bool(message.isSignalIgnored);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): KilledTasks {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseKilledTasks();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.count = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.atMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.specVersion = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.graceSeconds = reader.double();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isSignalIgnored = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<KilledTasks>): KilledTasks {
+    return KilledTasks.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<KilledTasks>): KilledTasks {
+    const message = createBaseKilledTasks();
+    message.count = object.count ?? 0;
+    message.atMs = object.atMs ?? 0;
+    message.specVersion = object.specVersion ?? 0;
+    message.graceSeconds = object.graceSeconds ?? 0;
+    message.isSignalIgnored = object.isSignalIgnored ?? false;
     return message;
   },
 };

@@ -7,6 +7,18 @@ const NET = `Inter-|   Receive                                                | 
   eth0:    1048      12    0    0    0     0          0         0      952      11    0    0    0     0       0          0
 `;
 
+const snmp = (accepted: number, established: number) => `Ip: Forwarding DefaultTTL
+Ip: 1 64
+Tcp: RtoAlgorithm RtoMin RtoMax MaxConn ActiveOpens PassiveOpens AttemptFails EstabResets CurrEstab InSegs
+Tcp: 1 200 120000 -1 116 ${accepted} 0 1 ${established} 27018
+Udp: InDatagrams
+Udp: 0
+`;
+
+test('the outbound connections of a task that accepts none do not count as open', (t) => {
+  t.is(resourcesOf(2, { snmp: snmp(0, 2) }).openConnections, 0);
+});
+
 test('container metrics are read from cgroup v1 files', (t) => {
   t.deepEqual(
     resourcesOf(1, {
@@ -16,8 +28,15 @@ test('container metrics are read from cgroup v1 files', (t) => {
         'cache 4096\nrss 8192\ninactive_file 1000\nactive_file 5\ntotal_cache 4096\ntotal_inactive_file 485760\ntotal_active_file 5\n',
       pids: '7\n',
       network: NET,
+      snmp: snmp(40, 3),
     }),
-    { cpuNs: 2_500_000_000, memoryBytes: 10_000_000, networkBytes: 2_000, pids: 7 },
+    {
+      cpuNs: 2_500_000_000,
+      memoryBytes: 10_000_000,
+      networkBytes: 2_000,
+      pids: 7,
+      openConnections: 3,
+    },
   );
 });
 
@@ -29,8 +48,15 @@ test('container metrics are read from cgroup v2 files', (t) => {
       memoryStat: 'anon 8192\nfile 4096\nkernel 10\ninactive_anon 0\ninactive_file 485760\n',
       pids: '7\n',
       network: NET,
+      snmp: snmp(40, 3),
     }),
-    { cpuNs: 2_500_000_000, memoryBytes: 10_000_000, networkBytes: 2_000, pids: 7 },
+    {
+      cpuNs: 2_500_000_000,
+      memoryBytes: 10_000_000,
+      networkBytes: 2_000,
+      pids: 7,
+      openConnections: 3,
+    },
   );
 });
 
@@ -41,10 +67,18 @@ for (const version of [1, 2] as const) {
       memoryBytes: undefined,
       networkBytes: undefined,
       pids: undefined,
+      openConnections: undefined,
     };
     t.deepEqual(resourcesOf(version, {}), nothing);
     t.deepEqual(
-      resourcesOf(version, { cpu: '', memory: 'x', memoryStat: '', pids: 'max\n', network: '' }),
+      resourcesOf(version, {
+        cpu: '',
+        memory: 'x',
+        memoryStat: '',
+        pids: 'max\n',
+        network: '',
+        snmp: 'Tcp: x\nTcp: 1\n',
+      }),
       nothing,
     );
     t.is(resourcesOf(version, { memory: '4096\n' }).memoryBytes, undefined, 'half of it is not it');

@@ -21,7 +21,7 @@ test('rates are computed over the time between two readings', (t) => {
     },
     {
       atMs: 3_000,
-      resources: { cpuNs: 6e9, memoryBytes: 12, networkBytes: 5_000, pids: 4 },
+      resources: { cpuNs: 6e9, memoryBytes: 12, networkBytes: 5_000, pids: 4, openConnections: 6 },
       traffic: traffic(30, 30, 5),
     },
   );
@@ -32,6 +32,7 @@ test('rates are computed over the time between two readings', (t) => {
     memoryBytes: 12,
     networkBytes: 2_000,
     pids: 4,
+    openConnections: 6,
     requests: 10,
     connections: 2,
   });

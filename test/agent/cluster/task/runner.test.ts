@@ -256,7 +256,34 @@ test('a stop sends the signal, and SIGKILL after the grace period', async (t) =>
   await clock.advance(1);
   t.is(runtime.log.at(-1), 'kill 9');
   t.is(states().at(-1), 'shutdown');
+  t.is(reports.at(-1)?.err, 'killed at the end of its stop_grace_period of 10 s');
 });
+
+for (const [title, container, isIgnored, reason] of [
+  [
+    'a process without a handler for its stop signal is killed with a reason',
+    { stopGracePeriodNs: 120e9 },
+    true,
+    { code: 'stop-killed', seconds: 120, isIgnored: true },
+  ],
+  ['SIGKILL as the stop signal has no reason', { stopSignal: 'SIGKILL' }, false, undefined],
+  ['a grace period of zero has no reason', { stopGracePeriodNs: 0 }, false, undefined],
+] as const) {
+  test(`${title}, and is no error`, async (t) => {
+    const { deps, reports, runtime, clock } = setUp();
+    runtime.diesOf = new Set([9]);
+    const task = wanted({ spec: { container: { image: 'web:1', ...container } } });
+    const runner = new TaskRunner({ ...deps, ignoresSignal: () => isIgnored }, task, undefined);
+    await settle();
+    runner.update({ ...task, desiredState: TaskState.REMOVE });
+    await settle();
+    await clock.advance(119_999);
+    t.is(runtime.log.includes('kill 9'), reason === undefined);
+    await clock.advance(1);
+    t.like(reports.at(-1), { state: TaskState.SHUTDOWN, err: '' });
+    t.deepEqual(taskReason(reports.at(-1)), reason);
+  });
+}
 
 test('REMOVE stops and removes the container', async (t) => {
   const { deps, runtime } = setUp();

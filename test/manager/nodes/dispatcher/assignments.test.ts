@@ -290,7 +290,7 @@ test('nodes of an autoscaled service collect the samples that its metrics need',
   t.is(item('n3'), undefined);
   scale({ max: 3, metrics: [{ kind: { $case: 'connections', value: { perReplica: 5 } } }] });
   t.deepEqual(touches, ['n1 sampling/svc', 'n2 sampling/svc']);
-  t.deepEqual(item('n2'), { serviceId: 'svc', resources: false, requests: true });
+  t.deepEqual(item('n2'), { serviceId: 'svc', resources: true, requests: true });
   touches.length = 0;
   const ended = { state: TaskState.COMPLETE, healthy: false };
   const stored = store.get('task', 't1');
