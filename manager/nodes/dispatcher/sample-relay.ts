@@ -4,7 +4,7 @@ import type { Knock, TaskSample, TaskSamples } from '../../../shared/gen/shoal/v
 import type { ProxySample, RouteSample } from '../../../shared/gen/shoal/v1/ingress.ts';
 import type { NodeSamples, SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../../shared/log.ts';
-import { LATENCY_BOUNDS_MS } from '../../../shared/model/http/latency.ts';
+import { CLIENT_GROUPS, LATENCY_BOUNDS_MS } from '../../../shared/model/http/latency.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
 
 /**
@@ -23,7 +23,7 @@ const BATCH_MAX_SAMPLES = 5_000;
 const NODE_MAX_MESSAGES = 4;
 /** Maximum number of task samples, and of route samples, per message. A node runs a few hundred tasks. */
 const MESSAGE_MAX_SAMPLES = 2_000;
-/** Size of a route's sample with its histogram, relative to a task's sample. */
+/** Size of a route's sample with its histograms, relative to a task's sample. */
 const ROUTE_SAMPLE_WEIGHT = 3;
 /** Maximum number of wake-ups per node, both in one message and in the queue. */
 const NODE_MAX_WAKEUPS = 1_000;
@@ -198,11 +198,13 @@ function hasIds({ taskId, serviceId }: TaskSample): boolean {
   return taskId.length <= ID_MAX_LENGTH && serviceId.length <= ID_MAX_LENGTH;
 }
 
-function isBounded({ serviceId, route, latencyCounts }: RouteSample): boolean {
+function isBounded({ serviceId, route, latencyCounts, abandoned }: RouteSample): boolean {
   return (
     serviceId.length <= ID_MAX_LENGTH &&
     route.length <= ID_MAX_LENGTH &&
-    latencyCounts.length <= LATENCY_BOUNDS_MS.length
+    latencyCounts.length <= LATENCY_BOUNDS_MS.length &&
+    (abandoned?.waitCounts.length ?? 0) <= LATENCY_BOUNDS_MS.length &&
+    (abandoned?.clientCounts.length ?? 0) <= CLIENT_GROUPS
   );
 }
 

@@ -73,10 +73,7 @@ export function accessLogRules(frontend: Frontend, layout: Layout): string[] {
     'option dontlognull',
     `http-request set-var-fmt(txn.logged) '${text.join(',')}'`,
     ...(frontend === 'relay'
-      ? [
-          'http-request set-var(txn.client) req.hdr_ip(x-forwarded-for)',
-          'http-request set-var(txn.scheme) req.hdr(x-forwarded-proto)',
-        ]
+      ? ['http-request set-var(txn.scheme) req.hdr(x-forwarded-proto)']
       : []),
     `http-after-response ${recordOwner('var(txn.backend)', layout)}`,
   ];

@@ -2,6 +2,7 @@ import { LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
 import type { RuleEffect } from './effect.ts';
 import { AUTH_FAILURE_RULE } from './forward-auth-rules.ts';
 import type { Layout } from './layout.ts';
+import { MISS_RULES } from './miss-rules.ts';
 import { DEFAULT_TIMEOUT_MS, responseRules } from './response-rules.ts';
 import { found } from './rule-syntax.ts';
 import { COOKIE } from './task-rules.ts';
@@ -33,6 +34,7 @@ export const backendRules = (layout: Layout, haproxy: HaproxyVersion) => [
   // the task's connection, and the task would read the next client's request as the rest of the body.
   'http-request set-header connection close if { fc_http_major eq 2 } { req.hdr_val(content-length) gt 0 }',
   `http-response add-header set-cookie "${COOKIE}=%s; Path=%[var(txn.cookie)]; HttpOnly; SameSite=Lax" if ${found('var(txn.cookie)')} !{ srv_name,strcmp(txn.task) eq 0 }`,
+  ...MISS_RULES,
   'http-response allow unless { sc0_tracked }',
   'http-response set-var-fmt(txn.latency) %Tr',
   `http-response set-var(txn.bucket) var(txn.latency),map_int(${layout.buckets},0)`,

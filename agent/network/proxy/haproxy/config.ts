@@ -15,8 +15,9 @@ import {
 import { COMPRESSION_DIRECTIVES } from './compression-rules.ts';
 import { authFrontendRules } from './forward-auth-rules.ts';
 import type { Layout } from './layout.ts';
+import { missLogRules, UPLOADS_TABLE } from './miss-rules.ts';
 import { PROBE_BACKEND_RULES, probeFrontendRules } from './probe.ts';
-import { DEFAULT_TIMEOUT_MS, noResponseRule, responseOptions } from './response-rules.ts';
+import { DEFAULT_TIMEOUT_MS, noResponseRule } from './response-rules.ts';
 import { ERROR_PAGES, frontendRules, luaScript } from './rules.ts';
 import { MAX_FILES, shareRule } from './share-rules.ts';
 import { MAPS, type Tables } from './tables.ts';
@@ -85,26 +86,31 @@ export function baseConfig(
       'option idle-close-on-response',
       // HAProxy 2.6.12 reads this option before it has chosen a backend, so the frontends must inherit it too.
       ...(isAtLeast(haproxy, '2.8') ? [] : ['option abortonclose']),
-      ...responseOptions(haproxy),
+      // Without this option, the tables `streams` and `uploads` do not see the progress of an upload.
+      'option contstats',
       ...ERROR_PAGES,
     ]),
     section('frontend http', [
       ...listeners.http.map((fd) => `bind fd@${fd}`),
       ...logging(accessLogRules('http', layout)),
+      ...missLogRules(hasAccessLog),
       ...frontendRules('http', layout),
     ]),
     section('frontend https', [
       ...listeners.https.map((fd) => `bind fd@${fd} ${tls}`),
       ...logging(accessLogRules('https', layout)),
+      ...missLogRules(hasAccessLog),
       ...frontendRules('https', layout),
     ]),
     section('frontend relay', [
       `bind unix@${layout.relaySocket} mode 600`,
       ...logging(accessLogRules('relay', layout)),
+      ...missLogRules(hasAccessLog),
       ...frontendRules('relay', layout),
     ]),
     section('frontend auth', [
       `bind unix@${layout.authSocket} mode 600`,
+      ...missLogRules(false),
       ...authFrontendRules(layout),
     ]),
     section('frontend probes', probeFrontendRules(layout)),
@@ -127,6 +133,7 @@ export function baseConfig(
     section('backend streams', [
       'stick-table type string len 36 size 64k expire 1s store bytes_in_rate(24h)',
     ]),
+    section('backend uploads', [UPLOADS_TABLE]),
     section('backend logins', ['stick-table type binary len 32 size 16k expire 10m']),
     section('backend failed-logins', [
       'stick-table type ipv6 size 64k expire 1m store http_req_rate(10s)',

@@ -13,7 +13,7 @@ import { AUTH_COOKIE_VARIABLES, forwardAuthScript, TARGET_HEADER } from './forwa
 import { holdRules } from './hold-rules.ts';
 import type { Layout } from './layout.ts';
 import { abandonedRule } from './response-rules.ts';
-import { field, found, has, reject } from './rule-syntax.ts';
+import { FORWARDED_CLIENT_RULE, field, found, has, reject } from './rule-syntax.ts';
 import type { Entry } from './tables.ts';
 import { canaryRules } from './task-rules.ts';
 
@@ -100,6 +100,7 @@ export function authFrontendRules(layout: Layout): string[] {
     `http-request set-var(txn.backend) ${field('backend')}`,
     `http-request set-var(txn.flags) ${field('flags')}`,
     `http-request set-var(txn.owner) ${owner}`,
+    FORWARDED_CLIENT_RULE,
     ...holdRules(),
     `${UNAVAILABLE} if { stopping } || !{ ${owner},strcmp(txn.owner) eq 0 }`,
     ...canaryRules(layout),

@@ -4,9 +4,12 @@ import { LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
 import type { HeldConnections } from '../../model/types.ts';
 import { ACTIVITY_EXPIRY_MS } from './config.ts';
 import type { BackendUse } from './desired-state.ts';
-import { increase, NONE_TIMED, outcomesOf, type TimedResponses } from './outcomes.ts';
+import { TAKE_MISSES } from './miss-rules.ts';
+import { increase, matchEvents, NONE_TIMED, outcomesOf, type TimedResponses } from './outcomes.ts';
 import {
   type BackendCounters,
+  type Misses,
+  parseMisses,
   parseStats,
   parseStickTable,
   type Run,
@@ -19,6 +22,9 @@ const ALL_BACKENDS = 'show stat -1 2 -1';
 const MANY_BACKENDS = 256;
 const REMINDER_MS = 1000;
 
+/** The events of a backend that a reading could not yet match with HAProxy's counters. */
+type Spare = Readonly<{ faults: number; unserved: number; rejected: number }>;
+
 /** Converts a worker's counters to samples. It reads only the backends that had requests recently. */
 export class Meter {
   readonly #clock: Clock;
@@ -28,7 +34,7 @@ export class Meter {
   #activity = new Map<string, TableRow>();
   /** The backends that had requests in progress at the previous reading, and the numbers of these requests. */
   #inProgress = new Map<string, number>();
-  readonly #spareFaults = new Map<string, number>();
+  readonly #spare = new Map<string, Spare>();
   #unreported = new Map<string, RouteSample>();
   #held = new Map<string, { seen: number; total: number; atMs: number }>();
   #heldRows = 0;
@@ -54,13 +60,17 @@ export class Meter {
   reset(): void {
     this.#counters.clear();
     this.#activity.clear();
-    this.#spareFaults.clear();
+    this.#spare.clear();
     for (const held of this.#held.values()) held.seen = 0;
   }
 
   /** Continues with a worker that has been running, and ignores its earlier requests. */
   async adopt(run: Run): Promise<void> {
-    const [stats = '', activity = ''] = await run([ALL_BACKENDS, 'show table activity']);
+    const [stats = '', activity = ''] = await run([
+      ALL_BACKENDS,
+      'show table activity',
+      TAKE_MISSES,
+    ]);
     this.#counters = parseStats(stats);
     this.#activity = parseStickTable(activity);
     for (const [backend, { current }] of this.#counters) {
@@ -83,11 +93,13 @@ export class Meter {
       ),
     );
     const hasGap = this.#clock.monotonicMs() - this.#sampledAtMs > ACTIVITY_EXPIRY_MS / 2;
-    const outputs = await run(
+    const stats =
       hasGap || active.size >= MANY_BACKENDS
         ? [ALL_BACKENDS]
-        : Array.from(active, (backend) => `show stat ${backend} 2 -1`),
-    );
+        : Array.from(active, (backend) => `show stat ${backend} 2 -1`);
+    const outputs = await run(stats.length > 0 ? [...stats, TAKE_MISSES] : []);
+    const misses = parseMisses(outputs.pop() ?? '');
+    for (const [backend, { abandoned }] of misses) this.#addAbandoned(backend, abandoned);
 
     const timed = this.#readLatencies(activity);
     const inProgress = new Map<string, number>();
@@ -97,25 +109,59 @@ export class Meter {
       const waiting = this.#useOf(backend)?.isHolding ? (held.get(backend)?.current ?? 0) : 0;
       const current = now.current + waiting;
       if (current > 0) inProgress.set(backend, current);
-      const { requests, errors, spareFaults } = outcomesOf(
-        this.#version(),
+      const { requests, errors, rejected } = this.#outcomesOf(
+        backend,
         before,
         now,
         timed.get(backend),
-        this.#spareFaults.get(backend),
+        misses.get(backend),
       );
-      if (spareFaults > 0) this.#spareFaults.set(backend, spareFaults);
-      else this.#spareFaults.delete(backend);
       const concurrent = (current + (this.#inProgress.get(backend) ?? 0)) / 2;
       const unanswered = increase(before?.begun, now.begun) - requests;
       const sample = requests > 0 || concurrent > 0 ? this.#sampleOf(backend) : undefined;
       if (sample === undefined) continue;
       sample.requests += requests;
       sample.errors += errors;
+      if (rejected > 0) sample.rejected = (sample.rejected ?? 0) + rejected;
       sample.concurrent = concurrent;
       if (unanswered > 0 && current > 0) sample.unanswered = (sample.unanswered ?? 0) + unanswered;
     }
     this.#inProgress = inProgress;
+  }
+
+  #outcomesOf(
+    backend: string,
+    before: BackendCounters | undefined,
+    now: BackendCounters,
+    timed: TimedResponses | undefined,
+    misses: Misses | undefined,
+  ): { requests: number; errors: number; rejected: number } {
+    const earlier = this.#spare.get(backend);
+    const clientErrors = increase(before?.clientErrors, now.clientErrors);
+    const unserved = matchEvents(clientErrors, misses?.unserved, earlier?.unserved);
+    const { requests, errors, spareFaults } = outcomesOf(
+      this.#version(),
+      before,
+      now,
+      timed,
+      earlier?.faults,
+      unserved.matched,
+    );
+    const rejected = matchEvents(requests, misses?.rejected, earlier?.rejected);
+    const spare = { faults: spareFaults, unserved: unserved.spare, rejected: rejected.spare };
+    if (Object.values(spare).some((count) => count > 0)) this.#spare.set(backend, spare);
+    else this.#spare.delete(backend);
+    return { requests, errors, rejected: rejected.matched };
+  }
+
+  #addAbandoned(backend: string, abandoned: Misses['abandoned']): void {
+    const sample = abandoned.length > 0 ? this.#sampleOf(backend) : undefined;
+    if (sample === undefined) return;
+    sample.abandoned ??= { waitCounts: [], clientCounts: [] };
+    for (const { bucket, clientGroup, count } of abandoned) {
+      addAt(sample.abandoned.waitCounts, bucket, count);
+      addAt(sample.abandoned.clientCounts, clientGroup, count);
+    }
   }
 
   /** Adds the latencies to the samples, and returns the timed responses of each backend. */
@@ -132,10 +178,7 @@ export class Meter {
         count: sum.count + count,
         broken: sum.broken + increase(before?.failures, failures),
       });
-      if (count === 0) continue;
-      const counts = this.#sampleOf(backend)?.latencyCounts ?? [];
-      while (counts.length <= index) counts.push(0);
-      counts[index] = (counts[index] ?? 0) + count;
+      if (count > 0) addAt(this.#sampleOf(backend)?.latencyCounts ?? [], index, count);
     }
     this.#activity = activity;
     return timed;
@@ -191,4 +234,9 @@ export class Meter {
     this.#unreported.set(key, sample);
     return sample;
   }
+}
+
+function addAt(counts: number[], index: number, count: number): void {
+  while (counts.length <= index) counts.push(0);
+  counts[index] = (counts[index] ?? 0) + count;
 }

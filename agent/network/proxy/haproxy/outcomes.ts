@@ -11,6 +11,7 @@ export const NONE_TIMED: TimedResponses = { count: 0, broken: 0 };
 /**
  * Returns the requests and errors between two readings. The timed responses are read before the counters, so a fault can
  * appear one reading before its broken body. Pass `spareFaults` to the next call as `earlierFaults`.
+ * `unserved` is the number of responses that the proxy has sent to clients that had left.
  */
 export function outcomesOf(
   version: HaproxyVersion | undefined,
@@ -18,21 +19,23 @@ export function outcomesOf(
   now: BackendCounters,
   timed: TimedResponses = NONE_TIMED,
   earlierFaults = 0,
+  unserved = 0,
 ): { requests: number; errors: number; spareFaults: number } {
   const added = (counter: keyof BackendCounters) => increase(before?.[counter], now[counter]);
+  const responses = added('responses') - unserved;
   const faults = Math.max(added('taskAborts'), added('responseErrors'));
   const dropped = Math.min(added('unanswered'), faults);
   // At high rates, only a random share of the responses is timed. At low rates, the two counts differ only by the
   // responses that ended during the reading.
-  const isSampled = added('responses') > TIMED_PER_SECOND;
-  const scale = isSampled ? Math.max(1, added('responses') / Math.max(timed.count, 1)) : 1;
+  const isSampled = responses > TIMED_PER_SECOND;
+  const scale = isSampled ? Math.max(1, responses / Math.max(timed.count, 1)) : 1;
   const broken = Math.round(timed.broken * scale);
   // HAProxy 3.0 also marks a response as broken if the client leaves. The faults exclude that case.
   const truncated = Math.min(broken, faults);
   // Older versions mark few bodies as broken. Their aborts also include resets that follow a complete response.
   const aborts = version && isAtLeast(version, '3.0') ? 0 : added('taskAborts');
   const failed = Math.max(dropped + truncated, aborts);
-  const requests = added('responses') + dropped;
+  const requests = responses + dropped;
   const errors =
     Math.min(requests, added('serverErrors') + failed) +
     Math.min(broken - truncated, earlierFaults);
@@ -41,6 +44,19 @@ export function outcomesOf(
     errors,
     spareFaults: Math.max(faults - failed, 0),
   };
+}
+
+/**
+ * Matches the events that Lua has counted with the responses that contain them. The events are read after the counters, so
+ * an event can appear one reading before its response. Pass `spare` to the next call as `earlier`.
+ */
+export function matchEvents(
+  responses: number,
+  events = 0,
+  earlier = 0,
+): { matched: number; spare: number } {
+  const matched = Math.min(responses, earlier + events);
+  return { matched, spare: Math.min(events, earlier + events - matched) };
 }
 
 /** Returns the growth of a counter that can restart at zero. */

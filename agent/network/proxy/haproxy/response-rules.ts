@@ -1,5 +1,6 @@
 // The rules that run while a request waits for its response: replays, the replies to failures, and quiet streams.
 
+import { TRACK_UPLOAD_RULE, uploadRules } from './miss-rules.ts';
 import { FIELDS, field, found } from './rule-syntax.ts';
 import { type HaproxyVersion, isAtLeast } from './version.ts';
 
@@ -35,6 +36,8 @@ export function responseRules(haproxy: HaproxyVersion): string[] {
     // The first request of an HTTP/1.1 connection does not need that action, because it gets a new connection to the task.
     `http-request wait-for-body time 5m at-least 1 if ${found('req.hdr(expect)')} !{ http_first_req } { req.hdr_names -m sub content-length transfer-encoding }`,
     ...(canExtendTimeouts(haproxy) ? timeoutRulesByResponse() : timeoutRulesByRequest()),
+    ...uploadRules(),
+    TRACK_UPLOAD_RULE,
     'tcp-response inspect-delay 24d',
   ];
 }
@@ -92,10 +95,6 @@ function timeoutRulesByRequest(): string[] {
   ];
 }
 
-/** Returns the frontends' options. Without `contstats`, `await-response` does not see the progress of an upload. */
-export const responseOptions = (haproxy: HaproxyVersion) =>
-  canExtendTimeouts(haproxy) ? [] : ['option contstats'];
-
 /** The status in the access log of a request whose client left while it waited in the proxy. nginx uses the same. */
 export const CLIENT_LEFT = 499;
 /** A request of this size cannot have filled its buffer, which also stops the input. */
@@ -112,6 +111,7 @@ export const noResponseRule = (haproxy: HaproxyVersion) =>
 /**
  * `no-response` runs if the task's connection ends without a response. On a reused connection, HAProxy would close the
  * client's connection or send REFUSED_STREAM, which makes clients repeat even a POST, and would not count the request.
+ * The action also runs if a client leaves, but only after a complete request.
  */
 export const RESPONSE_SCRIPT = String.raw`local function fail(txn, status, text)
   txn:done({ status = status, headers = { ["content-type"] = { "text/plain" } }, body = text .. "\n" })
@@ -122,13 +122,20 @@ local function timeout_of(txn)
 end
 core.register_action("no-response", { "tcp-res" }, function(txn)
   local has_client_left = not txn.req:may_recv() and txn.req:input() + txn.req:output() == 0
+  if has_client_left then complete_upload(txn) end
   if has_client_left or txn.f:status() then return act.CONTINUE end
   local elapsed = txn.f:date(0, "ms") - txn:get_var("txn.start")
   if elapsed + ${CLOCK_SLACK_MS} >= timeout_of(txn) then return fail(txn, 504, "${GATEWAY_TIMEOUT}") end
   fail(txn, 502, "${BAD_GATEWAY}")
 end)
 core.register_action("end-if-abandoned", { "http-req" }, function(txn)
-  if not txn.req:may_recv() and txn.req:input() < ${SMALL_REQUEST_BYTES} then txn:done({ status = ${CLIENT_LEFT} }) end
+  if txn.req:may_recv() or txn.req:input() >= ${SMALL_REQUEST_BYTES} then return end
+  local received = txn:get_var("txn.received")
+  if received and not txn:get_var("txn.uploading") then
+    local client = txn.c:ipmask(txn:get_var("txn.client"), 32, 64)
+    count_abandoned(txn:get_var("txn.backend"), client, txn.f:date(0, "ms") - received)
+  end
+  txn:done({ status = ${CLIENT_LEFT} })
 end)
 core.register_action("await-response", { "tcp-res" }, function(txn)
   if txn.f:status() or not txn.res:may_recv() then return act.CONTINUE end

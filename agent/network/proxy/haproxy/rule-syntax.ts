@@ -33,6 +33,9 @@ export const has = (flag: Flag) => `{ var(txn.flags) -m sub ${flagList([flag])} 
 
 export const found = (sample: string) => `{ ${sample} -m found }`;
 
+/** Sets `txn.client` in a request whose forwarding headers the proxy has set. */
+export const FORWARDED_CLIENT_RULE = 'http-request set-var(txn.client) req.hdr_ip(x-forwarded-for)';
+
 export const reply = (status: number, text: string) =>
   `status ${status} content-type text/plain string "${text}\\n"`;
 

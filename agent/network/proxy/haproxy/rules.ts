@@ -6,9 +6,10 @@ import { optionRules, optionScripts } from './effects.ts';
 import { GATE_RULE, gateScript } from './gate-rules.ts';
 import { holdRules, holdScript } from './hold-rules.ts';
 import type { Layout } from './layout.ts';
+import { MISS_SCRIPT } from './miss-rules.ts';
 import { BAD_GATEWAY, GATEWAY_TIMEOUT, RESPONSE_SCRIPT } from './response-rules.ts';
 import { routingRules } from './routing-rules.ts';
-import { flagList, found, reply } from './rule-syntax.ts';
+import { FORWARDED_CLIENT_RULE, flagList, found, reply } from './rule-syntax.ts';
 import { canaryRules } from './task-rules.ts';
 
 export type Frontend = 'http' | 'https' | 'relay';
@@ -25,7 +26,7 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
   const isChanged = found('var(txn.changed)');
   return [
     // In a relayed request, the previous worker has set the forwarding headers.
-    ...(frontend === 'relay' ? [GATE_RULE] : clientRules(frontend, layout)),
+    ...(frontend === 'relay' ? [FORWARDED_CLIENT_RULE, GATE_RULE] : clientRules(frontend, layout)),
     // After a reload, this worker's state is stale. It passes new requests on open connections to its successor.
     'http-request allow if { stopping }',
     ...challengeRules(layout),
@@ -33,7 +34,7 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
     ...optionRules('prepare', layout),
     ...optionRules('redirect', layout),
     `http-request allow if { var(txn.flags) -m str ${flagList([])} ${flagList(['redirect'])} }`,
-    'http-request set-var(txn.client) req.hdr_ip(x-forwarded-for)',
+    FORWARDED_CLIENT_RULE,
     `http-request set-var(txn.owner) var(txn.backend),map(${layout.map('owners')})`,
     ...optionRules('guard', layout),
     ...holdRules(),
@@ -57,4 +58,4 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
 
 /** Returns the Lua file with the actions that the rules call. */
 export const luaScript = (layout: Layout) =>
-  gateScript(layout) + holdScript(layout) + RESPONSE_SCRIPT + optionScripts(layout);
+  gateScript(layout) + holdScript(layout) + MISS_SCRIPT + RESPONSE_SCRIPT + optionScripts(layout);

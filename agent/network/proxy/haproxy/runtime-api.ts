@@ -152,8 +152,9 @@ export function parseStickTable(output: string): Map<string, TableRow> {
 export type BackendCounters = Readonly<{
   current: number;
   begun: number;
-  /** Finished requests with a status, and those with a 5xx status. */
+  /** Finished requests with a status, and those with a 4xx or 5xx status. */
   responses: number;
+  clientErrors: number;
   serverErrors: number;
   /** Requests that ended without a status, because either side closed its connection. */
   unanswered: number;
@@ -172,6 +173,7 @@ export function parseStats(output: string): Map<string, BackendCounters> {
     const responses = columns.slice(39, 44).map(Number);
     counters.set(columns[0] ?? '', {
       responses: responses.reduce((sum, count) => sum + count, 0),
+      clientErrors: responses[3] ?? 0,
       serverErrors: responses[4] ?? 0,
       unanswered: Number(columns[44]),
       taskAborts: Number(columns[50]),
@@ -181,6 +183,32 @@ export function parseStats(output: string): Map<string, BackendCounters> {
     });
   }
   return counters;
+}
+
+export type Misses = {
+  /** Responses of a task with the status 429 or 503. */
+  rejected: number;
+  /** Requests that no task answered, and that HAProxy counts as responses with the status 400. */
+  unserved: number;
+  abandoned: Readonly<{ bucket: number; clientGroup: number; count: number }>[];
+};
+
+/** Parses the output of `TAKE_MISSES`. A worker with older rules lacks the command, and has no misses. */
+export function parseMisses(output: string): Map<string, Misses> {
+  const all = new Map<string, Misses>();
+  const rows = output.matchAll(/^(\d+) (b\d+) (?:(rejected|unserved)|abandoned (\d+) (\d+))$/gm);
+  for (const [, count, backend = '', kind, bucket, group] of rows) {
+    const misses = all.get(backend) ?? { rejected: 0, unserved: 0, abandoned: [] };
+    all.set(backend, misses);
+    if (kind === 'rejected' || kind === 'unserved') misses[kind] = Number(count);
+    else
+      misses.abandoned.push({
+        bucket: Number(bucket),
+        clientGroup: Number(group),
+        count: Number(count),
+      });
+  }
+  return all;
 }
 
 export type Processes = Readonly<{

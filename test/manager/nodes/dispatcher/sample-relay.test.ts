@@ -209,7 +209,13 @@ test("the size of a proxy's samples is limited", async (t) => {
   const long = 'x'.repeat(65);
   relay.add(
     'n0',
-    proxied({ route: long }, { serviceId: long }, { latencyCounts: Array(49).fill(1) }),
+    proxied(
+      { route: long },
+      { serviceId: long },
+      { latencyCounts: Array(49).fill(1) },
+      { abandoned: { waitCounts: Array(49).fill(1), clientCounts: [49] } },
+      { abandoned: { waitCounts: [17], clientCounts: Array(17).fill(1) } },
+    ),
   );
   const many = proxied(...Array(2_500).fill({ route: 'default' }));
   for (const nodeId of ['n1', 'n2']) for (let i = 0; i < 10; i++) relay.add(nodeId, many);

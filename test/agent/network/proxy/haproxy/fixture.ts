@@ -53,7 +53,7 @@ export async function fixture(
       request.on('end', () => {
         const { url, headers } = request;
         if (url === '/hang') return;
-        response.statusCode = url === '/fail' ? 500 : 200;
+        response.statusCode = { '/fail': 500, '/busy': 503 }[url ?? ''] ?? 200;
         const body = JSON.stringify({ task, url, headers, bytes });
         if (url === '/slow') setTimeout(() => response.end(body), 120);
         else response.end(body);

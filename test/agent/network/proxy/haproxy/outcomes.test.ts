@@ -1,11 +1,12 @@
 import test from 'ava';
-import { outcomesOf } from '../../../../../agent/network/proxy/haproxy/outcomes.ts';
+import { matchEvents, outcomesOf } from '../../../../../agent/network/proxy/haproxy/outcomes.ts';
 
 const VERSION = { text: '3.0.11', major: 3, minor: 0 };
 const ZERO = {
   current: 0,
   begun: 0,
   responses: 0,
+  clientErrors: 0,
   serverErrors: 0,
   unanswered: 0,
   taskAborts: 0,
@@ -36,4 +37,10 @@ test('outcomesOf() does not estimate from responses that end during a reading', 
   // HAProxy 3.2 counts two response errors for one malformed HTTP/2 body.
   const now = { ...ZERO, responses: 3, responseErrors: 2 };
   t.like(outcomesOf(VERSION, ZERO, now, { count: 1, broken: 1 }), { requests: 3, errors: 1 });
+});
+
+test('matchEvents() keeps an event that precedes its response for one reading', (t) => {
+  t.deepEqual(matchEvents(2, 3), { matched: 2, spare: 1 });
+  t.deepEqual(matchEvents(5, 0, 1), { matched: 1, spare: 0 });
+  t.deepEqual(matchEvents(0, 0, 1), { matched: 0, spare: 0 });
 });

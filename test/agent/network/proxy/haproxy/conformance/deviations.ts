@@ -44,6 +44,14 @@ const DEVIATIONS: readonly Deviation[] = [
     only: { client: 'h2', task: 'h2c' },
     problems: /^0 errors/,
   },
+  // The proxy cannot tell such a reset from one in the body, unless the whole body has arrived with the headers.
+  {
+    versions: ['2.6'],
+    scenarios: /^client: (reset|cancel) after (the|a) request/,
+    problems: /^0 abandoned/,
+  },
+  // The proxy resets the stream as if the client had left at once, which is too early to count as a miss.
+  { versions: ['3.0', '3.2'], scenarios: /client: a body shorter/, problems: /^1 abandoned/ },
   // The counters cannot separate this reset from a truncated response.
   { versions: ['2.6'], scenarios: /a rejected upload, then task/, problems: /^1 errors/ },
   // These are the reason why 2.6 offers HTTP/2 only for host names with an h2c route.

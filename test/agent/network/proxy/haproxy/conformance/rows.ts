@@ -38,6 +38,9 @@ export type Scenario = Readonly<{
   taskSees?: readonly ('nothing' | 'complete' | 'aborted' | 'abandoned')[];
   /** The number of errors in the route's sample. The default is 0. */
   errors?: number;
+  /** The numbers of abandoned and rejected requests in the route's sample. The defaults are 0. */
+  abandoned?: number;
+  rejected?: number;
   /** How often the task receives the request at most. The default is 1. */
   runs?: number;
   only?: Partial<Variant>;
@@ -89,6 +92,17 @@ const NORMAL: Scenario[] = [
     errors: 1,
   },
   { name: 'early hints', client: SEND, task: ['hints', 'sync', ...RESPOND], outcomes: [200] },
+  ...[429, 503].map(
+    (status): Scenario => ({
+      name: `a rejection with status ${status}`,
+      ...get,
+      only: once,
+      status,
+      outcomes: [status],
+      errors: Number(status === 503),
+      rejected: 1,
+    }),
+  ),
   {
     name: 'a client that expects 100 Continue',
     request: [['expect', '100-continue']],
@@ -313,6 +327,15 @@ const CLIENT_FAULTS: Scenario[] = [
         client: [...SEND, 'sync', fault],
         task: [],
         taskSees: ['abandoned'],
+        abandoned: 1,
+      },
+      {
+        name: `client: ${fault} after a request in two parts`,
+        ...left,
+        client: ['head', 'half', 'sync', 'half', 'end', 'sync', fault],
+        task: [],
+        taskSees: ['abandoned'],
+        abandoned: 1,
       },
       {
         name: `client: ${fault} after a GET`,
@@ -321,6 +344,7 @@ const CLIENT_FAULTS: Scenario[] = [
         client: ['empty', 'sync', fault],
         task: [],
         taskSees: ['abandoned'],
+        abandoned: 1,
       },
       {
         name: `client: ${fault} in the response body`,

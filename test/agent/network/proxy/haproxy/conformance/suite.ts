@@ -86,10 +86,7 @@ async function runOnProxy(
     }
     await sample();
     const byService = Map.groupBy(samples, ({ serviceId }) => serviceId);
-    for (const trial of trials) {
-      const own = byService.get(idOf(trial.host)) ?? [];
-      trial.checkErrors(own.reduce((sum, { errors }) => sum + errors, 0));
-    }
+    for (const trial of trials) trial.checkCounts(byService.get(idOf(trial.host)) ?? []);
   } finally {
     for (const trial of trials) trial.close();
     await real.remove();

@@ -2,6 +2,8 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls, type SecureContext } from 'node:tls';
+import type { RouteSample } from '../../../../../../shared/gen/shoal/v1/ingress.ts';
+import { totalsOf } from '../totals.ts';
 import type { Deviation } from './deviations.ts';
 import { Http1 } from './http1.ts';
 import { Http2 } from './http2.ts';
@@ -117,10 +119,17 @@ export class Trial {
     await this.#until(() => this.#runs.length > 0);
   }
 
-  checkErrors(counted: number): void {
-    const errors = counted - this.#lateEchoes;
-    if (errors !== (this.scenario.errors ?? 0))
-      this.#problems.push(`${errors} errors were counted`);
+  checkCounts(samples: readonly RouteSample[]): void {
+    const totals = totalsOf(samples);
+    totals.errors -= this.#lateEchoes;
+    for (const kind of ['errors', 'abandoned', 'rejected'] as const) {
+      if (totals[kind] !== (this.scenario[kind] ?? 0))
+        this.#problems.push(`${totals[kind]} ${kind} were counted`);
+    }
+    // The row's other requests are the echoes.
+    const echoes = this.variant.connection === 'reused' ? 3 : 2;
+    if (this.scenario.abandoned && totals.requests !== echoes)
+      this.#problems.push('an abandoned request was counted as answered');
   }
 
   close(): void {
