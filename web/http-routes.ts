@@ -44,7 +44,7 @@ function rowOf(
     route.RedirectTo ? `redirects to ${route.RedirectTo}` : `${ServiceName}:${Port}`,
     problem ? `${objectText(problem)}: ${causeText(problem)}` : error,
     Canary &&
-      `canary gets ${percentText(Canary.Share)}, errors ${canary.errors}, p95 ${canary.p95}`,
+      `canary gets ${percentText(Canary.Share)}, errors ${canary.errors}, abandoned ${canary.abandoned}, p95 ${canary.p95}`,
   ];
   return {
     key: `${ServiceID}/${Name}`,
@@ -65,8 +65,9 @@ function rowOf(
   };
 }
 
-function levelOf({ ReadyBackends, DesiredBackends, Canary }: RouteJson): Level {
+function levelOf({ ReadyBackends, DesiredBackends, Canary, Traffic }: RouteJson): Level {
   if (DesiredBackends === 0) return 'off';
+  if (Traffic?.AbandonedPerSecond && Traffic.RequestsPerSecond === 0) return 'busy';
   return ReadyBackends < DesiredBackends || Canary !== undefined ? 'busy' : 'ok';
 }
 

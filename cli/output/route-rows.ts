@@ -15,7 +15,17 @@ import type { Listing } from './rows.ts';
 /** Lists each route. Its further host names and its canary follow on rows of their own. */
 export function routeRows(routes: readonly RouteJson[], nowMs: number): Listing {
   return {
-    headings: ['ROUTE', 'SERVICE', 'READY', 'CERTIFICATE', 'REQ/S', 'ERRORS', 'P50', 'P95'],
+    headings: [
+      'ROUTE',
+      'SERVICE',
+      'READY',
+      'CERTIFICATE',
+      'REQ/S',
+      'ERRORS',
+      'P50',
+      'P95',
+      'ABANDONED',
+    ],
     rows: routes.flatMap((route) => {
       const { ServiceName, Port, ReadyBackends, DesiredBackends, Traffic, Canary } = route;
       const rows = route.Hosts.map((host, index) => {
@@ -70,6 +80,6 @@ export function routeWarnings(listed: RoutesJson, problems: readonly ProblemJson
 }
 
 function trafficCells(traffic: RouteTrafficJson | undefined): string[] {
-  const { requests, errors, p50, p95 } = trafficTexts(traffic);
-  return [requests, errors, p50, p95];
+  const { requests, errors, p50, p95, abandoned } = trafficTexts(traffic);
+  return [requests, errors, p50, p95, abandoned];
 }

@@ -131,7 +131,7 @@ groups:
           or on (service) max by (service) (label_replace(shoal_problem{kind="route-errors"}, "service", "$1", "object", "(.*)"))
         labels: {severity: warning}
         annotations:
-          summary: 'More than 5% of the requests to a route of {{ $labels.service }} fail: see shoal route ls'
+          summary: 'More than 5% of the requests to a route of {{ $labels.service }} fail, or nearly all are abandoned: see shoal route ls'
       - alert: ShoalProxyFails
         expr: max(shoal_problem{kind=~"proxy-failing|proxy-missing"})
         for: 2m

@@ -9545,6 +9545,9 @@ components:
         ErrorsPerSecond:
           description: Responses with a 5xx status, and responses that a task broke off.
           type: number
+        AbandonedPerSecond:
+          description: Complete requests whose client left before the response began. `RequestsPerSecond` does not include them.
+          type: number
         Concurrent:
           description: Mean number of requests in progress, including open WebSockets.
           type: number

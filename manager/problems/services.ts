@@ -18,7 +18,7 @@ import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { isWorking } from '../integrations/traffic/route-health.ts';
-import { routeStatuses } from '../integrations/traffic/route-status.ts';
+import { isAbandoned, routeStatuses } from '../integrations/traffic/route-status.ts';
 import { portProblemOf } from '../model/routes/route-readiness.ts';
 import { isRunning, kindOf, stateOf } from '../model/services/releases.ts';
 import { holdsConnections } from '../model/services/scaling.ts';
@@ -196,7 +196,12 @@ function routeFindings(facts: Facts, service: Service, tasks: readonly Task[]): 
     ({ traffic: { errorsPerSecond = 0, requestsPerSecond = 0 } = {} }) =>
       errorsPerSecond > MAX_ERROR_RATIO * requestsPerSecond,
   );
-  const address = erring && `${erring.hosts[0]?.host ?? ''}${erring.path}`;
+  const abandoned = backed.find((route) => isAbandoned(traffic, route));
+  const addressOf = ({ hosts, path }: RouteStatus) => `${hosts[0]?.host ?? ''}${path}`;
+  const failures = erring
+    ? `more than ${100 * MAX_ERROR_RATIO}% of the requests to ${addressOf(erring)} fail`
+    : abandoned &&
+      `clients abandon nearly all requests to ${addressOf(abandoned)} before the response`;
   const down = routeDown(facts, service, backed);
   return {
     'route-down': down,
@@ -206,12 +211,10 @@ function routeFindings(facts: Facts, service: Service, tasks: readonly Task[]): 
         ? UNOBSERVED
         : closedPort(view, tasks),
     'route-errors':
-      isDown || (backed.length > 0 && measured.length === 0)
+      isDown || (backed.length > 0 && measured.length === 0 && !abandoned)
         ? UNOBSERVED
         : down.cause !== undefined
           ? UNCHANGED
-          : causeIf(
-              erring && `more than ${100 * MAX_ERROR_RATIO}% of the requests to ${address} fail`,
-            ),
+          : causeIf(failures),
   };
 }

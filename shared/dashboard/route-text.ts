@@ -49,13 +49,21 @@ function errorRate(traffic: RouteTrafficJson | undefined): number {
   return traffic?.RequestsPerSecond ? traffic.ErrorsPerSecond / traffic.RequestsPerSecond : 0;
 }
 
-/** Returns the request rate, error rate and latency percentiles as text. An unknown value is a dash. */
+/** Returns the abandoned share of all requests that have ended. */
+function abandonedText(traffic: RouteTrafficJson | undefined): string {
+  if (traffic?.AbandonedPerSecond === undefined) return UNKNOWN;
+  const ended = traffic.AbandonedPerSecond + traffic.RequestsPerSecond;
+  return ended > 0 ? percentText(traffic.AbandonedPerSecond / ended) : UNKNOWN;
+}
+
+/** Returns the request rate, the rates of errors and abandoned requests, and latency percentiles as text. An unknown value is a dash. */
 export function trafficTexts(traffic: RouteTrafficJson | undefined) {
   const latency = (ns: number | undefined) =>
     ns === undefined ? UNKNOWN : `${figure(ns / 1e6)} ms`;
   return {
     requests: traffic === undefined ? UNKNOWN : figure(traffic.RequestsPerSecond),
     errors: traffic?.RequestsPerSecond ? percentText(errorRate(traffic)) : UNKNOWN,
+    abandoned: abandonedText(traffic),
     p50: latency(traffic?.Latency?.P50),
     p95: latency(traffic?.Latency?.P95),
   };

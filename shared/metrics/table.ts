@@ -379,6 +379,12 @@ export const METRICS = {
     labels: ['service', 'service_id', 'route'],
     help: 'Number of responses that had a 5xx status or that a task broke off.',
   },
+  shoal_http_abandoned_total: {
+    topic: 'routes',
+    type: 'counter',
+    labels: ['service', 'service_id', 'route'],
+    help: 'Number of complete requests whose client left before the response began. They do not count as answered.',
+  },
   shoal_http_in_progress_seconds_total: {
     topic: 'routes',
     type: 'counter',

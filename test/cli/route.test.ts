@@ -10,7 +10,7 @@ import type { RoutesJson } from '../../shared/docker/api/routes.ts';
 import { RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
 import { CLI } from '../support/cli.ts';
 import { EngineHost } from '../support/engine-host.ts';
-import { measuredTraffic, routeSample } from '../support/traffic.ts';
+import { abandonedRequests, measuredTraffic, routeSample } from '../support/traffic.ts';
 
 const test = anyTest as TestFn<{ host: EngineHost; engine: Engine }>;
 
@@ -43,7 +43,12 @@ test.before(async (t) => {
   await host.writer.write(
     records.map((each) => createAction('certificate', RouteCertificate.fromPartial(each))),
   );
-  const routes = [routeSample({ serviceId, requests: 120, errors: 3 }, 2)];
+  const routes = [
+    routeSample(
+      { serviceId, requests: 120, errors: 3, abandoned: abandonedRequests(30, 2_000) },
+      2,
+    ),
+  ];
   host.traffic = await measuredTraffic(host.store, 'other', routes);
 });
 test.after.always((t) => t.context.host?.close());
@@ -56,9 +61,9 @@ test('route ls prints a table, and the problems as warnings', async (t) => {
       .split('\n')
       .map((line) => line.split(/ {2,}/).join('|')),
     [
-      'ROUTE|SERVICE|READY|CERTIFICATE|REQ/S|ERRORS|P50|P95',
-      '*.api.test/v1|api:80|0/0|none|0|-|-|-',
-      'shop.test|web:80|0/0|acme, 60 days left|120|2.5%|1.5 ms|1.9 ms',
+      'ROUTE|SERVICE|READY|CERTIFICATE|REQ/S|ERRORS|P50|P95|ABANDONED',
+      '*.api.test/v1|api:80|0/0|none|0|-|-|-|-',
+      'shop.test|web:80|0/0|acme, 60 days left|120|2.5%|1.5 ms|1.9 ms|20%',
       ' \\_ www.shop.test|none, error',
       'zoo.test|old -> https://shop.test|none',
     ],
@@ -94,5 +99,5 @@ test('a canary has its own row, and unknown traffic is not shown as zero', async
     Routes.map((route) => ({ ...route, Canary: { Share: 0.1 } })),
     0,
   );
-  t.deepEqual(rows[1], [' \\_ canary (10%)', '', '', '', '-', '-', '-', '-']);
+  t.deepEqual(rows[1], [' \\_ canary (10%)', '', '', '', '-', '-', '-', '-', '-']);
 });

@@ -1,8 +1,8 @@
 import { TrafficMonitor } from '../../manager/integrations/traffic/monitor.ts';
 import type { WatchableStore } from '../../manager/store/types.ts';
-import { RouteSample } from '../../shared/gen/shoal/v1/ingress.ts';
+import { type AbandonedRequests, RouteSample } from '../../shared/gen/shoal/v1/ingress.ts';
 import { silentLog } from '../../shared/log.ts';
-import { LATENCY_BOUNDS_MS } from '../../shared/model/http/latency.ts';
+import { CLIENT_GROUPS, LATENCY_BOUNDS_MS } from '../../shared/model/http/latency.ts';
 import { ManualClock } from './manual-clock.ts';
 
 /** The dependencies of a monitor whose nodes send no probes. */
@@ -20,6 +20,21 @@ export function histogramOf(latenciesMs: readonly number[]): number[] {
     counts[bucket] = (counts[bucket] ?? 0) + 1;
   }
   return counts;
+}
+
+/** Returns `count` requests that were abandoned after `waitMs`. The clients, which are numbered from `first`, take turns. */
+export function abandonedRequests(
+  count: number,
+  waitMs: number,
+  clients = 1,
+  first = 0,
+): AbandonedRequests {
+  const clientCounts: number[] = Array(CLIENT_GROUPS).fill(0);
+  for (let request = 0; request < count; request++) {
+    const group = (first + (request % clients)) % CLIENT_GROUPS;
+    clientCounts[group] = (clientCounts[group] ?? 0) + 1;
+  }
+  return { waitCounts: histogramOf([waitMs]).map((one) => one * count), clientCounts };
 }
 
 /** Returns a sample of the default route of `web`, in which all requests took `latencyMs`. */

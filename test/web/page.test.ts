@@ -15,7 +15,7 @@ import { until } from '../e2e/support/cluster.ts';
 import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
 import { EngineHost } from '../support/engine-host.ts';
 import { editStack, FAST } from '../support/stack-edit.ts';
-import { measuredTraffic, routeSample } from '../support/traffic.ts';
+import { abandonedRequests, measuredTraffic, routeSample } from '../support/traffic.ts';
 import { provision, publishOn } from '../support/volumes.ts';
 import { createService, MARKUP, opened, row, runJob } from './jobs/job.ts';
 import { JOBS } from './jobs/table.ts';
@@ -373,7 +373,7 @@ test.serial('the routes page shows traffic and problems, and opens the service',
     ].map((record) => createAction('certificate', RouteCertificate.fromPartial(record))),
   );
   host.traffic = await measuredTraffic(host.store, 'other', [
-    routeSample({ serviceId, requests: 250, errors: 2 }),
+    routeSample({ serviceId, requests: 250, errors: 2, abandoned: abandonedRequests(50, 100) }),
   ]);
   const shop = row(page, 'routes', 'shop.test');
   await shop.getByText('no task is ready').waitFor();
@@ -383,7 +383,7 @@ test.serial('the routes page shows traffic and problems, and opens the service',
     await host.writer.write([taskStatusAction(task.id, { ...task.status, healthy: true })]);
     return true;
   });
-  for (const text of ['1 / 1', 'cluster, 30 days left', '250', '0.8%']) {
+  for (const text of ['1 / 1', 'cluster, 30 days left', '250', '0.8%', '17%']) {
     await shop.getByText(text, { exact: true }).waitFor();
   }
   await row(page, 'routes', 'api.test/v1')

@@ -10,7 +10,16 @@ import { emptyText } from './tables.ts';
 import { outdatedText, usePolled } from './use-polled.ts';
 
 const MAX_PROXY_PROBLEMS = 3;
-const HEADINGS = ['Route', 'Ready', 'Certificate', 'Requests/s', 'Errors', 'Median', 'p95'];
+const HEADINGS = [
+  'Route',
+  'Ready',
+  'Certificate',
+  'Requests/s',
+  'Errors',
+  'Abandoned',
+  'Median',
+  'p95',
+];
 
 /** The list page for HTTP routes. A row opens the route's service. */
 export function HttpRoutes({ shared }: Readonly<{ shared: ViewContext }>) {
@@ -94,6 +103,7 @@ function drawRoute(row: HttpRouteRow) {
     h('span', { class: 'certificate quiet', title: issuer }, certificate),
     figure('Requests per second', row.requests),
     figure('Responses with a 5xx status', row.errors),
+    figure('Requests whose client left before the response', row.abandoned),
     figure('Median latency', row.p50),
     figure('95th percentile of the latency', row.p95),
   );

@@ -1,8 +1,16 @@
 import { formatCompactDuration } from '../../../shared/docker/duration.ts';
 import { msToNs } from '../../../shared/docker/units.ts';
 import type { CanaryAnalysis } from '../../../shared/model/service/rollout-labels.ts';
-import { type Counts, latencyQuantileMs, responsesOf, responsesWithin } from './counts.ts';
-import { excessEvidence, rateOf } from './evidence.ts';
+import {
+  abandonedOf,
+  type Counts,
+  EARLY_LEAVE_MS,
+  latencyQuantileMs,
+  responsesOf,
+  responsesWithin,
+  withoutLargestClient,
+} from './counts.ts';
+import { excessEvidence, type Proportion, rateOf } from './evidence.ts';
 
 /** Evidence, in standard deviations, for a rollback at the end of a period. */
 const FINAL_EVIDENCE = 2.5;
@@ -40,7 +48,12 @@ export function evaluateCanary(rules: CanaryAnalysis, seen: Observation): Verdic
   const periods = Math.floor(elapsedMs / rules.periodMs);
   const isPeriodEnd = periods > Math.floor(previousMs / rules.periodMs);
   const hasEnough = Math.round(Math.min(canary.requests, stable.requests)) >= rules.minRequests;
-  const excesses = [...errorExcess(rules, seen), ...latencyExcesses(rules, seen)];
+  const excesses = [
+    ...rateExcess(rules, errorsOf(canary), errorsOf(stable), errorsText(seen)),
+    // One client can abandon any number of requests, and can choose the canary with a sticky route's cookie.
+    ...abandonedExcess(rules, seen, withoutLargestClient(canary, lateOf(canary))),
+    ...latencyExcesses(rules, seen),
+  ];
   const duration = formatCompactDuration(msToNs(Math.floor(elapsedMs / 1000) * 1000));
   const sample = `${Math.round(canary.requests)} canary and ${Math.round(stable.requests)} other requests in ${duration}`;
 
@@ -51,10 +64,19 @@ export function evaluateCanary(rules: CanaryAnalysis, seen: Observation): Verdic
   }
   if (!isPeriodEnd) return undefined;
   const [doubt] = excesses;
-  if (hasEnough && doubt === undefined) {
+  // All visitors can have one address. Their abandoned requests therefore prevent a promotion, but cause no rollback.
+  const veto = abandonedExcess(rules, seen, lateOf(canary)).find(
+    ({ evidence }) => evidence >= FINAL_EVIDENCE || canary.requests < 1,
+  );
+  const hasPassed = hasEnough && doubt === undefined;
+  if (hasPassed && veto === undefined) {
     return { action: 'promote', reason: `canary passed with ${summary(seen)} (${sample})` };
   }
   if (periods < MAX_PERIODS) return undefined;
+  if (veto !== undefined && (hasPassed || rules.inconclusive !== 'rollback')) {
+    const reason = `canary inconclusive with ${veto.text}, which could be from one client (${sample})`;
+    return { action: 'pause', reason };
+  }
   const why =
     hasEnough && doubt !== undefined
       ? `${doubt.text}, which could be chance`
@@ -62,12 +84,36 @@ export function evaluateCanary(rules: CanaryAnalysis, seen: Observation): Verdic
   return { action: rules.inconclusive, reason: `canary inconclusive with ${why} (${sample})` };
 }
 
-function errorExcess({ errorTolerance, periodMs }: CanaryAnalysis, seen: Observation): Excess[] {
-  const [canary, stable] = [errorsOf(seen.canary), errorsOf(seen.stable)];
+function rateExcess(
+  { errorTolerance, periodMs }: CanaryAnalysis,
+  canary: Proportion,
+  stable: Proportion,
+  text: string,
+): Excess[] {
   if (rateOf(canary) <= rateOf(stable) + errorTolerance) return [];
   const evidence = excessEvidence(canary, stable, errorTolerance);
   const earliestMs = Math.min(EARLY_ERRORS_AFTER_MS, periodMs * EARLY_FRACTION);
-  return [{ evidence, earliestMs, text: errorsText(seen) }];
+  return [{ evidence, earliestMs, text }];
+}
+
+/** Compares `count` abandoned requests of the canary with all of the old version's. The text has all of both. */
+function abandonedExcess(
+  rules: CanaryAnalysis,
+  { canary, stable }: Observation,
+  count: number,
+): Excess[] {
+  const shareOf = ({ requests }: Readonly<Counts>, events: number) => ({
+    events,
+    trials: requests + events,
+  });
+  const baseline = shareOf(stable, lateOf(stable));
+  const text = ratesText(shareOf(canary, lateOf(canary)), baseline, 'abandoned requests');
+  return rateExcess(rules, shareOf(canary, count), baseline, text);
+}
+
+/** Returns the number of abandoned requests, without those whose clients left early. */
+function lateOf(counts: Readonly<Counts>): number {
+  return Math.round(abandonedOf(counts, EARLY_LEAVE_MS));
 }
 
 /**
@@ -103,9 +149,12 @@ function summary(seen: Observation): string {
 }
 
 function errorsText({ canary, stable }: Observation): string {
-  const percent = (counts: Readonly<Counts>) =>
-    `${Number((rateOf(errorsOf(counts)) * 100).toFixed(2))}%`;
-  return `${percent(canary)} errors against ${percent(stable)}`;
+  return ratesText(errorsOf(canary), errorsOf(stable), 'errors');
+}
+
+function ratesText(canary: Proportion, stable: Proportion, events: string): string {
+  const percent = (proportion: Proportion) => `${Number((rateOf(proportion) * 100).toFixed(2))}%`;
+  return `${percent(canary)} ${events} against ${percent(stable)}`;
 }
 
 function latencyText({ canary, stable }: Observation, percentile: number): string {

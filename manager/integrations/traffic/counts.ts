@@ -96,6 +96,14 @@ export function largestClientShare({ abandoned }: Pick<Counts, 'abandoned'>): nu
   return abandoned && total ? Math.max(...abandoned.clients) / total : 0;
 }
 
+/** A client that leaves within this time has left early, which says nothing about the service. */
+export const EARLY_LEAVE_MS = 1_000;
+
+/** Returns how many of `count` abandoned requests are certain not to be from the client that abandoned the most. */
+export function withoutLargestClient(counts: Pick<Counts, 'abandoned'>, count: number): number {
+  return Math.max(0, Math.round(count - largestClientShare(counts) * abandonedOf(counts)));
+}
+
 /** Returns the number of responses in the histogram. */
 export function responsesOf({ latency }: Pick<Counts, 'latency'>): number {
   return latency.reduce((sum, count) => sum + count, 0);

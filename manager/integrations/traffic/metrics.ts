@@ -2,7 +2,7 @@ import type { Metric } from '../../../shared/gen/shoal/v1/control.ts';
 import { histogram, metric } from '../../../shared/metrics/metrics.ts';
 import { LATENCY_BOUNDS_MS } from '../../../shared/model/http/latency.ts';
 import type { ReadView } from '../../store/types.ts';
-import { type Counts, responsesOf, responsesWithin } from './counts.ts';
+import { abandonedOf, type Counts, responsesOf, responsesWithin } from './counts.ts';
 import type { TrafficMonitor } from './monitor.ts';
 import { listRoutes } from './route-status.ts';
 
@@ -36,6 +36,10 @@ export function routeMetrics(view: ReadView, traffic: TrafficMonitor): Metric[] 
     metric(
       'shoal_http_errors_total',
       each(({ total }) => total.errors),
+    ),
+    metric(
+      'shoal_http_abandoned_total',
+      each(({ total }) => Math.round(abandonedOf(total))),
     ),
     metric(
       'shoal_http_in_progress_seconds_total',

@@ -27,7 +27,11 @@ import { backendsOf } from './backends.ts';
 export type ProbeDeps = Readonly<{ store: ReadView; clock: Clock; log: Log; getFromNode: NodeGet }>;
 
 /** `error` is absent if the task has responded with a status below 500. */
-export type ProbeResult = Readonly<{ error: string | undefined; isTimeout: boolean }>;
+export type ProbeResult = Readonly<{
+  error: string | undefined;
+  isTimeout: boolean;
+  durationMs: number;
+}>;
 
 const MAX_PROXIES_TRIED = 3;
 const NODE_TIMEOUT_MS = PROBE_TIMEOUT_MS + 3_000;
@@ -44,7 +48,9 @@ export async function probeRoute(
   if (probe === undefined) return undefined;
   for (const node of proxiesOf(deps.store).slice(0, MAX_PROXIES_TRIED)) {
     try {
-      return resultOf(probe, await send(deps, node, probe, signal));
+      const startMs = deps.clock.monotonicMs();
+      const status = await send(deps, node, probe, signal);
+      return { ...resultOf(probe, status), durationMs: deps.clock.monotonicMs() - startMs };
     } catch (error) {
       if (signal.aborted) break;
       deps.log.debug('cannot probe a route', { node: node.id, error: messageOf(error) });
@@ -104,7 +110,7 @@ async function send(
   }
 }
 
-function resultOf({ path }: Probe, status: number): ProbeResult {
+function resultOf({ path }: Probe, status: number): Omit<ProbeResult, 'durationMs'> {
   if (status === 0)
     return {
       error: `GET ${path} gets no response within ${PROBE_TIMEOUT_MS / 1000} s`,

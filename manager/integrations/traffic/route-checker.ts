@@ -9,6 +9,7 @@ import {
   afterFailures,
   afterProbe,
   HEALTHY,
+  hasFailure,
   hasSuccess,
   isWorking,
   type Moment,
@@ -52,7 +53,7 @@ export class RouteChecker {
     const { store } = this.#deps;
     for (const sample of routes) {
       const health = this.healthOf(sample.serviceId, sample.route);
-      if (hasSuccess(sample) ? health === HEALTHY : !sample.errors && !sample.unanswered) continue;
+      if (hasSuccess(sample) ? health === HEALTHY : !hasFailure(sample)) continue;
       const service = store.get('service', sample.serviceId);
       const route = routesOfSpec(service?.spec).find(({ name }) => name === sample.route);
       if (service === undefined || route === undefined) continue;
@@ -129,7 +130,7 @@ export class RouteChecker {
     );
     if (result === undefined) return undefined;
     const health = this.healthOf(service.id, route.name) ?? HEALTHY;
-    this.#set(service, route, afterProbe(health, result.error, this.#now(service)));
+    this.#set(service, route, afterProbe(health, result, this.#now(service)));
     this.prune(service.id);
     return result;
   }

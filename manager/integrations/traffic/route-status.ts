@@ -23,9 +23,9 @@ import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { ANY_ROUTE } from '../../store/route-keys.ts';
 import type { ReadView } from '../../store/types.ts';
 import { backendsOf } from './backends.ts';
-import { latencyQuantileMs } from './counts.ts';
+import { abandonedOf, latencyQuantileMs } from './counts.ts';
 import type { TrafficMonitor } from './monitor.ts';
-import { isFailing, type RouteHealth } from './route-health.ts';
+import { isFailing, isMostlyAbandoned, type RouteHealth } from './route-health.ts';
 import type { TrafficWindow } from './types.ts';
 
 const WINDOW_MS = 30_000;
@@ -84,6 +84,15 @@ export function routeStatuses(view: ReadView, traffic: Traffic, service: Service
   });
 }
 
+/** Reports whether clients have recently given up on nearly all requests to a route that has a ready task. */
+export function isAbandoned(
+  traffic: Traffic,
+  { serviceId, name, readyBackends }: RouteStatus,
+): boolean {
+  const window = readyBackends > 0 && traffic.recent(serviceId, WINDOW_MS, { route: name });
+  return window ? isMostlyAbandoned(window.counts) : false;
+}
+
 /** Adds the results of probes to the routes of the given services. */
 export async function withProbes(
   view: ReadView,
@@ -134,7 +143,8 @@ function summaryOf(window: TrafficWindow | undefined): RouteTraffic | undefined 
   if (window === undefined) return undefined;
   const { counts, ...rates } = window;
   const [p50Ms, p95Ms, p99Ms] = [0.5, 0.95, 0.99].map((each) => latencyQuantileMs(counts, each));
-  return { ...rates, p50Ms, p95Ms, p99Ms };
+  const abandonedPerSecond = (abandonedOf(counts) * 1000) / rates.windowMs;
+  return { ...rates, abandonedPerSecond, p50Ms, p95Ms, p99Ms };
 }
 
 /** Returns a problem for each node that would run a proxy if it supported the options of all routes. */

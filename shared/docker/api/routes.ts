@@ -64,6 +64,8 @@ export type RouteTrafficJson = Readonly<{
   RequestsPerSecond: number;
   /** Responses with a 5xx status, and responses that a task broke off. */
   ErrorsPerSecond: number;
+  /** Complete requests whose client left before the response began. `RequestsPerSecond` does not include them. */
+  AbandonedPerSecond?: number;
   /** Mean number of requests in progress, including open WebSockets. */
   Concurrent: number;
   /** Percentiles of the time until the response headers, in nanoseconds. */

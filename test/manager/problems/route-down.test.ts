@@ -3,6 +3,8 @@ import test, { type ExecutionContext } from 'ava';
 import { TrafficMonitor } from '../../../manager/integrations/traffic/monitor.ts';
 import { listRoutes, withProbes } from '../../../manager/integrations/traffic/route-status.ts';
 import { updateAction } from '../../../manager/store/tables.ts';
+import { sleepOrAbort } from '../../../shared/clock.ts';
+import type { RouteSample } from '../../../shared/gen/shoal/v1/ingress.ts';
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { problemOf } from '../../../shared/problems/problem.ts';
@@ -17,9 +19,9 @@ import {
 } from '../../support/objects.ts';
 import { trackProblems } from '../../support/problems.ts';
 import { storeFixture } from '../../support/store.ts';
-import { routeSample } from '../../support/traffic.ts';
+import { abandonedRequests, routeSample } from '../../support/traffic.ts';
 
-type Requests = Readonly<{ requests?: number; errors?: number; unanswered?: number }>;
+type Requests = Partial<RouteSample>;
 
 const FAILED = { requests: 1, errors: 1 };
 const DOWN = /^route-down critical: the last requests to shop\.test\/ have all failed/;
@@ -46,9 +48,10 @@ async function site(t: ExecutionContext, options: Record<string, string> = {}, r
     task: replicas > 0 ? [task] : [],
   });
   const { store, clock, writer } = fixture;
-  const app = { status: 500, probes: [] as { Path: string; Address: string }[] };
-  const getFromNode: NodeGet = async (_node, target) => {
+  const app = { status: 500, delayMs: 0, probes: [] as { Path: string; Address: string }[] };
+  const getFromNode: NodeGet = async (_node, target, signal) => {
     app.probes.push(JSON.parse(new URLSearchParams(target.split('?')[1]).get('probe') ?? ''));
+    if (app.delayMs > 0) await sleepOrAbort(clock, app.delayMs, signal);
     return { status: 200, chunks: ReadableStream.from([`${app.status}`]) };
   };
   const traffic = new TrafficMonitor({ store, clock, log: silentLog, getFromNode });
@@ -144,6 +147,49 @@ test('a site that never responds is critical, but open streams are not', async (
   app.status = 0;
   await run(59, () => ({ unanswered: 1 }));
   t.regex(problems(), /^route-down critical: .* gets no response within 10 s$/);
+});
+
+test('a site that responds only after its visitors have left is critical, until one is served', async (t) => {
+  const { app, run, problems } = await site(t);
+  Object.assign(app, { status: 200, delayMs: 6_000 });
+  const overload = () => ({ unanswered: 30, abandoned: abandonedRequests(30, 2_000) });
+  await run(50, overload);
+  t.regex(problems(), /^route-down critical: .* a probe takes longer than the clients wait$/);
+  t.is(distinct(await run(600, overload)).length, 1);
+  await run(40, () => ({ requests: 30 }));
+  t.is(problems(), '');
+});
+
+test('abandoned requests are a warning if the probe passes, or a few requests are served', async (t) => {
+  for (const [requests, clients] of [
+    [0, 1],
+    [1, 30],
+  ] as const) {
+    const { app, run, problems } = await site(t);
+    app.status = 200;
+    const seen = await run(400, () => ({
+      requests,
+      abandoned: abandonedRequests(30, 2_000, clients),
+    }));
+    t.deepEqual(distinct(seen), [
+      '',
+      'route-errors warning: clients abandon nearly all requests to shop.test/ before the response',
+    ]);
+    await run(70, () => ({ requests: 30 }));
+    t.is(problems(), '');
+  }
+});
+
+test('long polls, visitors who leave early and one client among served ones raise nothing', async (t) => {
+  for (const sample of [
+    { unanswered: 5, abandoned: abandonedRequests(5, 30_000, 5) },
+    { unanswered: 5, abandoned: abandonedRequests(5, 300, 5) },
+    { requests: 1, unanswered: 100, abandoned: abandonedRequests(100, 2_000) },
+  ]) {
+    const { app, run } = await site(t);
+    Object.assign(app, { status: 200, delayMs: 500 });
+    t.deepEqual(distinct(await run(400, () => sample)), ['']);
+  }
 });
 
 test('occasional errors, a short outage and zero replicas raise nothing', async (t) => {

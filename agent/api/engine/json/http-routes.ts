@@ -68,6 +68,9 @@ function trafficJson({ p50Ms, p95Ms = 0, p99Ms = 0, ...traffic }: RouteTraffic):
     Window: ns(traffic.windowMs),
     RequestsPerSecond: traffic.requestsPerSecond,
     ErrorsPerSecond: traffic.errorsPerSecond,
+    ...(traffic.abandonedPerSecond !== undefined && {
+      AbandonedPerSecond: traffic.abandonedPerSecond,
+    }),
     Concurrent: traffic.concurrent,
     ...(p50Ms !== undefined && { Latency: { P50: ns(p50Ms), P95: ns(p95Ms), P99: ns(p99Ms) } }),
   };

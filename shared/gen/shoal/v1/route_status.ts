@@ -70,7 +70,11 @@ export interface RouteTraffic {
   /** Latency percentiles, which are absent if no response was measured. */
   p50Ms?: number | undefined;
   p95Ms?: number | undefined;
-  p99Ms?: number | undefined;
+  p99Ms?:
+    | number
+    | undefined;
+  /** Requests whose client left before the response began. They are not among the requests. Absent before 0.6.0. */
+  abandonedPerSecond?: number | undefined;
 }
 
 export interface RouteCanary {
@@ -597,6 +601,7 @@ function createBaseRouteTraffic(): RouteTraffic {
     p50Ms: undefined,
     p95Ms: undefined,
     p99Ms: undefined,
+    abandonedPerSecond: undefined,
   };
 }
 
@@ -622,6 +627,9 @@ export const RouteTraffic: MessageFns<RouteTraffic> = {
     }
     if (message.p99Ms !== undefined) {
       writer.uint32(57).double(message.p99Ms);
+    }
+    if (message.abandonedPerSecond !== undefined) {
+      writer.uint32(65).double(message.abandonedPerSecond);
     }
     return writer;
   },
@@ -695,6 +703,14 @@ export const RouteTraffic: MessageFns<RouteTraffic> = {
             message.p99Ms = reader.double();
             continue;
           }
+          case 8: {
+            if (tag !== 65) {
+              break;
+            }
+
+            message.abandonedPerSecond = reader.double();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -719,6 +735,7 @@ export const RouteTraffic: MessageFns<RouteTraffic> = {
     message.p50Ms = object.p50Ms ?? undefined;
     message.p95Ms = object.p95Ms ?? undefined;
     message.p99Ms = object.p99Ms ?? undefined;
+    message.abandonedPerSecond = object.abandonedPerSecond ?? undefined;
     return message;
   },
 };

@@ -5,10 +5,16 @@ import {
   evaluateCanary,
   type Verdict,
 } from '../../../../manager/integrations/traffic/canary-verdict.ts';
-import { type Counts, emptyCounts } from '../../../../manager/integrations/traffic/counts.ts';
+import {
+  addCounts,
+  type Counts,
+  countsOf,
+  emptyCounts,
+} from '../../../../manager/integrations/traffic/counts.ts';
 import { LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
 import type { CanaryAnalysis } from '../../../../shared/model/service/rollout-labels.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
+import { abandonedRequests, routeSample } from '../../../support/traffic.ts';
 
 const RULES: CanaryAnalysis = {
   periodMs: 30_000,
@@ -19,21 +25,43 @@ const RULES: CanaryAnalysis = {
 };
 const RUNS = 200;
 
-/** Latency is log-normal around `medianMs`. The fraction `stalls` of the responses takes 2 s. */
-type Version = Readonly<{ errors?: number; medianMs?: number; stalls?: number }>;
+/**
+ * Latency is log-normal around `medianMs`. The fraction `stalls` of the responses takes 2 s.
+ * The fraction `hangs` of the requests is abandoned after `patienceMs`, by one of `clients`.
+ */
+type Version = Readonly<{
+  errors?: number;
+  medianMs?: number;
+  stalls?: number;
+  hangs?: number;
+  patienceMs?: number;
+  clients?: number;
+}>;
 
 function serve(counts: Counts, requests: number, version: Version, random: SeededRandom): void {
-  const { errors = 0, medianMs = 50, stalls = 0 } = version;
+  const {
+    errors = 0,
+    medianMs = 50,
+    stalls = 0,
+    hangs = 0,
+    patienceMs = 2_000,
+    clients = 1_000,
+  } = version;
   for (let i = 0; i < requests; i++) {
+    if (hangs > 0 && random.next() < hangs) {
+      const abandoned = abandonedRequests(1, patienceMs, 1, Math.floor(random.next() * clients));
+      addCounts(counts, countsOf(routeSample({ abandoned }), 1_000) ?? emptyCounts());
+      continue;
+    }
     const normal =
       Math.sqrt(-2 * Math.log(1 - random.next())) * Math.cos(2 * Math.PI * random.next());
     const latencyMs = random.next() < stalls ? 2_000 : medianMs * Math.exp(0.7 * normal);
     const bucket = LATENCY_BOUNDS_MS.findIndex((boundMs) => latencyMs <= boundMs);
     counts.latency[bucket] = (counts.latency[bucket] ?? 0) + 1;
     counts.errors += Number(random.next() < errors);
+    counts.requests += 1;
+    counts.timed += 1;
   }
-  counts.requests += requests;
-  counts.timed += requests;
 }
 
 /** Returns the verdict and its time. The canary gets `rate` requests per second, and the old version four times that. */
@@ -65,6 +93,14 @@ for (const [what, traffic, maxRollbacks, maxPromotions] of [
   ['equal versions with 2% errors', [4, { errors: 0.02 }, { errors: 0.02 }], 0.5, 100],
   ['equal versions with 30% errors', [4, { errors: 0.3 }, { errors: 0.3 }], 2, 100],
   ['equal versions whose p95 is at a gap', [4, { stalls: 0.05 }, { stalls: 0.05 }], 2, 100],
+  ['equal versions with 20% long polls', [10, { hangs: 0.2 }, { hangs: 0.2 }], 1, 100],
+  [
+    'equal versions and one client that abandons most requests',
+    [20, { hangs: 0.7, clients: 1 }, { hangs: 0.7, clients: 1 }],
+    0,
+    100,
+  ],
+  ['a canary in which 20% of the requests hang', [10, {}, { hangs: 0.2 }], 100, 0],
   ['a canary that is 20% slower', [10, {}, { medianMs: 60 }], 0, 100],
   ['a canary at the error tolerance', [10, { errors: 0.01 }, { errors: 0.02 }], 2, 100],
   ['a canary with 5% errors and little traffic', [4, {}, { errors: 0.05 }], 100, 4],
@@ -88,6 +124,29 @@ test('a canary that fails every request is rolled back early, with fewer than th
     reason: 'canary failed with 100% errors against 0% (10 canary and 40 other requests in 5s)',
     second: 5,
   });
+});
+
+test('a canary whose requests hang until the visitors leave is rolled back early', (t) => {
+  t.deepEqual(analyze(1, [4, {}, { hangs: 1 }]), {
+    action: 'rollback',
+    reason:
+      'canary failed with 100% abandoned requests against 0% (0 canary and 80 other requests in 5s)',
+    second: 5,
+  });
+});
+
+test("one client's abandoned requests neither fail a canary nor let it pass", (t) => {
+  for (const inconclusive of ['pause', 'promote', 'rollback'] as const) {
+    const verdict = analyze(1, [10, {}, { hangs: 0.5, clients: 1 }], { ...RULES, inconclusive });
+    t.like(verdict, { action: 'pause', second: 90 });
+    t.regex(verdict.reason, /abandoned requests against 0%, which could be from one client/);
+  }
+  const rules = { ...RULES, inconclusive: 'promote' } as const;
+  t.is(analyze(1, [1, {}, { hangs: 1, clients: 1 }], rules).action, 'pause');
+});
+
+test('visitors who leave early do not count against a canary', (t) => {
+  t.like(analyze(1, [10, {}, { hangs: 0.5, patienceMs: 300 }]), { action: 'promote', second: 30 });
 });
 
 test('a slow first second under heavy load does not roll back the canary', (t) => {
