@@ -89,6 +89,6 @@ export async function checkDeployment(
   return {
     refusals,
     warnings,
-    facts: { ...factsFor(store, readable, storage, earlier), envFiles, formerVolumes },
+    facts: { ...factsFor(store, readable, storage, earlier, false), envFiles, formerVolumes },
   };
 }

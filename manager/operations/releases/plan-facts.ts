@@ -1,4 +1,5 @@
 // Collects the facts for the plan of `shared/project/changes` that only the managers know, and checks that plan again.
+
 import type { Caller } from '../../../shared/access/caller.ts';
 import { can } from '../../../shared/access/can.ts';
 import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -9,7 +10,9 @@ import type {
   PlanFacts,
 } from '../../../shared/gen/shoal/v1/releases.ts';
 import { VERSION_OF_LABEL } from '../../../shared/labels/names.ts';
+import { followsLoad } from '../../../shared/model/autoscale/labels.ts';
 import { secretNamesOf, withoutVersion } from '../../../shared/model/secret/versions.ts';
+import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { planChanges, storageInQuestion } from '../../../shared/project/changes/changes.ts';
 import type { Facts, Transition } from '../../../shared/project/changes/facts.ts';
 import type { Finding } from '../../../shared/project/changes/findings.ts';
@@ -17,6 +20,7 @@ import { rotatedSecrets } from '../../../shared/project/changes/rotated-secrets.
 import { viewOfStored } from '../../../shared/project/changes/stored-view.ts';
 import { refusedFindings } from '../../../shared/project/plan/plan-facts.ts';
 import { redactServiceSpec } from '../../api/control/reads/redact.ts';
+import { countedSpec } from '../../api/control/services/scaled-replicas.ts';
 import type { ReadView } from '../../store/types.ts';
 import { subjectOfSpec } from './changes.ts';
 import type { Entry } from './plan.ts';
@@ -81,6 +85,7 @@ export function factsFor(
   entries: readonly Entry[],
   storage: StorageStates,
   earlier: readonly EarlierSpec[],
+  isRollback: boolean,
 ): PlanFacts {
   const updated = new Set(entries.flatMap(({ name, action }) => (action === 'update' ? name : [])));
   return {
@@ -91,7 +96,16 @@ export function factsFor(
       .map((one) => ({ ...one, spec: redactServiceSpec(one.spec) })),
     envFiles: undefined,
     formerVolumes: [],
+    keptCounts: entries.flatMap((entry) => (keepsCount(entry, isRollback) ? entry.name : [])),
   };
+}
+
+/** Reports whether the autoscaler's count stays in force. A rollback never sets the count of an autoscaled service. */
+function keepsCount({ live, spec }: Entry, isRollback: boolean): boolean {
+  if (live?.spec === undefined || spec === undefined || !followsLoad(spec)) return false;
+  const isExplicit = spec.mode?.$case === 'replicated' && spec.mode.value.replicas !== undefined;
+  const counted = countedSpec(spec, live, isExplicit && !isRollback);
+  return replicasOf(counted.spec) === replicasOf(live.spec);
 }
 
 /** Returns the local volumes that the services which `entries` create have used before they were removed. */

@@ -252,7 +252,7 @@ export class Releases {
       for (const { entry, error } of await carryRefusals(this.#deps, carried, storage, signal))
         refusals.push(refusalText(entry, error.message));
     }
-    return { release, refusals, facts: factsFor(store, readable, storage, earlier) };
+    return { release, refusals, facts: factsFor(store, readable, storage, earlier, true) };
   }
 
   /** Plans a rollback without authorizing its changes, so that every reader of a release can compare it with the stack. */

@@ -105,6 +105,8 @@ export type PlanFactsJson = Readonly<{
   EnvFiles?: readonly string[];
   /** The local volumes that the services to be created have used before they were removed. */
   FormerVolumes?: readonly Readonly<{ Service: string; Volume: string }>[];
+  /** The autoscaled services that keep their present replica count, whatever count the release's spec has. */
+  KeptCounts?: readonly string[];
 }>;
 
 /** The response of `POST /stacks/{name}/check`. Versions before 0.5.0 return only `Refusals`. */

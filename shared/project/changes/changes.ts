@@ -12,7 +12,8 @@ import { writerFindings } from './writers.ts';
  * Compares the services that run with those that a release would run. Returns the destructive findings first, then the
  * surprising ones, and then one ordinary finding for each service that changes.
  */
-export function planChanges(transition: Transition, facts: Facts = {}): Finding[] {
+export function planChanges(given: Transition, facts: Facts = {}): Finding[] {
+  const transition = withKeptCounts(given, facts);
   const ordinary = serviceFindings(transition, facts);
   const isChanged = ordinary.some(({ code }) => code !== 'service-rerun');
   return byClass([
@@ -50,6 +51,16 @@ export function servicesWithNewVolumes(transition: Transition): string[] {
 export function mayBeDestructive(transition: Transition): boolean {
   const isHiding = ofClass(dataFindings(transition, {}), 'destructive').length > 0;
   return isHiding || servicesWithNewVolumes(transition).length > 0;
+}
+
+function withKeptCounts({ before, after }: Transition, { keptCounts = [] }: Facts): Transition {
+  const counted = after.map((next) => {
+    const now = keptCounts.includes(next.name) && before.find(({ name }) => name === next.name);
+    if (!now) return next;
+    const settings = new Map(next.settings).set('mode', now.settings.get('mode'));
+    return { ...next, replicas: now.replicas, settings };
+  });
+  return { before, after: counted };
 }
 
 function serviceFindings(transition: Transition, { reruns = [] }: Facts): Finding[] {

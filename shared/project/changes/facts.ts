@@ -27,6 +27,8 @@ export type Facts = Readonly<{
   earlierSpecs?: readonly EarlierSpec[];
   /** The local volumes that the services to be created have used before they were removed. */
   formerVolumes?: readonly Readonly<{ service: string; volume: string }>[];
+  /** The autoscaled services that keep their present replica count. */
+  keptCounts?: readonly string[];
   /** The env files of the last deployment from files, if it has recorded them, and those of this deployment. */
   envFiles?: Readonly<{ before: readonly string[] | undefined; after: readonly string[] }>;
   /** The services that stay, although they are no longer in the files. */

@@ -14,6 +14,7 @@ export function factsOfJson(
   return {
     storage: new Map(Object.entries(json.Storage)),
     rotatedSecrets: new Set(json.RotatedSecrets),
+    keptCounts: json.KeptCounts ?? [],
     formerVolumes:
       json.FormerVolumes?.map(({ Service, Volume }) => ({ service: Service, volume: Volume })) ??
       [],

@@ -207,6 +207,7 @@ export function factsJson({
   earlierSpecs,
   envFiles,
   formerVolumes,
+  keptCounts,
 }: PlanFacts): PlanFactsJson {
   return {
     Storage: storage as PlanFactsJson['Storage'],
@@ -217,6 +218,7 @@ export function factsJson({
       return { Spec, ...(release > 0 && { Release: release, User: user }) };
     }),
     ...(envFiles && { EnvFiles: envFiles.names }),
+    ...(keptCounts.length > 0 && { KeptCounts: keptCounts }),
     ...(formerVolumes.length > 0 && {
       FormerVolumes: formerVolumes.map(({ service, volume }) => ({
         Service: service,

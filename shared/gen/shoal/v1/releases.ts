@@ -122,6 +122,8 @@ export interface PlanFacts {
   /** Those of the newest release. */
   envFiles: EnvFileNames | undefined;
   formerVolumes: FormerVolume[];
+  /** The autoscaled services that keep their present replica count, although the release's spec has another one. */
+  keptCounts: string[];
 }
 
 export interface PlanFacts_StorageEntry {
@@ -1158,7 +1160,7 @@ export const CreateReleaseResponse: MessageFns<CreateReleaseResponse> = {
 };
 
 function createBasePlanFacts(): PlanFacts {
-  return { storage: {}, rotatedSecrets: [], earlierSpecs: [], envFiles: undefined, formerVolumes: [] };
+  return { storage: {}, rotatedSecrets: [], earlierSpecs: [], envFiles: undefined, formerVolumes: [], keptCounts: [] };
 }
 
 export const PlanFacts: MessageFns<PlanFacts> = {
@@ -1177,6 +1179,9 @@ export const PlanFacts: MessageFns<PlanFacts> = {
     }
     for (const v of message.formerVolumes) {
       FormerVolume.encode(v!, writer.uint32(42).fork()).join();
+    }
+    for (const v of message.keptCounts) {
+      writer.uint32(50).string(v!);
     }
     return writer;
   },
@@ -1237,6 +1242,14 @@ export const PlanFacts: MessageFns<PlanFacts> = {
             message.formerVolumes.push(FormerVolume.decode(reader, reader.uint32()));
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.keptCounts.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1269,6 +1282,7 @@ export const PlanFacts: MessageFns<PlanFacts> = {
       ? EnvFileNames.fromPartial(object.envFiles)
       : undefined;
     message.formerVolumes = object.formerVolumes?.map((e) => FormerVolume.fromPartial(e)) || [];
+    message.keptCounts = object.keptCounts?.map((e) => e) || [];
     return message;
   },
 };

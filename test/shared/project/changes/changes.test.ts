@@ -694,3 +694,13 @@ test('a refusal gives only advice that a Compose file can follow', (t) => {
   const renamed = planChanges(transitionOf(tooHigh, db(['b:/data/db'])), { keepsData: true });
   t.is(refusalText(renamed), undefined);
 });
+
+test('the plan omits a replica count that the autoscaler overrides', (t) => {
+  const scaled = (count: number, image: string) =>
+    web({ image, ...replicas(count), 'x-autoscale': { max: 9, pids: 5 } });
+  const [before, after] = [scaled(5, 'web:2'), scaled(1, 'web:1')];
+  t.regex(textOf(before, after), /replicas/);
+  const text = textOf(before, after, { keptCounts: ['shop_web'] });
+  t.regex(text, /web:1/);
+  t.notRegex(text, /replicas|mode/);
+});
