@@ -43,7 +43,8 @@ export function placementText(explained: ExplanationJson): string {
   const canary = explained.Canary === undefined ? '' : `\nCanary: ${explained.Canary}\n`;
   const kills = explained.KilledTasks === undefined ? '' : `\nWarning: ${explained.KilledTasks}\n`;
   const first = Tasks.length === 0 ? `${ServiceName} has no tasks\n` : `${tasks}${more}`;
-  return `${first}\n${nodes}${moves}${canary}${kills}`;
+  const failed = explained.FailedUpdate ? `\nFailed update: ${explained.FailedUpdate}\n` : '';
+  return `${first}\n${nodes}${moves}${canary}${failed}${kills}`;
 }
 
 export function plansOutput(plans: readonly PlanJson[]): Output {

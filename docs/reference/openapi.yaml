@@ -6277,6 +6277,9 @@ components:
         KilledTasks:
           description: The tasks that were killed during recent scale-downs.
           type: string
+        FailedUpdate:
+          description: The version that new tasks get after a failed update.
+          type: string
         Rebalancing:
           description: What automatic rebalancing would move, if the service enables it.
           type: string
@@ -8967,6 +8970,11 @@ components:
             required:
               - Service
               - Volume
+        KeptCounts:
+          description: The autoscaled services that keep their present replica count, whatever count the release's spec has.
+          type: array
+          items:
+            type: string
       required:
         - Storage
         - RotatedSecrets

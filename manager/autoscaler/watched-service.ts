@@ -25,6 +25,8 @@ import {
   samplingOf,
   signalOf,
 } from '../model/services/scaling.ts';
+import { fallbackVersion, isPausedByFailure } from '../safety/working-version.ts';
+import type { ReadView } from '../store/types.ts';
 import { Learner } from './forecast/learner.ts';
 import type { Outlook } from './forecast/outlook.ts';
 import { LoadHistory } from './load-history.ts';
@@ -41,7 +43,11 @@ type Origin =
   | Readonly<{ kind: 'proxies'; percentile: number }>
   | Readonly<{ kind: 'outside'; wanted: ExternalMetric }>;
 
-type Readers = Readonly<{ outside: Pick<ExternalReader, 'latest'>; traffic: TrafficReader }>;
+type Readers = Readonly<{
+  store: ReadView;
+  outside: Pick<ExternalReader, 'latest'>;
+  traffic: TrafficReader;
+}>;
 
 /**
  * Upper limit on the count of client connections that wait for a task. The decision depends only on whether any
@@ -119,7 +125,10 @@ export class WatchedService {
     return { memory: this.stored?.memory, atMs: this.stored?.meta?.updatedAtMs ?? 0 };
   }
 
-  get isUpdating(): boolean {
+  /** A failed update does not count if the working version can start again, so that the service can scale down. */
+  #isUpdating(store: ReadView): boolean {
+    if (isPausedByFailure(this.#service) && fallbackVersion(store, this.#service)?.version)
+      return false;
     const state = this.#service.updateStatus?.state ?? '';
     return UPDATING.has(state);
   }
@@ -149,7 +158,11 @@ export class WatchedService {
     this.knocks = Math.min(MAX_HELD_CONNECTIONS, this.knocks + connections);
   }
 
-  input({ outside, traffic }: Readers, monotonicMs: number, outlook?: Outlook): DecisionInput {
+  input(
+    { outside, traffic, store }: Readers,
+    monotonicMs: number,
+    outlook?: Outlook,
+  ): DecisionInput {
     const metrics = this.#origins.map((origin): MetricInput => {
       if (origin.kind === 'outside') return outside.latest(origin.wanted.key) ?? NOT_READ;
       return origin.kind === 'signal'
@@ -162,7 +175,7 @@ export class WatchedService {
       tasks: this.tasks.views(),
       metrics,
       request: this.#request,
-      updating: this.isUpdating,
+      updating: this.#isUpdating(store),
       knocks: this.knocks,
       usage: this.#usage(traffic, monotonicMs),
       outlook,

@@ -11,7 +11,7 @@ import {
 import type { RouteStatus } from '../../shared/gen/shoal/v1/route_status.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { isMeasuredPerTask, metricName } from '../../shared/model/autoscale/autoscale.ts';
-import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
+import { effectiveAutoscale, followsLoad } from '../../shared/model/autoscale/labels.ts';
 import { probePathOf } from '../../shared/model/http/probe.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { isOneOff } from '../../shared/model/service/one-off.ts';
@@ -22,6 +22,7 @@ import { isAbandoned, routeStatuses } from '../integrations/traffic/route-status
 import { portProblemOf } from '../model/routes/route-readiness.ts';
 import { isRunning, kindOf, stateOf } from '../model/services/releases.ts';
 import { holdsConnections } from '../model/services/scaling.ts';
+import { describeFallback } from '../safety/working-version.ts';
 import { labelFilterKey } from '../store/indexes.ts';
 import type { ReadView } from '../store/types.ts';
 import { backupMissing, dataLeftBehind } from './data.ts';
@@ -55,6 +56,7 @@ export function evaluateService(facts: Facts, id: string): Evaluation | undefine
     ...taskFindings(facts, service, tasks),
     ...routeFindings(facts, service, tasks),
     'update-stalled': updateStalled(facts, service, tasks),
+    'scaling-failed-version': scalingFailedVersion(view, service),
     'port-conflict': portConflict(view, service),
     'metric-unreadable': unreadableMetric(view.get('autoscaling', id), service),
     'tasks-killed': tasksKilled(facts, service),
@@ -135,6 +137,13 @@ function updateStalled(facts: Facts, service: Service, tasks: readonly Task[]): 
   const cause = `the update has not advanced for an hour: ${message}`;
   if (heldBy === undefined) return { cause };
   return { cause, remedy: rolloutRemedy(service) };
+}
+
+function scalingFailedVersion(view: ReadView, service: Service): Finding {
+  const fallback = describeFallback(view, service);
+  if (fallback?.remedy === undefined || !service.spec || !followsLoad(service.spec)) return {};
+  const { text: cause, remedy, isDown } = fallback;
+  return { cause, remedy, ...(isDown && { severity: 'critical' }) };
 }
 
 function releaseStalled(view: ReadView, { stack, number, message }: Release): Finding {

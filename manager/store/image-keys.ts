@@ -2,11 +2,11 @@ import { digestOfName } from '../../shared/docker/reference.ts';
 import type { ReleaseSpec, Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { preStartSteps } from '../../shared/model/service/pre-start.ts';
 
-type Specs = Readonly<Partial<Pick<Service, 'spec' | 'previousSpec'>>>;
+type Specs = Readonly<Partial<Pick<Service, 'spec' | 'previousSpec' | 'workingVersion'>>>;
 
-/** Returns the image references in the current and the previous spec of a service. */
-export function imagesOfService({ spec, previousSpec }: Specs): string[] {
-  return [spec, previousSpec].flatMap((each) => {
+/** Returns the image references in the current, the previous and the last working spec of a service. */
+export function imagesOfService({ spec, previousSpec, workingVersion }: Specs): string[] {
+  return [spec, previousSpec, workingVersion?.spec].flatMap((each) => {
     const { image = '', mounts = [] } = each?.task?.container ?? {};
     const mounted = mounts.filter(({ type }) => type === 'image').map(({ source }) => source);
     const ofSteps = preStartSteps(each).map((step) => step.image);

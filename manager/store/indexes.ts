@@ -41,8 +41,8 @@ export const INDEXES: {
     publishMode: ({ spec }) =>
       spec?.endpoint?.ports.map((port) => (port.publishMode === 'host' ? 'host' : 'ingress')) ?? [],
     image: imageKeys,
-    config: ({ spec, previousSpec }) =>
-      [spec, previousSpec].flatMap(
+    config: ({ spec, previousSpec, workingVersion }) =>
+      [spec, previousSpec, workingVersion?.spec].flatMap(
         (each) => each?.task?.container?.configs.map(({ configId }) => configId) ?? [],
       ),
     route: routeKeys,

@@ -81,6 +81,14 @@ const TABLE = {
     delayMs: 5 * SECOND,
     remedy: `${EXPLAIN}, and then deploy a fix or run "shoal service rollback NAME"`,
   },
+  'scaling-failed-version': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      'An update of an autoscaled service has failed, and [the earlier version cannot start](../guides/updates.md#when-an-update-fails). It is critical if no task works.',
+    delayMs: 5 * SECOND,
+    remedy: 'deploy a fix, or roll back if the earlier version can use the present data',
+  },
   'route-failing': {
     subject: 'service',
     severity: 'warning',

@@ -693,6 +693,15 @@ const TABLE = {
     detect: { cluster: ({ dns }) => dns?.provider && dns },
     requiredInLog: true,
   },
+  'working-versions': {
+    title: 'the fallback to the last working version',
+    usage:
+      'Automatic. If an update began before all managers supported it, new tasks get the failed version.',
+    since: '0.6.0',
+    // An older manager drops the record, and creates tasks from the current spec.
+    detect: {},
+    requiredInLog: false,
+  },
   'backup-targets': {
     title: 'the identity and the pruning of a backup target',
     usage:

@@ -55,6 +55,7 @@ export const SERVICES: Section = {
       MoreTasks: integer('Number of tasks that were omitted.'),
       'Canary?': string("The state or result of the latest update's canary."),
       'KilledTasks?': string('The tasks that were killed during recent scale-downs.'),
+      'FailedUpdate?': string('The version that new tasks get after a failed update.'),
       'Rebalancing?': string('What automatic rebalancing would move, if the service enables it.'),
     }),
     Plan: object({

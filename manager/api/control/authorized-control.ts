@@ -49,6 +49,7 @@ import type {
 import type { ListRoutesResponse } from '../../../shared/gen/shoal/v1/route_status.ts';
 import { notFound, outOfSequence } from '../../model/errors.ts';
 import { find, parseKind } from '../../model/find.ts';
+import { rollbackSpec } from '../../model/services/earlier-spec.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import { toStoreObject } from '../../store/tables.ts';
 import type { WatchableStore } from '../../store/types.ts';
@@ -62,7 +63,6 @@ import { authorizeFields } from './permissions/authorize.ts';
 import { checkPermission, nameless, subjectOf } from './permissions/method-permissions.ts';
 import type { NodeListeners } from './permissions/rules.ts';
 import type { VisibilityFilter } from './reads/list.ts';
-import { rollbackSpec } from './services/rollback-spec.ts';
 import { claimsPorts } from './services/services.ts';
 import { dropsRecord } from './volumes/volumes.ts';
 

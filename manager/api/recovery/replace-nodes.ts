@@ -96,6 +96,10 @@ export function serviceActions(
     ...service,
     spec: serviceSpecOf(service.spec, replacements),
     previousSpec: serviceSpecOf(service.previousSpec, replacements),
+    workingVersion: service.workingVersion && {
+      ...service.workingVersion,
+      spec: serviceSpecOf(service.workingVersion.spec, replacements),
+    },
     hold: { reason: 'its data and its image are not restored yet', hasNewNodes: true },
   };
   return [updateAction('service', changed), ...tasks];

@@ -86,6 +86,7 @@ export async function applyChange(
     ...(isRollback && { rollbackTo: spec }),
     registryAuthFrom: '',
     removeAutoscale: isComplete,
+    isDeployment: true,
     confinesLogin: !can(caller, 'use', nameless('host')),
     inScope,
   });

@@ -27,6 +27,7 @@ import { Recorder, releaseId } from './record.ts';
 import { planUndo } from './rollback.ts';
 import type { FoundSources } from './sources.ts';
 import type { Failure } from './step.ts';
+import { failedVersions, withMigrationMarks } from './working-versions.ts';
 
 const MAX_MESSAGE = 4000;
 /** An undo waits at least this long, so that a short timeout of the failed release does not fail the undo too. */
@@ -69,11 +70,12 @@ export async function applyEntry(
     ...incompleteDataWarnings(store, before, draft.store.get('service', serviceId)),
   ];
   const progress = updateAction('release', { ...release, services, warnings });
+  const actions = withMigrationMarks(store, { ...release, services }, draft.actions);
   const subject = { action: entry.action, kind: 'service', name: entry.name, id: serviceId };
   await audit.follow(
     caller,
     () => subject,
-    () => recorder.write(writer, [], [...withCarryMark(release, entry, draft.actions), progress]),
+    () => recorder.write(writer, [], [...withCarryMark(release, entry, actions), progress]),
   );
   return undefined;
 }
@@ -209,11 +211,14 @@ export async function fail(
     failedTaskId: failure.taskId,
     finishedAtMs: clock.now(),
   };
-  const failed = stateAction(ended, 'failed', failure.message.slice(0, MAX_MESSAGE));
+  const message = failure.message.slice(0, MAX_MESSAGE);
   if (!failure.undoes) {
-    await writer.write([REQUIRE_RELEASES, failed]);
+    const { actions, warnings } = failedVersions(store, ended);
+    const warned = { ...ended, warnings: [...ended.warnings, ...warnings] };
+    await writer.write([REQUIRE_RELEASES, stateAction(warned, 'failed', message), ...actions]);
     return;
   }
+  const failed = stateAction(ended, 'failed', message);
   const files = draftOf(deps);
   const plan = await planUndo(files, draftOf(files), ended, storedReleases(store, stack), found);
   const recorder = new Recorder(files.store, random, stack);

@@ -75,7 +75,9 @@ export async function collect(
     const isUsed = used.has(copyRecordId(stack, id)) || store.countByKey('service', 'config', id);
     if (isOwn && !isUsed) await unlessRefused(() => removeFile(draft, 'config', id));
   }
-  const previous = objectsOf(store, 'service', stack).flatMap((one) => secretIds(one.previousSpec));
+  const previous = objectsOf(store, 'service', stack).flatMap((one) =>
+    [one.previousSpec, one.workingVersion?.spec].flatMap(secretIds),
+  );
   for (const id of new Set(specs.flatMap(secretIds))) {
     const labels = store.get('secret', id)?.spec?.labels ?? {};
     const isOwn = labels[STACK_LABEL] === stack && SHIPPED_LABEL in labels;

@@ -1,5 +1,5 @@
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
+import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { toleratesOverlap, type UpdateOrder } from '../../../shared/model/http/update-order.ts';
 import { isOnNode, isWanted } from '../../../shared/model/service/task-state.ts';
 import type { PlacementRule } from '../../../shared/reasons/codes.ts';
@@ -69,10 +69,17 @@ export function isNeededForRoutes(old: Task, next: Task, context: ServiceContext
   return servesMoreRoutes(old, next) && !sharesNetwork(old, context);
 }
 
-/** Reports whether a new task serves none of its routes yet, although a task that was stopped in its slot did. */
-export function awaitsListener(slot: Slot, next: Task, context: ServiceContext): boolean {
+/** Reports whether a new task serves none of its routes yet, although the working version or a task that was stopped in its slot did. */
+export function awaitsListener(
+  { workingVersion }: Service,
+  slot: Slot,
+  next: Task,
+  context: ServiceContext,
+): boolean {
   if (routesOfTask(next).length === 0 || servesRoutes(next) || sharesNetwork(next, context))
     return false;
+  // An update at zero replicas has no old task to compare with.
+  if (slot.entries.length === 1 && routesOfSpec(workingVersion?.spec).length > 0) return true;
   return slot.entries.some(
     (entry) =>
       observed(entry) === TaskState.SHUTDOWN &&

@@ -24,6 +24,7 @@ import { isDown } from '../../model/nodes/node-state.ts';
 import { progressAfter, stepTitle, withFailedStep } from '../../model/services/pre-start.ts';
 import { losesVolume } from '../../model/volumes/claims.ts';
 import { stepObstacle } from '../../safety/steps.ts';
+import { withObstacle } from '../../safety/working-version.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, Slot, stateOf } from './draft.ts';
 import { mayStillRun } from './partition.ts';
@@ -38,8 +39,11 @@ import { localTie } from './volumes.ts';
  * that records its id in the service, and is never replaced, so no failure can make a step run twice.
  */
 export function stepPreStart(draft: ServiceDraft, context: ServiceContext): void {
-  const { service, steps } = draft;
-  if (service === undefined) return;
+  const { steps } = draft;
+  if (draft.service === undefined) return;
+  if (steps.wanted.some((entry) => observed(entry) === TaskState.COMPLETE))
+    draft.service = withObstacle(draft.service, 'migrated');
+  const { service } = draft;
   const progress = service.preStart;
   for (const entry of steps.wanted) {
     const isCurrent = entry.task.id === progress?.taskId;

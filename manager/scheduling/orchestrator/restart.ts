@@ -7,6 +7,7 @@ import { type RestartPolicy, restartPolicyOf } from '../../model/services/servic
 import { rebootEffect } from '../../model/volumes/reboot.ts';
 import type { Exemption } from '../../safety/causes.ts';
 import type { StopApproval } from '../../safety/stop.ts';
+import { hasFailedVersion } from '../../safety/working-version.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, isServing, observed, type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { type EvictionReason, evictionReasonOf } from './eviction-reason.ts';
@@ -188,14 +189,15 @@ function replace(
   draft.create(slot, staysOnNode ? { ...next, nodeId: entry.task.nodeId } : next);
 }
 
-/** Returns the task that replaces `old`. While an update is paused, it keeps the old spec so that the update does not spread. */
+/** Returns the task that replaces `old`. While an update is paused or has failed, it keeps the old spec so that the update does not spread. */
 export function newReplacement(
   cluster: TaskCreationContext,
   service: Service,
   old: Task,
   options: Omit<NewTask, 'like'>,
 ): Task {
-  return newTask(cluster, service, isPaused(service) ? { ...options, like: old } : options);
+  const keepsSpec = isPaused(service) || hasFailedVersion(service);
+  return newTask(cluster, service, keepsSpec ? { ...options, like: old } : options);
 }
 
 /** Reports whether the current spec must not spread to further tasks, which includes the time of its `pre_start` steps. */

@@ -4,7 +4,7 @@ import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isDown, isDrained, meets, takesNewTasks } from '../../model/nodes/node-state.ts';
 import type { Exemption } from '../../safety/causes.ts';
-import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
+import type { ClusterContext, ServiceContext } from './context.ts';
 import { type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { awaitedUntilMs } from './partition.ts';
 import { evictionCause } from './permit.ts';
@@ -12,6 +12,7 @@ import { inRemovalOrder } from './removal-order.ts';
 import { exitedOnItsOwn, mustStopFirst, shouldRestart } from './restart.ts';
 import { newTask } from './tasks.ts';
 import { isNeededPlugin } from './volumes.ts';
+import { templateOf } from './working-version.ts';
 
 /**
  * Reports whether a slot counts as a replica. It does if it has a desired task, or if its last task terminated and the
@@ -53,17 +54,12 @@ export function scaleReplicated(
     'scale-down',
   );
   let missing = -surplus;
-  // While a canary update waits for promotion, added replicas use the old version.
-  const isTried = missing > 0 && service.updateStatus?.heldBy === 'canary';
-  const old = isTried
-    ? occupied.flatMap(({ wanted }) => wanted).find(({ task }) => isDirty(context, task))
-    : undefined;
-  const like = old === undefined ? {} : { like: old.task };
+  const like = missing > 0 ? templateOf(draft, service, context) : undefined;
   for (let number = 1; missing > 0; number++) {
     const slot = draft.slot(number, '');
     if (kept.has(slot)) continue;
     const desiredState = mustStopFirst(slot, context) ? TaskState.READY : TaskState.RUNNING;
-    draft.create(slot, newTask(cluster, service, { slot, desiredState, ...like }));
+    draft.create(slot, newTask(cluster, service, { slot, desiredState, like }));
     missing -= 1;
   }
 }
@@ -75,7 +71,8 @@ export function scaleGlobal(draft: ServiceDraft, service: Service, context: Serv
     const slot = draft.slot(0, node.id);
     if (isOccupied(slot)) continue;
     const desiredState = mustStopFirst(slot, context) ? TaskState.READY : TaskState.RUNNING;
-    draft.create(slot, newTask(context.cluster, service, { slot, desiredState }));
+    const like = templateOf(draft, service, context);
+    draft.create(slot, newTask(context.cluster, service, { slot, desiredState, like }));
   }
 }
 

@@ -28,6 +28,7 @@ export function steadyStateOf(
   if (mode === 'replicatedJob' || draft.service !== service || isUpdating(service))
     return undefined;
   if (service.moves !== undefined || service.volumeMove !== undefined) return undefined;
+  if (service.workingVersion !== undefined) return undefined;
   if (hasOpenSteps(draft) || draft.oneOffs.entries.length > 0) return undefined;
   const numbers: number[] = [];
   let highest = 0;

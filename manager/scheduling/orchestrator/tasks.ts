@@ -20,7 +20,7 @@ export type NewTask = Readonly<{
   desiredState: typeof TaskState.READY | typeof TaskState.RUNNING;
   startNotBeforeMs?: number;
   /** A task of the same service whose spec is used instead of the service's current one. */
-  like?: Task;
+  like?: Task | undefined;
 }>;
 
 export type TaskCreationContext = Pick<ClusterContext, 'newId' | 'nowMs' | 'defaultLogDriver'>;

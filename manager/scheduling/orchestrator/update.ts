@@ -234,7 +234,7 @@ function measure(
     // A task that cannot serve the routes of the old tasks yet counts as starting, however long that takes.
     if (
       isRunning(current) &&
-      !awaitsListener(slot, current.task, context) &&
+      !awaitsListener(service, slot, current.task, context) &&
       !old.some(({ task }) => isNeededForRoutes(task, current.task, context))
     ) {
       if (runningSinceMs === undefined) continue;

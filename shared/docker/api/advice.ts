@@ -152,4 +152,6 @@ export type ExplanationJson = Readonly<{
   Canary?: string;
   /** Describes the tasks that were killed during recent scale-downs. */
   KilledTasks?: string;
+  /** The version that new tasks get after a failed update. */
+  FailedUpdate?: string;
 }>;

@@ -192,6 +192,7 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
   'volume-nearly-full': { notRun: 'It needs a driver, as test/e2e/csi.test.ts has.' },
   'crash-loop': PROGRAM,
   'tasks-killed': PROGRAM,
+  'scaling-failed-version': PROGRAM,
   'task-pending': PROGRAM,
   'service-incomplete': PROGRAM,
   'route-failing': PROGRAM,

@@ -204,6 +204,7 @@ const ROWS: readonly (readonly [title: string, objects: Objects, afterMs: number
   ['a failed run before a completed one', web({ spec: CRON, specVersion: 3 }, { ...FAILED, jobIteration: 1 }, { ...COMPLETE, jobIteration: 2 }), 2_000, NONE],
   ['a failed run before one that was deleted', web({ spec: CRON, specVersion: 3 }, { ...FAILED, jobIteration: 0 }, { ...RUNNING, jobIteration: 2 }), 2_000, NONE],
   ['an update that a failure has paused', web({ updateStatus: { state: 'paused', message: 'a task failed' } }, RUNNING), MINUTE, /^update-stalled warning: a task failed$/],
+  ['a failed update after a migration', web({ spec: { labels: { 'autoscale.max': '3', 'autoscale.pids': '50' } }, updateStatus: { state: 'paused' }, workingVersion: { spec: { task: { container: { image: 'old' } } }, obstacle: 'migrated' } }, RUNNING), MINUTE, /scaling-failed-version warning: .*a migration has run since/],
   ['a canary that awaits its promotion', web({ updateStatus: { state: 'paused', heldBy: 'canary' } }, RUNNING), 50 * MINUTE, NONE],
   ['a forgotten canary', web({ updateStatus: { state: 'paused', heldBy: 'canary' } }, RUNNING), 2 * HOUR, /^update-stalled .*not advanced.*$/],
   ['a forgotten release', { release: [Release.fromPartial({ id: 'shop/1', stack: 'shop', state: 'paused' })] }, 2 * HOUR, /^release-stalled .*$/],

@@ -28,6 +28,7 @@ export function explanationJson(explained: ExplainServiceResponse) {
     MoreTasks: explained.moreTasks,
     ...(explained.canary !== undefined && { Canary: explained.canary }),
     ...(explained.killedTasks !== undefined && { KilledTasks: explained.killedTasks }),
+    ...(explained.failedUpdate !== undefined && { FailedUpdate: explained.failedUpdate }),
     ...(explained.rebalancing !== '' && { Rebalancing: explained.rebalancing }),
   };
 }

@@ -104,8 +104,10 @@ export function redactCluster(cluster: Cluster): Cluster {
 function redactService(service: Service): Service {
   const spec = redactServiceSpec(service.spec);
   const previousSpec = redactServiceSpec(service.previousSpec);
-  if (spec === service.spec && previousSpec === service.previousSpec) return service;
-  return { ...service, spec, previousSpec };
+  const { workingVersion: known } = service;
+  if (spec === service.spec && previousSpec === service.previousSpec && !known) return service;
+  const workingVersion = known && { ...known, spec: redactServiceSpec(known.spec) };
+  return { ...service, spec, previousSpec, workingVersion };
 }
 
 export function redactServiceSpec(spec: ServiceSpec | undefined): ServiceSpec | undefined {

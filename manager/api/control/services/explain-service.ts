@@ -23,6 +23,7 @@ import { rebalancePolicyOf } from '../../../model/services/rebalance-labels.ts';
 import { claimId, claimObstacle } from '../../../model/volumes/claims.ts';
 import { moveText } from '../../../model/volumes/locations/placed.ts';
 import { setOfTask } from '../../../model/volumes/locations/volume-set.ts';
+import { describeFallback } from '../../../safety/working-version.ts';
 import { stateOf } from '../../../scheduling/orchestrator/draft.ts';
 import { nextTask } from '../../../scheduling/orchestrator/next-task.ts';
 import { decideRebalance, type RebalanceView } from '../../../scheduling/rebalancer/decide.ts';
@@ -74,6 +75,7 @@ export function explainService(
     moreTasks: Math.max(0, tasks.length - MAX_TASKS),
     canary: explainCanary(store, service),
     killedTasks: kills && killsText(kills),
+    failedUpdate: failedUpdateText(store, service),
     rebalancing: explainRebalancing(
       { store, cluster, nowMs: clock.now(), newId: createId },
       service,
@@ -155,4 +157,9 @@ function explainTasks(
       reason: reasonOf(task),
     };
   });
+}
+
+function failedUpdateText(view: ReadView, service: Service): string | undefined {
+  const { text, remedy } = describeFallback(view, service) ?? {};
+  return remedy === undefined ? text : `${text}: ${remedy}`;
 }

@@ -9,8 +9,9 @@ import {
   pendingCanaryOf,
 } from '../../../model/services/canary.ts';
 import { progressAfter } from '../../../model/services/pre-start.ts';
-import { updateAction } from '../../../store/tables.ts';
+import { isPausedByFailure, withFailedVersion } from '../../../safety/working-version.ts';
 import type { ControlDeps } from '../deps.ts';
+import { withTrialTask } from './trial-task.ts';
 
 const ACTIONS = ['pause', 'resume', 'promote', 'allow-downtime'] as const;
 type Action = Exclude<(typeof ACTIONS)[number], 'allow-downtime'>;
@@ -35,7 +36,7 @@ export async function changeRollout(
     action === 'allow-downtime'
       ? allowingDowntime(service, clock.now())
       : changed(service, action, clock.now());
-  await writer.write([updateAction('service', next)], signal);
+  await writer.write(withTrialTask(store, service, next), signal);
   return service.id;
 }
 
@@ -43,7 +44,8 @@ function changed(service: Service, action: Action, nowMs: number): Service {
   const updateStatus = changedStatus(service, action, nowMs);
   // Resuming an update runs its failed `pre_start` step again.
   const retry = service.preStart?.failed && { preStart: progressAfter(service.preStart.completed) };
-  return { ...service, ...retry, updateStatus };
+  const hasFailed = isPausedByFailure(service) && service.preStart === undefined;
+  return { ...(hasFailed ? withFailedVersion(service) : service), ...retry, updateStatus };
 }
 
 function allowingDowntime(service: Service, nowMs: number): Service {

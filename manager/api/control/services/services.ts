@@ -6,6 +6,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../../shared/ids.ts';
+import { followsLoad } from '../../../../shared/model/autoscale/labels.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { routesOf } from '../../../../shared/model/http/routes.ts';
 import { routesOfSpec } from '../../../../shared/model/http/service-routes.ts';
@@ -31,6 +32,7 @@ import {
 } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
 import { pendingCanaryOf } from '../../../model/services/canary.ts';
+import { rollbackSpec } from '../../../model/services/earlier-spec.ts';
 import { progressAfter, progressAfterUpdate } from '../../../model/services/pre-start.ts';
 import { replacesTasks } from '../../../model/services/spec-change.ts';
 import {
@@ -39,6 +41,11 @@ import {
   featuresRequiredInLog,
 } from '../../../model/version-gates.ts';
 import { unrestoredMount } from '../../../safety/unrestored.ts';
+import {
+  isPausedByFailure,
+  withFailedVersion,
+  workingVersionOf,
+} from '../../../safety/working-version.ts';
 import { createAction, removeAction } from '../../../store/tables.ts';
 import { nameConflict } from '../../../store/transaction.ts';
 import type { ReadView } from '../../../store/types.ts';
@@ -51,7 +58,6 @@ import { checkExecLimits } from './exec-limits.ts';
 import { checkProtectedPorts } from './protected-ports.ts';
 import { checkPortConflicts, resolveReferences } from './references.ts';
 import { inheritedLogin } from './registry-login.ts';
-import { rollbackSpec } from './rollback-spec.ts';
 import { type Counted, countedSpec } from './scaled-replicas.ts';
 import { withTrialTask } from './trial-task.ts';
 import { checkUpdateCapacity } from './update-capacity.ts';
@@ -68,6 +74,8 @@ export type ServiceUpdateOptions = Readonly<{
   removeAutoscale: boolean;
   /** If true, the stored registry credentials are dropped when the service's image changes to another repository. */
   confinesLogin?: boolean;
+  /** If true, a failed update is tried again even if only the replica count changes. */
+  isDeployment?: boolean;
   inScope?: InScope;
 }>;
 
@@ -146,13 +154,22 @@ export async function updateService(
   // Check the spec as the client sent it, because applying the defaults sets a missing replica count to 1.
   const hasExplicitCount = !options.rollback && explicitReplicas(wanted) !== undefined;
   const counted = countedSpec(validated, stored, hasExplicitCount);
-  const updated = updatedService(
-    { ...stored, ...automaticOrderOf(store, counted.spec, stored.spec) },
+  const staysPaused =
+    !options.rollback && !options.isDeployment && isScaledAfterFailure(stored, counted.spec);
+  const changed = updatedService(
+    {
+      ...(isPausedByFailure(stored) && !stored.preStart ? withFailedVersion(stored) : stored),
+      ...automaticOrderOf(store, counted.spec, stored.spec),
+    },
     counted,
     options.rollback,
     clock.now(),
-    needsRollbackTarget(store, stored),
+    { needsTarget: needsRollbackTarget(store, stored), staysPaused },
   );
+  const updated =
+    changed.specVersion === stored.specVersion
+      ? changed
+      : { ...changed, workingVersion: workingVersionOf(store, stored, clock.now()) };
   // Jobs have no rolling updates.
   if (updated.specVersion !== stored.specVersion && !isJob(validated)) {
     checkUpdateCapacity(store, stored, counted.spec, options.rollback);
@@ -278,7 +295,7 @@ function updatedService(
   { spec, declaredReplicas }: Counted,
   rollback: boolean,
   nowMs: number,
-  needsTarget: boolean,
+  { needsTarget, staysPaused }: Readonly<{ needsTarget: boolean; staysPaused: boolean }>,
 ): Service {
   const before = stored.spec ?? ServiceSpec.fromPartial({});
   // As in Docker, every update reruns a job, even if the spec is unchanged. Jobs have no rolling updates.
@@ -287,7 +304,8 @@ function updatedService(
   const preStart = rollback ? undefined : progressAfterUpdate(stored, spec);
   const replaces = job || replacesTasks(before, spec) || preStart !== stored.preStart;
   const { heldBy } = stored.updateStatus ?? {};
-  if ((heldBy !== undefined || preStart !== undefined || isInCanaryRollout(stored)) && !replaces) {
+  const isHeld = staysPaused || heldBy !== undefined || preStart !== undefined;
+  if ((isHeld || isInCanaryRollout(stored)) && !replaces) {
     // Scaling or redeploying the same file does not affect an update that is paused, or waits for its steps or its promotion.
     const previousSpec = stored.previousSpec && withCountOf(stored.previousSpec, spec);
     return { ...stored, spec, declaredReplicas, previousSpec };
@@ -314,6 +332,16 @@ function updatedService(
     lastExecutionAtMs: job ? nowMs : undefined,
     cron: undefined,
   };
+}
+
+/**
+ * Reports whether a change scales a service whose update has failed. Continuing that update would give the added slots
+ * the failed version. As in Swarm, scaling to zero and back tries the update again, unless the service is autoscaled.
+ */
+function isScaledAfterFailure(stored: Service, spec: ServiceSpec): boolean {
+  const [from, to] = [replicasOf(stored.spec), replicasOf(spec)];
+  if (stored.workingVersion === undefined || !isPausedByFailure(stored)) return false;
+  return from !== to && (to !== 0 || followsLoad(spec));
 }
 
 /**

@@ -2,11 +2,12 @@ import type { Service } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { followsLoad } from '../../../../shared/model/autoscale/labels.ts';
 import { replicasOf, withReplicas } from '../../../../shared/model/service/replicas.ts';
+import { isPausedByFailure } from '../../../safety/working-version.ts';
 import { scaleDecisionAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 /**
- * Returns the actions that store an updated service. If the autoscaler has taken the service to zero, a new version gets
+ * Returns the actions that store an updated service. If the autoscaler has taken the service to zero, a new version, or another attempt at a failed one, gets
  * one task, so that the update finds a defect before a visitor does. That count is recorded as the autoscaler's own, so
  * the service returns to zero after its cooldown.
  */
@@ -14,9 +15,10 @@ export function withTrialTask(view: ReadView, stored: Service, updated: Service)
   const { id, spec, previousSpec, specVersion, updateStatus } = updated;
   const scaling = view.get('autoscaling', id);
   const isNewVersion = specVersion !== stored.specVersion && updateStatus?.state === 'updating';
+  const isRetry = isPausedByFailure(stored) && !isPausedByFailure(updated);
   const isIdle =
     scaling?.setReplicas === 0 && replicasOf(stored.spec) === 0 && replicasOf(spec) === 0;
-  if (!isNewVersion || !isIdle || spec === undefined || !followsLoad(spec))
+  if (!(isNewVersion || isRetry) || !isIdle || spec === undefined || !followsLoad(spec))
     return [updateAction('service', updated)];
   return [
     updateAction('service', {

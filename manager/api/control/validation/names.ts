@@ -1,4 +1,5 @@
 import { ShoalError } from '../../../../shared/errors.ts';
+import { PREDEFINED_NETWORKS } from '../../../../shared/model/network/host-network.ts';
 import { invalid } from '../../../model/errors.ts';
 
 const DNS_COMPONENT = /^[a-zA-Z0-9](?:[a-zA-Z0-9_-]*[a-zA-Z0-9])?$/;
@@ -6,9 +7,6 @@ const FILE_NAME = /^[a-zA-Z0-9](?:[a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/;
 const NETWORK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/;
 const MAX_NAME_LENGTH = 63; // The limit for a DNS label.
 const MAX_FILE_NAME_LENGTH = 64;
-
-/** Networks that are predefined on every node. Their names are reserved. */
-const PREDEFINED_NETWORKS: ReadonlySet<string> = new Set(['host', 'bridge', 'none']);
 
 export function checkServiceName(name: string): void {
   if (name === '') throw invalid('name must be provided');

@@ -31,7 +31,7 @@ export function needsOf(
   retained: readonly ReleaseSpec[],
 ): Needs {
   const specs = [
-    ...services.flatMap(({ spec, previousSpec }) => [spec, previousSpec]),
+    ...services.flatMap((one) => [one.spec, one.previousSpec, one.workingVersion?.spec]),
     ...retained.map(({ service }) => service),
   ];
   const all = specs.flatMap((spec) => imagesOfService({ spec }));

@@ -106,7 +106,11 @@ export interface ExplainServiceResponse {
     | string
     | undefined;
   /** Describes the tasks that were killed during recent scale-downs, if there are any. */
-  killedTasks?: string | undefined;
+  killedTasks?:
+    | string
+    | undefined;
+  /** The version that new tasks get after a failed update. Absent if no update has failed. */
+  failedUpdate?: string | undefined;
 }
 
 export interface NodeVerdict {
@@ -700,6 +704,7 @@ function createBaseExplainServiceResponse(): ExplainServiceResponse {
     rebalancing: "",
     canary: undefined,
     killedTasks: undefined,
+    failedUpdate: undefined,
   };
 }
 
@@ -728,6 +733,9 @@ export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
     }
     if (message.killedTasks !== undefined) {
       writer.uint32(162).string(message.killedTasks);
+    }
+    if (message.failedUpdate !== undefined) {
+      writer.uint32(106).string(message.failedUpdate);
     }
     return writer;
   },
@@ -809,6 +817,14 @@ export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
             message.killedTasks = reader.string();
             continue;
           }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.failedUpdate = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -834,6 +850,7 @@ export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
     message.rebalancing = object.rebalancing ?? "";
     message.canary = object.canary ?? undefined;
     message.killedTasks = object.killedTasks ?? undefined;
+    message.failedUpdate = object.failedUpdate ?? undefined;
     return message;
   },
 };

@@ -726,6 +726,18 @@ export interface ServiceEndpoint {
   virtualIps: VirtualIp[];
 }
 
+/** The last version of a service that worked. Unlike the previous spec, it outlasts any number of failed updates. */
+export interface WorkingVersion {
+  spec: ServiceSpec | undefined;
+  specVersion: number;
+  /** When an update replaced this version. */
+  sinceMs: number;
+  /** A later version that has failed, although its update may not be paused. 0 if there is none. */
+  failedSpecVersion: number;
+  /** Why this version must not start again: migrated or written. Empty if no reason is recorded. */
+  obstacle: string;
+}
+
 export interface UpdateStatus {
   /** updating, paused, completed, rollback_started, rollback_paused or rollback_completed. */
   state: string;
@@ -827,6 +839,10 @@ export interface Service {
   /** The tasks that were killed during recent scale-downs. The tasks themselves are deleted. */
   killedTasks?:
     | KilledTasks
+    | undefined;
+  /** Set from the start of an update until a later version works. */
+  workingVersion?:
+    | WorkingVersion
     | undefined;
   /** Set from the start of a disaster recovery until the service can run. */
   hold?:
@@ -7988,6 +8004,111 @@ export const ServiceEndpoint: MessageFns<ServiceEndpoint> = {
   },
 };
 
+function createBaseWorkingVersion(): WorkingVersion {
+  return { spec: undefined, specVersion: 0, sinceMs: 0, failedSpecVersion: 0, obstacle: "" };
+}
+
+export const WorkingVersion: MessageFns<WorkingVersion> = {
+  encode(message: WorkingVersion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.spec !== undefined) {
+      ServiceSpec.encode(message.spec, writer.uint32(10).fork()).join();
+    }
+    if (message.specVersion !== 0) {
+      writer.uint32(16).int64(message.specVersion);
+    }
+    if (message.sinceMs !== 0) {
+      writer.uint32(24).int64(message.sinceMs);
+    }
+    if (message.failedSpecVersion !== 0) {
+      writer.uint32(32).int64(message.failedSpecVersion);
+    }
+    if (message.obstacle !== "") {
+      writer.uint32(42).string(message.obstacle);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WorkingVersion {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWorkingVersion();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.spec = ServiceSpec.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.specVersion = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.sinceMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.failedSpecVersion = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.obstacle = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<WorkingVersion>): WorkingVersion {
+    return WorkingVersion.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<WorkingVersion>): WorkingVersion {
+    const message = createBaseWorkingVersion();
+    message.spec = (object.spec !== undefined && object.spec !== null)
+      ? ServiceSpec.fromPartial(object.spec)
+      : undefined;
+    message.specVersion = object.specVersion ?? 0;
+    message.sinceMs = object.sinceMs ?? 0;
+    message.failedSpecVersion = object.failedSpecVersion ?? 0;
+    message.obstacle = object.obstacle ?? "";
+    return message;
+  },
+};
+
 function createBaseUpdateStatus(): UpdateStatus {
   return {
     state: "",
@@ -8160,6 +8281,7 @@ function createBaseService(): Service {
     moveProblem: undefined,
     carriedSpecVersion: undefined,
     killedTasks: undefined,
+    workingVersion: undefined,
     hold: undefined,
     warnings: undefined,
   };
@@ -8226,6 +8348,9 @@ export const Service: MessageFns<Service> = {
     }
     if (message.killedTasks !== undefined) {
       KilledTasks.encode(message.killedTasks, writer.uint32(362).fork()).join();
+    }
+    if (message.workingVersion !== undefined) {
+      WorkingVersion.encode(message.workingVersion, writer.uint32(250).fork()).join();
     }
     if (message.hold !== undefined) {
       RecoveryHold.encode(message.hold, writer.uint32(402).fork()).join();
@@ -8409,6 +8534,14 @@ export const Service: MessageFns<Service> = {
             message.killedTasks = KilledTasks.decode(reader, reader.uint32());
             continue;
           }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.workingVersion = WorkingVersion.decode(reader, reader.uint32());
+            continue;
+          }
           case 50: {
             if (tag !== 402) {
               break;
@@ -8479,6 +8612,9 @@ export const Service: MessageFns<Service> = {
     message.carriedSpecVersion = object.carriedSpecVersion ?? undefined;
     message.killedTasks = (object.killedTasks !== undefined && object.killedTasks !== null)
       ? KilledTasks.fromPartial(object.killedTasks)
+      : undefined;
+    message.workingVersion = (object.workingVersion !== undefined && object.workingVersion !== null)
+      ? WorkingVersion.fromPartial(object.workingVersion)
       : undefined;
     message.hold = (object.hold !== undefined && object.hold !== null)
       ? RecoveryHold.fromPartial(object.hold)

@@ -1,11 +1,11 @@
 import test from 'ava';
-import { rollbackSpec } from '../../../../../manager/api/control/services/rollback-spec.ts';
-import { collectableConfigs } from '../../../../../manager/scheduling/orchestrator/superseded-configs.ts';
-import { Store } from '../../../../../manager/store/store.ts';
-import { createAction } from '../../../../../manager/store/tables.ts';
-import { secretNamesOf } from '../../../../../shared/model/secret/versions.ts';
-import { configFixture, secretFixture, serviceFixture } from '../../../../support/objects.ts';
-import { applyDirect } from '../../../../support/store.ts';
+import { rollbackSpec } from '../../../../manager/model/services/earlier-spec.ts';
+import { collectableConfigs } from '../../../../manager/scheduling/orchestrator/superseded-configs.ts';
+import { Store } from '../../../../manager/store/store.ts';
+import { createAction } from '../../../../manager/store/tables.ts';
+import { secretNamesOf } from '../../../../shared/model/secret/versions.ts';
+import { configFixture, secretFixture, serviceFixture } from '../../../support/objects.ts';
+import { applyDirect } from '../../../support/store.ts';
 
 type Files = Record<string, Record<string, string>>;
 const [V1, V2] = ['key.1111111111', 'key.2222222222'];

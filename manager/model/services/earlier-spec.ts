@@ -4,25 +4,29 @@ import type {
   SecretReference,
   Service,
   ServiceSpec,
-} from '../../../../shared/gen/shoal/v1/objects.ts';
-import {
-  SUPERSEDED_LABEL,
-  VERSION_LABEL,
-  VERSION_OF_LABEL,
-} from '../../../../shared/labels/names.ts';
-import { withRouteSecrets } from '../../../../shared/model/http/routes.ts';
-import { secretNamesOf, withoutVersion } from '../../../../shared/model/secret/versions.ts';
-import type { ReadView } from '../../../store/types.ts';
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { SUPERSEDED_LABEL, VERSION_LABEL, VERSION_OF_LABEL } from '../../../shared/labels/names.ts';
+import { withRouteSecrets } from '../../../shared/model/http/routes.ts';
+import { secretNamesOf, withoutVersion } from '../../../shared/model/secret/versions.ts';
+import type { ReadView } from '../../store/types.ts';
+
+/** Returns the spec that a rollback applies. */
+export function rollbackSpec(view: ReadView, service: Service): ServiceSpec | undefined {
+  return service.previousSpec && withPresentFiles(view, service, service.previousSpec);
+}
 
 /**
- * Returns the spec that a rollback applies, which is the previous spec with the references that a rotation has broken
- * repaired. A config returns to its previous content. A secret keeps its current content, because a rotation deletes
+ * Returns an earlier spec of a service with the references that a rotation has broken repaired.
+ * A config returns to its previous content. A secret keeps its current content, because a rotation deletes
  * the previous one.
  */
-export function rollbackSpec(view: ReadView, service: Service): ServiceSpec | undefined {
-  const { previousSpec } = service;
-  const task = previousSpec?.task;
-  if (previousSpec === undefined || task?.container === undefined) return previousSpec;
+export function withPresentFiles(
+  view: ReadView,
+  service: Service,
+  earlier: ServiceSpec,
+): ServiceSpec {
+  const { task } = earlier;
+  if (task?.container === undefined) return earlier;
   const successorOf = (name: string) => currentVersion(view, service, name);
   const secrets = task.container.secrets.map((reference): SecretReference => {
     const next = view.get('secret', reference.secretId) ?? successorOf(reference.secretName);
@@ -30,11 +34,11 @@ export function rollbackSpec(view: ReadView, service: Service): ServiceSpec | un
   });
   const configs = task.container.configs.map((reference) => keptConfig(view, reference));
   const labels = withRouteSecrets(
-    previousSpec.labels,
+    earlier.labels,
     (name) => (view.byName('secret', name) ?? successorOf(name))?.spec?.name ?? name,
   );
   const container = { ...task.container, secrets, configs };
-  return { ...previousSpec, labels, task: { ...task, container } };
+  return { ...earlier, labels, task: { ...task, container } };
 }
 
 /** Returns the version of a deleted secret that the service uses now, or else the one that a rotation created. */
