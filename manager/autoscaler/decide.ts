@@ -8,11 +8,12 @@ import { situationOf } from './forecast/situation.ts';
 import { formatTime, tasks } from './format.ts';
 import { limitsAt } from './limits.ts';
 import { EMPTY_MEMORY, recall, remember, rememberEvent } from './memory.ts';
+import { overloadMemory } from './overload.ts';
 import { readMetrics } from './readings.ts';
 import type { ScaleReason } from './reasons.ts';
 import { plainRecord } from './records.ts';
-import { capacityMemory, withFinding } from './routed/outcome.ts';
 import { computeTarget, type ReplicaTarget } from './target.ts';
+import { capacityMemory, withFinding } from './trial/outcome.ts';
 import type { Decide, Decision, DecisionInput } from './types.ts';
 
 /**
@@ -82,6 +83,7 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
       handSinceMs: manual?.sinceMs ?? 0,
       handReplicas: manual === undefined ? 0 : replicas,
       ...capacityMemory(reads),
+      ...overloadMemory(memory, { rules, limits, reads, input, wanted, hold: hold?.reason, nowMs }),
     },
   };
 };

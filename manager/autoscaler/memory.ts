@@ -42,6 +42,8 @@ export function resumeMemory(
     ...known,
     recommendations: [...known.recommendations, { atMs: nowMs, replicas: capped }],
     activeAtMs: nowMs,
+    // The overload continues until this leader has measurements.
+    ...(known.overload && { overload: { ...known.overload, atMs: nowMs } }),
   };
 }
 

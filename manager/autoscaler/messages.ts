@@ -11,7 +11,16 @@ export function loadSentence(read: Read, window: 'stable' | 'fast'): string {
   const without = missing > 0 ? `, ${missing} without samples` : '';
   const notReadySuffix = notReady > 0 ? `, ${notReady} not ready` : '';
   const fast = window === 'fast' ? ' in the fast window' : '';
-  return `${name} at ${at} of a target of ${quantity(target, read.unit)}${per}${fast}${over}${without}${notReadySuffix}`;
+  return `${name} at ${at} of a target of ${quantity(target, read.unit)}${per}${fast}${over}${without}${notReadySuffix}${startupSuffix(read)}`;
+}
+
+/** Names a metric's target, for example `cpu of 70 %`. */
+export function targetPhrase({ summary, reading, unit }: Read): string {
+  return summary?.target ?? `${reading.name} of ${quantity(reading.target, unit)} per task`;
+}
+
+function startupSuffix({ startup }: Read): string {
+  return startup === undefined ? '' : `, without the start-up cost of ${tasks(startup.tasks)}`;
 }
 
 /** Describes a load briefly: `cpu at 68 % of 70 %`, or `jobs at 11 of 12 (2 a replica)` for an external metric. */
@@ -21,6 +30,6 @@ export function loadPhrase(read: Read, replicas: number): string {
   const at = `${name} at ${quantity(value ?? 0, read.unit)} of`;
   const each = quantity(target, read.unit);
   return counted > 0
-    ? `${at} ${each}`
+    ? `${at} ${each}${startupSuffix(read)}`
     : `${at} ${quantity(target * replicas, read.unit)} (${each} per replica)`;
 }

@@ -19,6 +19,8 @@ import {
   toleranceOf,
 } from './ratio.ts';
 import { readRouted } from './routed/read.ts';
+import { withoutStartupCost } from './startup.ts';
+import { withTrial } from './trial/load.ts';
 import type { DecisionInput, MetricInput, Read, TaskView, Windowed } from './types.ts';
 
 export type { Read };
@@ -44,6 +46,7 @@ export function readMetrics(
   nowMs: number,
   capacity?: ScaleMemory['capacity'],
 ): Read[] {
+  const question = { rules, input, capacity, nowMs };
   const reads = rules.metrics.map((metric, index) => {
     const rule = ruleOf(metric, input);
     const name = metricName(metric);
@@ -53,33 +56,44 @@ export function readMetrics(
       failures: 0,
     };
     if (given.kind === 'routed' && isMeasuredByProxies(metric)) {
-      return readRouted(metric, given.windows, { rules, input, capacity, nowMs });
+      return readRouted(metric, given.windows, question);
     }
-    if (rule.kind === 'broken') return failed(name, rule, rule.error, undefined);
-    if (!(rule.target > 0))
-      return failed(name, rule, 'the target must be greater than 0', undefined);
-    if (given.kind === 'error') {
-      return failed(name, rule, given.error, fallbackOf(rules, given.failures));
-    }
-    if (given.kind !== rule.kind) {
-      return failed(
-        name,
-        rule,
-        `got a reading of type ${given.kind}, expected ${rule.kind}`,
-        undefined,
-      );
-    }
-    if (given.kind === 'value' && rule.kind === 'value') {
-      return readValue(name, rule, given.value, input.replicas, toleranceOf(rules));
-    }
-    if (given.kind === 'tasks' && rule.kind === 'tasks') {
-      return readTasks(name, rule, given.loads, rules, input, nowMs);
-    }
-    return failed(name, rule, 'no reading is available', undefined);
+    return withTrial(readLoad(name, rule, given, rules, input, nowMs), metric, question);
   });
   if (input.usage === undefined) return reads;
   const active = input.usage === 'in-use' ? true : undefined;
   return reads.map((read) => (read.active === false ? { ...read, active } : read));
+}
+
+/** Evaluates a metric whose ratio to the target gives the count. */
+function readLoad(
+  name: string,
+  rule: Rule,
+  given: MetricInput,
+  rules: FilledAutoscaleSpec,
+  input: DecisionInput,
+  nowMs: number,
+): Read {
+  if (rule.kind === 'broken') return failed(name, rule, rule.error, undefined);
+  if (!(rule.target > 0)) return failed(name, rule, 'the target must be greater than 0', undefined);
+  if (given.kind === 'error') {
+    return failed(name, rule, given.error, fallbackOf(rules, given.failures));
+  }
+  if (given.kind !== rule.kind) {
+    return failed(
+      name,
+      rule,
+      `got a reading of type ${given.kind}, expected ${rule.kind}`,
+      undefined,
+    );
+  }
+  if (given.kind === 'value' && rule.kind === 'value') {
+    return readValue(name, rule, given.value, input.replicas, toleranceOf(rules));
+  }
+  if (given.kind === 'tasks' && rule.kind === 'tasks') {
+    return readTasks(name, rule, given.loads, rules, input, nowMs);
+  }
+  return failed(name, rule, 'no reading is available', undefined);
 }
 
 function isMeasuredByProxies(metric: AutoscaleMetric): boolean {
@@ -157,6 +171,7 @@ function readValue(
     state: 'ok',
     stable,
     fast,
+    isMissed: replicas > 0 && stable.ratio > 1 + tolerance.up,
     // Also check the fast window, because a message that just arrived barely affects the stable mean.
     active: value.stable > rule.activation || (value.fast ?? 0) > rule.activation,
     indicatesActivity: true,
@@ -167,11 +182,15 @@ function readValue(
 function readTasks(
   name: string,
   rule: Rule & { kind: 'tasks' },
-  loads: readonly Windowed[],
+  measured: readonly Windowed[],
   rules: FilledAutoscaleSpec,
   input: DecisionInput,
   nowMs: number,
 ): Read {
+  const startup = rule.warmsUp
+    ? withoutStartupCost(input.tasks, measured, rule.target * (rule.request ?? 1), nowMs)
+    : undefined;
+  const loads = startup?.loads ?? measured;
   const warmupMs = rule.warmsUp ? nsToMs(rules.warmupNs) : 0;
   const isTrusted = (task: TaskView) => {
     if (task.phase !== 'ready') return false;
@@ -225,6 +244,8 @@ function readTasks(
     state: 'ok',
     stable,
     fast,
+    startup,
+    isMissed: rounded(seen.mean) > rule.target * (1 + tolerance.up),
     // An unmeasured task may be the one with traffic, so activity is unknown in that case.
     active: !rule.indicatesActivity
       ? undefined

@@ -55,9 +55,9 @@ export const SCALE_REASONS = [
   'updating',
   /** Not scaled up while tasks are waiting for capacity. */
   'unplaced',
-  /** Replicas were added for latency or concurrency, and their effect is being measured. */
+  /** Replicas were added, and their effect is being measured. */
   'evaluating',
-  /** The latency or concurrency target is missed, but more replicas do not help. */
+  /** A target is missed, but more replicas do not help. */
   'bottleneck',
 ] as const;
 

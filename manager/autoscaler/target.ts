@@ -246,7 +246,7 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
 type Explanation = Pick<ReplicaTarget, 'reason' | 'message' | 'load'>;
 
 function steady(
-  { rules, replicas }: RecommendationInput,
+  { rules, reads, replicas }: RecommendationInput,
   best: Best | undefined,
   load: string,
 ): Explanation {
@@ -262,8 +262,14 @@ function steady(
   const unknown = reading.missing + reading.notReady;
   const seen = (reading.value ?? 0) / reading.target;
   if (unknown > 0 && reading.counted > 0 && !withinTolerance(seen, tolerance)) {
-    const message = `steady: ${load}; too many tasks lack usable samples to scale`;
+    const message = `kept at ${replicas}: ${load}; too many tasks lack usable samples to scale`;
     return { reason: 'not-ready', message };
+  }
+  const missed = reads.find(isBeyondTarget);
+  if (missed !== undefined) {
+    const load = loadPhrase(missed, replicas);
+    const message = `kept at ${replicas}: ${load}; this is not enough evidence that more tasks are needed`;
+    return { reason: 'as-needed', message, load };
   }
   const measured = loadPhrase(best.read, replicas);
   if (inside) {
@@ -276,6 +282,11 @@ function steady(
     message: `steady: ${measured}, which needs ${tasks(replicas)}`,
     load: measured,
   };
+}
+
+/** Reports whether the figures that an explanation shows are outside the target, even if that can be by chance. */
+function isBeyondTarget({ isMissed, isFailing, isRouted, reading }: Read): boolean {
+  return Boolean(isMissed || isFailing || (isRouted && (reading.ratio ?? 0) > 1));
 }
 
 function atLimit(

@@ -5,6 +5,7 @@ import type {
   ScaleMemory,
   ScaleRecord,
 } from '../../shared/gen/shoal/v1/autoscale.ts';
+import type { FilledAutoscaleSpec } from '../../shared/model/autoscale/autoscale.ts';
 import type { Outlook, Situation } from './forecast/outlook.ts';
 import type { Unit } from './format.ts';
 import type { Proposal } from './ratio.ts';
@@ -28,10 +29,21 @@ export type MetricInput =
   /** One load per task, in the order of `DecisionInput.tasks`. */
   | Readonly<{ kind: 'tasks'; loads: readonly Windowed[] }>
   | Readonly<{ kind: 'value'; value: Windowed }>
-  /** The proxies' measurements, or undefined if the proxies have not reported. */
-  | Readonly<{ kind: 'routed'; windows: RouteWindows | undefined }>
+  /**
+   * The proxies' measurements, or undefined if the proxies have not reported. `isOneClient` is set if many requests were
+   * abandoned, and nearly all of them by one client.
+   */
+  | Readonly<{ kind: 'routed'; windows: RouteWindows | undefined; isOneClient?: true }>
   /** `failures` is the number of consecutive failed reads. */
   | Readonly<{ kind: 'error'; error: string; failures: number }>;
+
+/** The signs that the tasks do any work. The means are per ready task, and undefined without samples. */
+export type Activity = Readonly<{
+  networkBytes?: number | undefined;
+  cpuCores?: number | undefined;
+  /** True if a task has failed within the last minute. */
+  isCrashing?: true;
+}>;
 
 /**
  * The inputs of a decision besides the spec and the scaling history. They are plain JSON so that they can be stored and
@@ -53,8 +65,18 @@ export type DecisionInput = Readonly<{
   knocks: number;
   /** Set if a service with a route has traffic that its metrics may not show, or if that cannot be determined. */
   usage?: 'in-use' | 'unknown' | undefined;
+  /** Set if a metric of the service needs it for its trials. */
+  activity?: Activity | undefined;
   /** What the service's model predicts. Absent while there is no forecast. */
   outlook?: Outlook | undefined;
+}>;
+
+/** What the evaluation of a metric can read. */
+export type Question = Readonly<{
+  rules: FilledAutoscaleSpec;
+  input: DecisionInput;
+  capacity: ScaleMemory['capacity'];
+  nowMs: number;
 }>;
 
 /**
@@ -78,14 +100,25 @@ export type Read = Readonly<{
   /** For a routed metric, the fractional replica count that the load needs, if it is known. */
   demand?: number | undefined;
   /** For a routed metric, the descriptions of its load. */
-  summary?: Readonly<{ stable: string; fast: string }>;
-  /** The state of a latency or concurrency metric for the next decision. */
+  summary?: Readonly<{ target: string; stable: string; fast: string }>;
+  /** True if the target is missed. */
+  isMissed?: boolean;
+  /** For a routed metric, true if more requests fail than the target allows. */
+  isFailing?: boolean;
+  /** For CPU, the tasks' loads without the cost of their start-up, and the number of tasks that have such a cost. */
+  startup?: Readonly<{ loads: readonly Windowed[]; tasks: number }> | undefined;
+  /** The state of the metric's trials for the next decision. */
   capacity?: CapacityState | undefined;
   finding?: Finding | undefined;
 }>;
 
 /** Explains why a metric that misses its target proposes no more replicas. */
-export type Finding = Readonly<{ reason: 'evaluating' | 'bottleneck'; message: string }>;
+export type Finding = Readonly<{
+  reason: 'evaluating' | 'bottleneck';
+  message: string;
+  /** For a bottleneck, the measurements that showed it. The text is the same in each decision. */
+  observed?: string;
+}>;
 
 export type Decision = Readonly<{
   /** The replica count to set. It equals the current count if nothing changes. */

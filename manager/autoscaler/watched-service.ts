@@ -6,7 +6,6 @@ import type {
 } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Autoscaling, Resources, Service } from '../../shared/gen/shoal/v1/objects.ts';
 import {
-  DEFAULT_LATENCY_PERCENTILE,
   type FilledAutoscaleSpec,
   METRIC_WINDOW_MS,
   metricName,
@@ -31,16 +30,17 @@ import { Learner } from './forecast/learner.ts';
 import type { Outlook } from './forecast/outlook.ts';
 import { LoadHistory } from './load-history.ts';
 import { resumeMemory } from './memory.ts';
-import { routedInput } from './routed/input.ts';
+import { type MissRule, missRuleOf, routedInput } from './routed/input.ts';
 import type { Windows } from './signals.ts';
 import type { ExternalMetric, ExternalReader } from './sources.ts';
+import { trialKindOf } from './trial/load.ts';
 import type { DecisionInput, MetricInput } from './types.ts';
 import { type Moment, WatchedTasks } from './watched-tasks.ts';
 
 /** The origin of a metric's value, which is the agents' samples, the proxies or an external source. */
 type Origin =
   | Readonly<{ kind: 'signal'; signal: Signal }>
-  | Readonly<{ kind: 'proxies'; percentile: number }>
+  | Readonly<{ kind: 'proxies'; rule: MissRule }>
   | Readonly<{ kind: 'outside'; wanted: ExternalMetric }>;
 
 type Readers = Readonly<{
@@ -167,7 +167,7 @@ export class WatchedService {
       if (origin.kind === 'outside') return outside.latest(origin.wanted.key) ?? NOT_READ;
       return origin.kind === 'signal'
         ? this.tasks.metric(origin.signal, this.#windows, monotonicMs)
-        : routedInput(traffic, this.id, this.#windows, origin.percentile);
+        : routedInput(traffic, this.id, this.#windows, origin.rule);
     });
     return {
       replicas: this.replicas,
@@ -178,8 +178,19 @@ export class WatchedService {
       updating: this.#isUpdating(store),
       knocks: this.knocks,
       usage: this.#usage(traffic, monotonicMs),
+      activity: this.#activity(monotonicMs),
       outlook,
     };
+  }
+
+  #activity(monotonicMs: number): DecisionInput['activity'] {
+    const kinds = this.#rules.metrics.map(trialKindOf);
+    if (kinds.every((kind) => kind === undefined)) return undefined;
+    const mean = (signal: Signal) => this.tasks.mean(signal, this.#windows, monotonicMs);
+    const networkBytes = mean('network');
+    if (!kinds.includes('queue')) return { networkBytes };
+    const isCrashing = this.tasks.hasFailedRecently(monotonicMs);
+    return { networkBytes, cpuCores: mean('cpu'), ...(isCrashing && { isCrashing }) };
   }
 
   /**
@@ -213,10 +224,7 @@ const UPDATING: ReadonlySet<string> = new Set([
 ]);
 
 function originOf(service: Service, metric: FilledAutoscaleSpec['metrics'][number]): Origin {
-  if (isReadFromProxies(metric, service.spec)) {
-    const given = metric.kind?.$case === 'latency' ? metric.kind.value.percentile : undefined;
-    return { kind: 'proxies', percentile: given ?? DEFAULT_LATENCY_PERCENTILE };
-  }
+  if (isReadFromProxies(metric, service.spec)) return { kind: 'proxies', rule: missRuleOf(metric) };
   const signal = signalOf(metric);
   if (signal !== undefined) return { kind: 'signal', signal };
   return { kind: 'outside', wanted: { key: `${service.id}/${metricName(metric)}`, metric } };

@@ -21,12 +21,14 @@ type WatchedTask = {
 };
 
 const NOTHING: Windowed = { stable: undefined, fast: undefined };
+const RECENT_FAILURE_MS = 60_000;
 
 /** Tracks a service's desired tasks and their samples. */
 export class WatchedTasks {
   readonly #tasks = new Map<string, WatchedTask>();
   #views: readonly TaskView[] | undefined;
   #ready = 0;
+  #failedAtMs = Number.NEGATIVE_INFINITY;
   readonly #onStarted: (afterMs: number) => void;
 
   /** `onStarted` is called with the time that a task needed to become ready, excluding any wait for capacity. */
@@ -49,6 +51,8 @@ export class WatchedTasks {
 
   changed(task: Task, at: Moment): void {
     if (!concerns(task)) {
+      const hasFailed = task.status?.state === TaskState.FAILED && this.#tasks.has(task.id);
+      if (hasFailed) this.#failedAtMs = at.monotonicMs;
       this.removed(task.id);
       return;
     }
@@ -108,6 +112,23 @@ export class WatchedTasks {
       );
     }
     return { kind: 'tasks', loads };
+  }
+
+  /** Returns the mean of a signal in the stable window, over the ready tasks that have samples. */
+  mean(signal: Signal, windows: Windows, monotonicMs: number): number | undefined {
+    let sum = 0;
+    let count = 0;
+    for (const { ring, readyAtMs } of this.#tasks.values()) {
+      const value = ring?.windowed(signal, monotonicMs, windows, readyAtMs).stable;
+      if (value === undefined) continue;
+      sum += value;
+      count += 1;
+    }
+    return count === 0 ? undefined : Number((sum / count).toPrecision(4));
+  }
+
+  hasFailedRecently(monotonicMs: number): boolean {
+    return monotonicMs - this.#failedAtMs < RECENT_FAILURE_MS;
   }
 
   /** Reports whether any task has received a request in the stable window. */

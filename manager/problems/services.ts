@@ -38,6 +38,7 @@ import {
 import { groupNotSpread } from './groups.ts';
 import { portConflict } from './host-ports.ts';
 import { tasksKilled } from './killed-tasks.ts';
+import { overloaded } from './overload.ts';
 import { taskFindings } from './replicas.ts';
 import { nameOfTask } from './task-text.ts';
 
@@ -60,6 +61,7 @@ export function evaluateService(facts: Facts, id: string): Evaluation | undefine
     'port-conflict': portConflict(view, service),
     'metric-unreadable': unreadableMetric(view.get('autoscaling', id), service),
     'tasks-killed': tasksKilled(facts, service),
+    'service-overloaded': overloaded(view.get('autoscaling', id), service),
     'data-left-behind': dataLeftBehind(view, service),
     'group-not-spread': groupNotSpread(facts, service),
     'backup-missing': isPreview(view, stack) ? {} : backupMissing(facts, service),

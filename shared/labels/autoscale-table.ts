@@ -147,7 +147,7 @@ export const AUTOSCALE_LABELS: readonly Row[] = [
   ],
   [
     '`autoscale.warmup`',
-    'Time after a task becomes ready during which its CPU usage is ignored.',
+    'Time after a task becomes ready during which its CPU usage is ignored, and a trial is not evaluated.',
     '5s',
   ],
   [

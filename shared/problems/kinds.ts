@@ -137,6 +137,14 @@ const TABLE = {
     remedy:
       'set stop_grace_period to more than the longest job or request, make the program finish its work and exit after its stop signal, and deploy again',
   },
+  'service-overloaded': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      'An autoscaled service [misses its target](autoscaling.md#overload), and is at `max`, has no node for another task, does not improve with more tasks, or is not allowed to grow. It ends 15 s after the target is met.',
+    delayMs: MINUTE,
+    remedy: `${EXPLAIN} for the measurements`,
+  },
   'data-unavailable': {
     subject: 'service',
     severity: 'critical',

@@ -62,7 +62,11 @@ function demandOf(
     warmupMs: kind === 'cpu' ? nsToMs(rules.warmupNs) : 0,
   };
   const mean = (fastValue ?? value) * request;
-  return totalLoad(input.tasks, given.loads, mean, windows, nowMs) / request / target;
+  return (
+    totalLoad(input.tasks, read.startup?.loads ?? given.loads, mean, windows, nowMs) /
+    request /
+    target
+  );
 }
 
 /**

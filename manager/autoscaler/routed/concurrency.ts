@@ -1,7 +1,7 @@
 import type { CapacityState } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { METRIC_WINDOW_MS } from '../../../shared/model/autoscale/autoscale.ts';
 import { ceil, proposeByTotal, toleranceOf } from '../ratio.ts';
-import type { Objective, Situation, Sizing } from './objective.ts';
+import type { Goal, Situation, Sizing } from './goal.ts';
 import { HEADROOM, withRaisedLimit } from './replica-limit.ts';
 import { currentWindow, ENOUGH_RESPONSES, type RouteWindow, windowsSince } from './windows.ts';
 
@@ -19,9 +19,10 @@ const ENOUGH_FOR_MEDIAN = 10;
  * While the latency is as usual, the count is proportional to it. If it rises because responses have become slow, a
  * trial must show that replicas help.
  */
-export class ConcurrencyObjective implements Objective {
+export class ConcurrencyGoal implements Goal {
   readonly usefulReplicas: number;
   readonly followsResponses = false;
+  readonly slowMs: number;
   readonly #target: number;
   readonly #usualMs: number;
   readonly #situation: Situation;
@@ -31,11 +32,8 @@ export class ConcurrencyObjective implements Objective {
     this.usefulReplicas = ceil(Math.max(fast.concurrent, stable.concurrent) / target);
     this.#target = target;
     this.#usualMs = usualMs;
+    this.slowMs = SLOWDOWN * usualMs || Infinity;
     this.#situation = situation;
-  }
-
-  latencyOf({ medianMs }: RouteWindow): number {
-    return medianMs;
   }
 
   violation(candidates: readonly RouteWindow[], replicas: number): RouteWindow | undefined {
@@ -68,7 +66,8 @@ export class ConcurrencyObjective implements Objective {
     const { windows, ready, nowMs } = this.#situation;
     const window = currentWindow(windows);
     const { timed, medianMs } = window;
-    if (timed < ENOUGH_RESPONSES) return state;
+    // Rejections are faster than any response.
+    if (timed < ENOUGH_RESPONSES || window.rejected > this.#situation.missBudget) return state;
     const usualMs = state.usualMs === 0 ? medianMs : Math.min(medianMs, state.usualMs * DRIFT);
     const isSettled = windowsSince(windows, state.changedAtMs, nowMs).includes(window);
     return { ...(isSettled ? withRaisedLimit(state, window, ready) : state), usualMs };
@@ -101,6 +100,6 @@ export class ConcurrencyObjective implements Objective {
 
   #isSlow({ medianMs, latencyMs, rate, concurrent }: RouteWindow): boolean {
     const areResponses = (rate * latencyMs) / 1000 >= MIN_RESPONSE_SHARE * concurrent;
-    return this.#usualMs > 0 && medianMs > SLOWDOWN * this.#usualMs && areResponses;
+    return medianMs > this.slowMs && areResponses;
   }
 }

@@ -1,40 +1,37 @@
 import { nsToMs } from '../../../shared/docker/units.ts';
 import type {
   AutoscaleMetric,
-  Bottleneck,
   CapacityState,
   MetricReading,
   OperatingPoint,
-  ScaleMemory,
 } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import {
   DEFAULT_LATENCY_PERCENTILE,
-  type FilledAutoscaleSpec,
   metricName,
 } from '../../../shared/model/autoscale/autoscale.ts';
 import { percentile } from '../../../shared/model/autoscale/values.ts';
-import { formatTime, quantity, tasks, type Unit } from '../format.ts';
+import { percent, quantity, tasks, type Unit } from '../format.ts';
 import { limitsAt } from '../limits.ts';
 import { proposeByTotal, toleranceOf } from '../ratio.ts';
-import type { DecisionInput, Finding, Read } from '../types.ts';
-import { ConcurrencyObjective } from './concurrency.ts';
-import { advance, bottleneckReplicas } from './controller.ts';
-import { LatencyObjective } from './latency.ts';
-import type { Objective, Situation, Sizing } from './objective.ts';
+import { advance } from '../trial/machine.ts';
+import { bottleneckFinding, trialFinding } from '../trial/outcome.ts';
+import { recallState } from '../trial/state.ts';
+import type { Finding, Question, Read } from '../types.ts';
+import { demandOf } from './comparison.ts';
+import { ConcurrencyGoal } from './concurrency.ts';
+import type { Goal, Situation, Sizing } from './goal.ts';
+import { missRuleOf } from './input.ts';
+import { LatencyGoal } from './latency.ts';
+import { TrafficObjective } from './objective.ts';
 import { HEADROOM } from './replica-limit.ts';
-import { isStall } from './stall.ts';
-import { recallState } from './state.ts';
-import { currentWindow, type RouteWindow, type RouteWindows } from './windows.ts';
+import { isSilent } from './symptoms.ts';
+import { Traffic } from './traffic.ts';
+import { currentWindow, type RouteWindow, type RouteWindows, windowsSince } from './windows.ts';
 
 /** At zero replicas, a lower mean of requests in progress comes from requests that the proxies answer themselves. */
 const HELD_REQUEST = 0.5;
-
-export type RoutedQuestion = Readonly<{
-  rules: FilledAutoscaleSpec;
-  input: DecisionInput;
-  capacity: ScaleMemory['capacity'];
-  nowMs: number;
-}>;
+/** Descriptions omit smaller shares of abandoned, rejected and failed requests. */
+const NOTABLE_SHARE = 0.01;
 
 /** A metric that the proxies measure, in a normalized form. */
 type Rule = Readonly<{
@@ -45,13 +42,14 @@ type Rule = Readonly<{
   unit: Unit;
 }>;
 
-type Outcome = Sizing & Readonly<{ state?: CapacityState; finding?: Finding | undefined }>;
+type Outcome = Sizing &
+  Readonly<{ state?: CapacityState; finding?: Finding | undefined; isMissed?: boolean }>;
 
 /** Evaluates a metric from the proxies' measurements. `windows` is undefined if the proxies have not reported. */
 export function readRouted(
   metric: AutoscaleMetric,
   windows: RouteWindows | undefined,
-  { rules, input, capacity, nowMs }: RoutedQuestion,
+  { rules, input, capacity, nowMs }: Question,
 ): Read {
   const rule = ruleOf(metric);
   const { target, unit } = rule;
@@ -82,9 +80,10 @@ export function readRouted(
 
   const { replicas, updating } = input;
   const maxReplicas = limitsAt(rules, nowMs).max;
-  const situation = { rules, windows, replicas, ready, maxReplicas, updating, nowMs };
+  const missBudget = 1 - missRuleOf(metric).percentile;
+  const situation = { rules, windows, replicas, ready, maxReplicas, missBudget, updating, nowMs };
   const outcome = known === undefined ? byRate(rule, situation) : control(rule, known, situation);
-  const window = shownWindow(rule, outcome, windows);
+  const window = shownWindow(rule, outcome, situation);
   const value = measure(rule, window, ready);
   const ratio = (value ?? 0) / target;
   const { fast, stable } = windows;
@@ -105,7 +104,10 @@ export function readRouted(
     demand: outcome.demand,
     capacity: outcome.state,
     finding: outcome.finding,
+    isMissed: outcome.isMissed || (rule.kind !== 'latency' && ratio > 1 + rules.toleranceUp),
+    isFailing: window.served < (1 - missBudget) * window.rate,
     summary: {
+      target: targetText(rule),
       stable: describe(rule, window, outcome.state, ready),
       fast: `${describe(rule, fast, outcome.state, ready)} in the fast window`,
     },
@@ -143,49 +145,50 @@ function byRate({ target }: Rule, { rules, windows, replicas }: Situation): Outc
 
 function control(rule: Rule, known: CapacityState, situation: Situation): Outcome {
   const { windows, replicas, ready } = situation;
-  const objective: Objective =
+  const goal: Goal =
     rule.kind === 'latency'
-      ? new LatencyObjective(rule.target, situation)
-      : new ConcurrencyObjective(rule.target, known.usualMs, situation);
+      ? new LatencyGoal(rule.target, situation)
+      : new ConcurrencyGoal(rule.target, known.usualMs, situation);
   const held = { fast: undefined, demand: undefined, isUnreachable: false };
   if (ready === 0) {
     const state = { ...known, ready, trial: undefined, bottleneck: undefined };
     // Held requests count as in progress, but have no latency yet.
-    return rule.kind === 'latency'
-      ? { ...held, replicas, state }
-      : { ...objective.size(state), state };
+    return rule.kind === 'latency' ? { ...held, replicas, state } : { ...goal.size(state), state };
   }
+  const traffic = new Traffic(goal, situation);
+  const objective = new TrafficObjective(traffic);
   const state = advance(known, objective, situation);
   const { trial, bottleneck } = state;
   const window = currentWindow(windows);
-  if (trial?.before !== undefined) {
-    const message = `checking whether ${tasks(replicas)} do better than ${pointText(trial.before)}`;
-    const isWaiting = replicas >= trial.replicas;
-    const finding = isWaiting ? ({ reason: 'evaluating', message } as const) : undefined;
-    return { ...held, replicas: trial.replicas, state, finding };
+  const isMissed = () => !traffic.isResolved(window);
+  if (trial !== undefined) {
+    const finding = trialFinding(trial, replicas, pointText);
+    return { ...held, replicas: trial.replicas, state, finding, isMissed: isMissed() };
   }
   if (bottleneck !== undefined) {
-    const allowed = Math.min(
-      objective.usefulReplicas,
-      bottleneckReplicas(bottleneck, state, situation),
-    );
-    const message = isStall(bottleneck)
-      ? `responses stopped at ${formatTime(bottleneck.atMs)} although requests were in progress, so the load is unknown; keeping ${tasks(allowed)} until responses are steady again`
-      : bottleneckText(bottleneck, allowed);
-    const finding = { reason: 'bottleneck', message } as const;
-    return { ...held, replicas: allowed, state, finding };
+    const allowed = objective.allowedBy(bottleneck);
+    const finding = bottleneckFinding(bottleneck, allowed, pointText);
+    return { ...held, replicas: allowed, state, finding, isMissed: isMissed() };
   }
-  const sizing = objective.size(state);
+  const sizing = goal.size(state);
   if (!sizing.isUnreachable) return { ...sizing, state };
   const each = Math.round(100 * Math.min(window.concurrent / ready, 1)) / 100;
-  const message = `more replicas do not help: responses are slow although requests do not queue (${each} in progress per task); check the service's dependencies, or raise the target`;
-  return { ...sizing, state, finding: { reason: 'bottleneck', message } };
+  const observed = 'responses are slow although requests do not queue';
+  const message = `more replicas do not help: ${observed} (${each} in progress per task)`;
+  return { ...sizing, state, finding: { reason: 'bottleneck', message, observed }, isMissed: true };
 }
 
-/** Returns the window that the proposal is based on. A trial reacts to the last seconds. */
-function shownWindow({ kind }: Rule, { state }: Outcome, windows: RouteWindows): RouteWindow {
-  if (state?.trial !== undefined && windows.short.timed > 0) return windows.short;
-  return kind === 'latency' ? currentWindow(windows) : windows.stable;
+/** Returns the window that the proposal is based on. During and just after a trial, only the last seconds count. */
+function shownWindow(
+  { kind }: Rule,
+  { state }: Outcome,
+  { windows, nowMs }: Situation,
+): RouteWindow {
+  const usual = kind === 'latency' ? currentWindow(windows) : windows.stable;
+  if (state === undefined || windows.short.timed === 0) return usual;
+  const isAfterTrial =
+    kind === 'latency' && !windowsSince(windows, state.endedAtMs, nowMs).includes(usual);
+  return state.trial !== undefined || isAfterTrial ? windows.short : usual;
 }
 
 /** Returns a metric's value in the unit of its target. A window without responses has no latency. */
@@ -202,19 +205,35 @@ function describe(
 ): string {
   const { kind, title, target, unit } = rule;
   const value = measure(rule, window, ready);
-  if (value === undefined) return `${title} without responses to measure`;
+  if (value === undefined) {
+    const waiting = isSilent(window)
+      ? ` (${Math.round(window.concurrent)} requests in progress)`
+      : '';
+    return `${title} without responses to measure${waiting}`;
+  }
   const load = `${title} at ${quantity(value, unit)} of a target of ${quantity(target, unit)}`;
-  if (kind !== 'latency') return `${load} per task over ${tasks(ready)}`;
+  if (kind !== 'latency') return `${load} per task over ${tasks(ready)}${failuresText(window)}`;
   const isSized = state?.limitRate && state.trial === undefined && state.bottleneck === undefined;
   const each = isSized ? ` (one task handles ${quantity(HEADROOM * state.limitRate, '/s')})` : '';
-  return `${load} with requests at ${quantity(window.rate, '/s')}${each}`;
+  return `${load} with requests at ${quantity(window.rate, '/s')}${each}${failuresText(window)}`;
 }
 
-function bottleneckText({ before, after, probeAtMs }: Bottleneck, allowed: number): string {
-  const figures = [before, after].flatMap((point) => (point === undefined ? [] : pointText(point)));
-  return `more replicas do not help, so a dependency such as a database is probably the bottleneck: compared ${figures.join(' with ')}; limited to ${tasks(allowed)} until the load changes or until ${formatTime(probeAtMs)}`;
+function failuresText({ rate, served, abandoned, rejected }: RouteWindow): string {
+  const failed = rate > 0 ? 1 - served / rate - abandoned - rejected : 0;
+  return Object.entries({ abandoned, rejected, failed })
+    .filter(([, share]) => share >= NOTABLE_SHARE)
+    .map(([outcome, share]) => `, ${percent(share)} ${outcome}`)
+    .join('');
 }
 
-function pointText({ replicas, rate, latencyMs }: OperatingPoint): string {
-  return `${tasks(replicas)} (${quantity(rate, '/s')} at ${quantity(latencyMs, 'ms')})`;
+function targetText({ title, target, unit }: Rule): string {
+  return `${title} of ${quantity(target, unit)}`;
+}
+
+function pointText(point: OperatingPoint): string {
+  const { replicas, rate, latencyMs, missed, timed } = point;
+  if (timed === 0) return `${tasks(replicas)} (no response)`;
+  const served = `${quantity(rate, '')} of ${quantity(demandOf(point), '/s')} served`;
+  const misses = missed ? `, ${percent(missed)} slow or rejected` : '';
+  return `${tasks(replicas)} (${served}, median ${quantity(latencyMs, 'ms')}${misses})`;
 }

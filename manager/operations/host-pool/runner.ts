@@ -116,6 +116,7 @@ class PoolLoop implements LoopBody {
     for (const { table, action, object } of batch.changes) {
       if (['cluster', 'node', 'service', 'release', 'volume', 'claim', 'location'].includes(table))
         needsRound = true;
+      if (table === 'autoscaling' && this.#waiting.size > 0) needsRound = true;
       if (table !== 'task') continue;
       const before = this.#waiting.size;
       if (action === 'remove') this.#waiting.delete(object.id);
@@ -248,6 +249,7 @@ class PoolLoop implements LoopBody {
       if (dueMs > nowMs) next = Math.min(next ?? dueMs, dueMs);
       if (dueMs > nowMs || task.status?.err === '') continue;
       if (store.get('service', task.serviceId)?.hold !== undefined) continue;
+      if (store.get('autoscaling', task.serviceId)?.memory?.isOneClient) continue;
       const key = groupKey(task);
       const group = groups.get(key);
       if (group !== undefined) group.tasks.push(task);

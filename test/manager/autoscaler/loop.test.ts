@@ -388,6 +388,7 @@ test('decision inputs come from the store, the samples and the external sources'
   );
   await it.clock.advance(1_000);
   t.deepEqual(seen, {
+    activity: { cpuCores: 1, networkBytes: undefined },
     replicas: 3,
     usage: undefined,
     outlook: undefined,

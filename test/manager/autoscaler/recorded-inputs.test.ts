@@ -145,7 +145,7 @@ test('a record from an earlier version can be replayed', (t) => {
     to: 4,
     reason: 'not-ready',
     message:
-      'steady: cpu at 100 % of a target of 70 % over 2 tasks, 1 without samples, 1 not ready; too many tasks lack usable samples to scale',
+      'kept at 4: cpu at 100 % of a target of 70 % over 2 tasks, 1 without samples, 1 not ready; too many tasks lack usable samples to scale',
     proposed: 4,
     stabilized: 4,
     limited: 4,

@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
-import { recallState } from '../../../manager/autoscaler/routed/state.ts';
+import { recallState } from '../../../manager/autoscaler/trial/state.ts';
 import { emptyCounts } from '../../../manager/integrations/traffic/counts.ts';
 import type { TrafficReader } from '../../../manager/integrations/traffic/types.ts';
 import { samplingOf } from '../../../manager/model/services/scaling.ts';

@@ -9,6 +9,7 @@ import { COMMANDS } from '../../../cli/commands/all.ts';
 import { taskStatusAction } from '../../../manager/store/tables.ts';
 import { NodeState, TaskState, TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
 import { AVAILABILITY_GROUP_LABEL } from '../../../shared/labels/names.ts';
+import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isProblemKind, PROBLEM_KINDS, type ProblemKind } from '../../../shared/problems/kinds.ts';
 import { choicesOf, remedyIn } from '../../support/remedies.ts';
 import { until } from '../../support/until.ts';
@@ -72,6 +73,13 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
       await docker('service create -d --name web --update-monitor 1s --rollback-monitor 1ms web:1');
       await docker('service update -d --image missing:1 web');
     },
+  },
+  'service-overloaded': {
+    produce: ({ docker }) =>
+      docker(
+        'service create -d --name web -l shoal.http.host=shop.test -l shoal.http.port=80 -l autoscale.max=2 -l autoscale.requests=10/s web:1',
+      ),
+    check: ({ store }) => replicasOf(store.byName('service', 'web')?.spec) === 4,
   },
   'backup-missing': {
     async produce(host) {

@@ -18,13 +18,14 @@ name ends with the interval, as in nasa-60s.txt.
   --days N       Number of days to simulate (default 4)
   --from-day N   Number of days to skip (default 0)
   --start N      Seconds that a task needs to start; can be repeated (default 2 and 45)
+  --patience N   Seconds after which a visitor leaves, or 0 for never; can be repeated (default 0 and 2)
   --seed N       Seed of the random arrivals (default 1)
   --no-forecast  Run Shoal with autoscale.forecast=false`;
 
 const CACHE = join(import.meta.dirname, '../../../.cache/autoscale');
 /** The HPA's results are cached until one of these files changes. */
 const HPA_SOURCES = ['hpa.ts', 'plant.ts', 'run.ts', 'recorded.ts', '../random.ts'];
-const WIDTHS = [12, 7, 22, 18, 20] as const;
+const WIDTHS = [12, 7, 9, 22, 18, 20] as const;
 
 function main(): void {
   const { values, positionals: files } = parseArgs({
@@ -33,6 +34,7 @@ function main(): void {
       days: { type: 'string', default: '4' },
       'from-day': { type: 'string', default: '0' },
       start: { type: 'string', multiple: true, default: ['2', '45'] },
+      patience: { type: 'string', multiple: true, default: ['0', '2'] },
       seed: { type: 'string', default: '1' },
       'no-forecast': { type: 'boolean', default: false },
     },
@@ -44,34 +46,38 @@ function main(): void {
   const spec = values['no-forecast'] ? { ...SPEC, forecast: false } : SPEC;
   const cases = files.flatMap((file) => {
     const series = parseSeries(basename(file), readFileSync(file, 'utf8'));
-    return values.start.map((start) => {
-      const excerpt = { fromDay, days, startMs: numberOf('start', start, 0) * 1000 };
-      return { trace: traceOf(series, excerpt), key: JSON.stringify([series, excerpt, seed]) };
-    });
+    return values.patience.flatMap((patience) =>
+      values.start.map((start) => {
+        const patienceMs = numberOf('patience', patience, 0) * 1000 || undefined;
+        const excerpt = { fromDay, days, startMs: numberOf('start', start, 0) * 1000, patienceMs };
+        return { trace: traceOf(series, excerpt), key: JSON.stringify([series, excerpt, seed]) };
+      }),
+    );
   });
 
-  print(['series', 'start', 'late %', 'spare %', 'changes a day', '(Shoal / HPA)']);
-  const totals = new Map<number, { shoal: number; hpa: number }>();
+  print(['series', 'start', 'patience', 'late %', 'spare %', 'changes a day', '(Shoal / HPA)']);
+  const totals = new Map<string, { shoal: number; hpa: number }>();
   for (const { trace, key } of cases) {
     const shoal = scoreOf(trace, run(trace, new ShoalController(spec), seed));
     const hpa = cachedHpa(trace, seed, key);
     const both = (format: (score: Score) => string) => `${format(shoal)} / ${format(hpa)}`;
-    const { startMs } = trace.plant;
+    const { startMs, patienceMs } = trace.plant;
     print([
       trace.name,
       `${startMs / 1000} s`,
+      patienceMs ? `${patienceMs / 1000} s` : '',
       both(({ late }) => (100 * late).toFixed(5)),
       both(({ spare }) => (100 * spare).toFixed(1)),
       both(({ changesPerDay }) => changesPerDay.toFixed(0)),
       missedGoals(shoal, hpa).join(', '),
     ]);
-    const total = totals.get(startMs) ?? { shoal: 0, hpa: 0 };
-    totals.set(startMs, { shoal: total.shoal + shoal.late, hpa: total.hpa + hpa.late });
+    const group = `${startMs / 1000} s starts${patienceMs ? ` and ${patienceMs / 1000} s of patience` : ''}`;
+    const total = totals.get(group) ?? { shoal: 0, hpa: 0 };
+    totals.set(group, { shoal: total.shoal + shoal.late, hpa: total.hpa + hpa.late });
   }
-  for (const [startMs, { shoal, hpa }] of totals) {
+  for (const [group, { shoal, hpa }] of totals) {
     if (hpa === 0) continue;
-    const ratio = (shoal / hpa).toFixed(2);
-    console.log(`With ${startMs / 1000} s starts, the late shares sum to ${ratio} of the HPA's.`);
+    console.log(`With ${group}, the late shares sum to ${(shoal / hpa).toFixed(2)} of the HPA's.`);
   }
 }
 

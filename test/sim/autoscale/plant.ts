@@ -9,8 +9,8 @@ export const TICK_MS = 100;
 export const SERVICE_RATE = 50;
 /** A request that waits longer than this is late. */
 export const SLO_MS = 500;
-/** Clients give up if the queue holds more than this many milliseconds of work. */
-const PATIENCE_MS = 5_000;
+/** A task drops requests if its queue holds more than this many milliseconds of work. */
+const BACKLOG_MS = { patient: 5_000, impatient: 60_000 } as const;
 
 export type Sample = Readonly<{ atMs: number; cpu: number; requests: number }>;
 
@@ -29,6 +29,8 @@ export type PlantOptions = Readonly<{
   startMs: number;
   /** Fraction of the samples that are lost. */
   lossRatio: number;
+  /** Visitors leave after this long, and the task still works off their requests. Only those requests count as late. */
+  patienceMs?: number | undefined;
 }>;
 
 export type Tick = Readonly<{ arrived: number; late: number }>;
@@ -76,15 +78,17 @@ export class Plant {
       return { arrived: lost, late: lost };
     }
     const capacity = (SERVICE_RATE * TICK_MS) / 1000;
+    const { patienceMs } = this.#options;
+    const inTime = (SERVICE_RATE * (patienceMs ?? SLO_MS)) / 1000;
+    const backlog = (SERVICE_RATE * BACKLOG_MS[patienceMs ? 'impatient' : 'patient']) / 1000;
     let arrived = 0;
     let late = 0;
     for (const task of this.tasks) {
       if (task.readyMs > nowMs) continue;
       const requests = this.#poisson(mean, zeroChance);
       arrived += requests;
-      const inTime = (SERVICE_RATE * SLO_MS) / 1000;
       late += Math.min(requests, Math.max(0, task.queue + requests - inTime));
-      task.queue = Math.min(task.queue + requests, (SERVICE_RATE * PATIENCE_MS) / 1000);
+      task.queue = Math.min(task.queue + requests, backlog);
       const served = Math.min(task.queue, capacity);
       task.queue -= served;
       task.served += served;

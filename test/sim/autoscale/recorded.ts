@@ -11,7 +11,12 @@ const PEAK_RATE = 30 * SERVICE_RATE * TARGET;
 export type Series = Readonly<{ name: string; intervalMs: number; counts: readonly number[] }>;
 
 /** The part of a series to simulate, and the time that a task needs to start. */
-export type Excerpt = Readonly<{ fromDay: number; days: number; startMs: number }>;
+export type Excerpt = Readonly<{
+  fromDay: number;
+  days: number;
+  startMs: number;
+  patienceMs?: number | undefined;
+}>;
 
 export type Score = Readonly<{
   /** Fraction of the requests that were late. */
@@ -39,7 +44,7 @@ export function parseSeries(fileName: string, text: string): Series {
 }
 
 /** Returns an excerpt of a series as a trace. The counts are interpolated linearly and scaled to the excerpt's peak. */
-export function traceOf(series: Series, { fromDay, days, startMs }: Excerpt): Trace {
+export function traceOf(series: Series, { fromDay, days, startMs, patienceMs }: Excerpt): Trace {
   const { name, intervalMs } = series;
   const first = Math.round((fromDay * DAY_MS) / intervalMs);
   const length = Math.ceil((days * DAY_MS) / intervalMs);
@@ -55,7 +60,13 @@ export function traceOf(series: Series, { fromDay, days, startMs }: Excerpt): Tr
     const to = counts[index + 1] ?? from;
     return ((from + (to - from) * (atMs / intervalMs - index)) * PEAK_RATE) / peak;
   };
-  return { name, durationMs: days * DAY_MS, rate, plant: { startMs, lossRatio: 0 }, restartMs: 0 };
+  return {
+    name,
+    durationMs: days * DAY_MS,
+    rate,
+    plant: { startMs, lossRatio: 0, patienceMs },
+    restartMs: 0,
+  };
 }
 
 export function scoreOf(trace: Trace, outcome: Outcome): Score {

@@ -323,8 +323,23 @@ export interface ScaleMemory {
   ceiling?:
     | number
     | undefined;
-  /** Set only for a service with a latency or concurrency metric. */
+  /** Set only for a service with a latency or concurrency metric, or during a trial or bottleneck of another metric. */
   capacity?: CapacityMemory | undefined;
+  overload?:
+    | Overload
+    | undefined;
+  /** True while the count may be the result of one client's abandoned requests. Node autoscaling then ignores the service. */
+  isOneClient?: boolean | undefined;
+}
+
+/** A target that is missed, and that the autoscaler cannot meet by adding tasks. */
+export interface Overload {
+  /** at-max, no-room, no-help or held. */
+  reason: string;
+  /** What was observed. It has no figure that changes with each decision. */
+  cause: string;
+  /** When the overload was last observed. */
+  atMs: number;
 }
 
 export interface CapacityMemory {
@@ -332,7 +347,7 @@ export interface CapacityMemory {
 }
 
 /**
- * What the autoscaler has learned for one latency or concurrency metric. Rates are responses per second, and a learned
+ * What the autoscaler has learned for one metric. Rates are responses per second, and a learned
  * value of 0 is unknown.
  */
 export interface CapacityState {
@@ -354,17 +369,37 @@ export interface CapacityState {
   /** The median latency without overload, in milliseconds. */
   usualMs: number;
   trial?: ScalingTrial | undefined;
-  bottleneck?: Bottleneck | undefined;
+  bottleneck?:
+    | Bottleneck
+    | undefined;
+  /** True if the tasks rejected requests at `limit_rate`, so that their idle time does not show spare capacity. */
+  rejectsAtLimit?: boolean | undefined;
 }
 
-/** The throughput and latency that a number of replicas achieved. */
+/** What a number of replicas achieved. */
 export interface OperatingPoint {
   replicas: number;
+  /** Successful responses per second. For a metric that the proxies do not measure, network bytes per second. */
   rate: number;
+  /** The median latency. */
   latencyMs: number;
   /** The number of responses, and the number among them whose latency was measured. */
   responses: number;
   timed: number;
+  /** Requests per second, including those that failed or were abandoned. */
+  demand?:
+    | number
+    | undefined;
+  /** The fraction of the requests that were slow, abandoned or rejected. */
+  missed?:
+    | number
+    | undefined;
+  /** The value of a metric that the proxies do not measure. */
+  value?:
+    | number
+    | undefined;
+  /** The duration of the measurement. */
+  windowMs?: number | undefined;
 }
 
 /** A scale-up whose effect is being measured. */
@@ -374,10 +409,16 @@ export interface ScalingTrial {
   startedAtMs: number;
   /** When the added tasks were ready, or 0. */
   readyAtMs: number;
-  /** The highest rate per replica since the target was first missed. */
+  /** The highest rate per replica since the target was first missed. For a queue, its greatest length. */
   peakRate: number;
   /** True if there is evidence that the load per replica caused the miss. */
   isConfirmed: boolean;
+  /** True if `peak_rate` is only a lower bound of a replica's capacity, because most clients gave up or the tasks were new. */
+  isPeakUncertain?:
+    | boolean
+    | undefined;
+  /** True if the tasks rejected requests at some time. */
+  hasRejected?: boolean | undefined;
 }
 
 /** The result of a trial in which more replicas did not help. */
@@ -3079,6 +3120,8 @@ function createBaseScaleMemory(): ScaleMemory {
     handReplicas: 0,
     ceiling: undefined,
     capacity: undefined,
+    overload: undefined,
+    isOneClient: undefined,
   };
 }
 
@@ -3107,6 +3150,12 @@ export const ScaleMemory: MessageFns<ScaleMemory> = {
     }
     if (message.capacity !== undefined) {
       CapacityMemory.encode(message.capacity, writer.uint32(162).fork()).join();
+    }
+    if (message.overload !== undefined) {
+      Overload.encode(message.overload, writer.uint32(170).fork()).join();
+    }
+    if (message.isOneClient !== undefined) {
+      writer.uint32(176).bool(message.isOneClient);
     }
     return writer;
   },
@@ -3188,6 +3237,22 @@ export const ScaleMemory: MessageFns<ScaleMemory> = {
             message.capacity = CapacityMemory.decode(reader, reader.uint32());
             continue;
           }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.overload = Overload.decode(reader, reader.uint32());
+            continue;
+          }
+          case 22: {
+            if (tag !== 176) {
+              break;
+            }
+
+            message.isOneClient = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3215,6 +3280,89 @@ export const ScaleMemory: MessageFns<ScaleMemory> = {
     message.capacity = (object.capacity !== undefined && object.capacity !== null)
       ? CapacityMemory.fromPartial(object.capacity)
       : undefined;
+    message.overload = (object.overload !== undefined && object.overload !== null)
+      ? Overload.fromPartial(object.overload)
+      : undefined;
+    message.isOneClient = object.isOneClient ?? undefined;
+    return message;
+  },
+};
+
+function createBaseOverload(): Overload {
+  return { reason: "", cause: "", atMs: 0 };
+}
+
+export const Overload: MessageFns<Overload> = {
+  encode(message: Overload, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.reason !== "") {
+      writer.uint32(10).string(message.reason);
+    }
+    if (message.cause !== "") {
+      writer.uint32(18).string(message.cause);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(24).int64(message.atMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Overload {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOverload();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.cause = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.atMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Overload>): Overload {
+    return Overload.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Overload>): Overload {
+    const message = createBaseOverload();
+    message.reason = object.reason ?? "";
+    message.cause = object.cause ?? "";
+    message.atMs = object.atMs ?? 0;
     return message;
   },
 };
@@ -3288,6 +3436,7 @@ function createBaseCapacityState(): CapacityState {
     usualMs: 0,
     trial: undefined,
     bottleneck: undefined,
+    rejectsAtLimit: undefined,
   };
 }
 
@@ -3328,6 +3477,9 @@ export const CapacityState: MessageFns<CapacityState> = {
     }
     if (message.bottleneck !== undefined) {
       Bottleneck.encode(message.bottleneck, writer.uint32(98).fork()).join();
+    }
+    if (message.rejectsAtLimit !== undefined) {
+      writer.uint32(104).bool(message.rejectsAtLimit);
     }
     return writer;
   },
@@ -3441,6 +3593,14 @@ export const CapacityState: MessageFns<CapacityState> = {
             message.bottleneck = Bottleneck.decode(reader, reader.uint32());
             continue;
           }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.rejectsAtLimit = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3474,12 +3634,23 @@ export const CapacityState: MessageFns<CapacityState> = {
     message.bottleneck = (object.bottleneck !== undefined && object.bottleneck !== null)
       ? Bottleneck.fromPartial(object.bottleneck)
       : undefined;
+    message.rejectsAtLimit = object.rejectsAtLimit ?? undefined;
     return message;
   },
 };
 
 function createBaseOperatingPoint(): OperatingPoint {
-  return { replicas: 0, rate: 0, latencyMs: 0, responses: 0, timed: 0 };
+  return {
+    replicas: 0,
+    rate: 0,
+    latencyMs: 0,
+    responses: 0,
+    timed: 0,
+    demand: undefined,
+    missed: undefined,
+    value: undefined,
+    windowMs: undefined,
+  };
 }
 
 export const OperatingPoint: MessageFns<OperatingPoint> = {
@@ -3498,6 +3669,18 @@ export const OperatingPoint: MessageFns<OperatingPoint> = {
     }
     if (message.timed !== 0) {
       writer.uint32(41).double(message.timed);
+    }
+    if (message.demand !== undefined) {
+      writer.uint32(49).double(message.demand);
+    }
+    if (message.missed !== undefined) {
+      writer.uint32(57).double(message.missed);
+    }
+    if (message.value !== undefined) {
+      writer.uint32(65).double(message.value);
+    }
+    if (message.windowMs !== undefined) {
+      writer.uint32(72).uint32(message.windowMs);
     }
     return writer;
   },
@@ -3555,6 +3738,38 @@ export const OperatingPoint: MessageFns<OperatingPoint> = {
             message.timed = reader.double();
             continue;
           }
+          case 6: {
+            if (tag !== 49) {
+              break;
+            }
+
+            message.demand = reader.double();
+            continue;
+          }
+          case 7: {
+            if (tag !== 57) {
+              break;
+            }
+
+            message.missed = reader.double();
+            continue;
+          }
+          case 8: {
+            if (tag !== 65) {
+              break;
+            }
+
+            message.value = reader.double();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.windowMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3577,12 +3792,25 @@ export const OperatingPoint: MessageFns<OperatingPoint> = {
     message.latencyMs = object.latencyMs ?? 0;
     message.responses = object.responses ?? 0;
     message.timed = object.timed ?? 0;
+    message.demand = object.demand ?? undefined;
+    message.missed = object.missed ?? undefined;
+    message.value = object.value ?? undefined;
+    message.windowMs = object.windowMs ?? undefined;
     return message;
   },
 };
 
 function createBaseScalingTrial(): ScalingTrial {
-  return { before: undefined, replicas: 0, startedAtMs: 0, readyAtMs: 0, peakRate: 0, isConfirmed: false };
+  return {
+    before: undefined,
+    replicas: 0,
+    startedAtMs: 0,
+    readyAtMs: 0,
+    peakRate: 0,
+    isConfirmed: false,
+    isPeakUncertain: undefined,
+    hasRejected: undefined,
+  };
 }
 
 export const ScalingTrial: MessageFns<ScalingTrial> = {
@@ -3604,6 +3832,12 @@ export const ScalingTrial: MessageFns<ScalingTrial> = {
     }
     if (message.isConfirmed !== false) {
       writer.uint32(48).bool(message.isConfirmed);
+    }
+    if (message.isPeakUncertain !== undefined) {
+      writer.uint32(56).bool(message.isPeakUncertain);
+    }
+    if (message.hasRejected !== undefined) {
+      writer.uint32(64).bool(message.hasRejected);
     }
     return writer;
   },
@@ -3669,6 +3903,22 @@ export const ScalingTrial: MessageFns<ScalingTrial> = {
             message.isConfirmed = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.isPeakUncertain = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.hasRejected = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3694,6 +3944,8 @@ export const ScalingTrial: MessageFns<ScalingTrial> = {
     message.readyAtMs = object.readyAtMs ?? 0;
     message.peakRate = object.peakRate ?? 0;
     message.isConfirmed = object.isConfirmed ?? false;
+    message.isPeakUncertain = object.isPeakUncertain ?? undefined;
+    message.hasRejected = object.hasRejected ?? undefined;
     return message;
   },
 };

@@ -1,6 +1,12 @@
 import test from 'ava';
+import { EMPTY_MEMORY } from '../../../../manager/autoscaler/memory.ts';
 import { runHostPool } from '../../../../manager/operations/host-pool/runner.ts';
-import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
+import {
+  createAction,
+  removeAction,
+  scaleDecisionAction,
+  updateAction,
+} from '../../../../manager/store/tables.ts';
 import {
   type Cluster,
   type ClusterSpec,
@@ -49,6 +55,46 @@ for (const isDeleted of [false, true]) {
     t.deepEqual(calls, isDeleted ? [] : ['add']);
   });
 }
+
+test("no host is provisioned while one client's abandoned requests may have caused the tasks", async (t) => {
+  const service = serviceFixture();
+  const task = taskOf(service, { status: { state: TaskState.PENDING, err: 'no suitable node' } });
+  const base = clusterFixture();
+  const spec = {
+    ...(base.spec as ClusterSpec),
+    hostPool: { ...DEFAULT_HOST_POOL, max: 1, pendingNs: 0 },
+  };
+  const fixture = await storeFixture({
+    cluster: [{ ...base, spec }],
+    node: [nodeFixture()],
+    service: [service],
+    task: [task],
+  });
+  const { writer, clock } = fixture;
+  const decide = (isOneClient: boolean) =>
+    writer.write([
+      scaleDecisionAction({
+        serviceId: service.id,
+        serviceName: '',
+        memory: { ...EMPTY_MEMORY, isOneClient },
+      }),
+    ]);
+  await decide(true);
+  const calls: string[] = [];
+  const program = { call: async (action: string) => void calls.push(action) };
+  const stop = new AbortController();
+  const ended = runHostPool(
+    { ...fixture, log: silentLog, program, rootDigest: () => 'd'.repeat(50) },
+    stop.signal,
+  );
+  await clock.advance(5000);
+  t.deepEqual(calls, []);
+  await decide(false);
+  await clock.advance(2000);
+  t.deepEqual(calls, ['add']);
+  stop.abort();
+  await ended;
+});
 
 for (const [title, state, nodeState] of [
   ['an idle', 'joined', NodeState.READY],

@@ -1,9 +1,12 @@
-// A manager host with the leader's loops for problems, backups and plans, and the real client.
+// A manager host with the leader's loops for problems, backups, plans and autoscaling, and the real client.
 
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
+import { Autoscaler } from '../../../../manager/autoscaler/autoscaler.ts';
+import { decide } from '../../../../manager/autoscaler/decide.ts';
+import { emptyCounts } from '../../../../manager/integrations/traffic/counts.ts';
 import { runBackups } from '../../../../manager/operations/backups/runner.ts';
 import { runBackupVerification } from '../../../../manager/operations/backups/verification.ts';
 import { runMaintenance } from '../../../../manager/operations/maintenance/runner.ts';
@@ -17,6 +20,7 @@ import { CLI } from '../../../support/cli.ts';
 import { type Docker, EngineHost } from '../../../support/engine-host.ts';
 import { trackProblems } from '../../../support/problems.ts';
 import { until } from '../../../support/until.ts';
+import { Outside } from '../../autoscaler/leader-fixture.ts';
 import { memoryTarget, noImages } from '../../operations/backups/support.ts';
 
 export type RemedyHost = Awaited<ReturnType<typeof remedyHost>>;
@@ -43,6 +47,9 @@ function skippingClock() {
   return { clock, skip };
 }
 
+/** The traffic of every autoscaled service. */
+const BUSY = { requestsPerSecond: 35, errorsPerSecond: 0, concurrent: 1, counts: emptyCounts() };
+
 export async function remedyHost() {
   const host = await EngineHost.start();
   const { store, writer, consensus } = host;
@@ -62,7 +69,16 @@ export async function remedyHost() {
     if (faults.isTargetDown) throw new Error('the target is down');
     return target;
   };
+  const autoscaler = new Autoscaler({
+    ...deps,
+    clock,
+    decide,
+    traffic: { recent: (_id, windowMs) => ({ ...BUSY, windowMs }) },
+    openOutside: () => new Outside(),
+  });
+  host.autoscaling = async (request) => autoscaler.describe(request);
   const loops = [
+    autoscaler.run(stop.signal),
     trackProblems({ ...deps, clock }, stop.signal),
     runMaintenance(deps, stop.signal),
     runBackups(

@@ -3,17 +3,20 @@ import { Learner } from '../../../../manager/autoscaler/forecast/learner.ts';
 import { EMPTY_MEMORY } from '../../../../manager/autoscaler/memory.ts';
 import { withInputs } from '../../../../manager/autoscaler/recorded-inputs.ts';
 import { truncateRecord } from '../../../../manager/autoscaler/records.ts';
-import { routedInput } from '../../../../manager/autoscaler/routed/input.ts';
+import { missRuleOf, routedInput } from '../../../../manager/autoscaler/routed/input.ts';
 import type { DecisionInput, TaskView } from '../../../../manager/autoscaler/types.ts';
 import { TrafficTable } from '../../../../manager/integrations/traffic/table.ts';
 import type { TrafficReader } from '../../../../manager/integrations/traffic/types.ts';
+import { signalOf } from '../../../../manager/model/services/scaling.ts';
 import type { LoadModel, ScaleRecord } from '../../../../shared/gen/shoal/v1/autoscale.ts';
+import type { RouteSample } from '../../../../shared/gen/shoal/v1/ingress.ts';
 import { FAST_WINDOW_MS, METRIC_WINDOW_MS } from '../../../../shared/model/autoscale/autoscale.ts';
 import { parseSettings, type Settings } from '../../../../shared/model/autoscale/settings.ts';
 import { LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
 import { WrittenMemory } from '../../../support/written-memory.ts';
 import { SeededRandom } from '../../random.ts';
 import { type Conditions, QueueingService } from './service.ts';
+import { type Footprint, TaskMeter } from './task-meter.ts';
 
 export type Scenario = Readonly<{
   settings: Settings;
@@ -23,14 +26,30 @@ export type Scenario = Readonly<{
   startMs?: number;
   /** Seconds between leader changes. */
   leaderTerm?: number;
+  /** The second after which the leader stays. */
+  lastElection?: number;
+  /** Number of tasks for which the nodes have room. */
+  room?: number;
+  footprint?: Footprint;
 }>;
+
+/** Hides measurements from the autoscaler, which shows that the simulation notices their absence. */
+export type Blindness = 'abandoned' | 'rejected' | 'activity';
 
 /** One simulated second. `slow` counts the responses that took longer than about 200 ms. */
 export type Second = Readonly<{
   replicas: number;
   responses: number;
   slow: number;
+  /** Visitors who got a response, and those who gave up for good. */
+  served: number;
+  lost: number;
   reason: string;
+  message: string;
+  /** The reason of the recorded overload. */
+  overload: string | undefined;
+  /** True if a task waits for a node, and node autoscaling would add one. */
+  wantsNode: boolean;
 }>;
 
 export type Run = Readonly<{
@@ -45,8 +64,8 @@ const WINDOWS = { fastMs: FAST_WINDOW_MS, stableMs: METRIC_WINDOW_MS };
 const FIRST_SLOW_BUCKET = LATENCY_BOUNDS_MS.findIndex((boundMs) => boundMs >= 200) + 1;
 
 /** Runs the production traffic table, forecast and `decide` against a simulated service. */
-export function runScenario(scenario: Scenario, seed: number): Run {
-  const { startMs = 2_000, leaderTerm = Infinity } = scenario;
+export function runScenario(scenario: Scenario, seed: number, blindness?: Blindness): Run {
+  const { startMs = 2_000, leaderTerm = Infinity, room = Infinity } = scenario;
   const parsed = parseSettings({ max: '40', ...scenario.settings });
   if (!parsed.ok) throw new Error(JSON.stringify(parsed.errors));
   const { spec } = parsed;
@@ -55,21 +74,24 @@ export function runScenario(scenario: Scenario, seed: number): Run {
   const seconds: Second[] = [];
   const records: ScaleRecord[] = [];
   let table = new TrafficTable(() => true);
-  const request = { cores: undefined, memoryBytes: undefined };
+  const request = { cores: scenario.at(0).workers ?? 1, memoryBytes: undefined };
+  const meter = new TaskMeter(service.replicas, scenario.footprint ?? {});
+  const isMetered = spec.metrics.some((metric) => signalOf(metric) !== undefined);
   let learner = new Learner(spec, request, undefined);
   let model: LoadModel | undefined;
   let memory = EMPTY_MEMORY;
   let replicas = scenario.replicas ?? 1;
-  service.scale(replicas, 0);
+  service.scale(replicas, () => (scenario.footprint ? EPOCH_MS : 0));
   for (let second = 0; second < scenario.seconds; second++) {
     const nowMs = EPOCH_MS + (second + 1) * 1000;
-    if (second > 0 && second % leaderTerm === 0) {
+    if (second > 0 && second % leaderTerm === 0 && second <= (scenario.lastElection ?? Infinity)) {
       table = new TrafficTable(() => true);
       memory = written.resumed(replicas, nowMs);
       learner = new Learner(spec, request, model);
     }
-    const sample = service.run(nowMs - 1000, scenario.at(second));
-    table.add('node', { windowMs: 1000, routes: [sample] }, nowMs);
+    const { sample, served, lost } = service.run(nowMs - 1000, scenario.at(second));
+    table.add('node', { windowMs: 1000, routes: [visiblePart(sample, blindness)] }, nowMs);
+    if (isMetered) meter.sample(nowMs, request.cores);
     const traffic: TrafficReader = { recent: (id, ms) => table.recent(id, ms, {}, nowMs) };
     const input: DecisionInput = {
       replicas,
@@ -78,13 +100,19 @@ export function runScenario(scenario: Scenario, seed: number): Run {
         ({ readyAtMs }): TaskView =>
           readyAtMs <= nowMs
             ? { phase: 'ready', readySinceMs: readyAtMs }
-            : { phase: 'starting', readySinceMs: 0 },
+            : { phase: readyAtMs === Infinity ? 'unplaced' : 'starting', readySinceMs: 0 },
       ),
-      metrics: spec.metrics.map(() => routedInput(traffic, 'web', WINDOWS, 0.95)),
+      metrics: spec.metrics.map((metric) => {
+        const signal = signalOf(metric);
+        return signal === undefined
+          ? routedInput(traffic, 'web', WINDOWS, missRuleOf(metric))
+          : { kind: 'tasks', loads: meter.loads(signal, WINDOWS, nowMs) };
+      }),
+      activity: isMetered && blindness !== 'activity' ? meter.activity(WINDOWS, nowMs) : undefined,
       request,
       outlook: learner.outlook(nowMs),
       updating: false,
-      knocks: 0,
+      knocks: replicas === 0 ? service.heldRequests : 0,
     };
     const decision = decide(spec, memory, input, nowMs);
     const { record } = decision;
@@ -96,13 +124,29 @@ export function runScenario(scenario: Scenario, seed: number): Run {
     if (decision.replicas > replicas) learner.taskStarted(startMs);
     if (learner.shouldSave) model = learner.save();
     ({ memory, replicas } = decision);
-    service.scale(replicas, nowMs + startMs);
-    const total = (counts: readonly number[]) => counts.reduce((sum, count) => sum + count);
+    service.scale(replicas, (index) => (index < room ? nowMs + startMs : Infinity));
+    const total = (counts: readonly number[]) => counts.reduce((sum, count) => sum + count, 0);
     const weight = sample.requests / Math.max(1, total(sample.latencyCounts));
     const slow = weight * total(sample.latencyCounts.slice(FIRST_SLOW_BUCKET));
-    seconds.push({ replicas, responses: sample.requests, slow, reason: record.reason });
+    seconds.push({
+      replicas,
+      responses: sample.requests,
+      slow,
+      served,
+      lost,
+      reason: record.reason,
+      message: record.message,
+      overload: memory.overload?.reason,
+      wantsNode: replicas > room && !memory.isOneClient,
+    });
   }
   return { seconds, records, writes: written.writes };
+}
+
+function visiblePart(sample: RouteSample, blindness: Blindness | undefined): RouteSample {
+  return blindness === 'abandoned' || blindness === 'rejected'
+    ? { ...sample, [blindness]: undefined }
+    : sample;
 }
 
 /** Summarizes the seconds from `from` up to `to`. */
@@ -122,6 +166,13 @@ export function summarize({ seconds }: Run, from = 0, to = seconds.length) {
         1,
         sum(({ responses }) => responses),
       ),
+    servedShare:
+      1 -
+      sum(({ lost }) => lost) /
+        Math.max(
+          1,
+          sum(({ served, lost }) => served + lost),
+        ),
     throughput: sum(({ responses }) => responses) / part.length,
     bottleneckShare: sum(({ reason }) => Number(reason === 'bottleneck')) / part.length,
   };

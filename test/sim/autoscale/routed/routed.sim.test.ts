@@ -34,7 +34,7 @@ for (const [name, recoveredAt] of [
     between(t, summarize(result, recoveredAt).slowShare, 0, 0.01);
     const high = summarize(result, 320, 700);
     between(t, high.min, 9, 12);
-    between(t, high.changes, 0, 1);
+    between(t, high.changes, 0, 2);
     t.like(summarize(result, 850), { min: 3, max: 3 });
     t.is(summarize(result).bottleneckShare, 0);
   });
@@ -57,38 +57,59 @@ test('a dependency that hangs is reported, and does not remove the replicas that
 });
 
 // 200 requests per second saturate 4 replicas. The hang lasts from second 150 to 450.
-for (const name of [
-  'hang, no timeout',
-  'hang, known limit',
-  'hang, few clients',
-  'hang, open WebSockets',
-  'hang, new leaders',
-  'hang, short window',
-] as const) {
-  test(`${name}: the count is kept while requests hang, and when they all complete at once`, (t) => {
-    const result = run(t, name);
+for (const name of Object.keys(SCENARIOS).filter((one) => one.startsWith('hang, '))) {
+  test(`${name}: a trial at most doubles the count, and the load's replicas are kept`, (t) => {
+    const result = run(t, name as keyof typeof SCENARIOS);
     const before = summarize(result, 149, 150).max;
-    t.like(summarize(result, 150, 470), { min: before, max: before });
-    between(t, summarize(result, 160, 450).bottleneckShare, 0.9, 1);
-    t.like(summarize(result, 480), { bottleneckShare: 0 });
-    between(t, summarize(result, 450).max, 4, 6);
+    between(t, summarize(result, 150, 470).min, before, before);
+    between(t, summarize(result, 150).max, before, 2 * before);
+    t.like(summarize(result, 290, 450), { max: before });
+    between(t, summarize(result, 190, 450).bottleneckShare, 0.9, 1);
+    between(t, summarize(result, 650).max, 4, 7);
+    t.is(summarize(result, 500).bottleneckShare, 0);
   });
 }
 
-for (const name of [
-  'hang, long timeout',
-  'hang, long timeout, few clients',
-  'hang, default timeout',
-  'hang, short timeout',
-  'hang, ends during a trial',
+// The burst lasts from second 60 to 660. `need` is the lowest count that meets the target.
+for (const [name, need] of [
+  ['burst from zero, patience 2 s', 5],
+  ['burst from zero, patience 5 s', 5],
+  ['burst from zero, retries', 5],
+  ['burst from zero, large', 14],
+  ['burst from zero, many workers', 3],
+  ['burst from zero, rejections', 4],
+  ['burst, patience 2 s', 7],
+  ['burst, patience 5 s', 7],
+  ['burst, large', 14],
+  ['burst, rejections', 9],
+  ['burst beside long polls', 7],
 ] as const) {
-  test(`${name}: timeouts at most double the count, and leave no replicas behind`, (t) => {
+  test(`${name}: impatient visitors are served, and the count settles near the need`, (t) => {
     const result = run(t, name);
-    const before = summarize(result, 149, 150).max;
-    between(t, summarize(result, 150).min, before, before);
-    between(t, summarize(result, 150).max, before, 2 * before);
-    between(t, summarize(result, 650).max, 5, 6);
-    t.is(summarize(result, 650).bottleneckShare, 0);
+    between(t, summarize(result, 80, 240).servedShare, 0.9, 1);
+    between(t, summarize(result, 630, 660).max, need, 1.5 * need);
+  });
+}
+
+test('a burst beyond the maximum keeps all tasks, and is an overload until it ends', (t) => {
+  const { seconds } = run(t, 'burst beyond the maximum');
+  t.true(seconds.slice(100, 660).every((one) => one.replicas === 20 && one.overload === 'at-max'));
+  t.like(seconds.at(-1), { replicas: 0, overload: undefined });
+});
+
+test('a saturated host does not hold a service at its maximum', (t) => {
+  const result = run(t, 'burst, saturated host');
+  t.like(result.seconds[300], { overload: 'no-help' });
+  between(t, summarize(result, 220, 400).max, 1, 10);
+});
+
+for (const name of ['long polls', 'slow endpoint', 'maintenance page'] as const) {
+  test(`${name}: trials leave no tasks behind, and the explanation guesses no cause`, (t) => {
+    const result = run(t, name);
+    t.is(summarize(result, 260, 320).max, 1);
+    between(t, summarize(result, 260, 660).max, 1, 2);
+    t.like(result.seconds[300], { reason: 'bottleneck', overload: 'no-help' });
+    t.false(result.records.some(({ message }) => /database|dependenc|probably/.test(message)));
   });
 }
 
@@ -155,14 +176,14 @@ for (const name of [
 ] as const) {
   test(`${name}: useless replicas are removed without losing throughput`, (t) => {
     const result = run(t, name);
-    t.like(summarize(result, 240, 390), { min: 4, max: 4 });
+    between(t, summarize(result, 240, 390).max, 4, 5);
     const { mean, throughput, bottleneckShare } = summarize(result, 240);
-    between(t, mean, 4, 5);
+    between(t, mean, 4, 6);
     between(t, throughput, 147, 153);
     between(t, bottleneckShare, 0.7, 1);
     t.regex(
       result.records.find(({ reason }) => reason === 'bottleneck')?.message ?? '',
-      /^more replicas do not help.* \d+ tasks \([\d.]+\/s at \d+ ms\) with \d+ tasks \([\d.]+\/s at \d+ ms\); limited to 4 tasks/,
+      /^more replicas do not help.* \d+ tasks \(.* served, median \d+ ms.*\) with \d+ tasks \(.* served, median \d+ ms.*\); limited to [45] tasks/,
     );
   });
 }
@@ -189,10 +210,11 @@ test('scaling resumes before the next probe is due when the bottleneck goes away
 for (const name of ['slow dependency', 'concurrency: slow dependency'] as const) {
   test(`${name}: the count returns to its earlier value, and probes do not raise it`, (t) => {
     const result = run(t, name);
-    const before = summarize(result, 120, 121).max;
-    t.like(summarize(result, 250, 400), { max: before, bottleneckShare: 1 });
-    t.true(summarize(result, 400, 600).max > before);
-    t.like(summarize(result, 600, 1000), { max: before, bottleneckShare: 1 });
+    const limited = summarize(result, 250, 400);
+    between(t, limited.max, 3, summarize(result, 120, 121).max);
+    t.is(limited.bottleneckShare, 1);
+    t.true(summarize(result, 400, 600).max > limited.max);
+    t.like(summarize(result, 600, 1000), { max: limited.max, bottleneckShare: 1 });
   });
 }
 

@@ -42,7 +42,43 @@ function hang(conditions: Partial<Conditions>): Scenario {
   };
 }
 
+/** The README's service, with a server that handles 10 requests per second. A burst lasts from second 60 to 660. */
+function burst(base: number, rate: number, conditions: Partial<Conditions>): Scenario {
+  return {
+    settings: { min: '0', max: '20', ...LATENCY },
+    seconds: 1100,
+    replicas: base > 0 ? 1 : 0,
+    startMs: 4_000,
+    at: (second) => ({
+      cpuMs: 100,
+      isUniform: true,
+      clients: 100_000,
+      rate: second < 60 ? base : second < 660 ? rate : 0,
+      ...conditions,
+    }),
+  };
+}
+
 export const SCENARIOS = {
+  'burst from zero, patience 2 s': burst(0, 30, { patienceMs: 2_000 }),
+  'burst from zero, patience 5 s': burst(0, 30, { patienceMs: 5_000 }),
+  'burst from zero, retries': burst(0, 30, { patienceMs: 2_000, retries: 2 }),
+  'burst from zero, large': burst(0, 120, { patienceMs: 2_000 }),
+  'burst from zero, many workers': burst(0, 200, { patienceMs: 2_000, workers: 8 }),
+  'burst from zero, rejections': burst(0, 30, { patienceMs: 5_000, queueLimit: 1 }),
+  'burst, patience 2 s': burst(5, 50, { patienceMs: 2_000 }),
+  'burst, patience 5 s': burst(5, 50, { patienceMs: 5_000 }),
+  'burst, large': burst(5, 120, { patienceMs: 5_000 }),
+  'burst, rejections': burst(5, 50, { patienceMs: 5_000, queueLimit: 0 }),
+  'burst beyond the maximum': burst(5, 300, { patienceMs: 2_000 }),
+  'burst, saturated host': burst(5, 60, { patienceMs: 5_000, hostCores: 4 }),
+  'burst beside long polls': burst(5, 50, {
+    patienceMs: 5_000,
+    waiting: { rate: 0.4, waitMs: 50_000, patienceMs: 10_000 },
+  }),
+  'long polls': burst(0, 0, { waiting: { rate: 2, waitMs: 50_000, patienceMs: 25_000 } }),
+  'slow endpoint': burst(2, 2, { cpuMs: 10, waiting: { rate: 0.2, waitMs: 3_000 } }),
+  'maintenance page': burst(5, 5, { isInMaintenance: true }),
   step,
   'step, slow start': { ...step, startMs: 45_000 },
   'step, cold tasks': { ...step, at: (second) => ({ ...step.at(second), coldMs: 10_000 }) },

@@ -25,8 +25,8 @@ export function recallState(
   );
   if (latestMs <= nowMs) return state;
   // The clock stepped back, so no window can be placed relative to these times. Keep only the learned rates.
-  const { limitRate, limitUntilMs, provenRate, usualMs } = state;
-  const learned = { limitRate, limitUntilMs, provenRate, usualMs };
+  const { limitRate, limitUntilMs, rejectsAtLimit, provenRate, usualMs } = state;
+  const learned = { limitRate, limitUntilMs, rejectsAtLimit, provenRate, usualMs };
   return CapacityState.fromPartial({ ...learned, metric, ready, changedAtMs: nowMs });
 }
 
@@ -35,7 +35,9 @@ export function shouldPersistCapacity(
   stored: ScaleMemory | undefined,
   memory: ScaleMemory,
 ): boolean {
-  return (memory.capacity?.metrics ?? []).some((state) => {
+  const states = memory.capacity?.metrics ?? [];
+  if (states.length < (stored?.capacity?.metrics.length ?? 0)) return true;
+  return states.some((state) => {
     const known = stored?.capacity?.metrics.find(({ metric }) => metric === state.metric);
     return (
       known?.trial?.startedAtMs !== state.trial?.startedAtMs ||

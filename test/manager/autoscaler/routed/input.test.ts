@@ -1,0 +1,55 @@
+import test from 'ava';
+import { routedInput } from '../../../../manager/autoscaler/routed/input.ts';
+import { TrafficTable } from '../../../../manager/integrations/traffic/table.ts';
+import { RouteSample } from '../../../../shared/gen/shoal/v1/ingress.ts';
+import { LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
+
+const after = (ms: number, count: number) => {
+  const bucket = LATENCY_BOUNDS_MS.findIndex((boundMs) => ms <= boundMs);
+  return LATENCY_BOUNDS_MS.map((_, index) => (index === bucket ? count : 0));
+};
+const SERVED = { requests: 10, latencyCounts: after(20, 10) };
+const MANY_CLIENTS = [2, 2, 2, 2, 2];
+
+/** Returns the input for a target of 200 ms after a minute with the same sample in each second. */
+function inputOf(fields: Partial<RouteSample>) {
+  const table = new TrafficTable(() => true);
+  const routes = [RouteSample.fromPartial({ serviceId: 'web', ...fields })];
+  for (let second = 1; second <= 70; second++)
+    table.add('n', { windowMs: 1000, routes }, second * 1000);
+  const traffic = { recent: (id: string, ms: number) => table.recent(id, ms, {}, 70_000) };
+  const input = routedInput(
+    traffic,
+    'web',
+    { fastMs: 2_000, stableMs: 15_000 },
+    { targetMs: 200, percentile: 0.95 },
+  );
+  if (input.kind !== 'routed') throw new Error('the input is not from the proxies');
+  return { ...input.windows?.stable, isOneClient: input.isOneClient };
+}
+
+for (const [title, fields, expected] of [
+  ['fast responses are no misses', SERVED, { rate: 10, served: 10, missed: 0 }],
+  [
+    'a visitor who leaves before the target time is neither a miss nor demand',
+    { ...SERVED, abandoned: { waitCounts: after(190, 10), clientCounts: MANY_CLIENTS } },
+    { rate: 10, missed: 0, abandoned: 0, isOneClient: undefined },
+  ],
+  [
+    'a visitor who leaves later is both',
+    { ...SERVED, abandoned: { waitCounts: after(2_000, 10), clientCounts: MANY_CLIENTS } },
+    { rate: 20, served: 10, missed: 0.5, abandoned: 0.5, isOneClient: undefined },
+  ],
+  [
+    'abandoned requests of one client are marked, even if it leaves early',
+    { ...SERVED, abandoned: { waitCounts: after(50, 10), clientCounts: [1, 9] } },
+    { isOneClient: true },
+  ],
+  ['a fast 503 is a miss', { ...SERVED, errors: 4, rejected: 4 }, { served: 6, missed: 0.4 }],
+  ["a task's 429 is a miss", { ...SERVED, rejected: 4 }, { served: 6, missed: 0.4 }],
+  ['a fast 500 is not served, but no miss', { ...SERVED, errors: 4 }, { served: 6, missed: 0 }],
+] as const) {
+  test(`routedInput(): ${title}`, (t) => {
+    t.like(inputOf(fields as Partial<RouteSample>), expected);
+  });
+}

@@ -1,0 +1,39 @@
+/**
+ * Checks for randomly drawn applications and clients that the load is served or a true reason is reported, and that the
+ * count returns to the minimum. `npm run sim:overload` runs more seeds.
+ */
+import test from 'ava';
+import { type Blindness, runScenario } from './closed-loop.ts';
+import { type Drawn, draw } from './draw.ts';
+import { type Violation, violationsOf } from './oracle.ts';
+
+for (let seed = 1; seed <= 25; seed++) {
+  test(`the load is served or an overload is explained, seed ${seed}`, (t) => {
+    const drawn = draw(seed);
+    t.deepEqual(violationsOf(drawn, runScenario(drawn.scenario, seed)), []);
+  });
+}
+
+const isBurst = ({ metric, saturated }: Drawn) => metric === 'latency' && saturated > 2;
+const FAULTS: readonly [Blindness, Violation['rule'], (drawn: Drawn) => boolean][] = [
+  [
+    'abandoned',
+    'unexplained',
+    (drawn) => isBurst(drawn) && (drawn.load.patienceMs ?? Infinity) <= 5_000,
+  ],
+  ['rejected', 'unexplained', (drawn) => isBurst(drawn) && drawn.load.queueLimit !== undefined],
+  ['activity', 'surplus', ({ metric, saturated }) => metric === 'cpu' && saturated === 0],
+];
+
+for (const [blindness, rule, isAffected] of FAULTS) {
+  test(`the simulation notices an autoscaler that lacks the measurement "${blindness}"`, (t) => {
+    const seeds = Array.from({ length: 500 }, (_, index) => index + 1);
+    const found = seeds.find((seed) => {
+      const drawn = draw(seed);
+      if (!isAffected(drawn)) return false;
+      const run = runScenario(drawn.scenario, seed, blindness);
+      return violationsOf(drawn, run).some((violation) => violation.rule === rule);
+    });
+    t.not(found, undefined);
+  });
+}
