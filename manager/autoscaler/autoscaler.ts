@@ -13,8 +13,10 @@ import type { TrafficReader } from '../integrations/traffic/types.ts';
 import { find } from '../model/find.ts';
 import { type LeaderDeps, runLeaderLoop } from '../model/loop/loop.ts';
 import type { TaskActivity } from '../scheduling/orchestrator/context.ts';
+import type { Account } from '../scheduling/scheduler/account.ts';
 import { AutoscaleLoop } from './loop.ts';
 import { type Replayed, replay } from './replay.ts';
+import { SizeLoop } from './sizes/loop.ts';
 import type { ExternalReader } from './sources.ts';
 import type { Decide } from './types.ts';
 import type { WatchedService } from './watched-service.ts';
@@ -23,6 +25,8 @@ export type AutoscalerDeps = LeaderDeps &
   Readonly<{
     decide: Decide;
     traffic: TrafficReader;
+    /** Without it, every task is assumed to have room. */
+    account?: Account;
     /** Opens a reader for external metrics. It is closed when leadership ends. */
     openOutside: () => ExternalReader;
   }>;
@@ -31,20 +35,24 @@ export type AutoscalerDeps = LeaderDeps &
 export class Autoscaler {
   readonly #deps: AutoscalerDeps;
   #loop: AutoscaleLoop | undefined;
+  #sizes: SizeLoop | undefined;
 
   constructor(deps: AutoscalerDeps) {
     this.#deps = deps;
   }
 
-  /** Runs the autoscaling loop until this manager loses leadership. */
+  /** Runs the autoscaling loop, and learns the sizes of tasks, until this manager loses leadership. */
   async run(signal: AbortSignal): Promise<void> {
     const outside = this.#deps.openOutside();
     const loop = new AutoscaleLoop({ ...this.#deps, outside });
+    const sizes = new SizeLoop(this.#deps);
     this.#loop = loop;
+    this.#sizes = sizes;
     try {
-      await runLeaderLoop(this.#deps, loop, signal);
+      await Promise.all([loop, sizes].map((body) => runLeaderLoop(this.#deps, body, signal)));
     } finally {
       this.#loop = undefined;
+      this.#sizes = undefined;
       await outside.close();
     }
   }
@@ -52,6 +60,7 @@ export class Autoscaler {
   /** Accepts samples from agents. Throws NotLeaderError if the loop is not running on this manager. */
   report(batch: SampleBatch): void {
     this.#leading().report(batch);
+    this.#sizes?.report(batch);
   }
 
   /**

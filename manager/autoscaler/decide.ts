@@ -12,6 +12,7 @@ import { overloadMemory } from './overload.ts';
 import { readMetrics } from './readings.ts';
 import type { ScaleReason } from './reasons.ts';
 import { plainRecord } from './records.ts';
+import { shortageMemory, withinRoom } from './room.ts';
 import { computeTarget, type ReplicaTarget } from './target.ts';
 import { capacityMemory, withFinding } from './trial/outcome.ts';
 import type { Decide, Decision, DecisionInput } from './types.ts';
@@ -43,10 +44,11 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
 
   const reads = readMetrics(rules, input, nowMs, memory.capacity);
   const situation = situationOf(rules, reads, input, nowMs);
-  const wanted = withFinding(
+  const unlimited = withFinding(
     computeTarget({ rules, limits, known, reads, situation, input, replicas, nowMs }),
     reads,
   );
+  const wanted = withinRoom(unlimited, input, limits);
   const manual = manualScale(rules.mode, known, input, nowMs);
   const hold = holdOf(rules.mode, wanted, manual, input, nowMs);
   const changes = hold === undefined && wanted.to !== replicas;
@@ -83,6 +85,7 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
       handSinceMs: manual?.sinceMs ?? 0,
       handReplicas: manual === undefined ? 0 : replicas,
       ...capacityMemory(reads),
+      ...shortageMemory(memory, unlimited.to - wanted.to, nowMs),
       ...overloadMemory(memory, { rules, limits, reads, input, wanted, hold: hold?.reason, nowMs }),
     },
   };

@@ -9,6 +9,7 @@ import { blockingNode } from '../../shared/version-gates/support.ts';
 import type { TrafficReader } from '../integrations/traffic/types.ts';
 import type { LeaderDeps, LoopBody, Round, Unit } from '../model/loop/loop.ts';
 import { scalingOf, scalingOfSpec } from '../model/services/scaling.ts';
+import type { Account, RoomCheck } from '../scheduling/scheduler/account.ts';
 import { removeAction, scaleDecisionAction, updateAction } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
 import { NO_MODEL } from './forecast/learner.ts';
@@ -49,6 +50,7 @@ export type AutoscaleLoopDeps = LeaderDeps &
     decide: Decide;
     outside: ExternalReader;
     traffic: TrafficReader;
+    account?: Account;
   }>;
 
 /**
@@ -165,6 +167,13 @@ export class AutoscaleLoop implements LoopBody {
   }
 
   decide(): Round {
+    const { account, store } = this.#deps;
+    return account === undefined
+      ? this.#decideDue(undefined)
+      : account.withRoomCheck(store, (check) => this.#decideDue(check));
+  }
+
+  #decideDue(roomFor: RoomCheck | undefined): Round {
     const { outside } = this.#deps;
     const moment = this.#now();
     if (moment.monotonicMs >= this.#nextRoundMs) {
@@ -185,7 +194,7 @@ export class AutoscaleLoop implements LoopBody {
       this.#due.delete(id);
       const service = this.#services.get(id);
       if (service === undefined) continue;
-      const unit = this.#decideOne(service, moment, reasons > 0);
+      const unit = this.#decideOne(service, moment, reasons > 0, roomFor);
       if (unit === undefined) continue;
       if (unit.length === 1) reasons -= 1;
       units.push(unit);
@@ -269,11 +278,24 @@ export class AutoscaleLoop implements LoopBody {
    * Evaluates a service and returns the writes, if any. If `canRecord` is true, a decision is also recorded if it keeps
    * the replica count and only has a new reason.
    */
-  #decideOne(service: WatchedService, moment: Moment, canRecord: boolean): Unit | undefined {
+  #decideOne(
+    service: WatchedService,
+    moment: Moment,
+    canRecord: boolean,
+    roomFor: RoomCheck | undefined,
+  ): Unit | undefined {
     const { monotonicMs } = moment;
     const outlook = this.canForecast ? service.learner?.outlook(moment.nowMs) : undefined;
-    const input = service.input(this.#deps, monotonicMs, outlook);
-    const decision = this.#tryDecide(service, input, moment);
+    let input = service.input(this.#deps, monotonicMs, outlook);
+    let decision = this.#tryDecide(service, input, moment);
+    // Few decisions add tasks, so the room is checked only for those.
+    if (decision !== undefined && roomFor !== undefined && decision.replicas > input.replicas) {
+      const room = roomFor(service.service, decision.replicas);
+      if (room !== undefined) {
+        input = { ...input, room };
+        decision = this.#tryDecide(service, input, moment);
+      }
+    }
     if (decision === undefined) return undefined;
     service.learner?.observe(decision);
     const { record } = decision;
@@ -347,6 +369,7 @@ export class AutoscaleLoop implements LoopBody {
     }
     const stored = change.action === 'remove' ? undefined : change.object;
     service.stored = stored;
+    if (stored !== undefined && stored.size !== change.previous?.size) return;
     // If no decision is pending, a write that was treated as failed was committed after all. Use the scaling history
     // that the write stored.
     const memory = this.#pending.get(id)?.memory ?? stored?.memory;

@@ -42,7 +42,8 @@ export function hasOverloadChanged(
 function isFromOneClient(known: ScaleMemory, { input, reads }: Outcome): boolean {
   if (input.metrics.some((metric) => metric.kind === 'routed' && metric.isOneClient)) return true;
   // The tasks that the client has caused can be pending for the whole scale-down window.
-  const isPending = known.isOneClient && input.tasks.some(({ phase }) => phase !== 'ready');
+  const isPending =
+    known.isOneClient && (known.shortage || input.tasks.some(({ phase }) => phase !== 'ready'));
   return Boolean(isPending) && !reads.some(({ isMissed }) => isMissed);
 }
 
@@ -76,6 +77,12 @@ function obstacleOf(
 ): Readonly<{ reason: OverloadReason; text: string }> | undefined {
   if (finding?.reason === 'bottleneck') {
     return { reason: 'no-help', text: `, and more tasks do not help: ${finding.observed}` };
+  }
+  if (wanted.reason === 'no-room') {
+    return {
+      reason: 'no-room',
+      text: `, and no node has room for another task: ${input.room?.obstacle}`,
+    };
   }
   if (input.tasks.some(({ phase }) => phase === 'unplaced')) {
     return { reason: 'no-room', text: ', and no node has room for another task' };

@@ -1,5 +1,6 @@
 import type { ScaleMemory } from '../../shared/gen/shoal/v1/autoscale.ts';
 import { hasOverloadChanged } from './overload.ts';
+import { hasShortageChanged } from './room.ts';
 import { shouldPersistCapacity } from './trial/state.ts';
 
 // Replica recommendations are computed every second but stored only with a decision, so a new leader lacks the latest
@@ -35,7 +36,8 @@ export function shouldPersistMemory(
   nowMs: number,
 ): 'now' | 'soon' | undefined {
   if (shouldPersistCapacity(stored.memory, memory)) return 'now';
-  if (hasOverloadChanged(stored.memory, memory)) return 'now';
+  if (hasOverloadChanged(stored.memory, memory) || hasShortageChanged(stored.memory, memory))
+    return 'now';
   const ceiling = ceilingOf(memory, nowMs);
   if (ceiling === undefined) return undefined;
   const known = stored.memory?.ceiling;

@@ -55,6 +55,8 @@ export const SCALE_REASONS = [
   'updating',
   /** Not scaled up while tasks are waiting for capacity. */
   'unplaced',
+  /** Not scaled up, or by fewer tasks, because no node has room for them. */
+  'no-room',
   /** Replicas were added, and their effect is being measured. */
   'evaluating',
   /** A target is missed, but more replicas do not help. */

@@ -22,6 +22,7 @@ export function switchOff(service: Service, stored: Autoscaling, nowMs: number):
   });
 }
 
-export function isSwitchedOff({ records }: Autoscaling): boolean {
-  return records.at(-1)?.reason === 'off';
+/** An object without records and without a memory has only the size of the service's tasks. */
+export function isSwitchedOff({ records, memory }: Autoscaling): boolean {
+  return records.length === 0 ? memory === undefined : records.at(-1)?.reason === 'off';
 }

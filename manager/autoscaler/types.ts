@@ -6,6 +6,7 @@ import type {
   ScaleRecord,
 } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { FilledAutoscaleSpec } from '../../shared/model/autoscale/autoscale.ts';
+import type { Room } from '../scheduling/scheduler/account.ts';
 import type { Outlook, Situation } from './forecast/outlook.ts';
 import type { Unit } from './format.ts';
 import type { Proposal } from './ratio.ts';
@@ -67,6 +68,8 @@ export type DecisionInput = Readonly<{
   usage?: 'in-use' | 'unknown' | undefined;
   /** Set if a metric of the service needs it for its trials. */
   activity?: Activity | undefined;
+  /** Set if the nodes lack room for the count that the metrics call for. */
+  room?: Room | undefined;
   /** What the service's model predicts. Absent while there is no forecast. */
   outlook?: Outlook | undefined;
 }>;

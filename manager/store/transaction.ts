@@ -187,9 +187,10 @@ class Draft {
   }
 
   #decided(decision: ScaleDecision): void {
-    const { serviceId: id, record, serviceName, memory, setReplicas } = decision;
+    const { serviceId: id, record, serviceName, size } = decision;
     if (this.#get('service', id) === undefined) return;
     const stored = this.#get('autoscaling', id);
+    const { memory, setReplicas } = size === undefined ? decision : (stored ?? decision);
     const records = stored?.records ?? [];
     const model = decision.model ?? stored?.model;
     const object: Autoscaling = {
@@ -200,6 +201,7 @@ class Draft {
       setReplicas,
       serviceName,
       model: model !== undefined && model.observedMs > 0 ? model : undefined,
+      ...((size ?? stored?.size) && { size: size ?? stored?.size }),
     };
     this.#put('autoscaling', object);
   }

@@ -702,6 +702,14 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  'task-sizes': {
+    title: 'scheduling by measured memory use',
+    usage: 'Automatic. Until all managers support it, only reservations count.',
+    since: '0.6.0',
+    // An older manager takes the record of a size for a decision of the autoscaler.
+    detect: {},
+    requiredInLog: false,
+  },
   'backup-targets': {
     title: 'the identity and the pruning of a backup target',
     usage:

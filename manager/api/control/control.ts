@@ -636,9 +636,14 @@ export class Control {
 
 function isWanted(change: Change, wanted: ReadonlySet<string>): boolean {
   const { table, action } = change;
-  const isSilentUpdate =
-    table === 'autoscaling' && action === 'update' && !hasNewRecord(change.object, change.previous);
-  if (isSilentUpdate) return false;
+  if (table === 'autoscaling') {
+    // An object without records has only the size of its service's tasks.
+    const isSilent =
+      action === 'update'
+        ? !hasNewRecord(change.object, change.previous)
+        : change.object.records.length === 0;
+    if (isSilent) return false;
+  }
   return wanted.size > 0 ? wanted.has(table) : !OPT_IN_KINDS.has(table);
 }
 

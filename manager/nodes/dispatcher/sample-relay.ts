@@ -1,6 +1,11 @@
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import type { Knock, TaskSample, TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type {
+  Knock,
+  ServiceMemory,
+  TaskSample,
+  TaskSamples,
+} from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { ProxySample, RouteSample } from '../../../shared/gen/shoal/v1/ingress.ts';
 import type { NodeSamples, SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -39,7 +44,7 @@ export type SampleRelayDeps = Readonly<{
   log: Log;
 }>;
 
-type Received = Readonly<{ atMs: number; samples: readonly TaskSample[] }>;
+type Received = Readonly<{ atMs: number; samples: readonly TaskSample[]; memory: ServiceMemory[] }>;
 type Pending = {
   messages: Received[];
   /** The proxy's samples have their own queue, because an agent can send them in separate messages. */
@@ -67,12 +72,16 @@ export class SampleRelay {
     this.#deps = deps;
   }
 
-  add(nodeId: string, { samples, knocks, proxy }: TaskSamples): void {
+  add(nodeId: string, { samples, knocks, proxy, memory: report }: TaskSamples): void {
+    const memory = report?.services ?? [];
     const atMs = this.#deps.clock.monotonicMs();
     const pending = this.#pendingOf(nodeId);
-    if (samples.length > 0) {
+    if (samples.length + memory.length > 0) {
       const valid = samples.slice(0, MESSAGE_MAX_SAMPLES).filter(hasIds);
-      pending.messages.push({ atMs, samples: valid });
+      const sizes = memory
+        .slice(0, MESSAGE_MAX_SAMPLES)
+        .filter(({ serviceId }) => serviceId.length <= ID_MAX_LENGTH);
+      pending.messages.push({ atMs, samples: valid, memory: sizes });
       if (pending.messages.length > NODE_MAX_MESSAGES) pending.messages.shift();
     }
     if (proxy !== undefined) {
@@ -169,7 +178,9 @@ export class SampleRelay {
 
   #message({ nodeId, pending: { messages, proxySamples, knocks } }: NodeBatch): NodeSamples[] {
     const nowMs = this.#deps.clock.monotonicMs();
-    const parts = messages.map(({ atMs, samples }) => nodeSamples(nodeId, nowMs - atMs, samples));
+    const parts = messages.map(({ atMs, samples, memory }) =>
+      nodeSamples(nodeId, nowMs - atMs, samples, [], memory),
+    );
     for (const { atMs, proxy } of proxySamples) {
       const samples = { samples: [], knocks: [], proxy };
       parts.push({ nodeId, ageMs: Math.round(nowMs - atMs), samples });
@@ -188,8 +199,14 @@ function nodeSamples(
   ageMs: number,
   samples: readonly TaskSample[],
   knocks: Knock[] = [],
+  memory: ServiceMemory[] = [],
 ): NodeSamples {
-  return { nodeId, ageMs: Math.round(ageMs), samples: { samples: [...samples], knocks } };
+  const report = memory.length > 0 && { memory: { services: memory } };
+  return {
+    nodeId,
+    ageMs: Math.round(ageMs),
+    samples: { samples: [...samples], knocks, ...report },
+  };
 }
 
 const MAX_CONNECTIONS = 0xffff_ffff;
@@ -225,7 +242,10 @@ function inBatches(taken: readonly NodeBatch[]): NodeBatch[][] {
   for (const one of taken) {
     const { messages, proxySamples, knocks } = one.pending;
     const routes = proxySamples.reduce((sum, { proxy }) => sum + proxy.routes.length, 0);
-    const others = messages.reduce((sum, { samples }) => sum + samples.length, knocks.size);
+    const others = messages.reduce(
+      (sum, { samples, memory }) => sum + samples.length + memory.length,
+      knocks.size,
+    );
     const count = others + routes * ROUTE_SAMPLE_WEIGHT;
     if (batch.length > 0 && size + count > BATCH_MAX_SAMPLES) {
       batches.push(batch);

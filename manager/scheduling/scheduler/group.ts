@@ -2,6 +2,7 @@ import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
+import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
@@ -9,6 +10,7 @@ import { needsInbound } from '../../model/nodes/outward-only.ts';
 import { availabilityGroupOf, otherMembersOf } from '../../model/services/availability-group.ts';
 import { networkNeeds } from '../../model/services/network-needs.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
+import { scalingOf } from '../../model/services/scaling.ts';
 import { isUpdating } from '../../model/services/service-policy.ts';
 import { hostnameOf, needsPlugin } from '../../model/volumes/claims.ts';
 import { drillObstacle, drillTask, isDrill } from '../../model/volumes/drill.ts';
@@ -127,6 +129,7 @@ export function separateGroupOf(
       ({ serviceId }) => !isPreStart(first) || serviceId !== first.serviceId,
     ),
     rules: cluster.rulesOf(first.serviceId),
+    ...(isElastic(service) && { isElastic: true }),
     volumeMove: store.get('service', first.serviceId)?.volumeMove,
     hold: store.get('service', first.serviceId)?.hold?.reason,
     dataHold:
@@ -145,6 +148,11 @@ export function separateGroupOf(
     ...(needsPlugin(store, first.nodeId, first.serviceLabels) && { ignoresDrain: true }),
     tasks,
   };
+}
+
+function isElastic(service: Service | undefined): boolean {
+  const scaling = scalingOf(service);
+  return scaling !== undefined && (replicasOf(service?.spec) ?? 0) > Math.max(1, scaling.min ?? 1);
 }
 
 /**

@@ -10,7 +10,8 @@ import { type PlacementRules, placementOf } from '../../model/services/placement
 import type { Change, ReadView } from '../../store/types.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { FailureHistory } from './failures.ts';
-import { claimOf, isOnNode, MutableUsage, NO_USAGE, type NodeUsage } from './usage.ts';
+import { LearnedSizes } from './sizes.ts';
+import { claimOf, isOnNode, MutableUsage, type NodeUsage } from './usage.ts';
 
 /** The effect of a change on pending tasks. */
 export type MirrorEffect = Readonly<{
@@ -25,10 +26,12 @@ type MirrorOptions = Readonly<{
   failures?: FailureHistory;
   /** Called after `apply` has added, changed or removed a node, or changed its usage. */
   onNodeChange?: (nodeId: string) => void;
+  /** Which of the learned sizes the account uses. The default is the peak. */
+  level?: 'typicalBytes' | 'peakBytes';
 }>;
 
 /**
- * The scheduler's in-memory view of the cluster, with the nodes, their reserved resources and recent task failures. It
+ * The scheduler's in-memory view of the cluster, with the nodes, their reserved and expected use, and recent task failures. It
  * is updated from each store change and is never persisted.
  */
 export class Mirror implements ClusterView {
@@ -37,11 +40,16 @@ export class Mirror implements ClusterView {
   /** Placement rules by service id, for services that have placement labels. */
   readonly #rules = new Map<string, PlacementRules>();
   readonly #prioritized = new Set<string>();
+  readonly sizes: LearnedSizes;
+  readonly #empty: NodeUsage;
+  #view: Pick<ReadView, 'tasksOfService'> | undefined;
   readonly #failures: FailureHistory;
   readonly #ownsFailures: boolean;
   readonly #onNodeChange: MirrorOptions['onNodeChange'];
 
-  constructor({ failures, onNodeChange }: MirrorOptions = {}) {
+  constructor({ failures, onNodeChange, level }: MirrorOptions = {}) {
+    this.sizes = new LearnedSizes(level);
+    this.#empty = new MutableUsage(undefined, this.sizes);
     this.#failures = failures ?? new FailureHistory();
     this.#ownsFailures = failures === undefined;
     this.#onNodeChange = onNodeChange;
@@ -58,7 +66,9 @@ export class Mirror implements ClusterView {
    */
   loadWithoutTasks(view: ReadView): void {
     for (const node of view.all('node')) this.#nodes.set(node.id, node);
-    for (const service of view.all('service')) this.#trackRules(service);
+    for (const service of view.all('service')) this.#trackSpec(service);
+    for (const { id, size } of view.all('autoscaling')) this.sizes.learn(id, size);
+    this.#view = view;
   }
 
   loadTasks(tasks: readonly Task[], nowMs: number): void {
@@ -80,6 +90,11 @@ export class Mirror implements ClusterView {
         };
       case 'service':
         return { roomMayHaveGrown: this.#applyService(change) };
+      case 'autoscaling': {
+        const size = change.action === 'remove' ? undefined : change.object.size;
+        this.#resize(change.object.id, () => this.sizes.learn(change.object.id, size));
+        return { roomMayHaveGrown: false };
+      }
       case 'volume':
       case 'claim':
       case 'location':
@@ -112,7 +127,7 @@ export class Mirror implements ClusterView {
   }
 
   usage(nodeId: string): NodeUsage {
-    return this.#usage.get(nodeId) ?? NO_USAGE;
+    return this.#usage.get(nodeId) ?? this.#empty;
   }
 
   /** Returns the service's placement rules, or undefined if it has no placement labels. */
@@ -166,6 +181,7 @@ export class Mirror implements ClusterView {
     const { object, previous, action } = change;
     if (action === 'remove') {
       this.#prioritized.delete(object.id);
+      this.#resize(object.id, () => this.sizes.declare(object.id, 0, 0));
       return this.#rules.delete(object.id);
     }
     // The service's tasks may have been waiting for a volume move or a recovery.
@@ -174,13 +190,28 @@ export class Mirror implements ClusterView {
       previous?.hold?.reason !== object.hold?.reason;
     if (previous?.spec === object.spec) return hasVolumeArrived;
     const hadRules = this.#rules.has(object.id);
-    this.#trackRules(object);
+    this.#resize(object.id, () => this.#trackSpec(object));
     // The placement rules of other services can refer to this service.
     const hasRules = hadRules || this.#rules.size > 0;
     return hasVolumeArrived || hasRules || object.carriedSpecVersion !== undefined;
   }
 
-  #trackRules({ id, spec }: Service): void {
+  /** Applies a change that can affect a service's size, and reports the nodes whose expected use has changed. */
+  #resize(serviceId: string, change: () => void): void {
+    const { version, defaultBytes } = this.sizes;
+    change();
+    if (this.sizes.version === version || this.#onNodeChange === undefined) return;
+    // The view can be ahead of this change. The nodes of the later changes are reported with those.
+    const nodeIds =
+      this.sizes.defaultBytes === defaultBytes
+        ? new Set([...(this.#view?.tasksOfService(serviceId) ?? [])].map(({ nodeId }) => nodeId))
+        : this.#usage.keys();
+    for (const nodeId of nodeIds) if (nodeId !== '') this.#onNodeChange(nodeId);
+  }
+
+  #trackSpec({ id, spec }: Service): void {
+    const { reservations, limits } = spec?.task?.resources ?? {};
+    this.sizes.declare(id, reservations?.memoryBytes ?? 0, limits?.memoryBytes ?? 0);
     const rules = placementOf(spec?.labels ?? {});
     if (rules === undefined) this.#rules.delete(id);
     else this.#rules.set(id, rules);
@@ -211,7 +242,7 @@ export class Mirror implements ClusterView {
   #usageOf(nodeId: string): MutableUsage {
     const known = this.#usage.get(nodeId);
     if (known !== undefined) return known;
-    const usage = new MutableUsage();
+    const usage = new MutableUsage(undefined, this.sizes);
     this.#usage.set(nodeId, usage);
     return usage;
   }

@@ -15,6 +15,7 @@ import { chooseGeneric } from './generic.ts';
 import { NodeIndexes } from './node-indexes.ts';
 import { Overlay } from './overlay.ts';
 import { type Refusal, refusalFor, refusalOn } from './refusal.ts';
+import { expectedSizeOf } from './sizes.ts';
 import { type Candidate, FAILURES_TO_AVOID, rankOf, rerank, spreadSubjects } from './spread.ts';
 import { type Branch, buildTree } from './spread-tree.ts';
 import type { NodeUsage } from './usage.ts';
@@ -58,10 +59,15 @@ export type Group = Readonly<{
   drillObstacle?: string | undefined;
   /** True if the service's tasks are being moved, so that they do not return to the nodes of their predecessors. */
   isMoving?: boolean;
+  /** True if the autoscaler has added tasks to the service. It did so for the room that it saw, so room ranks first. */
+  isElastic?: boolean;
   /** The recorded local volumes and the placement group of the tasks, and where they allow the tasks to start. */
   local?: Readonly<{ set: VolumeSet; home: Home }>;
 }> &
-  Pick<FilterOptions, 'ignoresDrain' | 'setFilters' | 'hold' | 'needsInbound' | 'homeNodeId'> &
+  Pick<
+    FilterOptions,
+    'ignoresDrain' | 'setFilters' | 'hold' | 'needsInbound' | 'homeNodeId' | 'needsRoom'
+  > &
   TaskContext;
 
 export type Decision =
@@ -84,10 +90,12 @@ export function candidateOf(
   cluster: ClusterView,
   node: Node,
   usage: NodeUsage,
-  group: Pick<Group, 'key' | 'serviceId' | 'memberIds' | 'outgoing'>,
+  group: Pick<Group, 'key' | 'serviceId' | 'memberIds' | 'outgoing' | 'tasks' | 'isElastic'>,
 ): Candidate {
   const failing = cluster.failures(node.id, group.key) >= FAILURES_TO_AVOID;
-  return rankOf(node, usage, spreadCount(node.id, usage, group), failing);
+  const bytes = group.tasks[0] === undefined ? 0 : expectedSizeOf(group.tasks[0], usage.sizes);
+  const need = { bytes, isFirst: group.isElastic === true };
+  return rankOf(node, usage, spreadCount(node.id, usage, group), failing, need);
 }
 
 /** Returns the number of a node's tasks that belong to the service or to its availability group. */

@@ -13,16 +13,19 @@ import { locationActions, recordAssignment } from '../../model/volumes/locations
 import type { VolumeSet } from '../../model/volumes/locations/volume-set.ts';
 import { taskStatusAction, updateAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
+import type { Account, AccountSource } from './account.ts';
 import { type VolumeAssignment, withClaims } from './claim-actions.ts';
 import { groupOf } from './group.ts';
 import { isPending, Mirror } from './mirror.ts';
 import { StoreOccupancy } from './occupancy.ts';
+import { inPlacementOrder } from './order.ts';
 import { type Decision, type Group, Planner } from './plan.ts';
 import { type Expected, preempt, type Victim, victimsOfOverbooking } from './preempt.ts';
 import { Queue, type WaitingGroup } from './queue.ts';
 import type { Refusal } from './refusal.ts';
 import { Reservations } from './reservations.ts';
 import { isOverbooked } from './shortfall.ts';
+import { Vacancies } from './vacancies.ts';
 
 /** Maximum number of tasks to evaluate, and of status updates, per round. The limit keeps the event loop responsive. */
 const BATCH_SIZE = 5000;
@@ -41,17 +44,26 @@ const STATUS_REFRESH_MS = 1000;
 const RECHECK_PRESENCE_MS = 1_000;
 const FORGET_FAILURES_MS = 60_000;
 
+export type SchedulerDeps = LeaderDeps & Readonly<{ account?: Account }>;
+
 /** Runs the scheduler on the leader until `signal` aborts. */
-export function runScheduler(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
-  return runLeaderLoop(deps, new Scheduler(deps), signal);
+export async function runScheduler(deps: SchedulerDeps, signal: AbortSignal): Promise<void> {
+  const scheduler = new Scheduler(deps);
+  deps.account?.attach(scheduler);
+  try {
+    await runLeaderLoop(deps, scheduler, signal);
+  } finally {
+    deps.account?.detach(scheduler);
+  }
 }
 
-class Scheduler implements LoopBody {
+class Scheduler implements LoopBody, AccountSource {
   readonly name = 'scheduler';
   readonly #deps: LeaderDeps;
   readonly #mirror: Mirror = new Mirror({ onNodeChange: (id) => this.#planner.nodeChanged(id) });
   readonly #planner: Planner;
   readonly #queue = new Queue();
+  readonly #vacancies = new Vacancies();
   /** The tasks that existed when this manager became the leader. Nothing is placed until all of them are loaded. */
   #scan: TaskScan | undefined;
   #capacityMayHaveGrown = false;
@@ -72,6 +84,20 @@ class Scheduler implements LoopBody {
   start(): void {
     this.#mirror.loadWithoutTasks(this.#deps.store);
     this.#scan = new TaskScan(this.#deps.store);
+  }
+
+  get mirror(): Mirror | undefined {
+    return this.#scan === undefined ? this.#mirror : undefined;
+  }
+
+  simulate<T>(run: (planner: Planner) => T): T {
+    try {
+      for (const task of this.#vacancies.current(this.#deps.clock.monotonicMs()))
+        this.#planner.reserve(task.nodeId, task);
+      return run(this.#planner);
+    } finally {
+      this.#planner.endRound();
+    }
   }
 
   /** Loads the next slice of tasks, if any are left. Returns whether all tasks are loaded. */
@@ -100,6 +126,7 @@ class Scheduler implements LoopBody {
       if (isUp && this.#overbooked.size > 0) dirty = true;
       if (change.table === 'node' && this.#trackSize(change.object)) dirty = true;
       if (change.table !== 'task') continue;
+      this.#vacancies.apply(change, this.#deps.store, this.#deps.clock.monotonicMs());
       if (change.action !== 'remove' && isPending(change.object)) {
         this.#queue.put(change.object);
         dirty = true;
@@ -147,6 +174,10 @@ class Scheduler implements LoopBody {
     // placements until the next round.
     if (assigned.size === 0) units.push(...this.#preempt(waiting));
     else if (waiting.size > 0 && this.#mirror.hasPriorities) this.#capacityMayHaveGrown = true;
+    // A waiting task can get the room of a slot whose replacement does not come.
+    const vacantUntilMs = waiting.size > 0 ? this.#vacancies.nextExpiryMs : undefined;
+    if (vacantUntilMs !== undefined)
+      this.#refreshAtMs = Math.min(this.#refreshAtMs ?? Infinity, vacantUntilMs);
     const allExplained = this.#explain(refused, assigned, units, nowMs);
     if (more || !allExplained) return { units, wakeInMs: 0 };
     const refreshInMs =
@@ -230,26 +261,22 @@ class Scheduler implements LoopBody {
     return undefined;
   }
 
-  #byPriority(groups: WaitingGroup[]): WaitingGroup[] {
-    if (!this.#mirror.hasPriorities) return groups;
-    const priorityOf = ({ serviceId }: WaitingGroup) => this.#mirror.priorityOf(serviceId);
-    return groups.sort((a, b) => priorityOf(b) - priorityOf(a));
-  }
-
   /** Places queued groups until the round has reached one of its limits. `more` is true if groups are left. */
   #placeBatch(): { taken: Map<Group, WaitingGroup>; decisions: Decision[]; more: boolean } {
     const [mirror, planner] = [this.#mirror, this.#planner];
     const taken = new Map<Group, WaitingGroup>();
     const decisions: Decision[] = [];
-    const reservations = mirror.hasPriorities
-      ? new Reservations(planner, this.#expected.values(), (id) => mirror.priorityOf(id))
-      : undefined;
+    const vacated = this.#vacancies.current(this.#deps.clock.monotonicMs());
+    const reservations = new Reservations(planner, this.#expected.values(), vacated, (id) =>
+      mirror.priorityOf(id),
+    );
+    const replacing = new Set(vacated.map(({ serviceId }) => serviceId));
     const evaluationsBefore = planner.evaluations;
     const assignedSets = new Set<string>();
     let placements = 0;
     let more = false;
     try {
-      for (const waiting of this.#byPriority(this.#queue.fresh())) {
+      for (const waiting of inPlacementOrder(this.#queue.fresh(), mirror, replacing)) {
         const left = BATCH_SIZE - decisions.length;
         const work = planner.evaluations - evaluationsBefore + taken.size * GROUP_EVALUATIONS;
         if (left === 0 || placements >= ROUND_PLACEMENTS || work >= ROUND_EVALUATIONS) {
@@ -266,7 +293,7 @@ class Scheduler implements LoopBody {
           continue;
         }
         taken.set(group, waiting);
-        for (const decision of (reservations ?? planner).place(group)) {
+        for (const decision of reservations.place(group)) {
           decisions.push(decision);
           if (decision.kind !== 'assign') continue;
           placements += 1;

@@ -91,7 +91,7 @@ class Leaf implements Branch {
     if (entry === undefined) return;
     const candidate = this.#evaluate(entry.row);
     if (candidate !== undefined) this.#visited.push(candidate);
-    if (candidate?.tasksOfService === 0 && !candidate.failing) {
+    if (candidate?.tasksOfService === 0 && !candidate.failing && !candidate.lacksRoom) {
       this.#frontier.set(candidate, position);
     } else {
       this.#visitChildren(position);

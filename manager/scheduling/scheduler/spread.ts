@@ -5,6 +5,7 @@ import {
   type Subject,
 } from '../../../shared/model/service/constraint.ts';
 import type { PlacementRules } from '../../model/services/placement-labels.ts';
+import { fullnessOf, hasRoom } from './room.ts';
 import type { NodeUsage } from './usage.ts';
 
 /** A node is ranked last for a service version whose tasks have recently failed on it this many times. */
@@ -15,23 +16,35 @@ export type Candidate = {
   readonly node: Node;
   /** True if the service's tasks have recently failed on the node, which makes it a last resort. */
   readonly failing: boolean;
+  readonly need: Need | undefined;
+  /** True if the node's expected free memory is less than the task needs. */
+  lacksRoom: boolean;
   tasksOfService: number;
+  /** The expected use of the node's memory, in tenths. Finer steps would let noise override the counts. */
+  fullness: number;
   tasks: number;
   freeMemoryBytes: number;
   freeNanoCpus: number;
 };
+
+/** The expected size of a group's task. If `isFirst` is set, room matters more than the spread of the service. */
+export type Need = Readonly<{ bytes: number; isFirst: boolean }>;
 
 export function rankOf(
   node: Node,
   usage: NodeUsage,
   tasksOfService: number,
   failing: boolean,
+  need?: Need,
 ): Candidate {
   const resources = node.description?.resources;
   return {
     node,
     failing,
+    need,
+    lacksRoom: need !== undefined && !hasRoom({ node, usage }, need.bytes),
     tasksOfService,
+    fullness: Math.floor(10 * fullnessOf({ node, usage })),
     tasks: usage.tasks,
     freeMemoryBytes: (resources?.memoryBytes ?? 0) - usage.reservedMemoryBytes,
     freeNanoCpus: (resources?.nanoCpus ?? 0) - usage.reservedNanoCpus,
@@ -40,13 +53,17 @@ export function rankOf(
 
 /** Updates a candidate after the usage of its node has changed. Returns whether its rank has changed. */
 export function rerank(candidate: Candidate, usage: NodeUsage, tasksOfService: number): boolean {
-  const rank = rankOf(candidate.node, usage, tasksOfService, candidate.failing);
+  const rank = rankOf(candidate.node, usage, tasksOfService, candidate.failing, candidate.need);
   const isChanged =
+    rank.lacksRoom !== candidate.lacksRoom ||
     rank.tasksOfService !== candidate.tasksOfService ||
+    rank.fullness !== candidate.fullness ||
     rank.tasks !== candidate.tasks ||
     rank.freeMemoryBytes !== candidate.freeMemoryBytes ||
     rank.freeNanoCpus !== candidate.freeNanoCpus;
+  candidate.lacksRoom = rank.lacksRoom;
   candidate.tasksOfService = rank.tasksOfService;
+  candidate.fullness = rank.fullness;
   candidate.tasks = rank.tasks;
   candidate.freeMemoryBytes = rank.freeMemoryBytes;
   candidate.freeNanoCpus = rank.freeNanoCpus;
@@ -65,6 +82,8 @@ const PREFERENCES = [
   'less free memory',
   'less free CPU',
   'more tasks',
+  'has room for the expected memory use',
+  'less of its memory is expected to be in use',
 ] as const;
 
 /**
@@ -73,10 +92,14 @@ const PREFERENCES = [
  */
 type Compare = (a: Candidate, b: Candidate) => number;
 
-/** Prefers the node with fewer tasks of this service, then fewer tasks in total, then more free resources. */
+/** Prefers the node with fewer tasks of this service, then one with room, then the least full, then fewer tasks in total. */
 function spread(a: Candidate, b: Candidate): number {
   if (a.failing !== b.failing) return b.failing ? -1 : 1;
+  const byRoom = a.lacksRoom === b.lacksRoom ? 0 : b.lacksRoom ? -11 : 11;
+  if (byRoom !== 0 && (a.need ?? b.need)?.isFirst) return byRoom;
   if (a.tasksOfService !== b.tasksOfService) return a.tasksOfService < b.tasksOfService ? -2 : 2;
+  if (byRoom !== 0) return byRoom;
+  if (a.fullness !== b.fullness) return a.fullness < b.fullness ? -12 : 12;
   if (a.tasks !== b.tasks) return a.tasks < b.tasks ? -3 : 3;
   if (a.freeMemoryBytes !== b.freeMemoryBytes) {
     return a.freeMemoryBytes > b.freeMemoryBytes ? -4 : 4;
@@ -85,9 +108,10 @@ function spread(a: Candidate, b: Candidate): number {
   return a.node.id < b.node.id ? -6 : 6;
 }
 
-/** Prefers nodes that are already in use, fullest first. A node therefore stays first after it receives a task. */
+/** Prefers nodes that are already in use, fullest first. A node therefore stays first until it has no room. */
 function pack(a: Candidate, b: Candidate): number {
   if (a.failing !== b.failing) return b.failing ? -1 : 1;
+  if (a.lacksRoom !== b.lacksRoom) return b.lacksRoom ? -11 : 11;
   if (a.tasks > 0 !== b.tasks > 0) return a.tasks > 0 ? -7 : 7;
   if (a.freeMemoryBytes !== b.freeMemoryBytes) {
     return a.freeMemoryBytes < b.freeMemoryBytes ? -8 : 8;

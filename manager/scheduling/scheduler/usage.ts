@@ -10,11 +10,16 @@ import { portKey } from '../../../shared/model/network/port-key.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { type Counts, MutableCounts } from './counts.ts';
+import { NO_SIZES, type Sizes } from './sizes.ts';
 
 /** The resources that are reserved by the tasks assigned to one node. */
 export type NodeUsage = Readonly<{
   reservedNanoCpus: number;
   reservedMemoryBytes: number;
+  /** The reserved memory, plus what the tasks that are meant to run are expected to use beyond their reservations. */
+  expectedMemoryBytes: number;
+  /** The sizes that `expectedMemoryBytes` is based on. */
+  sizes: Sizes;
   /** Reserved units of each kind of generic resource. */
   generic: Counts;
   /** Named resources in use, by `kind=name`. */
@@ -32,6 +37,8 @@ export type NodeUsage = Readonly<{
 export const NO_USAGE: NodeUsage = {
   reservedNanoCpus: 0,
   reservedMemoryBytes: 0,
+  expectedMemoryBytes: 0,
+  sizes: NO_SIZES,
   generic: new MutableCounts(),
   names: new MutableCounts(),
   hostPorts: new MutableCounts(),
@@ -123,8 +130,15 @@ export class MutableUsage implements NodeUsage {
   readonly hostPorts: MutableCounts;
   tasks: number;
   readonly tasksOfService: MutableCounts;
+  readonly sizes: Sizes;
+  /** The expected use beyond the reservations, and the version of `sizes` for which it was computed. */
+  #excessBytes: number;
+  #sizesVersion: number;
 
-  constructor(from?: NodeUsage) {
+  constructor(from?: NodeUsage, sizes = from?.sizes ?? NO_SIZES) {
+    this.sizes = sizes;
+    this.#excessBytes = from ? from.expectedMemoryBytes - from.reservedMemoryBytes : 0;
+    this.#sizesVersion = from && from.sizes !== sizes ? -1 : sizes.version;
     this.reservedNanoCpus = from?.reservedNanoCpus ?? 0;
     this.reservedMemoryBytes = from?.reservedMemoryBytes ?? 0;
     this.generic = new MutableCounts(from?.generic);
@@ -132,6 +146,17 @@ export class MutableUsage implements NodeUsage {
     this.hostPorts = new MutableCounts(from?.hostPorts);
     this.tasks = from?.tasks ?? 0;
     this.tasksOfService = new MutableCounts(from?.tasksOfService);
+  }
+
+  get expectedMemoryBytes(): number {
+    const { sizes, tasksOfService } = this;
+    if (this.#sizesVersion !== sizes.version) {
+      this.#sizesVersion = sizes.version;
+      this.#excessBytes = 0;
+      for (const id of tasksOfService.keys())
+        this.#excessBytes += (tasksOfService.get(id) ?? 0) * sizes.excessOf(id);
+    }
+    return this.reservedMemoryBytes + this.#excessBytes;
   }
 
   add(claim: Claim): void {
@@ -157,6 +182,7 @@ export class MutableUsage implements NodeUsage {
     for (const port of claim.hostPorts) this.hostPorts.add(port, sign);
     if (claim.countsFor !== undefined) {
       this.tasks += sign;
+      this.#excessBytes += sign * this.sizes.excessOf(claim.countsFor);
       this.tasksOfService.add(claim.countsFor, sign);
     }
   }

@@ -29,6 +29,7 @@ import { runCron } from '../../scheduling/orchestrator/cron-runner.ts';
 import { runOrchestrator } from '../../scheduling/orchestrator/runner.ts';
 import { runConfigCollector } from '../../scheduling/orchestrator/superseded-configs.ts';
 import { runRebalancer } from '../../scheduling/rebalancer/runner.ts';
+import type { Account } from '../../scheduling/scheduler/account.ts';
 import { runScheduler } from '../../scheduling/scheduler/runner.ts';
 import type { CsiController } from '../../scheduling/volumes/controller.ts';
 import { runReplication } from '../../scheduling/volumes/replicated/runner.ts';
@@ -42,6 +43,7 @@ export type SharedComponents = Pick<RunnerDeps, 'control' | 'audit'> &
     liveness: LeaderLiveness;
     traffic: TrafficMonitor;
     autoscaler: Autoscaler;
+    account: Account;
     members: Members;
   }>;
 

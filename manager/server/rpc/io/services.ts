@@ -41,6 +41,7 @@ import { Members } from '../../../nodes/members/members.ts';
 import type { OpenBackupStore } from '../../../operations/backups/backup-store.ts';
 import { Releases } from '../../../operations/releases/releases.ts';
 import type { Consensus, StateMachine } from '../../../raft/client/consensus.ts';
+import { Account } from '../../../scheduling/scheduler/account.ts';
 import type { WatchableStore, Writer } from '../../../store/types.ts';
 import type { SharedComponents } from '../../leader/loops.ts';
 import { type Admitted, Guard } from '../guard.ts';
@@ -124,7 +125,9 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
   const getFromNode = nodeClient(identity);
   const traffic = new TrafficMonitor({ store, clock, log, getFromNode });
   const autoscalerLog = log.with({ part: 'autoscaler' });
+  const account = new Account();
   const autoscaler = new Autoscaler({
+    account,
     store,
     writer,
     clock,
@@ -254,6 +257,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
       liveness,
       traffic,
       autoscaler,
+      account,
       members,
       alertSinks,
     },

@@ -229,6 +229,34 @@ export interface TaskSamples {
   knocks: Knock[];
   /** Set if the node runs an HTTP proxy. */
   proxy?: ProxySample | undefined;
+  memory?: MemoryReport | undefined;
+}
+
+/** The services whose memory use on the node is new or has changed. A node repeats all of them every five minutes. */
+export interface MemoryReport {
+  services: ServiceMemory[];
+}
+
+/** What one node has measured about the working set of one service's tasks. All values are per task. */
+export interface ServiceMemory {
+  serviceId: string;
+  /** The 90th and 99th percentiles. In the first hour of a measurement, both are at least the current use. */
+  typicalBytes: number;
+  peakBytes: number;
+  /** The run time of the tasks that the percentiles cover. */
+  observedMs: number;
+  /** True if the node has discarded an earlier measurement, because a new version has replaced one that ran out of memory. */
+  isReset: boolean;
+}
+
+/** The memory that one task of a service is expected to use. It is an estimate, and never a limit. */
+export interface TaskSize {
+  /** See ServiceMemory. */
+  typicalBytes: number;
+  peakBytes: number;
+  observedMs: number;
+  /** When the size was stored. */
+  atMs: number;
 }
 
 /** Rates are averages over the window that ends with the sample. A value that could not be read is absent. */
@@ -330,6 +358,13 @@ export interface ScaleMemory {
     | undefined;
   /** True while the count may be the result of one client's abandoned requests. Node autoscaling then ignores the service. */
   isOneClient?: boolean | undefined;
+  shortage?: Shortage | undefined;
+}
+
+/** Tasks that the load needs, and that the autoscaler has not added because no node has room for them. */
+export interface Shortage {
+  tasks: number;
+  sinceMs: number;
 }
 
 /** A target that is missed, and that the autoscaler cannot meet by adding tasks. */
@@ -2428,7 +2463,7 @@ export const AutoscaleSchedule: MessageFns<AutoscaleSchedule> = {
 };
 
 function createBaseTaskSamples(): TaskSamples {
-  return { samples: [], knocks: [], proxy: undefined };
+  return { samples: [], knocks: [], proxy: undefined, memory: undefined };
 }
 
 export const TaskSamples: MessageFns<TaskSamples> = {
@@ -2441,6 +2476,9 @@ export const TaskSamples: MessageFns<TaskSamples> = {
     }
     if (message.proxy !== undefined) {
       ProxySample.encode(message.proxy, writer.uint32(26).fork()).join();
+    }
+    if (message.memory !== undefined) {
+      MemoryReport.encode(message.memory, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -2482,6 +2520,14 @@ export const TaskSamples: MessageFns<TaskSamples> = {
             message.proxy = ProxySample.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.memory = MemoryReport.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2504,6 +2550,258 @@ export const TaskSamples: MessageFns<TaskSamples> = {
     message.proxy = (object.proxy !== undefined && object.proxy !== null)
       ? ProxySample.fromPartial(object.proxy)
       : undefined;
+    message.memory = (object.memory !== undefined && object.memory !== null)
+      ? MemoryReport.fromPartial(object.memory)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseMemoryReport(): MemoryReport {
+  return { services: [] };
+}
+
+export const MemoryReport: MessageFns<MemoryReport> = {
+  encode(message: MemoryReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.services) {
+      ServiceMemory.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MemoryReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMemoryReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.services.push(ServiceMemory.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<MemoryReport>): MemoryReport {
+    return MemoryReport.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<MemoryReport>): MemoryReport {
+    const message = createBaseMemoryReport();
+    message.services = object.services?.map((e) => ServiceMemory.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseServiceMemory(): ServiceMemory {
+  return { serviceId: "", typicalBytes: 0, peakBytes: 0, observedMs: 0, isReset: false };
+}
+
+export const ServiceMemory: MessageFns<ServiceMemory> = {
+  encode(message: ServiceMemory, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceId !== "") {
+      writer.uint32(10).string(message.serviceId);
+    }
+    if (message.typicalBytes !== 0) {
+      writer.uint32(16).int64(message.typicalBytes);
+    }
+    if (message.peakBytes !== 0) {
+      writer.uint32(24).int64(message.peakBytes);
+    }
+    if (message.observedMs !== 0) {
+      writer.uint32(32).int64(message.observedMs);
+    }
+    if (message.isReset !== false) {
+      writer.uint32(40).bool(message.isReset);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ServiceMemory {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseServiceMemory();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.typicalBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.peakBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.observedMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isReset = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ServiceMemory>): ServiceMemory {
+    return ServiceMemory.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ServiceMemory>): ServiceMemory {
+    const message = createBaseServiceMemory();
+    message.serviceId = object.serviceId ?? "";
+    message.typicalBytes = object.typicalBytes ?? 0;
+    message.peakBytes = object.peakBytes ?? 0;
+    message.observedMs = object.observedMs ?? 0;
+    message.isReset = object.isReset ?? false;
+    return message;
+  },
+};
+
+function createBaseTaskSize(): TaskSize {
+  return { typicalBytes: 0, peakBytes: 0, observedMs: 0, atMs: 0 };
+}
+
+export const TaskSize: MessageFns<TaskSize> = {
+  encode(message: TaskSize, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.typicalBytes !== 0) {
+      writer.uint32(8).int64(message.typicalBytes);
+    }
+    if (message.peakBytes !== 0) {
+      writer.uint32(16).int64(message.peakBytes);
+    }
+    if (message.observedMs !== 0) {
+      writer.uint32(24).int64(message.observedMs);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(32).int64(message.atMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TaskSize {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTaskSize();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.typicalBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.peakBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.observedMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.atMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<TaskSize>): TaskSize {
+    return TaskSize.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TaskSize>): TaskSize {
+    const message = createBaseTaskSize();
+    message.typicalBytes = object.typicalBytes ?? 0;
+    message.peakBytes = object.peakBytes ?? 0;
+    message.observedMs = object.observedMs ?? 0;
+    message.atMs = object.atMs ?? 0;
     return message;
   },
 };
@@ -3122,6 +3420,7 @@ function createBaseScaleMemory(): ScaleMemory {
     capacity: undefined,
     overload: undefined,
     isOneClient: undefined,
+    shortage: undefined,
   };
 }
 
@@ -3156,6 +3455,9 @@ export const ScaleMemory: MessageFns<ScaleMemory> = {
     }
     if (message.isOneClient !== undefined) {
       writer.uint32(176).bool(message.isOneClient);
+    }
+    if (message.shortage !== undefined) {
+      Shortage.encode(message.shortage, writer.uint32(186).fork()).join();
     }
     return writer;
   },
@@ -3253,6 +3555,14 @@ export const ScaleMemory: MessageFns<ScaleMemory> = {
             message.isOneClient = reader.bool();
             continue;
           }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.shortage = Shortage.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3284,6 +3594,76 @@ export const ScaleMemory: MessageFns<ScaleMemory> = {
       ? Overload.fromPartial(object.overload)
       : undefined;
     message.isOneClient = object.isOneClient ?? undefined;
+    message.shortage = (object.shortage !== undefined && object.shortage !== null)
+      ? Shortage.fromPartial(object.shortage)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseShortage(): Shortage {
+  return { tasks: 0, sinceMs: 0 };
+}
+
+export const Shortage: MessageFns<Shortage> = {
+  encode(message: Shortage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.tasks !== 0) {
+      writer.uint32(8).int64(message.tasks);
+    }
+    if (message.sinceMs !== 0) {
+      writer.uint32(16).int64(message.sinceMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Shortage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseShortage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.tasks = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.sinceMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Shortage>): Shortage {
+    return Shortage.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Shortage>): Shortage {
+    const message = createBaseShortage();
+    message.tasks = object.tasks ?? 0;
+    message.sinceMs = object.sinceMs ?? 0;
     return message;
   },
 };

@@ -4,7 +4,7 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
 import { unpooled } from "../../../unpooled.ts";
-import { AutoscaleSpec, LoadModel, ScaleMemory, ScaleRecord } from "./autoscale.ts";
+import { AutoscaleSpec, LoadModel, ScaleMemory, ScaleRecord, TaskSize } from "./autoscale.ts";
 import { AcmeOrder, AcmeSettings, CertificateFailure, IssuedCertificate, OrderAttempt } from "./certificates.ts";
 import { DnsSettings, DnsStatus } from "./dns.ts";
 import { HttpIngressSettings } from "./ingress.ts";
@@ -925,7 +925,11 @@ export interface Autoscaling {
     | undefined;
   /** The service's name, for events. */
   serviceName: string;
-  model?: LoadModel | undefined;
+  model?:
+    | LoadModel
+    | undefined;
+  /** Every measured service has a size. Its object has no other content unless the service has been autoscaled. */
+  size?: TaskSize | undefined;
 }
 
 export interface NodeSpec {
@@ -1050,12 +1054,26 @@ export interface NodeDescription {
     | string
     | undefined;
   /** Absent before version 0.5.0, and if the node cannot write to its disk. */
-  incarnation?: Incarnation | undefined;
+  incarnation?:
+    | Incarnation
+    | undefined;
+  /** Absent before version 0.6.0. */
+  memory?: NodeMemory | undefined;
 }
 
 export interface NodeDescription_EngineLabelsEntry {
   key: string;
   value: string;
+}
+
+export interface NodeMemory {
+  /**
+   * The part of `resources.memory_bytes` that the host, Shoal and standalone containers need. It lowers the expected
+   * capacity for tasks, and has no effect on reservations.
+   */
+  setAsideBytes: number;
+  /** True while so little memory is available that the kernel may soon kill a process. */
+  isLow: boolean;
 }
 
 /** One boot of a node's server. A copy of its disk has the same identity, but starts another incarnation. */
@@ -9201,6 +9219,7 @@ function createBaseAutoscaling(): Autoscaling {
     setReplicas: undefined,
     serviceName: "",
     model: undefined,
+    size: undefined,
   };
 }
 
@@ -9226,6 +9245,9 @@ export const Autoscaling: MessageFns<Autoscaling> = {
     }
     if (message.model !== undefined) {
       LoadModel.encode(message.model, writer.uint32(242).fork()).join();
+    }
+    if (message.size !== undefined) {
+      TaskSize.encode(message.size, writer.uint32(250).fork()).join();
     }
     return writer;
   },
@@ -9299,6 +9321,14 @@ export const Autoscaling: MessageFns<Autoscaling> = {
             message.model = LoadModel.decode(reader, reader.uint32());
             continue;
           }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.size = TaskSize.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9327,6 +9357,7 @@ export const Autoscaling: MessageFns<Autoscaling> = {
     message.model = (object.model !== undefined && object.model !== null)
       ? LoadModel.fromPartial(object.model)
       : undefined;
+    message.size = (object.size !== undefined && object.size !== null) ? TaskSize.fromPartial(object.size) : undefined;
     return message;
   },
 };
@@ -9579,6 +9610,7 @@ function createBaseNodeDescription(): NodeDescription {
     maintenance: undefined,
     joinProblem: undefined,
     incarnation: undefined,
+    memory: undefined,
   };
 }
 
@@ -9682,6 +9714,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.incarnation !== undefined) {
       Incarnation.encode(message.incarnation, writer.uint32(802).fork()).join();
+    }
+    if (message.memory !== undefined) {
+      NodeMemory.encode(message.memory, writer.uint32(882).fork()).join();
     }
     return writer;
   },
@@ -9966,6 +10001,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.incarnation = Incarnation.decode(reader, reader.uint32());
             continue;
           }
+          case 110: {
+            if (tag !== 882) {
+              break;
+            }
+
+            message.memory = NodeMemory.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -10044,6 +10087,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.incarnation = (object.incarnation !== undefined && object.incarnation !== null)
       ? Incarnation.fromPartial(object.incarnation)
       : undefined;
+    message.memory = (object.memory !== undefined && object.memory !== null)
+      ? NodeMemory.fromPartial(object.memory)
+      : undefined;
     return message;
   },
 };
@@ -10111,6 +10157,73 @@ export const NodeDescription_EngineLabelsEntry: MessageFns<NodeDescription_Engin
     const message = createBaseNodeDescription_EngineLabelsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseNodeMemory(): NodeMemory {
+  return { setAsideBytes: 0, isLow: false };
+}
+
+export const NodeMemory: MessageFns<NodeMemory> = {
+  encode(message: NodeMemory, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.setAsideBytes !== 0) {
+      writer.uint32(8).int64(message.setAsideBytes);
+    }
+    if (message.isLow !== false) {
+      writer.uint32(16).bool(message.isLow);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeMemory {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeMemory();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.setAsideBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isLow = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<NodeMemory>): NodeMemory {
+    return NodeMemory.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodeMemory>): NodeMemory {
+    const message = createBaseNodeMemory();
+    message.setAsideBytes = object.setAsideBytes ?? 0;
+    message.isLow = object.isLow ?? false;
     return message;
   },
 };

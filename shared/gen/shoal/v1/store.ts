@@ -3,7 +3,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
-import { LoadModel, ScaleMemory, ScaleRecord } from "./autoscale.ts";
+import { LoadModel, ScaleMemory, ScaleRecord, TaskSize } from "./autoscale.ts";
 import { StoreObject, TaskState, TaskStatus } from "./objects.ts";
 
 export interface StoreAction {
@@ -77,7 +77,11 @@ export interface ScaleDecision {
   setReplicas?: number | undefined;
   serviceName: string;
   /** If absent, the stored model is kept. A model without observations removes the stored one. */
-  model?: LoadModel | undefined;
+  model?:
+    | LoadModel
+    | undefined;
+  /** If set, only the size and the name are replaced. If absent, the stored size is kept. */
+  size?: TaskSize | undefined;
 }
 
 /** One Raft entry. Its actions are applied atomically, so none is applied if a check fails. */
@@ -561,6 +565,7 @@ function createBaseScaleDecision(): ScaleDecision {
     setReplicas: undefined,
     serviceName: "",
     model: undefined,
+    size: undefined,
   };
 }
 
@@ -583,6 +588,9 @@ export const ScaleDecision: MessageFns<ScaleDecision> = {
     }
     if (message.model !== undefined) {
       LoadModel.encode(message.model, writer.uint32(242).fork()).join();
+    }
+    if (message.size !== undefined) {
+      TaskSize.encode(message.size, writer.uint32(250).fork()).join();
     }
     return writer;
   },
@@ -648,6 +656,14 @@ export const ScaleDecision: MessageFns<ScaleDecision> = {
             message.model = LoadModel.decode(reader, reader.uint32());
             continue;
           }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.size = TaskSize.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -677,6 +693,7 @@ export const ScaleDecision: MessageFns<ScaleDecision> = {
     message.model = (object.model !== undefined && object.model !== null)
       ? LoadModel.fromPartial(object.model)
       : undefined;
+    message.size = (object.size !== undefined && object.size !== null) ? TaskSize.fromPartial(object.size) : undefined;
     return message;
   },
 };

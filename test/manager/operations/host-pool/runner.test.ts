@@ -76,6 +76,7 @@ test("no host is provisioned while one client's abandoned requests may have caus
       scaleDecisionAction({
         serviceId: service.id,
         serviceName: '',
+        record: undefined,
         memory: { ...EMPTY_MEMORY, isOneClient },
       }),
     ]);

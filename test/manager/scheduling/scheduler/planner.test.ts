@@ -70,7 +70,7 @@ class FollowedStore {
   }
 
   round(groups: readonly Group[], expected: readonly Expected[] = []): Decision[] {
-    const round = new Reservations(this.planner, expected, (id) => this.mirror.priorityOf(id));
+    const round = new Reservations(this.planner, expected, [], (id) => this.mirror.priorityOf(id));
     const decisions = groups.flatMap((group) => round.place(group));
     this.planner.endRound();
     return decisions;

@@ -31,7 +31,9 @@ export function startLeader(world: Environment, consensus: Term): Leader {
       return result;
     },
   };
+  const account = new code.Account();
   const ports: LeaderPorts = {
+    account,
     ...depsOf('leader'),
     ...backups.ports,
     audit,
@@ -42,6 +44,7 @@ export function startLeader(world: Environment, consensus: Term): Leader {
     alertSinks: new code.AlertSinks({ ...depsOf('alerts'), sendMessage: unmodelled }),
     autoscaler: new code.Autoscaler({
       ...depsOf('autoscaler'),
+      account,
       decide,
       traffic,
       openOutside: () => world.outside.metrics,

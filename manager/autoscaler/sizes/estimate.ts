@@ -1,0 +1,56 @@
+import { MIB } from '../../../shared/docker/units.ts';
+import type { ServiceMemory, TaskSize } from '../../../shared/gen/shoal/v1/autoscale.ts';
+
+const MINUTE_MS = 60_000;
+const DAY_MS = 1_440 * MINUTE_MS;
+/** A size is stored again only if it has changed by both of these. */
+const CHANGE = { factor: 1.2, bytes: 4 * MIB } as const;
+/** A size grows at once, and shrinks at most once in this time. A service is young for its first day. */
+const SHRINK_INTERVAL_MS = { young: MINUTE_MS, old: 60 * MINUTE_MS } as const;
+
+export type Evidence = Readonly<{
+  /** The latest report of each node that runs the service. */
+  reports: readonly Omit<ServiceMemory, 'serviceId'>[];
+  /** The current use of the largest task, which only an autoscaled service reports. Otherwise it is 0. */
+  currentBytes: number;
+  /** False while some nodes may not have reported to this leader yet. */
+  isComplete: boolean;
+}>;
+
+/** Returns the size to store, or undefined if the stored one is still good enough. */
+export function nextSize(
+  stored: TaskSize | undefined,
+  { reports, currentBytes, isComplete }: Evidence,
+  nowMs: number,
+): TaskSize | undefined {
+  const highest = (field: 'typicalBytes' | 'peakBytes' | 'observedMs') =>
+    reports.reduce((max, report) => Math.max(max, report[field]), 0);
+  const peakBytes = Math.ceil(Math.max(highest('peakBytes'), currentBytes));
+  if (peakBytes === 0) return undefined;
+  const typicalBytes = Math.min(peakBytes, highest('typicalBytes') || peakBytes);
+  const seen = { typicalBytes, peakBytes, observedMs: highest('observedMs'), atMs: nowMs };
+  if (stored === undefined) return seen;
+  const intervalMs = SHRINK_INTERVAL_MS[stored.observedMs < DAY_MS ? 'young' : 'old'];
+  // A task that has just moved has not seen the peaks that its former node has.
+  const knowsAsMuch =
+    seen.observedMs >= Math.min(DAY_MS, stored.observedMs) ||
+    reports.some(({ isReset }) => isReset);
+  const canShrink = isComplete && knowsAsMuch && Math.abs(nowMs - stored.atMs) >= intervalMs;
+  const next = canShrink
+    ? seen
+    : {
+        typicalBytes: Math.max(stored.typicalBytes, seen.typicalBytes),
+        peakBytes: Math.max(stored.peakBytes, seen.peakBytes),
+        observedMs: Math.max(stored.observedMs, seen.observedMs),
+        atMs: nowMs,
+      };
+  const hasMatured = stored.observedMs < DAY_MS && next.observedMs >= DAY_MS;
+  const hasChanged =
+    differs(stored.peakBytes, next.peakBytes) || differs(stored.typicalBytes, next.typicalBytes);
+  return hasChanged || hasMatured ? next : undefined;
+}
+
+function differs(a: number, b: number): boolean {
+  const [low, high] = a < b ? [a, b] : [b, a];
+  return high > CHANGE.factor * low && high - low > CHANGE.bytes;
+}

@@ -1,0 +1,122 @@
+import type { ServiceMemory } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type { SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
+import { blockingNode } from '../../../shared/version-gates/support.ts';
+import type { LeaderDeps, LoopBody, Round, Unit } from '../../model/loop/loop.ts';
+import { scaleDecisionAction } from '../../store/tables.ts';
+import type { ChangeBatch } from '../../store/types.ts';
+import { nextSize } from './estimate.ts';
+
+/** Nodes repeat their reports every five minutes. */
+const ALL_REPORTED_MS = 6 * 60_000;
+const REPORT_TTL_MS = 2 * ALL_REPORTED_MS;
+/** Minimum interval between rounds, and the number of services in one. */
+const PERIOD_MS = 1_000;
+const BATCH_SIZE = 1_000;
+
+type Report = ServiceMemory & Readonly<{ atMs: number }>;
+
+/** Stores the size of each service's tasks, so that it outlives their nodes. Without reports, it does nothing. */
+export class SizeLoop implements LoopBody {
+  readonly name = 'task-sizes';
+  readonly #deps: LeaderDeps;
+  /** By service and node. */
+  readonly #reports = new Map<string, Map<string, Report>>();
+  /** The services to evaluate, each with the current use of its largest task or 0. */
+  #due = new Map<string, number>();
+  #writing = new Map<string, number>();
+  #isSupported: boolean | undefined;
+  #startedAtMs = 0;
+  #nextRoundMs = 0;
+  #wake: () => void = () => undefined;
+
+  constructor(deps: LeaderDeps) {
+    this.#deps = deps;
+  }
+
+  /** A node is trusted only about the services that it runs, and only up to its own size. */
+  report({ nodes }: SampleBatch): void {
+    const { store, clock } = this.#deps;
+    const wasIdle = this.#due.size === 0;
+    for (const { nodeId, samples } of nodes) {
+      const maxBytes = store.get('node', nodeId)?.description?.resources?.memoryBytes ?? 0;
+      for (const { taskId, serviceId, memoryBytes = 0 } of samples?.samples ?? []) {
+        const storedBytes = store.get('autoscaling', serviceId)?.size?.peakBytes ?? 0;
+        if (!(memoryBytes > storedBytes && memoryBytes <= maxBytes)) continue;
+        const task = store.get('task', taskId);
+        if (task?.nodeId === nodeId && task.serviceId === serviceId)
+          this.#mark(serviceId, memoryBytes);
+      }
+      if (samples?.memory === undefined) continue;
+      const own = new Set(Array.from(store.tasksOfNode(nodeId), ({ serviceId }) => serviceId));
+      for (const report of samples.memory.services) {
+        const { serviceId, typicalBytes, peakBytes, observedMs } = report;
+        const isPossible = Math.min(typicalBytes, observedMs) >= 0 && typicalBytes <= peakBytes;
+        if (!isPossible || !own.has(serviceId) || !store.get('service', serviceId)) continue;
+        const reports = this.#reports.get(serviceId) ?? new Map<string, Report>();
+        this.#reports.set(serviceId, reports);
+        const bounded = { ...report, peakBytes: Math.min(peakBytes, maxBytes) };
+        reports.set(nodeId, { ...bounded, atMs: clock.monotonicMs() });
+        this.#mark(serviceId, 0);
+      }
+    }
+    if (wasIdle && this.#due.size > 0) this.#wake();
+  }
+
+  start(wake: () => void): void {
+    this.#wake = wake;
+    this.#startedAtMs = this.#deps.clock.monotonicMs();
+  }
+
+  onCommit({ changes }: ChangeBatch): boolean {
+    for (const { table, action, object } of changes) {
+      if (table === 'node') this.#isSupported = undefined;
+      else if (table === 'service' && action === 'remove') this.#reports.delete(object.id);
+    }
+    return false;
+  }
+
+  decide(): Round {
+    const { store, clock } = this.#deps;
+    if (this.#due.size === 0) return { units: [] };
+    const monotonicMs = clock.monotonicMs();
+    if (monotonicMs < this.#nextRoundMs)
+      return { units: [], wakeInMs: this.#nextRoundMs - monotonicMs };
+    this.#nextRoundMs = monotonicMs + PERIOD_MS;
+    this.#isSupported ??= blockingNode(store.all('node'), 'task-sizes') === undefined;
+    this.#writing = new Map(this.#due.entries().take(BATCH_SIZE));
+    const units: Unit[] = [];
+    for (const [serviceId, currentBytes] of this.#writing) {
+      this.#due.delete(serviceId);
+      const service = store.get('service', serviceId);
+      if (service === undefined || !this.#isSupported) continue;
+      const isComplete = monotonicMs - this.#startedAtMs >= ALL_REPORTED_MS;
+      const evidence = {
+        reports: this.#recentReports(serviceId, monotonicMs),
+        currentBytes,
+        isComplete,
+      };
+      const size = nextSize(store.get('autoscaling', serviceId)?.size, evidence, clock.now());
+      if (size === undefined) continue;
+      const serviceName = service.spec?.name ?? '';
+      units.push([
+        scaleDecisionAction({ serviceId, serviceName, size, record: undefined, memory: undefined }),
+      ]);
+    }
+    return { units, wakeInMs: this.#due.size > 0 ? PERIOD_MS : undefined };
+  }
+
+  failed(): void {
+    for (const [serviceId, currentBytes] of this.#writing) this.#mark(serviceId, currentBytes);
+  }
+
+  #mark(serviceId: string, currentBytes: number): void {
+    this.#due.set(serviceId, Math.max(currentBytes, this.#due.get(serviceId) ?? 0));
+  }
+
+  #recentReports(serviceId: string, monotonicMs: number): Report[] {
+    const reports = this.#reports.get(serviceId);
+    for (const [nodeId, { atMs }] of reports ?? [])
+      if (monotonicMs - atMs > REPORT_TTL_MS) reports?.delete(nodeId);
+    return [...(reports?.values() ?? [])];
+  }
+}

@@ -1,0 +1,79 @@
+import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
+
+import type { ReadView } from '../../store/types.ts';
+import { nextTask } from '../orchestrator/next-task.ts';
+import { groupOf } from './group.ts';
+import type { Mirror } from './mirror.ts';
+import type { Planner } from './plan.ts';
+import { isOnNode } from './usage.ts';
+
+/** The running scheduler. */
+export interface AccountSource {
+  /** Undefined until a new leader has loaded all tasks. */
+  readonly mirror: Mirror | undefined;
+  /** Calls `run` with the scheduler's planner, and discards the placements afterwards. */
+  simulate<T>(run: (planner: Planner) => T): T;
+}
+
+/** The highest replica count that has room, and why a further task has none. */
+export type Room = Readonly<{ replicas: number; obstacle: string }>;
+
+/** Returns undefined if a service has room for `replicas` tasks. The tasks that fit count as placed in later calls. */
+export type RoomCheck = (service: Service, replicas: number) => Room | undefined;
+
+/** Gives the leader's other loops the scheduler's account of the nodes, so that none of them keeps its own. */
+export class Account {
+  #source: AccountSource | undefined;
+
+  /** The nodes with their reserved and expected use. Undefined unless this manager leads and has loaded all tasks. */
+  get mirror(): Mirror | undefined {
+    return this.#source?.mirror;
+  }
+
+  attach(source: AccountSource): void {
+    this.#source = source;
+  }
+
+  detach(source: AccountSource): void {
+    if (this.#source === source) this.#source = undefined;
+  }
+
+  /** Calls `run` with a check that is valid until `run` returns. */
+  withRoomCheck<T>(view: ReadView, run: (check: RoomCheck) => T): T {
+    const source = this.#source;
+    const mirror = source?.mirror;
+    if (source === undefined || mirror === undefined)
+      return run(() => ({ replicas: 0, obstacle: 'the new leader is still reading the tasks' }));
+    return source.simulate((planner) =>
+      run((...asked) => roomFor(view, mirror, planner, ...asked)),
+    );
+  }
+}
+
+function roomFor(
+  view: ReadView,
+  mirror: Mirror,
+  planner: Planner,
+  service: Service,
+  replicas: number,
+): Room | undefined {
+  let placed = 0;
+  for (const task of view.tasksOfService(service.id))
+    if (isOnNode(task) && isWanted(task.desiredState) && !isPreStart(task)) placed += 1;
+  const next = nextTask(view, service, 0, () => service.id);
+  const [first, ...others] = Array.from({ length: replicas - placed }, (_, index) => ({
+    ...next,
+    id: `${next.id}/${index}`,
+    slot: placed + index + 1,
+  }));
+  if (first === undefined) return undefined;
+  const group = groupOf(view, mirror, [first, ...others]);
+  // Only a pending task can preempt others.
+  if (group.rules?.displaces && mirror.leastPriority < group.rules.priority) return undefined;
+  const decisions = planner.place({ ...group, needsRoom: true });
+  const refused = decisions.filter((decision) => decision.kind === 'wait');
+  if (refused[0] === undefined) return undefined;
+  return { replicas: replicas - refused.length, obstacle: refused[0].message || refused[0].err };
+}
