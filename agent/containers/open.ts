@@ -60,7 +60,7 @@ import { removeStandalone } from './standalone/removal.ts';
 import { KeptLogs } from './task-logs/io/kept-logs.ts';
 import { NodeTaskLogs } from './task-logs/io/node-task-logs.ts';
 import type { TaskLogs } from './task-logs/types.ts';
-import { readCounters, usageFile } from './usage/io/host-usage.ts';
+import { readCounters, readSize, usageFile } from './usage/io/host-usage.ts';
 import { UsageRecorder } from './usage/recorder.ts';
 import { isPlainDirectory, LocalVolumes } from './volume/io/local-volumes.ts';
 import { kernelMounter } from './volume/io/mounter.ts';
@@ -349,8 +349,14 @@ function registerRuntime({ flags, paths, log }: Context): void {
   provide(USAGE, () => {
     const runtime = resolve(RUNTIME);
     const mounts = cgroupMounts();
-    const read = (id: string) => readCounters(mounts, runtime.cgroupOf(id));
-    return new UsageRecorder({ runtime, read, file: usageFile(paths.serviceUsage), clock, log });
+    return new UsageRecorder({
+      runtime,
+      read: (id) => readCounters(mounts, runtime.cgroupOf(id)),
+      readSize: (id) => readSize(mounts, runtime.cgroupOf(id)),
+      file: usageFile(paths.serviceUsage),
+      clock,
+      log,
+    });
   });
   provide(HEALTH, () => {
     const deps = { runtime: resolve(RUNTIME), events: resolve(EVENTS), log };

@@ -1,3 +1,4 @@
+import { unreclaimableBytes } from '../../containers/usage/size.ts';
 import { interfaceBytes, keyedNumber, openConnections, wholeNumber } from './cgroup-text.ts';
 import type { Resources } from './types.ts';
 
@@ -38,6 +39,7 @@ export function resourcesOf(version: 1 | 2, texts: ContainerTexts): Resources {
   return {
     cpuNs: cpuNs(version, texts.cpu),
     memoryBytes: workingSet(version, texts),
+    sizeBytes: unreclaimableBytes(version, texts.memoryStat ?? ''),
     networkBytes: texts.network === undefined ? undefined : interfaceBytes(texts.network),
     pids: texts.pids === undefined ? undefined : wholeNumber(texts.pids),
     openConnections: texts.snmp === undefined ? undefined : openConnections(texts.snmp),

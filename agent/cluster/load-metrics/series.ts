@@ -41,6 +41,7 @@ export class TaskSeries {
       windowMs: Math.round(windowMs),
       cpuCores: cpuNs === undefined ? undefined : cpuNs / NS_PER_MS / windowMs,
       memoryBytes: now?.memoryBytes,
+      sizeBytes: now?.sizeBytes,
       networkBytes: perSecond(growth(before?.networkBytes, now?.networkBytes)),
       pids: now?.pids,
       openConnections: now?.openConnections,

@@ -18,6 +18,8 @@ export type Resources = Readonly<{
   cpuNs?: number | undefined;
   /** The working set, which excludes inactive page cache. */
   memoryBytes?: number | undefined;
+  /** The memory without any page cache. */
+  sizeBytes?: number | undefined;
   /** Bytes received and sent on all interfaces except `lo`. */
   networkBytes?: number | undefined;
   pids?: number | undefined;

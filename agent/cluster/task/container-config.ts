@@ -191,6 +191,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
     chainId: image.chainId,
     createdAtMs: inputs.nowMs,
     serviceLabels: task.serviceLabels,
+    specVersion: task.specVersion,
     ...merged,
     groups: spec.groups,
     tty: spec.tty,

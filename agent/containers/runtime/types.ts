@@ -170,6 +170,8 @@ export type ContainerConfig = Readonly<{
   bootId?: string;
   /** The labels of a task's service, which decide who is allowed to read the log after the service is gone. */
   serviceLabels?: Readonly<Record<string, string>>;
+  /** The version of the service from which a task was created. Absent before version 0.6.0. */
+  specVersion?: number;
   entrypoint: readonly string[];
   cmd: readonly string[];
   env: readonly string[];

@@ -1,5 +1,13 @@
 import { MIB } from '../../../shared/docker/units.ts';
-import { arrayOf, isNumber, objectWith, recordOf, type Shape } from '../../../shared/json/shape.ts';
+import {
+  arrayOf,
+  isBoolean,
+  isNumber,
+  objectWith,
+  optional,
+  recordOf,
+  type Shape,
+} from '../../../shared/json/shape.ts';
 import { addValue, type Histogram, scaleWeights } from './histogram.ts';
 
 export const DAY_MS = 24 * 3_600_000;
@@ -26,6 +34,17 @@ type UsageDay = {
   oomBytes: number;
 };
 
+/** The memory of a service's tasks without page cache. See `size.ts`. */
+export type SizeProfile = {
+  bytes: Histogram;
+  /** The run time of the measured tasks, which does not decay. */
+  observedMs: number;
+  /** The latest spec version that had an OOM kill. */
+  killedVersion?: number;
+  /** True if an earlier measurement was discarded. */
+  isReset?: boolean;
+};
+
 /** The resource usage of one service's tasks on one node. It is stored and sent to managers as JSON. */
 export type UsageProfile = {
   decayedAtMs: number;
@@ -35,6 +54,8 @@ export type UsageProfile = {
   throttling: { limitCores: number; periods: number; throttled: number };
   /** Oldest first. */
   days: UsageDay[];
+  /** Absent before version 0.6.0. */
+  size?: SizeProfile;
 };
 
 /** The usage of one task between two readings. A value that could not be measured is undefined. */
@@ -63,6 +84,14 @@ export const isProfiles: Shape = recordOf(
     throttling: numbers('limitCores', 'periods', 'throttled'),
     days: arrayOf(
       numbers('fromMs', 'toMs', 'samples', 'peakCores', 'peakBytes', 'oomKills', 'oomBytes'),
+    ),
+    size: optional(
+      objectWith({
+        bytes: isHistogram,
+        observedMs: isNumber,
+        killedVersion: optional(isNumber),
+        isReset: optional(isBoolean),
+      }),
     ),
   }),
 );
@@ -102,6 +131,7 @@ export function ageProfile(profile: UsageProfile, nowMs: number): void {
   profile.decayedAtMs = nowMs;
   scaleWeights(profile.cpu, factor, MIN_WEIGHT);
   scaleWeights(profile.memory, factor, MIN_WEIGHT);
+  if (profile.size) scaleWeights(profile.size.bytes, factor, MIN_WEIGHT);
   profile.throttling.periods *= factor;
   profile.throttling.throttled *= factor;
   profile.days = profile.days.filter(

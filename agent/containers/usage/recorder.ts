@@ -1,15 +1,23 @@
 import { type Clock, sleep, type Timer } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { SERVICE_ID_LABEL } from '../../../shared/labels/names.ts';
+import type { ServiceMemory } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { PRE_START_STEP_LABEL, SERVICE_ID_LABEL } from '../../../shared/labels/names.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { ContainerConfig, Runtime, RuntimeEvent } from '../runtime/types.ts';
 import { type Counters, INITIAL_COUNTERS, sampleBetween } from './counters.ts';
 import { addSample, ageProfile, emptyProfile, type UsageProfile } from './profile.ts';
+import { addSize, emptySize, serviceMemory } from './size.ts';
 
 const INTERVAL_MS = 60_000;
 const SAVE_INTERVAL_MS = 30 * 60_000;
 /** A younger container is left for the next round, because its average would consist only of its startup. */
 const MIN_WINDOW_MS = 10_000;
+/** In a task's first minute, its size is read after this time, or after a quarter of its age if that is longer. */
+const STARTUP_INTERVAL_MS = 2_000;
+/** A container that is younger than this has hardly allocated any memory. */
+const MIN_SIZE_WINDOW_MS = 1_000;
+/** While a task or a measurement is younger than this, the percentiles would lag behind the current size. */
+const YOUNG_MS = 60 * 60_000;
 /** Number of containers to read before yielding to the event loop. */
 const READ_AT_ONCE = 16;
 /** Beyond this number, the profile that was updated least recently is dropped. */
@@ -24,6 +32,8 @@ export type RecorderDeps = Readonly<{
   runtime: Pick<Runtime, 'events' | 'list'>;
   /** Returns a container's counters, or undefined if its cgroup is gone. */
   read(containerId: string): Counters | undefined;
+  /** Returns a container's memory without page cache, or undefined if that is unknown. */
+  readSize(containerId: string): number | undefined;
   file: Readonly<{ load(): Promise<UsageProfiles>; save(profiles: UsageProfiles): Promise<void> }>;
   clock: Clock;
   log: Log;
@@ -37,11 +47,15 @@ type Tracked = {
   readAtMs: number;
   /** The latest reading that `current` has computed a CPU usage from. */
   latest?: Readonly<{ counters: Counters; readAtMs: number; cores: number }>;
+  /** The monotonic time of the start, or -Infinity if it was not observed. */
+  readonly startedAtMs: number;
+  /** The latest size. Undefined if the container does not count toward the size of its service. */
+  size: { bytes: number; readAtMs: number } | undefined;
 };
 
 /**
  * Records the CPU and memory usage of this host's tasks by service. It reads each container once a minute, after an OOM
- * kill and at its exit. A host without tasks has no timer.
+ * kill and at its exit. It reads the size of a new container more often. A host without tasks has no timer.
  */
 export class UsageRecorder {
   readonly #deps: RecorderDeps;
@@ -49,6 +63,8 @@ export class UsageRecorder {
   /** Least recently updated first. */
   #profiles = new Map<string, UsageProfile>();
   #timer: Timer | undefined;
+  #startupTimer: Timer | undefined;
+  readonly #sizeListeners = new Set<() => void>();
   #round: Promise<void> | undefined;
   /** The monotonic time of the oldest sample that has not been saved. */
   #unsavedSinceMs: number | undefined;
@@ -76,6 +92,7 @@ export class UsageRecorder {
     } finally {
       this.#isStopped = true;
       this.#timer?.cancel();
+      this.#startupTimer?.cancel();
       await this.#round;
       await this.#save();
     }
@@ -110,6 +127,27 @@ export class UsageRecorder {
     });
   }
 
+  /** Returns the sizes of the services that run on this host. */
+  sizes(): ServiceMemory[] {
+    const nowMs = this.#deps.clock.monotonicMs();
+    const currentBytes = new Map<string, number>();
+    for (const { serviceId, size, startedAtMs } of this.#containers.values()) {
+      if (size === undefined) continue;
+      const observedMs = this.#profiles.get(serviceId)?.size?.observedMs ?? 0;
+      const bytes = Math.min(observedMs, nowMs - startedAtMs) < YOUNG_MS ? size.bytes : 0;
+      currentBytes.set(serviceId, Math.max(bytes, currentBytes.get(serviceId) ?? 0));
+    }
+    return [...currentBytes].flatMap(
+      ([id, bytes]) => serviceMemory(id, this.#profiles.get(id)?.size ?? emptySize(), bytes) ?? [],
+    );
+  }
+
+  /** Calls `listener` after each measurement of sizes, until the returned function is called. */
+  onSizes(listener: () => void): () => void {
+    this.#sizeListeners.add(listener);
+    return () => this.#sizeListeners.delete(listener);
+  }
+
   #currentCores(tracked: Tracked, counters: Counters): number | undefined {
     const readAtMs = this.#deps.clock.monotonicMs();
     const { latest, config } = tracked;
@@ -133,10 +171,14 @@ export class UsageRecorder {
       const profile = this.#profiles.get(id);
       if (profile === undefined) continue;
       ageProfile(profile, this.#deps.clock.now());
-      if (profile.days.length === 0) this.#profiles.delete(id);
-      else found[id] = profile;
+      if (profile.days.length > 0) found[id] = profile;
+      else if (!this.#isRunning(id)) this.#profiles.delete(id);
     }
     return found;
+  }
+
+  #isRunning(serviceId: string): boolean {
+    return this.#containers.values().some((tracked) => tracked.serviceId === serviceId);
   }
 
   /** Tracks the running containers whose start was not observed. Their earlier usage is not recorded. */
@@ -149,6 +191,7 @@ export class UsageRecorder {
       const counters = serviceOf(config) === undefined ? undefined : this.#deps.read(config.id);
       if (counters !== undefined) this.#track(config, counters);
     }
+    this.#notify();
   }
 
   #handle(event: Exclude<RuntimeEvent, { kind: 'resync' }>): void {
@@ -174,8 +217,63 @@ export class UsageRecorder {
     const serviceId = serviceOf(config);
     if (serviceId === undefined) return;
     const readAtMs = this.#deps.clock.monotonicMs();
-    this.#containers.set(config.id, { serviceId, config, counters, readAtMs });
+    const isNew = counters === INITIAL_COUNTERS;
+    const startedAtMs = isNew ? readAtMs : Number.NEGATIVE_INFINITY;
+    const isStep = config.labels[PRE_START_STEP_LABEL] !== undefined;
+    const bytes = isNew ? 0 : (this.#deps.readSize(config.id) ?? 0);
+    const size = isStep ? undefined : { bytes, readAtMs };
+    if (isNew && !isStep) this.#resetSizeIfReplaced(serviceId, config);
+    this.#containers.set(config.id, { serviceId, config, counters, readAtMs, startedAtMs, size });
     this.#schedule();
+    if (isNew) this.#scheduleStartups();
+  }
+
+  /** A version that ran out of memory may have leaked, so its size says nothing about its successor. */
+  #resetSizeIfReplaced(serviceId: string, { specVersion = 0 }: ContainerConfig): void {
+    const profile = this.#profiles.get(serviceId);
+    const killedVersion = profile?.size?.killedVersion;
+    if (profile === undefined || killedVersion === undefined || killedVersion === specVersion)
+      return;
+    profile.size = emptySize(true);
+    for (const tracked of this.#containers.values()) {
+      const isReplaced =
+        tracked.serviceId === serviceId && tracked.config.specVersion !== specVersion;
+      if (isReplaced) tracked.size = undefined;
+    }
+  }
+
+  #scheduleStartups(): void {
+    if (this.#startupTimer !== undefined || this.#isStopped) return;
+    const { clock } = this.#deps;
+    this.#startupTimer = clock.after(STARTUP_INTERVAL_MS, () => {
+      this.#startupTimer = undefined;
+      const nowMs = clock.monotonicMs();
+      for (const tracked of this.#containers.values()) {
+        const ageMs = nowMs - tracked.startedAtMs;
+        if (ageMs > INTERVAL_MS + STARTUP_INTERVAL_MS) continue;
+        this.#readSize(tracked, ageMs < INTERVAL_MS ? ageMs / 4 : 0);
+        if (ageMs < INTERVAL_MS) this.#scheduleStartups();
+      }
+      this.#notify();
+    });
+  }
+
+  /** Records the size of a container, unless the last reading is more recent than `minAgeMs`. */
+  #readSize({ serviceId, config, size }: Tracked, minAgeMs: number): void {
+    const nowMs = this.#deps.clock.monotonicMs();
+    if (size === undefined || nowMs - size.readAtMs < Math.max(MIN_SIZE_WINDOW_MS, minAgeMs))
+      return;
+    const bytes = this.#deps.readSize(config.id);
+    if (bytes === undefined) return;
+    const profile = this.#updated(serviceId);
+    profile.size ??= emptySize();
+    addSize(profile.size, bytes, nowMs - size.readAtMs);
+    size.bytes = bytes;
+    size.readAtMs = nowMs;
+  }
+
+  #notify(): void {
+    for (const listener of this.#sizeListeners) listener();
   }
 
   #schedule(): void {
@@ -194,8 +292,10 @@ export class UsageRecorder {
     for (const tracked of this.#containers.values()) {
       if (this.#isStopped) return;
       this.#readIfDue(tracked);
+      this.#readSize(tracked, 0);
       if (++count % READ_AT_ONCE === 0) await sleep(clock, 0);
     }
+    this.#notify();
     const unsavedMs = clock.monotonicMs() - (this.#unsavedSinceMs ?? Number.POSITIVE_INFINITY);
     if (unsavedMs >= SAVE_INTERVAL_MS) await this.#save();
   }
@@ -212,16 +312,25 @@ export class UsageRecorder {
     const { serviceId, config } = tracked;
     const readAtMs = clock.monotonicMs();
     const durationMs = readAtMs - tracked.readAtMs;
-    const profile = this.#profiles.get(serviceId) ?? emptyProfile(clock.now());
+    const profile = this.#updated(serviceId);
     const sample = sampleBetween(tracked.counters, counters, durationMs, config.resources);
     addSample(profile, sample, clock.now());
     tracked.counters = counters;
     tracked.readAtMs = readAtMs;
-    this.#unsavedSinceMs ??= readAtMs;
+    if (sample.oomKills > 0 && tracked.size !== undefined)
+      profile.size = { ...(profile.size ?? emptySize()), killedVersion: config.specVersion ?? 0 };
+  }
+
+  /** Returns the profile of a service, and marks it as updated. */
+  #updated(serviceId: string): UsageProfile {
+    const { clock } = this.#deps;
+    const profile = this.#profiles.get(serviceId) ?? emptyProfile(clock.now());
+    this.#unsavedSinceMs ??= clock.monotonicMs();
     this.#profiles.delete(serviceId);
     this.#profiles.set(serviceId, profile);
     const [oldest = ''] = this.#profiles.keys();
     if (this.#profiles.size > MAX_SERVICES) this.#profiles.delete(oldest);
+    return profile;
   }
 
   async #save(): Promise<void> {

@@ -39,12 +39,12 @@ export class SizeLoop implements LoopBody {
     const wasIdle = this.#due.size === 0;
     for (const { nodeId, samples } of nodes) {
       const maxBytes = store.get('node', nodeId)?.description?.resources?.memoryBytes ?? 0;
-      for (const { taskId, serviceId, memoryBytes = 0 } of samples?.samples ?? []) {
+      for (const { taskId, serviceId, sizeBytes = 0 } of samples?.samples ?? []) {
         const storedBytes = store.get('autoscaling', serviceId)?.size?.peakBytes ?? 0;
-        if (!(memoryBytes > storedBytes && memoryBytes <= maxBytes)) continue;
+        if (!(sizeBytes > storedBytes && sizeBytes <= maxBytes)) continue;
         const task = store.get('task', taskId);
         if (task?.nodeId === nodeId && task.serviceId === serviceId)
-          this.#mark(serviceId, memoryBytes);
+          this.#mark(serviceId, sizeBytes);
       }
       if (samples?.memory === undefined) continue;
       const own = new Set(Array.from(store.tasksOfNode(nodeId), ({ serviceId }) => serviceId));

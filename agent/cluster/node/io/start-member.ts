@@ -26,6 +26,7 @@ import { imageUsers } from '../../../containers/common/image-users.ts';
 import { cgroupMounts } from '../../../containers/runtime/cgroups/io/cgroup-files.ts';
 import { bootId } from '../../../containers/runtime/io/boot-id.ts';
 import { BlobStore } from '../../../containers/shipped/io/blob-store.ts';
+import { SizeReporter } from '../../../containers/usage/size-reporter.ts';
 import { PackageStore } from '../../../host/packages/io/package-store.ts';
 import { cpuDemandMs } from '../../../host/process/io/cpu-demand.ts';
 import { outdatedProcesses } from '../../../host/process/io/outdated-processes.ts';
@@ -463,7 +464,13 @@ export async function startMember(
   const session = new AgentSession({
     link: managerLink(identity),
     managers: directory,
-    handler,
+    handler: {
+      ...handler,
+      connected(isConnected) {
+        handler.connected(isConnected);
+        if (isConnected) sizes.repeat();
+      },
+    },
     clock,
     random: systemRandom,
     log: log.with({ part: 'session' }),
@@ -471,6 +478,16 @@ export async function startMember(
     address: advertised.host,
     load: hostLoad(clock),
   });
+  const sizes: SizeReporter = new SizeReporter({
+    sizes: () => parts.usage.sizes(),
+    send: (memory) => session.sample({ samples: [], knocks: [], memory }),
+    clock,
+  });
+  const followSizes = async (signal: AbortSignal) => {
+    const unsubscribe = parts.usage.onSizes(() => sizes.report());
+    await aborted(signal);
+    unsubscribe();
+  };
   identity.onChange(() => session.describe(description()));
   dataPlane.encryption.onKey(() => session.describe(description()));
   dataPlane.onMeshChange(() => inbound.meshChanged());
@@ -533,6 +550,7 @@ export async function startMember(
           session.describe(description());
         }, signal),
         followVolumes(signal),
+        followSizes(signal),
         csi.follow(() => session.describe(description()), signal),
         replication.follow(() => session.describe(description()), signal),
       ]);

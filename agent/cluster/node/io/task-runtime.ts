@@ -26,6 +26,7 @@ import {
   ShippedMounts,
   type ShippedMountsDeps,
 } from '../../../containers/shipped/io/shipped-mounts.ts';
+import type { UsageRecorder } from '../../../containers/usage/recorder.ts';
 import type { LocalVolumes } from '../../../containers/volume/io/local-volumes.ts';
 import type { UnwrittenVolumes } from '../../../containers/volume/io/unwritten-volumes.ts';
 import type { VolumeCopies } from '../../../containers/volume/io/volume-copies.ts';
@@ -97,6 +98,7 @@ export type HostParts = Readonly<{
   events: EventBus;
   disk: DiskMonitor;
   health: HealthStore;
+  usage: UsageRecorder;
   /** Attachments of standalone containers to cluster networks. */
   guests: ClusterLinks;
   networks: HostNetworks;

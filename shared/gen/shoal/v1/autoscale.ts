@@ -237,7 +237,7 @@ export interface MemoryReport {
   services: ServiceMemory[];
 }
 
-/** What one node has measured about the working set of one service's tasks. All values are per task. */
+/** What one node has measured about the memory of one service's tasks, without page cache. All values are per task. */
 export interface ServiceMemory {
   serviceId: string;
   /** The 90th and 99th percentiles. In the first hour of a measurement, both are at least the current use. */
@@ -273,7 +273,11 @@ export interface TaskSample {
     | number
     | undefined;
   /** Established TCP connections at the end of the window. It is 0 for a task that has never accepted a connection. */
-  openConnections?: number | undefined;
+  openConnections?:
+    | number
+    | undefined;
+  /** The memory without any page cache, as in ServiceMemory. Absent before version 0.6.0. */
+  sizeBytes?: number | undefined;
 }
 
 /** Connections that a node is holding because the service has no running task. */
@@ -2818,6 +2822,7 @@ function createBaseTaskSample(): TaskSample {
     requests: undefined,
     connections: undefined,
     openConnections: undefined,
+    sizeBytes: undefined,
   };
 }
 
@@ -2852,6 +2857,9 @@ export const TaskSample: MessageFns<TaskSample> = {
     }
     if (message.openConnections !== undefined) {
       writer.uint32(80).uint32(message.openConnections);
+    }
+    if (message.sizeBytes !== undefined) {
+      writer.uint32(89).double(message.sizeBytes);
     }
     return writer;
   },
@@ -2949,6 +2957,14 @@ export const TaskSample: MessageFns<TaskSample> = {
             message.openConnections = reader.uint32();
             continue;
           }
+          case 11: {
+            if (tag !== 89) {
+              break;
+            }
+
+            message.sizeBytes = reader.double();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2976,6 +2992,7 @@ export const TaskSample: MessageFns<TaskSample> = {
     message.requests = object.requests ?? undefined;
     message.connections = object.connections ?? undefined;
     message.openConnections = object.openConnections ?? undefined;
+    message.sizeBytes = object.sizeBytes ?? undefined;
     return message;
   },
 };

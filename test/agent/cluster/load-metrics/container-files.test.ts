@@ -33,6 +33,7 @@ test('container metrics are read from cgroup v1 files', (t) => {
     {
       cpuNs: 2_500_000_000,
       memoryBytes: 10_000_000,
+      sizeBytes: undefined,
       networkBytes: 2_000,
       pids: 7,
       openConnections: 3,
@@ -53,6 +54,7 @@ test('container metrics are read from cgroup v2 files', (t) => {
     {
       cpuNs: 2_500_000_000,
       memoryBytes: 10_000_000,
+      sizeBytes: 8192,
       networkBytes: 2_000,
       pids: 7,
       openConnections: 3,
@@ -65,6 +67,7 @@ for (const version of [1, 2] as const) {
     const nothing = {
       cpuNs: undefined,
       memoryBytes: undefined,
+      sizeBytes: undefined,
       networkBytes: undefined,
       pids: undefined,
       openConnections: undefined,

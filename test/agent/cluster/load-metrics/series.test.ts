@@ -28,6 +28,7 @@ test('rates are computed over the time between two readings', (t) => {
   t.is(first, undefined);
   t.deepEqual(second, {
     windowMs: 2_000,
+    sizeBytes: undefined,
     cpuCores: 0.5,
     memoryBytes: 12,
     networkBytes: 2_000,

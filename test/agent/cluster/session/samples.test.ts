@@ -30,6 +30,17 @@ test('newest() keeps the earlier samples if the later message has only held conn
   t.deepEqual(newest(undefined, message('new')), message('new'));
 });
 
+test("newest() keeps each service's latest size", (t) => {
+  const sized = (peaks: Record<string, number>) =>
+    TaskSamples.fromPartial({
+      memory: {
+        services: Object.entries(peaks).map(([serviceId, peakBytes]) => ({ serviceId, peakBytes })),
+      },
+    });
+  t.deepEqual(newest(sized({ db: 1, web: 1 }), sized({ web: 2 })), sized({ db: 1, web: 2 }));
+  t.deepEqual(newest(sized({ db: 1 }), message('')), sized({ db: 1 }));
+});
+
 test("newest() keeps the proxy's latest sample", (t) => {
   const sampled = (windowMs: number) => TaskSamples.fromPartial({ proxy: { windowMs } });
   t.deepEqual(newest(sampled(1), message('')), sampled(1));

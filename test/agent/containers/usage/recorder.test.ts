@@ -3,9 +3,12 @@ import type { ContainerConfig, RuntimeEvent } from '../../../../agent/containers
 import { type Counters, INITIAL_COUNTERS } from '../../../../agent/containers/usage/counters.ts';
 import { DAY_MS, isProfiles } from '../../../../agent/containers/usage/profile.ts';
 import { type UsageProfiles, UsageRecorder } from '../../../../agent/containers/usage/recorder.ts';
+import { unreclaimableBytes } from '../../../../agent/containers/usage/size.ts';
+import { SizeReporter } from '../../../../agent/containers/usage/size-reporter.ts';
 import { Channel } from '../../../../shared/async/channel.ts';
 import { MIB } from '../../../../shared/docker/units.ts';
-import { SERVICE_ID_LABEL } from '../../../../shared/labels/names.ts';
+import type { ServiceMemory } from '../../../../shared/gen/shoal/v1/autoscale.ts';
+import { PRE_START_STEP_LABEL, SERVICE_ID_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { containerConfig, standaloneRecord } from '../../../support/container-config.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
@@ -19,6 +22,8 @@ const taskContainer = (fields: Partial<ContainerConfig> = {}) =>
 class Host {
   readonly clock = new ManualClock();
   readonly cgroups = new Map<string, Counters>();
+  readonly sizes = new Map<string, number>();
+  readonly reports: ServiceMemory[] = [];
   running: ContainerConfig[] = [];
   saved = '{}';
   saves = 0;
@@ -40,6 +45,7 @@ class Host {
           this.running.map((config) => ({ config, state: { ...state, status: 'running' } })),
       },
       read: (id) => this.cgroups.get(id),
+      readSize: (id) => this.sizes.get(id),
       file: {
         load: async () => JSON.parse(this.saved) as UsageProfiles,
         save: async (profiles) => {
@@ -50,6 +56,12 @@ class Host {
       clock: this.clock,
       log: silentLog,
     });
+    const reporter = new SizeReporter({
+      sizes: () => recorder.sizes(),
+      send: ({ services }) => this.reports.push(...services),
+      clock: this.clock,
+    });
+    recorder.onSizes(() => reporter.report());
     const done = recorder.run(new AbortController().signal);
     await settle();
     const emit = async (event: RuntimeEvent) => {
@@ -59,6 +71,7 @@ class Host {
     return {
       days: () => recorder.profiles(['web']).web?.days ?? [],
       current: () => recorder.current(['web']),
+      reconnect: () => reporter.repeat(),
       emit,
       begin: (config: ContainerConfig) => {
         this.running.push(config);
@@ -79,6 +92,18 @@ class Host {
         return done;
       },
     };
+  }
+
+  /** Gives a container a size, and page cache that fills the host. */
+  use(config: ContainerConfig, mebibytes: number): void {
+    this.sizes.set(config.id, mebibytes * MIB);
+    this.set(config, { workingSetBytes: 8_000 * MIB, peakBytes: 8_000 * MIB });
+  }
+
+  /** Reports whether the last reported peak is `mebibytes`, within the error of a bucket. */
+  hasReported(mebibytes: number): boolean {
+    const peak = (this.reports.at(-1)?.peakBytes ?? 0) / MIB;
+    return peak >= mebibytes && peak <= 1.05 * mebibytes;
   }
 
   set({ id }: ContainerConfig, counters: Partial<Counters>): void {
@@ -187,4 +212,94 @@ test('current() averages the CPU usage since its previous call, and records noth
   t.like(await after(2 * MINUTE_MS + 3_990, 8e9, 5), [{ cores: 0.5 }]);
   await shoald.exit(config, false);
   t.deepEqual(shoald.current(), []);
+});
+
+test('the size of a container excludes all page cache, but includes shared memory', (t) => {
+  const v1 = 'rss 1\ntotal_cache 900\ntotal_rss 50\ntotal_shmem 20\ntotal_active_file 800\n';
+  const v2 = 'anon 50\nfile 900\nshmem 20\nactive_file 800\nslab_reclaimable 300\npagetables 2\n';
+  t.deepEqual([unreclaimableBytes(1, v1), unreclaimableBytes(2, v2)], [70, 72]);
+  t.deepEqual([unreclaimableBytes(2, ''), unreclaimableBytes(2, 'anon x')], [undefined, undefined]);
+});
+
+test("a new task's size is reported within seconds, and follows its growth", async (t) => {
+  const host = new Host();
+  const shoald = await host.start();
+  const config = taskContainer();
+  await shoald.begin(config);
+  for (const [mebibytes, afterMs] of [
+    [10, 2_000],
+    [40, 4_000],
+    [100, 20_000],
+    [200, 35_000],
+  ] as const) {
+    host.use(config, mebibytes);
+    await host.clock.advance(afterMs);
+    t.true(host.hasReported(mebibytes), `${mebibytes} MiB`);
+  }
+  t.is(host.clock.timers, 1);
+});
+
+test('an unchanged size is repeated every five minutes and after a reconnect', async (t) => {
+  const host = new Host();
+  const shoald = await host.start();
+  const config = taskContainer();
+  host.use(config, 50);
+  await shoald.begin(config);
+  await host.clock.advance(20 * MINUTE_MS);
+  t.is(host.reports.length, 5);
+  shoald.reconnect();
+  t.is(host.reports.length, 6);
+  t.like(host.reports.at(-1), { serviceId: 'web', observedMs: 20 * MINUTE_MS, isReset: false });
+  await shoald.stop();
+  await host.start();
+  t.like(host.reports[6], { observedMs: 20 * MINUTE_MS });
+});
+
+test('a short spike does not raise the size of an old task, but a larger new task does', async (t) => {
+  const host = new Host();
+  const shoald = await host.start();
+  const [old, next] = [taskContainer(), taskContainer()];
+  host.use(old, 50);
+  await shoald.begin(old);
+  await host.clock.advance(300 * MINUTE_MS);
+  host.use(old, 500);
+  await host.clock.advance(MINUTE_MS);
+  t.true(host.hasReported(50));
+  host.use(next, 200);
+  await shoald.begin(next);
+  await host.clock.advance(2_000);
+  t.true(host.hasReported(200));
+});
+
+test('only a new version after an OOM kill discards the measured size', async (t) => {
+  const host = new Host();
+  const shoald = await host.start();
+  const run = async (specVersion: number, mebibytes: number) => {
+    const config = taskContainer({ specVersion });
+    host.use(config, mebibytes);
+    await shoald.begin(config);
+    await host.clock.advance(5 * MINUTE_MS);
+    return config;
+  };
+  await shoald.exit(await run(1, 500), false);
+  await shoald.exit(await run(2, 20), true);
+  await run(2, 400);
+  t.true(host.hasReported(500));
+  // The outdated task is still running.
+  await run(3, 30);
+  t.true(host.hasReported(30));
+  t.true(host.reports.at(-1)?.isReset);
+  t.like(shoald.days()[0], { oomKills: 1 });
+});
+
+test("a pre_start step does not count toward its service's size", async (t) => {
+  const host = new Host();
+  const shoald = await host.start();
+  const step = taskContainer({
+    labels: { [SERVICE_ID_LABEL]: 'web', [PRE_START_STEP_LABEL]: '0' },
+  });
+  host.use(step, 500);
+  await shoald.begin(step);
+  await host.clock.advance(MINUTE_MS);
+  t.deepEqual(host.reports, []);
 });

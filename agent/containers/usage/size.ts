@@ -1,0 +1,50 @@
+// Measures the size of a service's tasks for the scheduler, which adds up the sizes on each node.
+import type { ServiceMemory } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { addValue, percentile } from './histogram.ts';
+import { DAY_MS, MEMORY_UNIT_BYTES, type SizeProfile } from './profile.ts';
+
+/** The entries of `memory.stat` that the kernel cannot reclaim without swap, by cgroup version. */
+const UNRECLAIMABLE = {
+  1: /^total_(?:rss|shmem) (\d+)$/gm,
+  2: /^(?:anon|shmem|kernel_stack|pagetables|sock|slab_unreclaimable) (\d+)$/gm,
+} as const;
+
+/**
+ * Returns a container's memory without any page cache, or undefined if `memory.stat` is unreadable. The working set is
+ * unsuitable, because a database or a file server fills all free memory with active cache.
+ */
+export function unreclaimableBytes(version: 1 | 2, memoryStat: string): number | undefined {
+  let bytes = 0;
+  for (const [, value] of memoryStat.matchAll(UNRECLAIMABLE[version])) bytes += Number(value);
+  return bytes > 0 && Number.isFinite(bytes) ? bytes : undefined;
+}
+
+export function emptySize(isReset = false): SizeProfile {
+  return { bytes: {}, observedMs: 0, ...(isReset && { isReset }) };
+}
+
+export function addSize(size: SizeProfile, bytes: number, durationMs: number): void {
+  addValue(size.bytes, MEMORY_UNIT_BYTES, bytes, durationMs / 1000);
+  size.observedMs += durationMs;
+  // After a day, the leader accepts a smaller size without this flag.
+  if (size.observedMs >= DAY_MS) delete size.isReset;
+}
+
+/** Returns the report of a service, in which no value is below `atLeastBytes`. Returns undefined without a measurement. */
+export function serviceMemory(
+  serviceId: string,
+  { bytes, observedMs, isReset = false }: SizeProfile,
+  atLeastBytes: number,
+): ServiceMemory | undefined {
+  const at = (share: number) =>
+    Math.ceil(Math.max(atLeastBytes, percentile([bytes], MEMORY_UNIT_BYTES, share) ?? 0));
+  const peakBytes = at(0.99);
+  if (peakBytes === 0) return undefined;
+  return {
+    serviceId,
+    typicalBytes: at(0.9),
+    peakBytes,
+    observedMs: Math.round(observedMs),
+    isReset,
+  };
+}
