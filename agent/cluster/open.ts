@@ -11,6 +11,7 @@ import { TASKS_PROTOCOL } from '../../shared/rpc/tasks-protocol.ts';
 import { VOLUME_COPY_PROTOCOL } from '../../shared/volumes/copy-protocol.ts';
 import { ACCESS_LOG, type NodePorts, TASK_SERVER, VOLUME_SENDER } from '../api/open.ts';
 import {
+  CAPACITY,
   CONTAINERD_PROCESS,
   DISK,
   EVENTS,
@@ -145,6 +146,7 @@ function createMembership(context: DaemonContext): NodeMembership {
     unwrittenVolumes: resolve(UNWRITTEN_VOLUMES),
     events: resolve(EVENTS),
     disk: resolve(DISK),
+    capacity: resolve(CAPACITY),
     health: resolve(HEALTH),
     usage: resolve(USAGE),
     networks: resolve(HOST_NETWORKS),

@@ -1,6 +1,8 @@
 // Registers the container runtime, volumes and standalone containers, and starts them in phases.
 
+import { cpus } from 'node:os';
 import { within } from '../../shared/async/within.ts';
+import { NANO_CPUS_PER_CPU } from '../../shared/docker/units.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { newId } from '../../shared/ids.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
@@ -18,6 +20,8 @@ import { StartLimit } from '../host/process/start-limit.ts';
 import { IMAGES, REGISTRIES, TRUST } from '../image/open.ts';
 import type { HostAttachment, NamedNetworkChange } from '../network/bridge/types.ts';
 import { HOST_NETWORKS } from '../network/open.ts';
+import { kernelFiles } from './capacity/io/kernel-files.ts';
+import { CapacityMonitor } from './capacity/monitor.ts';
 import { HealthStore } from './common/health-store.ts';
 import { imageUsers } from './common/image-users.ts';
 import { hostNameFiles } from './common/io/name-files.ts';
@@ -74,6 +78,7 @@ import { VolumePlugins } from './volume/io/volume-plugins.ts';
 import { MountedVolumes } from './volume/mounted-volumes.ts';
 
 export const APPARMOR = token<ApparmorHost>('Apparmor');
+export const CAPACITY = token<CapacityMonitor>('Capacity');
 export const CONTAINERD_PROCESS = token<ContainerdProcess>('ContainerdProcess');
 export const DISK = token<DiskMonitor>('Disk');
 export const EVENTS = token<EventBus>('Events');
@@ -358,6 +363,17 @@ function registerRuntime({ flags, paths, log }: Context): void {
       log,
     });
   });
+  provide(
+    CAPACITY,
+    () =>
+      new CapacityMonitor({
+        files: kernelFiles(cgroupMounts()),
+        cgroupParent: () => resolve(CONTAINERD_PROCESS).cgroupParent(),
+        hostNanoCpus: cpus().length * NANO_CPUS_PER_CPU,
+        runtime: resolve(RUNTIME),
+        clock,
+      }),
+  );
   provide(HEALTH, () => {
     const deps = { runtime: resolve(RUNTIME), events: resolve(EVENTS), log };
     return new HealthStore((id, status) => void publishHealth(deps, id, status));

@@ -1,5 +1,6 @@
 import type { ServiceMemory } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
+import { memoryBytesOf } from '../../../shared/model/node/size.ts';
 import { blockingNode } from '../../../shared/version-gates/support.ts';
 import type { LeaderDeps, LoopBody, Round, Unit } from '../../model/loop/loop.ts';
 import { scaleDecisionAction } from '../../store/tables.ts';
@@ -38,7 +39,7 @@ export class SizeLoop implements LoopBody {
     const { store, clock } = this.#deps;
     const wasIdle = this.#due.size === 0;
     for (const { nodeId, samples } of nodes) {
-      const maxBytes = store.get('node', nodeId)?.description?.resources?.memoryBytes ?? 0;
+      const maxBytes = memoryBytesOf(store.get('node', nodeId)?.description);
       for (const { taskId, serviceId, sizeBytes = 0 } of samples?.samples ?? []) {
         const storedBytes = store.get('autoscaling', serviceId)?.size?.peakBytes ?? 0;
         if (!(sizeBytes > storedBytes && sizeBytes <= maxBytes)) continue;

@@ -11,6 +11,7 @@ import {
   type Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isCordoned } from '../../../shared/maintenance/plan.ts';
+import { sizeOfNode } from '../../../shared/model/node/size.ts';
 import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { rolloutOf } from '../../../shared/model/service/rollout-labels.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
@@ -184,10 +185,7 @@ function namesOf(nodes: readonly Node[]): string {
 /** Returns what to do about the scheduler's `detail` for these nodes. */
 function remedyOf(detail: Reason, nodes: readonly Node[]): string {
   const most = (key: 'memoryBytes' | 'nanoCpus') =>
-    nodes.reduce(
-      (largest, { description }) => Math.max(largest, description?.resources?.[key] ?? 0),
-      0,
-    );
+    nodes.reduce((largest, { description }) => Math.max(largest, sizeOfNode(description)[key]), 0);
   const lower = (largest: string) =>
     `The largest node has ${largest}. Lower deploy.resources.reservations, or add a larger node.`;
   if (detail.code === 'insufficient-memory')

@@ -5,6 +5,7 @@ import type {
   TaskSpec,
   TaskVolumes,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { sizeOfNode } from '../../../shared/model/node/size.ts';
 import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import { meets, takesNewTasks } from '../../model/nodes/node-state.ts';
@@ -113,14 +114,14 @@ export function hasCapacity(
   tasks: readonly Task[],
   added: TaskSpec | undefined,
 ): boolean {
-  const capacity = node?.description?.resources;
+  const capacity = sizeOfNode(node?.description);
   return (['nanoCpus', 'memoryBytes'] as const).every((key) => {
     const needed = added?.resources?.reservations?.[key] ?? 0;
     const used = tasks.reduce(
       (sum, { spec }) => sum + (spec?.resources?.reservations?.[key] ?? 0),
       0,
     );
-    return needed === 0 || used + needed <= (capacity?.[key] ?? 0);
+    return needed === 0 || used + needed <= capacity[key];
   });
 }
 

@@ -6,6 +6,7 @@ import {
   type Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isCordoned } from '../../../shared/maintenance/plan.ts';
+import { memoryBytesOf, nanoCpusOf } from '../../../shared/model/node/size.ts';
 import {
   type Constraint,
   meetsConstraint,
@@ -147,9 +148,9 @@ const diskFilter: Filter = {
 
 export function resourceFilter(claim: Pick<Claim, 'nanoCpus' | 'memoryBytes'>): Filter {
   const lacksCpu = ({ node, usage }: NodeInfo) =>
-    claim.nanoCpus > (node.description?.resources?.nanoCpus ?? 0) - usage.reservedNanoCpus;
+    claim.nanoCpus > nanoCpusOf(node.description) - usage.reservedNanoCpus;
   const lacksMemory = ({ node, usage }: NodeInfo) =>
-    claim.memoryBytes > (node.description?.resources?.memoryBytes ?? 0) - usage.reservedMemoryBytes;
+    claim.memoryBytes > memoryBytesOf(node.description) - usage.reservedMemoryBytes;
   return {
     key: `resources ${claim.nanoCpus} ${claim.memoryBytes}`,
     isStatic: false,

@@ -1,5 +1,6 @@
 import type { Node, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { CSI_ID_LABEL } from '../../../shared/labels/names.ts';
+import { sizeOfNode } from '../../../shared/model/node/size.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
@@ -276,7 +277,7 @@ function fewest(
 
 /** Returns a function that sizes a task as the larger of its shares of the node's CPU and memory. */
 function sizeOn({ description }: Node): (task: Task) => number {
-  const { nanoCpus = 0, memoryBytes = 0 } = description?.resources ?? {};
+  const { nanoCpus, memoryBytes } = sizeOfNode(description);
   return (task) => {
     const claim = claimOf(task);
     const parts = [claim.nanoCpus / (nanoCpus || 1), claim.memoryBytes / (memoryBytes || 1)];

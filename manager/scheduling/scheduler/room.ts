@@ -1,12 +1,14 @@
 // The account of one node's memory. All of it is an estimate, which ranks and warns.
+
 import { MIB } from '../../../shared/docker/units.ts';
 import type { Node, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { memoryBytesOf } from '../../../shared/model/node/size.ts';
 import { type Filter, type NodeInfo, unmet } from './filter.ts';
 import { expectedSizeOf } from './sizes.ts';
 
 /** Returns the memory that a node has for tasks, or 0 if the node has not reported its size. */
 export function capacityOf({ description }: Node): number {
-  const total = description?.resources?.memoryBytes ?? 0;
+  const total = memoryBytesOf(description);
   return Math.max(0, total - (description?.memory?.setAsideBytes ?? 0));
 }
 

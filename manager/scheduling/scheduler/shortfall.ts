@@ -1,4 +1,5 @@
 import type { Node, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { sizeOfNode } from '../../../shared/model/node/size.ts';
 import { type Claim, claimOf, genericUnits, type NodeUsage } from './usage.ts';
 
 /** Reports whether a node has fewer resources than its tasks reserve, which happens when the node shrinks. */
@@ -30,8 +31,10 @@ function shortfallOf({ description }: Node, usage: NodeUsage, needs?: Claim): Am
     const missing = used + (wanted?.get(name) ?? 0) - capacity;
     if (missing > 0) shortfall.set(name, missing);
   };
-  compare('cpu', usage.reservedNanoCpus, has?.nanoCpus ?? 0);
-  compare('memory', usage.reservedMemoryBytes, has?.memoryBytes ?? 0);
+  // A limit on the containers keeps further tasks away, but stops none that runs.
+  const size = needs === undefined ? has : sizeOfNode(description);
+  compare('cpu', usage.reservedNanoCpus, size?.nanoCpus ?? 0);
+  compare('memory', usage.reservedMemoryBytes, size?.memoryBytes ?? 0);
   const units = new Map(genericUnits(has));
   const kinds = [...usage.generic.keys(), ...(needs?.generic ?? []).map(([kind]) => kind)];
   for (const kind of new Set(kinds)) {

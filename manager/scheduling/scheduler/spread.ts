@@ -1,4 +1,5 @@
 import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
+import { memoryBytesOf, nanoCpusOf } from '../../../shared/model/node/size.ts';
 import {
   MAX_SPREAD_LEVELS,
   parseSpreadSubject,
@@ -37,7 +38,6 @@ export function rankOf(
   failing: boolean,
   need?: Need,
 ): Candidate {
-  const resources = node.description?.resources;
   return {
     node,
     failing,
@@ -46,8 +46,8 @@ export function rankOf(
     tasksOfService,
     fullness: Math.floor(10 * fullnessOf({ node, usage })),
     tasks: usage.tasks,
-    freeMemoryBytes: (resources?.memoryBytes ?? 0) - usage.reservedMemoryBytes,
-    freeNanoCpus: (resources?.nanoCpus ?? 0) - usage.reservedNanoCpus,
+    freeMemoryBytes: memoryBytesOf(node.description) - usage.reservedMemoryBytes,
+    freeNanoCpus: nanoCpusOf(node.description) - usage.reservedNanoCpus,
   };
 }
 

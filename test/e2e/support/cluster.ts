@@ -52,7 +52,10 @@ export type TaskView = Readonly<{
 export type NodeView = Readonly<{
   ID: string;
   Version: Readonly<{ Index: number }>;
-  Description: Readonly<{ Hostname: string }>;
+  Description: Readonly<{
+    Hostname: string;
+    Resources: Readonly<{ NanoCPUs?: number; MemoryBytes?: number }>;
+  }>;
   Status: Readonly<{ State: string }>;
   ManagerStatus?: Readonly<{ Leader?: boolean; Reachability: string }>;
 }>;
@@ -91,6 +94,21 @@ export class TestCluster {
     if (host === undefined) throw new Error('local-cluster add printed no host');
     await this.loadImage(host);
     return host;
+  }
+
+  /**
+   * Limits the containers of a joined host together, and waits until its node reports that size. To create a host with a
+   * size, pass `--host-size h2=700:0.5` to `up`.
+   */
+  async resize(host: Host, mebibytes: number, cpus?: number): Promise<void> {
+    const size = cpus === undefined ? `${mebibytes}` : `${mebibytes}:${cpus}`;
+    await this.local('resize', '--host', host.name, '--to', size);
+    await until(`${host.name} to report its size`, async () => {
+      const nodes = await this.nodes(await this.anyAlive());
+      const own = nodes.find(({ Description }) => Description.Hostname === host.name);
+      const { MemoryBytes, NanoCPUs } = own?.Description.Resources ?? {};
+      return MemoryBytes === mebibytes * 2 ** 20 && (!cpus || NanoCPUs === Math.round(cpus * 1e9));
+    });
   }
 
   async loadImage(host: Host): Promise<void> {

@@ -20,6 +20,7 @@ import {
 } from '../../../../shared/json/codec.ts';
 import { meshAddress } from '../../../../shared/model/network/mesh.ts';
 import { isDown } from '../../../../shared/model/node/down.ts';
+import { sizeOfNode } from '../../../../shared/model/node/size.ts';
 import { csiInfoJson } from './cluster-volume.ts';
 import { metaFields } from './meta.ts';
 import { platform, resources } from './task-spec.ts';
@@ -132,7 +133,10 @@ function descriptionJson(description: NodeDescription) {
   return {
     Hostname: hostname,
     Platform: description.platform === undefined ? {} : platform.encode(description.platform),
-    Resources: description.resources === undefined ? {} : resources.encode(description.resources),
+    Resources:
+      description.resources === undefined
+        ? {}
+        : resources.encode({ ...description.resources, ...sizeOfNode(description) }),
     Engine: {
       ...(engineVersion !== '' && { EngineVersion: engineVersion }),
       ...(Object.keys(engineLabels).length > 0 && { Labels: engineLabels }),

@@ -231,6 +231,7 @@ export async function startMember(
   let listeners: string[] = [];
   const hostListeners = new ListenerFollower(parts.listeners, clock, log);
   await hostListeners.refresh();
+  await parts.capacity.refresh();
   const areGuarded = record.guardsListeners ?? false;
   const ranges = nodeRanges(flags, record.addressRanges);
   let routes = await hostRoutes();
@@ -332,6 +333,7 @@ export async function startMember(
     NodeDescription.fromPartial({
       ...host,
       ...routes,
+      ...parts.capacity.report,
       addressCollision: collisions.join('; ') || undefined,
       inventory,
       resources: withGpus(host.resources, inventory),
@@ -544,6 +546,7 @@ export async function startMember(
         followDrivers(signal),
         followCsiPlugins(signal),
         followDisk(signal),
+        parts.capacity.follow(() => session.describe(description()), signal),
         followListeners(signal),
         hostListeners.run(() => {
           guardListeners();

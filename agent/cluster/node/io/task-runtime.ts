@@ -14,6 +14,7 @@ import {
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { withErrorText } from '../../../../shared/reasons/write.ts';
 import { registryAuth } from '../../../api/engine/images/registry-auth.ts';
+import type { CapacityMonitor } from '../../../containers/capacity/monitor.ts';
 import type { HealthStore } from '../../../containers/common/health-store.ts';
 import { hostNameFiles } from '../../../containers/common/io/name-files.ts';
 import type { VolumeClaims } from '../../../containers/common/volume-claims.ts';
@@ -97,6 +98,7 @@ export type HostParts = Readonly<{
   unwrittenVolumes: UnwrittenVolumes;
   events: EventBus;
   disk: DiskMonitor;
+  capacity: CapacityMonitor;
   health: HealthStore;
   usage: UsageRecorder;
   /** Attachments of standalone containers to cluster networks. */

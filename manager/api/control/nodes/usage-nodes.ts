@@ -4,6 +4,7 @@ import type {
   UsageNode,
 } from '../../../../shared/gen/shoal/v1/advice.ts';
 import { type Node, type Service, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { sizeOfNode } from '../../../../shared/model/node/size.ts';
 import { failureCause } from '../../../../shared/model/service/task-failure.ts';
 import { serverOf } from '../../../model/nodes/node-server.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
@@ -89,6 +90,6 @@ function nodesWithTasks(view: ReadView, serviceId: string, nowMs: number): NodeO
 }
 
 function usageNode(node: Node): UsageNode {
-  const { nanoCpus = 0, memoryBytes = 0 } = node.description?.resources ?? {};
+  const { nanoCpus, memoryBytes } = sizeOfNode(node.description);
   return { ...serverOf(node), nanoCpus, memoryBytes };
 }

@@ -1058,7 +1058,14 @@ export interface NodeDescription {
     | Incarnation
     | undefined;
   /** Absent before version 0.6.0. */
-  memory?: NodeMemory | undefined;
+  memory?:
+    | NodeMemory
+    | undefined;
+  /**
+   * Set if a cgroup limits the node's containers to less than `resources`. That field keeps the size of the host, because
+   * a leader stops tasks when it falls below their reservations. Absent before version 0.6.0.
+   */
+  limits?: NodeLimits | undefined;
 }
 
 export interface NodeDescription_EngineLabelsEntry {
@@ -1066,9 +1073,15 @@ export interface NodeDescription_EngineLabelsEntry {
   value: string;
 }
 
+/** The limits of all containers of a node together. 0 means that the host's size applies. */
+export interface NodeLimits {
+  nanoCpus: number;
+  memoryBytes: number;
+}
+
 export interface NodeMemory {
   /**
-   * The part of `resources.memory_bytes` that the host, Shoal and standalone containers need. It lowers the expected
+   * The part of the containers' memory that the host, Shoal and standalone containers need. It lowers the expected
    * capacity for tasks, and has no effect on reservations.
    */
   setAsideBytes: number;
@@ -9611,6 +9624,7 @@ function createBaseNodeDescription(): NodeDescription {
     joinProblem: undefined,
     incarnation: undefined,
     memory: undefined,
+    limits: undefined,
   };
 }
 
@@ -9717,6 +9731,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.memory !== undefined) {
       NodeMemory.encode(message.memory, writer.uint32(882).fork()).join();
+    }
+    if (message.limits !== undefined) {
+      NodeLimits.encode(message.limits, writer.uint32(890).fork()).join();
     }
     return writer;
   },
@@ -10009,6 +10026,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.memory = NodeMemory.decode(reader, reader.uint32());
             continue;
           }
+          case 111: {
+            if (tag !== 890) {
+              break;
+            }
+
+            message.limits = NodeLimits.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -10090,6 +10115,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.memory = (object.memory !== undefined && object.memory !== null)
       ? NodeMemory.fromPartial(object.memory)
       : undefined;
+    message.limits = (object.limits !== undefined && object.limits !== null)
+      ? NodeLimits.fromPartial(object.limits)
+      : undefined;
     return message;
   },
 };
@@ -10157,6 +10185,73 @@ export const NodeDescription_EngineLabelsEntry: MessageFns<NodeDescription_Engin
     const message = createBaseNodeDescription_EngineLabelsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseNodeLimits(): NodeLimits {
+  return { nanoCpus: 0, memoryBytes: 0 };
+}
+
+export const NodeLimits: MessageFns<NodeLimits> = {
+  encode(message: NodeLimits, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nanoCpus !== 0) {
+      writer.uint32(8).int64(message.nanoCpus);
+    }
+    if (message.memoryBytes !== 0) {
+      writer.uint32(16).int64(message.memoryBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeLimits {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeLimits();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.nanoCpus = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.memoryBytes = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<NodeLimits>): NodeLimits {
+    return NodeLimits.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodeLimits>): NodeLimits {
+    const message = createBaseNodeLimits();
+    message.nanoCpus = object.nanoCpus ?? 0;
+    message.memoryBytes = object.memoryBytes ?? 0;
     return message;
   },
 };

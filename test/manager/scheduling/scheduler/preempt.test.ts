@@ -185,3 +185,19 @@ test('preempt() scans no tasks for a group that cannot preempt any', (t) => {
   t.deepEqual(preempt(view, counting, [group], 1000), { victims: [], expected: [] });
   t.is(looks, 0);
 });
+
+test("victimsOfOverbooking() stops nothing when a node starts to report its containers' limit", (t) => {
+  const { node, view, occupancy } = oneNode({ nanoCpus: 4e9, memoryBytes: 8 * GIB }, [
+    reserving({ nanoCpus: 2e9, memoryBytes: 4 * GIB }),
+  ]);
+  const limits = { nanoCpus: 1e9, memoryBytes: GIB };
+  const limited = nodeFixture({ ...node, description: { ...node.description, limits } });
+  t.deepEqual(
+    victimsOfOverbooking(
+      view,
+      occupancy(() => 1),
+      limited,
+    ),
+    [],
+  );
+});

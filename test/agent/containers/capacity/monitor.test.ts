@@ -1,0 +1,136 @@
+import test from 'ava';
+import { CapacityMonitor } from '../../../../agent/containers/capacity/monitor.ts';
+import type { Container } from '../../../../agent/containers/runtime/types.ts';
+import { MIB } from '../../../../shared/docker/units.ts';
+import { containerConfig, standaloneRecord } from '../../../support/container-config.ts';
+import { FakeKernel } from '../../../support/kernel-files.ts';
+import { ManualClock, settle } from '../../../support/manual-clock.ts';
+
+const PARENT = '/shoal.slice/containers';
+const POLL_MS = 5_000;
+const MINUTE_MS = 60_000;
+
+class Host {
+  readonly clock = new ManualClock();
+  readonly kernel: FakeKernel;
+  readonly monitor: CapacityMonitor;
+  readonly containers = new Map<string, Container>();
+  changes = 0;
+
+  constructor(cgroupVersion: 1 | 2 = 2) {
+    this.kernel = new FakeKernel(cgroupVersion);
+    this.monitor = new CapacityMonitor({
+      files: this.kernel,
+      cgroupParent: () => PARENT,
+      hostNanoCpus: 4e9,
+      runtime: { list: async () => [...this.containers.values()], cgroupOf: (id) => `/${id}` },
+      clock: this.clock,
+    });
+  }
+
+  get setAside(): number {
+    return (this.monitor.report.memory?.setAsideBytes ?? Number.NaN) / MIB;
+  }
+
+  run(name: string, mebibytes: number, isStandalone = false): void {
+    const standalone = isStandalone && { standalone: standaloneRecord() };
+    const config = containerConfig('', { id: name, name, ...standalone });
+    const times = { startedAtMs: 1, finishedAtMs: 0 };
+    const state = { pid: 1, exitCode: 0, oomKilled: false, error: '', ...times };
+    this.containers.set(name, { config, state: { ...state, status: 'running' } });
+    this.kernel.use(`/${name}`, mebibytes);
+  }
+
+  async start(): Promise<void> {
+    await this.monitor.refresh();
+    void this.monitor.follow(() => this.changes++, new AbortController().signal);
+  }
+
+  async pass(durationMs: number): Promise<void> {
+    for (let ms = 0; ms < durationMs; ms += POLL_MS) {
+      await this.clock.advance(POLL_MS);
+      await settle();
+    }
+  }
+}
+
+for (const version of [1, 2] as const) {
+  test(`a node reports the lowest limits above its containers, on cgroup v${version}`, async (t) => {
+    const { kernel, monitor } = new Host(version);
+    kernel.limit('/shoal.slice', 1000);
+    kernel.limit(PARENT, 2000);
+    kernel.texts.set('/shoal.slice/cpu.max', 'max 100000\n');
+    kernel.texts.set(`${PARENT}/cpu.max`, '25000 50000\n');
+    kernel.texts.set('/shoal.slice/cpu.cfs_quota_us', '-1\n');
+    kernel.texts.set('/shoal.slice/cpu.cfs_period_us', '100000\n');
+    kernel.texts.set(`${PARENT}/cpu.cfs_quota_us`, '25000\n');
+    kernel.texts.set(`${PARENT}/cpu.cfs_period_us`, '50000\n');
+    await monitor.refresh();
+    t.deepEqual(monitor.report.limits, { memoryBytes: 1000 * MIB, nanoCpus: 0.5e9 });
+  });
+
+  test(`a limit above the host's size is no limit, on cgroup v${version}`, async (t) => {
+    const { kernel, monitor } = new Host(version);
+    kernel.limit('/shoal.slice', 8000);
+    kernel.limit(PARENT, undefined);
+    await monitor.refresh();
+    t.is(monitor.report.limits, undefined);
+  });
+}
+
+test('memory outside a limit is set aside only if the host cannot spare the whole limit', async (t) => {
+  const host = new Host();
+  host.kernel.limit(PARENT, 1000);
+  host.kernel.available = 2000;
+  await host.start();
+  t.is(host.setAside, 50);
+  host.kernel.available = 700;
+  await host.pass(3 * MINUTE_MS);
+  t.is(host.setAside, 300);
+});
+
+test('the memory of standalone containers is set aside, and that of tasks is not', async (t) => {
+  const host = new Host();
+  await host.start();
+  t.is(host.setAside, 400);
+  host.run('web', 2000);
+  host.kernel.available -= 2000;
+  await host.pass(5 * MINUTE_MS);
+  t.is(host.changes, 0);
+  host.run('own', 850, true);
+  host.kernel.available -= 850;
+  await host.pass(3 * MINUTE_MS);
+  t.is(host.setAside, 1000);
+  host.kernel.available += 850;
+  await host.pass(10 * MINUTE_MS);
+  t.is(host.setAside, 1000);
+  await host.pass(5 * MINUTE_MS);
+  t.deepEqual([host.setAside, host.changes], [400, 2]);
+});
+
+test('noise and short peaks do not change the report', async (t) => {
+  const host = new Host();
+  host.kernel.available = 3410;
+  await host.start();
+  for (let minute = 0; minute < 60; minute++) {
+    host.kernel.available = minute % 10 < 2 ? 1500 : 3400 + 80 * Math.sin(minute);
+    await host.pass(MINUTE_MS);
+  }
+  t.is(host.changes, 0);
+});
+
+test('memory is low while the fullest pool is nearly full, and recovers with hysteresis', async (t) => {
+  const host = new Host();
+  const isLowAfter = async (used: number, durationMs: number) => {
+    host.kernel.use(PARENT, used);
+    await host.pass(durationMs);
+    return host.monitor.report.memory?.isLow;
+  };
+  host.kernel.limit(PARENT, 1000);
+  await host.start();
+  t.false(await isLowAfter(950, POLL_MS));
+  t.true(await isLowAfter(950, POLL_MS));
+  t.true(await isLowAfter(880, MINUTE_MS));
+  t.true(await isLowAfter(500, 2 * POLL_MS));
+  t.false(await isLowAfter(500, MINUTE_MS));
+});
