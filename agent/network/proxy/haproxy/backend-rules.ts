@@ -2,7 +2,7 @@ import { LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
 import type { RuleEffect } from './effect.ts';
 import { AUTH_FAILURE_RULE } from './forward-auth-rules.ts';
 import type { Layout } from './layout.ts';
-import { MISS_RULES } from './miss-rules.ts';
+import { MISS_RULES, UPLOAD_LATENCY_RULE } from './miss-rules.ts';
 import { DEFAULT_TIMEOUT_MS, responseRules } from './response-rules.ts';
 import { found } from './rule-syntax.ts';
 import { COOKIE } from './task-rules.ts';
@@ -37,6 +37,7 @@ export const backendRules = (layout: Layout, haproxy: HaproxyVersion) => [
   ...MISS_RULES,
   'http-response allow unless { sc0_tracked }',
   'http-response set-var-fmt(txn.latency) %Tr',
+  UPLOAD_LATENCY_RULE,
   `http-response set-var(txn.bucket) var(txn.latency),map_int(${layout.buckets},0)`,
   'http-response track-sc1 be_name,concat(/,txn.bucket) table activity',
 ];

@@ -28,6 +28,9 @@ export function uploadRules(condition = ''): string[] {
   ];
 }
 
+/** Shortens `txn.latency` to the time since the request's last byte, so that a slow upload is not a slow response. */
+export const UPLOAD_LATENCY_RULE = `http-response lua.exclude-upload if ${found('var(txn.uploading)')}`;
+
 /** The rules of every route's backend. `txn.start` stays set in a request that no task has answered. */
 export const MISS_RULES = [
   'http-response unset-var(txn.start)',
@@ -71,15 +74,20 @@ local function count_abandoned(backend, client, wait)
   for index = 1, #client do hash = (hash ~ client:byte(index)) * 16777619 & 0xffffffff end
   count_miss(backend, "abandoned " .. bucket .. " " .. (hash ~ hash >> 16) % ${CLIENT_GROUPS})
 end
+-- Returns the milliseconds since the upload's last byte, or nil. The first releases of HAProxy 2.6 lack the converter.
+local function upload_idle(txn)
+  return txn.c.table_idle and txn.c:table_idle(txn:get_var("txn.uploading"), "uploads")
+end
 -- Records that the request is complete, and the time of its last byte. If that time is unknown, the wait is zero.
 local function complete_upload(txn)
-  local key = txn:get_var("txn.uploading")
-  if not key then return end
-  -- The first releases of HAProxy 2.6 lack this converter.
-  local idle = txn.c.table_idle and txn.c:table_idle(key, "uploads") or 0
-  txn:set_var("txn.received", txn.f:date(-idle, "ms"))
+  if not txn:get_var("txn.uploading") then return end
+  txn:set_var("txn.received", txn.f:date(-(upload_idle(txn) or 0), "ms"))
   txn:unset_var("txn.uploading")
 end
+core.register_action("exclude-upload", { "http-res" }, function(txn)
+  local idle = upload_idle(txn)
+  if idle and idle < tonumber(txn:get_var("txn.latency")) then txn:set_var("txn.latency", idle) end
+end)
 core.register_action("count-rejected", { "http-res" }, function(txn)
   count_miss(txn:get_var("txn.backend"), "rejected")
 end)

@@ -2,7 +2,8 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { connect, type Socket } from 'node:net';
+import { createServer } from 'node:http';
+import { type AddressInfo, connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
@@ -117,6 +118,32 @@ for (const version of HAPROXY_VERSIONS) {
       const bucket = routes[0]?.abandoned?.waitCounts.indexOf(1) ?? 0;
       t.true((LATENCY_BOUNDS_MS[bucket] ?? 0) >= waitMs / 2);
       t.true((LATENCY_BOUNDS_MS[bucket - 1] ?? 0) <= performance.now() - lastByteMs);
+    }
+  });
+
+  test(`HAProxy ${version} measures the latency from the request's last byte`, async (t) => {
+    const { real } = await fixture(t, binary);
+    const task = createServer((request, response) => {
+      request.resume().on('end', () => setTimeout(() => response.end(), WAIT_MS));
+    }).listen(0, '127.0.0.1');
+    t.teardown(() => task.close().closeAllConnections());
+    await once(task, 'listening');
+    const { port } = task.address() as AddressInfo;
+    for (const hold of [false, true]) {
+      const service = serviceOf([routeOf('a.test', port)], [1], { hold });
+      await real.proxy.apply(updateOf({ a: service }, { complete: true }));
+      const socket = open(real, `${headOf('a.test', 'content-length: 2\r\n', 'POST')}a`);
+      await real.settle(1);
+      await sleep(3 * WAIT_MS);
+      const lastByteMs = performance.now();
+      socket.write('b');
+      await once(socket, 'data');
+      const waitedMs = performance.now() - lastByteMs;
+      socket.destroy();
+      await real.settle();
+      const bucket = (await real.proxy.sample()).routes[0]?.latencyCounts.indexOf(1) ?? 0;
+      t.true((LATENCY_BOUNDS_MS[bucket] ?? 0) >= WAIT_MS / 2);
+      t.true((LATENCY_BOUNDS_MS[bucket - 1] ?? 0) <= waitedMs);
     }
   });
 
