@@ -41,6 +41,8 @@ export type Behaviour = Readonly<{
   silentMs: number;
   /** Time from running until the task listens on its routes' ports. It can be ready before that. */
   listensMs: number;
+  /** The error that the task reports until it listens, as after the agent's wait for the port. */
+  portError: string;
   /** Ends the task in `state` after it has run for `afterMs`. With 0, it ends before it runs. */
   end?: Readonly<{ state: TaskState; afterMs: number }> | undefined;
 }>;
@@ -268,7 +270,7 @@ export class SimulatedCluster {
       const state = this.#next(task);
       const status = task.status;
       if (state === undefined || status === undefined) continue;
-      const { readyMs = 0, silentMs, listensMs } = this.behaviour(task);
+      const { readyMs = 0, silentMs, listensMs, portError } = this.behaviour(task);
       const isUp = state === TaskState.RUNNING;
       const healthy = isUp && this.#after(`${task.id}/ready`, silentMs ?? readyMs);
       const report = { ...status, atMs: this.nowMs, state, healthy };
@@ -276,6 +278,7 @@ export class SimulatedCluster {
         const ports = routesOfTask(task).map(({ port }) => port);
         const listens = this.#after(`${task.id}/listen`, listensMs);
         report.closedPorts = listens ? undefined : { ports, listensElsewhere: false };
+        if (portError !== undefined) report.err = listens ? '' : portError;
       }
       const silent = healthy && silentMs !== undefined;
       reports.push(taskStatusAction(task.id, silent ? { ...report, silent } : report));

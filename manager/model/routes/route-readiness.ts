@@ -50,6 +50,11 @@ export function portProblemOf(task: Task, port?: number): string | undefined {
   return (isClosed && isRunning(task) && task.status?.err) || undefined;
 }
 
+/** Reports whether the agent has stopped waiting for a running task to open the port of any route. */
+export function isLateToListen(task: Task): boolean {
+  return listensOnNoRoute(task) && portProblemOf(task) !== undefined;
+}
+
 /** A step or a one-off task serves no route. */
 function isRunning(task: Task): boolean {
   return (

@@ -5,6 +5,7 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { followsLoad } from '../../../shared/model/autoscale/labels.ts';
 import { other } from '../../../shared/reasons/codes.ts';
 import { messageFields } from '../../../shared/reasons/write.ts';
+import { isLateToListen } from '../../model/routes/route-readiness.ts';
 import { kindOf } from '../../model/services/releases.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { isUpdating } from '../../model/services/service-policy.ts';
@@ -77,12 +78,14 @@ function afterFailure(view: ReadView, service: Service, release: Release): Servi
   const { spec, updateStatus, preStart } = service;
   const isFailed = spec?.name === release.failedService;
   if (!isFailed || isPausedByFailure(service) || preStart !== undefined) return service;
-  const working = replicaTasks(view, service.id).filter(isWorking);
+  const tasks = replicaTasks(view, service.id);
+  const working = tasks.filter(isWorking);
   if (working.some((task) => isUpToDate(task, service))) return service;
   const marked = withFailedVersion(service);
-  const isDown = followsLoad(spec) && working.length === 0 && isUpdating(service);
-  if (!isDown || fallbackVersion(view, service)?.version === undefined) return marked;
-  // Only a paused update gives up its slots.
+  const isStuck = working.length === 0 || tasks.some(isLateToListen);
+  const pauses = isStuck && followsLoad(spec) && isUpdating(service);
+  if (!pauses || fallbackVersion(view, service)?.version === undefined) return marked;
+  // Only a paused update gives up its slots, and lets the service scale down.
   const isRollback = updateStatus?.state === 'rollback_started';
   const cause = other(`the failure of release ${release.number}`);
   return {

@@ -3,7 +3,11 @@
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
-import { closedPortsOf, servesRoutes } from '../../model/routes/route-readiness.ts';
+import {
+  closedPortsOf,
+  listensOnNoRoute,
+  servesRoutes,
+} from '../../model/routes/route-readiness.ts';
 import { isPrepared } from '../../safety/working-copy.ts';
 import { writesOfTask } from '../../safety/written-data.ts';
 import { isDirty, runningSinceMs, type ServiceContext } from './context.ts';
@@ -87,6 +91,10 @@ function handoverAtMs(
   }
   if (!isRunning(next)) return undefined;
   if (hasRoutes(draft) && isNeededForRoutes(old.task, next.task, context)) return undefined;
+  // The working version that `coverStalledSlots` has added can still be starting.
+  const isCover =
+    old === slot.newest && old.task.specVersion === service?.workingVersion?.specVersion;
+  if (isCover && listensOnNoRoute(next.task)) return undefined;
   if (!isServing(old)) return 0;
   const isUpdated = isDirty(context, old.task) && !context.leaving(old.task);
   return Math.max(

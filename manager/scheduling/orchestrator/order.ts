@@ -78,8 +78,9 @@ export function awaitsListener(
 ): boolean {
   if (routesOfTask(next).length === 0 || servesRoutes(next) || sharesNetwork(next, context))
     return false;
-  // An update at zero replicas has no old task to compare with.
-  if (slot.entries.length === 1 && routesOfSpec(workingVersion?.spec).length > 0) return true;
+  // An update at zero replicas has no earlier task to compare with.
+  const isFirst = slot.entries.at(-1)?.task.id === next.id;
+  if (isFirst && routesOfSpec(workingVersion?.spec).length > 0) return true;
   return slot.entries.some(
     (entry) =>
       observed(entry) === TaskState.SHUTDOWN &&

@@ -23,7 +23,7 @@ import { startPrepared } from './start.ts';
 import { isHealthyReplica, isIndependent, type SteadyState, steadyStateOf } from './steady.ts';
 import { recordTargetPorts } from './target-ports.ts';
 import { stepUpdate } from './update.ts';
-import { restoreFailedSlots, reviewWorkingVersion } from './working-version.ts';
+import { coverStalledSlots, restoreFailedSlots, reviewWorkingVersion } from './working-version.ts';
 
 /**
  * Compares a service with its tasks and returns the writes that bring them closer to the spec. The function is pure and
@@ -139,6 +139,7 @@ function roll(draft: ServiceDraft, service: Service, context: ServiceContext): v
   stepUpdate(draft, service, context);
   reviewWorkingVersion(draft, context);
   restoreFailedSlots(draft, context);
+  coverStalledSlots(draft, context);
   for (const slot of draft.slots.values()) {
     finishSlot(draft, slot, context);
     startPrepared(draft, slot, context);

@@ -2,7 +2,8 @@
 
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { followsLoad } from '../../../shared/model/autoscale/labels.ts';
-import { currentPolicyOf, hasFinished } from '../../model/services/service-policy.ts';
+import { isLateToListen } from '../../model/routes/route-readiness.ts';
+import { currentPolicyOf, hasFinished, isUpdating } from '../../model/services/service-policy.ts';
 import { isUpToDate } from '../../model/services/spec-change.ts';
 import {
   fallbackVersion,
@@ -11,12 +12,14 @@ import {
   isWorking,
   withObstacle,
 } from '../../safety/working-version.ts';
-import { dataOf } from '../../safety/written-data.ts';
+import { dataOf, writesOfTask } from '../../safety/written-data.ts';
 import { isDirty, runningSinceMs, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, Slot } from './draft.ts';
+import { startsFirst } from './order.ts';
 import { mayStillRun } from './partition.ts';
 import { permitStop } from './permit.ts';
 import { newTask } from './tasks.ts';
+import { canOverlap } from './volumes.ts';
 
 /** Returns the task whose spec added replicas get, or undefined if they get that of `service`. */
 export function templateOf(
@@ -26,7 +29,8 @@ export function templateOf(
 ): Task | undefined {
   const { cluster } = context;
   const isCanary = service.updateStatus?.heldBy === 'canary';
-  if (!isCanary && service.preStart === undefined && !hasFailedVersion(service)) return undefined;
+  const isUnusable = hasFailedVersion(service) || isStalled(draft, service, context);
+  if (!isCanary && service.preStart === undefined && !isUnusable) return undefined;
   const version = fallbackVersion(cluster.view, service)?.version;
   if (version !== undefined) {
     const options = { slot: new Slot('', 0, ''), desiredState: TaskState.RUNNING };
@@ -64,6 +68,36 @@ export function restoreFailedSlots(draft: ServiceDraft, context: ServiceContext)
     const desiredState = isStopping ? TaskState.READY : TaskState.RUNNING;
     draft.create(slot, newTask(context.cluster, service, { slot, desiredState, like }));
   }
+}
+
+/**
+ * Starts the working version beside each new task that is late to open its port and has no old task, as after an update
+ * at zero replicas. The new task may only be slow, so the update continues, and the slot is handed over as usual.
+ */
+export function coverStalledSlots(draft: ServiceDraft, context: ServiceContext): void {
+  const { service } = draft;
+  if (service === undefined || !isStalled(draft, service, context)) return;
+  const like = templateOf(draft, service, context);
+  if (like === undefined || writesOfTask(like).length > 0) return;
+  if (!startsFirst(service, currentPolicyOf(service).order, like, context)) return;
+  for (const slot of draft.slots.values()) {
+    const { wanted, newest } = slot;
+    // A later task in the slot is an earlier attempt that has failed.
+    if (newest === undefined || wanted.length !== 1 || wanted[0] !== newest) continue;
+    const { task } = newest;
+    if (isDirty(context, task) || !isLateToListen(task)) continue;
+    if (!canOverlap(context.cluster, service, task, 'update')) continue;
+    const desiredState = TaskState.RUNNING;
+    draft.create(slot, newTask(context.cluster, service, { slot, desiredState, like }));
+  }
+}
+
+/** Reports whether the update of an autoscaled service has no working task, but one that is late to open its port. */
+function isStalled(draft: ServiceDraft, service: Service, context: ServiceContext): boolean {
+  const { spec, workingVersion } = service;
+  if (!spec || !workingVersion || !isUpdating(service) || !followsLoad(spec)) return false;
+  const current = wantedOf(draft).flatMap(({ task }) => (isDirty(context, task) ? [] : task));
+  return current.some(isLateToListen) && !current.some(isWorking);
 }
 
 /** Removes the working version once the current version works, and records it if a new image has taken over the data. */
