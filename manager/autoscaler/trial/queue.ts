@@ -62,7 +62,7 @@ export class QueueObjective implements LoadObjective {
     const { read, value } = this.#seen;
     const isShorter = this.#length < Math.max(value, after.value ?? 0);
     const isSmall = (read.stable?.replicas ?? 0) <= replicas;
-    return isShorter || isSmall || this.#areWorking ? 'resolved' : 'unchanged';
+    return isShorter || isSmall || this.#areWorking === true ? 'resolved' : 'unchanged';
   }
 
   probe(): Step {
@@ -81,14 +81,17 @@ export class QueueObjective implements LoadObjective {
     const isStuck = read.isMissed && nowMs - sinceMs >= this.#patienceMs;
     if (!isStuck)
       return this.#length > peakRate ? { kind: 'open', changes: { peakRate: this.#length } } : OPEN;
+    if (this.#areWorking === undefined) return OPEN;
     if (this.#areWorking) return { kind: 'resolved' };
     const after = { ...pointOf(this.#seen), replicas, value: this.#length };
     return { kind: 'useless', after, replicas: before.replicas };
   }
 
-  /** Without samples, the tasks count as working. */
-  get #areWorking(): boolean {
-    const { networkBytes = Infinity, cpuCores = Infinity, isCrashing } = this.#seen.activity;
-    return !isCrashing && (networkBytes >= IDLE_BYTES || cpuCores >= IDLE_CORES);
+  /** Undefined without samples, as after a leader change. That neither starts nor ends a bottleneck. */
+  get #areWorking(): boolean | undefined {
+    const { networkBytes, cpuCores, isCrashing } = this.#seen.activity;
+    if (isCrashing) return false;
+    if ((networkBytes ?? 0) >= IDLE_BYTES || (cpuCores ?? 0) >= IDLE_CORES) return true;
+    return networkBytes === undefined || cpuCores === undefined ? undefined : false;
   }
 }

@@ -181,3 +181,16 @@ test('a queue scales again as soon as its workers take a job', (t) => {
   t.like(history[240], { replicas: 1 });
   t.like(history[279], { replicas: 12 });
 });
+
+test('a queue that no worker reads stays limited while a new leader has no samples', (t) => {
+  const activity = ({ second }: World) => (second >= 200 && second < 210 ? {} : silent());
+  const { history } = run({ settings: LIST, queue: () => 500, activity }, 290);
+  for (const moment of history.slice(195))
+    t.like(moment, { replicas: 1, overload: { reason: 'no-help' } });
+});
+
+test('the trial of a queue waits for missing samples', (t) => {
+  const activity = ({ second }: World) => (second >= 50 && second < 100 ? {} : silent());
+  const result = run({ settings: LIST, queue: () => 500, activity }, 290);
+  t.like(result, { replicas: 1, reason: 'no-help' });
+});
