@@ -155,7 +155,7 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
   const stale = needed < asked ? ', part of which new tasks have taken over' : '';
   const load = `${measuredLoad}${byForecast ? `, but ${floor.why()}` : stale}`;
   if (broken.length > 0 && proposed < replicas) {
-    const message = `kept at ${replicas}: ${failures(broken)}; ${load} calls for ${proposed}`;
+    const message = `kept at ${replicas}: ${failures(broken)}; ${load}, which calls for ${proposed}`;
     const reason = broken.some((read) => read.state === 'failed') ? 'metric-failed' : 'no-samples';
     return { ...base, reason, message, proposed, fastAtMs, recommended: replicas };
   }
@@ -300,7 +300,7 @@ function atLimit(
   if (proposed > to) {
     return {
       reason: 'at-max',
-      message: `at the maximum of ${tasks(limits.max)}${by}: ${load} calls for ${proposed}`,
+      message: `at the maximum of ${tasks(limits.max)}${by}: ${load}, which calls for ${proposed}`,
     };
   }
   if (limits.min === 0) {
@@ -311,7 +311,7 @@ function atLimit(
   }
   return {
     reason: 'at-min',
-    message: `at the minimum of ${tasks(limits.min)}${by}: ${load} calls for ${proposed}`,
+    message: `at the minimum of ${tasks(limits.min)}${by}: ${load}, which calls for ${proposed}`,
   };
 }
 

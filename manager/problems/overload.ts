@@ -1,7 +1,22 @@
+import type { AutoscaleMetric } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Autoscaling, Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { type OverloadReason, scalingOf } from '../model/services/scaling.ts';
 import type { Finding } from './finding.ts';
+
+const DEPENDENCIES = "check the service's dependencies and the load of its nodes";
+const FOOTPRINT = 'reduce what an idle task uses';
+const WORKERS = 'check that the workers take jobs from this queue';
+const CHECKS: Readonly<Record<string, string>> = {
+  latency: DEPENDENCIES,
+  concurrency: DEPENDENCIES,
+  cpu: FOOTPRINT,
+  memory: FOOTPRINT,
+  pids: FOOTPRINT,
+  redisList: WORKERS,
+  redisStream: WORKERS,
+  nats: WORKERS,
+};
 
 /** Reports the overload that the autoscaler has recorded, with the remedy for its reason. */
 export function overloaded(scaling: Autoscaling | undefined, service: Service): Finding {
@@ -14,9 +29,25 @@ export function overloaded(scaling: Autoscaling | undefined, service: Service): 
   const remedies: Record<OverloadReason, string> = {
     'at-max': `run "shoal service autoscale ${name} --max ${2 * rules.max}"${isInStack ? ', and raise "max" in the Compose file too' : ''}`,
     'no-room': `add a node with "shoal node add ADDRESS", or read ${explain} for the reason on each node`,
-    'no-help': `read "shoal service logs --tail 50 ${name}", check the service's dependencies and the load of its nodes, or raise the target`,
+    'no-help': `read "shoal service logs --tail 50 ${name}", and ${checksFor(rules.metrics)}`,
     held: `add tasks with "shoal scale ${name}=${rules.max}", and read ${explain}`,
   };
   const remedy = remedies[overload.reason as OverloadReason] as string | undefined;
   return { cause: overload.cause, ...(remedy && { remedy }) };
+}
+
+/** Returns the remedy for a route that is down because the service cannot grow. A hung application looks the same. */
+export function capacityRemedy(
+  scaling: Autoscaling | undefined,
+  service: Service,
+): string | undefined {
+  const { remedy } = overloaded(scaling, service);
+  if (remedy === undefined || scaling?.memory?.overload?.reason === 'no-help') return undefined;
+  return `the service may be overloaded: ${remedy}. If that does not help, read "shoal service logs --tail 50 ${service.spec?.name}"`;
+}
+
+/** Returns what to check if more tasks do not help one of the metrics. */
+function checksFor(metrics: readonly AutoscaleMetric[]): string {
+  const checks = metrics.flatMap(({ kind }) => CHECKS[kind?.$case ?? ''] ?? []);
+  return [...new Set(checks), 'raise the target'].join(', or ');
 }

@@ -38,7 +38,7 @@ import {
 import { groupNotSpread } from './groups.ts';
 import { portConflict } from './host-ports.ts';
 import { tasksKilled } from './killed-tasks.ts';
-import { overloaded } from './overload.ts';
+import { capacityRemedy, overloaded } from './overload.ts';
 import { taskFindings } from './replicas.ts';
 import { nameOfTask } from './task-text.ts';
 
@@ -180,7 +180,10 @@ function closedPort(view: ReadView, tasks: readonly Task[]): Finding {
 function routeDown(facts: Facts, service: Service, routes: readonly RouteStatus[]): Finding {
   const recheckAtMs = facts.nowMs + ROUTE_RECHECK_MS;
   const cause = routes.find(({ failure }) => failure !== undefined)?.failure;
-  if (cause !== undefined) return { cause, recheckAtMs };
+  if (cause !== undefined) {
+    const remedy = capacityRemedy(facts.view.get('autoscaling', service.id), service);
+    return { cause, recheckAtMs, ...(remedy && { remedy }) };
+  }
   if (routes.length === 0 || !facts.active('route-down', service.id)) return {};
   const served = routes.filter(({ readyBackends }) => readyBackends > 0);
   if (served.length === 0)

@@ -49,10 +49,15 @@ function errorRate(traffic: RouteTrafficJson | undefined): number {
   return traffic?.RequestsPerSecond ? traffic.ErrorsPerSecond / traffic.RequestsPerSecond : 0;
 }
 
+/** Returns the rate of all requests that have ended, with or without a response. */
+function endedRate({ RequestsPerSecond, AbandonedPerSecond = 0 }: RouteTrafficJson): number {
+  return RequestsPerSecond + AbandonedPerSecond;
+}
+
 /** Returns the abandoned share of all requests that have ended. */
 function abandonedText(traffic: RouteTrafficJson | undefined): string {
   if (traffic?.AbandonedPerSecond === undefined) return UNKNOWN;
-  const ended = traffic.AbandonedPerSecond + traffic.RequestsPerSecond;
+  const ended = endedRate(traffic);
   return ended > 0 ? percentText(traffic.AbandonedPerSecond / ended) : UNKNOWN;
 }
 
@@ -61,7 +66,7 @@ export function trafficTexts(traffic: RouteTrafficJson | undefined) {
   const latency = (ns: number | undefined) =>
     ns === undefined ? UNKNOWN : `${figure(ns / 1e6)} ms`;
   return {
-    requests: traffic === undefined ? UNKNOWN : figure(traffic.RequestsPerSecond),
+    requests: traffic === undefined ? UNKNOWN : figure(endedRate(traffic)),
     errors: traffic?.RequestsPerSecond ? percentText(errorRate(traffic)) : UNKNOWN,
     abandoned: abandonedText(traffic),
     p50: latency(traffic?.Latency?.P50),

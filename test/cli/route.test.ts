@@ -63,7 +63,7 @@ test('route ls prints a table, and the problems as warnings', async (t) => {
     [
       'ROUTE|SERVICE|READY|CERTIFICATE|REQ/S|ERRORS|P50|P95|ABANDONED',
       '*.api.test/v1|api:80|0/0|none|0|-|-|-|-',
-      'shop.test|web:80|0/0|acme, 60 days left|120|2.5%|1.5 ms|1.9 ms|20%',
+      'shop.test|web:80|0/0|acme, 60 days left|150|2.5%|1.5 ms|1.9 ms|20%',
       ' \\_ www.shop.test|none, error',
       'zoo.test|old -> https://shop.test|none',
     ],

@@ -383,7 +383,7 @@ test.serial('the routes page shows traffic and problems, and opens the service',
     await host.writer.write([taskStatusAction(task.id, { ...task.status, healthy: true })]);
     return true;
   });
-  for (const text of ['1 / 1', 'cluster, 30 days left', '250', '0.8%', '17%']) {
+  for (const text of ['1 / 1', 'cluster, 30 days left', '300', '0.8%', '17%']) {
     await shop.getByText(text, { exact: true }).waitFor();
   }
   await row(page, 'routes', 'api.test/v1')
