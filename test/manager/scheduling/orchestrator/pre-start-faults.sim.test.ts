@@ -128,14 +128,14 @@ const MUTANTS: readonly (readonly [string, Fault, file: string, find: string, re
       'takes a stopped step for a success',
       'a lost node',
       'scheduling/orchestrator/pre-start.ts',
-      'observed(entry) === TaskState.COMPLETE',
-      '!isWanted(entry.task.desiredState)',
+      'else if (observed(entry) === TaskState.COMPLETE',
+      'else if (!isWanted(entry.task.desiredState)',
     ],
     [
       'restarts an old task with the new spec',
       'a crash of the old tasks',
       'scheduling/orchestrator/restart.ts',
-      'isPaused(service) ? { ...options, like: old } : options',
+      'keepsSpec ? { ...options, like: old } : options',
       'options',
     ],
     [
