@@ -268,7 +268,7 @@ function steady(
   const missed = reads.find(isBeyondTarget);
   if (missed !== undefined) {
     const load = loadPhrase(missed, replicas);
-    const message = `kept at ${replicas}: ${load}; this is not enough evidence that more tasks are needed`;
+    const message = `kept at ${replicas}: ${load}; tasks are added once enough recent requests have missed the target`;
     return { reason: 'as-needed', message, load };
   }
   const measured = loadPhrase(best.read, replicas);

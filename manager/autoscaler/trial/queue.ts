@@ -42,8 +42,11 @@ export class QueueObjective implements LoadObjective {
   }
 
   start(): Step | undefined {
-    const { read, replicas, maxReplicas } = this.#seen;
-    return read.isMissed && replicas < maxReplicas ? this.probe() : undefined;
+    const { read, replicas, maxReplicas, activity } = this.#seen;
+    // Without a step, idle workers cannot be distinguished from workers that wait in long jobs.
+    return read.isMissed && (replicas < maxReplicas || activity.isCrashing)
+      ? this.probe()
+      : undefined;
   }
 
   revise(_: CapacityState, trial: Trial): Verdict {
@@ -84,7 +87,7 @@ export class QueueObjective implements LoadObjective {
     if (this.#areWorking === undefined) return OPEN;
     if (this.#areWorking) return { kind: 'resolved' };
     const after = { ...pointOf(this.#seen), replicas, value: this.#length };
-    return { kind: 'useless', after, replicas: before.replicas };
+    return { kind: 'useless', after, replicas: before.replicas < replicas ? before.replicas : 1 };
   }
 
   /** Undefined without samples, as after a leader change. That neither starts nor ends a bottleneck. */

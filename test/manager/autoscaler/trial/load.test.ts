@@ -152,6 +152,11 @@ for (const [title, model, expected] of [
     { replicas: 1, reason: 'no-help' },
   ],
   [
+    'a queue whose workers crash at the maximum',
+    { settings: LIST, queue: () => 500, replicas: 12, activity: () => ({ isCrashing: true }) },
+    { replicas: 1, reason: 'no-help' },
+  ],
+  [
     'a queue whose workers start slowly',
     { settings: LIST, queue: () => 500, neverReady: true, activity: () => ({}) },
     { replicas: 12, reason: 'at-max' },
