@@ -88,12 +88,13 @@ function exceptionOf(
   if (Type === 'bind') return { why: 'host-path' };
   if (Name !== 'local' || Object.keys(Options).length > 0) return { why: 'driver' };
   if (VolumeOptions?.Labels?.[STACK_LABEL] === undefined) return { why: 'external' };
+  // Scaling a service, adding it to a group, or the loss of a node must not end the replication of its data.
+  if (facts.replicated.has(name)) return undefined;
   const grouped = because(
     'availability-group',
     ({ Labels = {} }) => AVAILABILITY_GROUP_LABEL in Labels,
   );
-  // Scaling a service, or the loss of a node, must not end the replication of its data.
-  if (grouped !== undefined || facts.replicated.has(name)) return grouped;
+  if (grouped !== undefined) return grouped;
   if (uses.every(({ mount }) => mount.ReadOnly)) return { why: 'read-only' };
   const constraints = uses.flatMap(({ spec }) => constraintsOf(spec));
   const isPinned = constraints.length > 0 && eligible(constraints, facts.nodes).length < 2;

@@ -95,6 +95,16 @@ test('a volume stays replicated if its service is scaled up, and is converted ba
   });
 });
 
+test('a volume stays replicated if its service joins an availability group, until the file opts out', async (t) => {
+  const member = 'x-availability-group: kv';
+  const joined = await plan(file(member), {}, true);
+  t.deepEqual([joined.conversions, joined.findings, [...joined.names]], [[], [], ['shop_data']]);
+  t.like(await plan(file(member, '{x-replicate: false}'), {}, true), {
+    conversions: [{ Volume: 'shop_data', ConvertTo: 'local' }],
+    findings: [{ code: 'replication-ended' }],
+  });
+});
+
 const ON_TWO_NODES = {
   Nodes: ['h1', 'h2'].map((ID) => ({ ID, Sources: { shop_data: 'present' } })),
 };
