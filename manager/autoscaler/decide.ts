@@ -85,7 +85,13 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
       handSinceMs: manual?.sinceMs ?? 0,
       handReplicas: manual === undefined ? 0 : replicas,
       ...capacityMemory(reads),
-      ...shortageMemory(memory, unlimited.to - wanted.to, nowMs),
+      ...shortageMemory(rules.mode === 'active' ? memory : EMPTY_MEMORY, {
+        tasks: unlimited.to - wanted.to,
+        input,
+        reads,
+        changes,
+        nowMs,
+      }),
       ...overloadMemory(memory, { rules, limits, reads, input, wanted, hold: hold?.reason, nowMs }),
     },
   };

@@ -42,8 +42,9 @@ export function resumeMemory(
     ...known,
     recommendations: [...known.recommendations, { atMs: nowMs, replicas: capped }],
     activeAtMs: nowMs,
-    // The overload continues until this leader has measurements.
+    // An overload or a shortage continues until this leader has measurements.
     ...(known.overload && { overload: { ...known.overload, atMs: nowMs } }),
+    ...(known.shortage && { shortage: { ...known.shortage, atMs: nowMs } }),
   };
 }
 

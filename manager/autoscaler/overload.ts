@@ -8,8 +8,8 @@ import type { ScaleReason } from './reasons.ts';
 import type { ReplicaTarget } from './target.ts';
 import type { DecisionInput, Read } from './types.ts';
 
-/** An overload ends when it has not been observed for this long, because measurements vary around a target. */
-const END_AFTER_MS = 15_000;
+/** An overload or a shortage ends when it has not been observed for this long, because measurements vary around a target. */
+export const END_AFTER_MS = 15_000;
 
 type Outcome = Readonly<{
   rules: FilledAutoscaleSpec;

@@ -1,7 +1,8 @@
 import type { ScaleMemory } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Limits } from './limits.ts';
+import { END_AFTER_MS } from './overload.ts';
 import type { ReplicaTarget } from './target.ts';
-import type { DecisionInput } from './types.ts';
+import type { DecisionInput, Read } from './types.ts';
 
 /** The stored shortage is replaced when it has changed by this factor. */
 const STORED_PRECISION = 1.5;
@@ -19,17 +20,34 @@ export function withinRoom(
   return { ...target, to, reason: 'no-room', message };
 }
 
-/** Returns the part of the scaling history from which node autoscaling learns of the tasks that have no room. */
+type Outcome = Readonly<{
+  /** The number of tasks that were not added for lack of room. */
+  tasks: number;
+  input: DecisionInput;
+  reads: readonly Read[];
+  /** True if the decision changes the replica count. */
+  changes: boolean;
+  nowMs: number;
+}>;
+
+/** Returns the part of the scaling history that the problem `service-overloaded` and node autoscaling read. */
 export function shortageMemory(
-  { shortage }: ScaleMemory,
-  tasks: number,
-  nowMs: number,
+  { shortage: known }: ScaleMemory,
+  { tasks, input, reads, changes, nowMs }: Outcome,
 ): Pick<ScaleMemory, 'shortage'> | undefined {
+  if (known !== undefined && tasks < known.tasks && !changes) {
+    // A new leader has no measurements at first.
+    if (input.replicas > 0 && reads.every(({ state }) => state !== 'ok'))
+      return { shortage: { ...known, atMs: nowMs } };
+    if (Math.abs(nowMs - known.atMs) < END_AFTER_MS) return { shortage: known };
+  }
   if (tasks === 0) return undefined;
-  return { shortage: { tasks, sinceMs: Math.min(nowMs, shortage?.sinceMs ?? nowMs) } };
+  const sinceMs = Math.min(nowMs, known?.sinceMs ?? nowMs);
+  return { shortage: { tasks, sinceMs, atMs: nowMs, obstacle: input.room?.obstacle ?? '' } };
 }
 
 export function hasShortageChanged(stored: ScaleMemory | undefined, now: ScaleMemory): boolean {
   const counts = [stored?.shortage?.tasks ?? 0, now.shortage?.tasks ?? 0];
+  if (stored?.shortage?.obstacle !== now.shortage?.obstacle) return true;
   return Math.max(...counts) > STORED_PRECISION * Math.min(...counts);
 }

@@ -1,4 +1,4 @@
-import type { AutoscaleMetric } from '../../shared/gen/shoal/v1/autoscale.ts';
+import type { AutoscaleMetric, Overload } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Autoscaling, Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { type OverloadReason, scalingOf } from '../model/services/scaling.ts';
@@ -18,9 +18,9 @@ const CHECKS: Readonly<Record<string, string>> = {
   nats: WORKERS,
 };
 
-/** Reports the overload that the autoscaler has recorded, with the remedy for its reason. */
+/** Reports the overload or the shortage that the autoscaler has recorded, with the remedy for its reason. */
 export function overloaded(scaling: Autoscaling | undefined, service: Service): Finding {
-  const overload = scaling?.memory?.overload;
+  const overload = scaling?.memory?.overload ?? shortageOf(scaling);
   const rules = scalingOf(service);
   if (overload === undefined || rules === undefined) return {};
   const name = service.spec?.name ?? '';
@@ -50,4 +50,11 @@ export function capacityRemedy(
 function checksFor(metrics: readonly AutoscaleMetric[]): string {
   const checks = metrics.flatMap(({ kind }) => CHECKS[kind?.$case ?? ''] ?? []);
   return [...new Set(checks), 'raise the target'].join(', or ');
+}
+
+function shortageOf(scaling: Autoscaling | undefined): Omit<Overload, 'atMs'> | undefined {
+  const shortage = scaling?.memory?.shortage;
+  if (shortage === undefined) return undefined;
+  const cause = `its load calls for more tasks, and no node has room for another task: ${shortage.obstacle}`;
+  return { reason: 'no-room', cause };
 }

@@ -50,7 +50,18 @@ export function nextSize(
   return hasChanged || hasMatured ? next : undefined;
 }
 
+/** Reports whether a report on its own causes a larger size to be stored. */
+export function raises(stored: TaskSize | undefined, report: Evidence['reports'][number]): boolean {
+  const { peakBytes = 0, typicalBytes = 0 } = stored ?? {};
+  return exceeds(report.peakBytes, peakBytes) || exceeds(report.typicalBytes, typicalBytes);
+}
+
+/** Reports whether `bytes` is so much more than a stored value, or 0 for none, that it is worth a write. */
+export function exceeds(bytes: number, storedBytes: number): boolean {
+  if (storedBytes === 0) return bytes > 0;
+  return bytes > CHANGE.factor * storedBytes && bytes - storedBytes > CHANGE.bytes;
+}
+
 function differs(a: number, b: number): boolean {
-  const [low, high] = a < b ? [a, b] : [b, a];
-  return high > CHANGE.factor * low && high - low > CHANGE.bytes;
+  return exceeds(a, b) || exceeds(b, a);
 }

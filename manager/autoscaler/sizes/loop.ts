@@ -5,7 +5,7 @@ import { blockingNode } from '../../../shared/version-gates/support.ts';
 import type { LeaderDeps, LoopBody, Round, Unit } from '../../model/loop/loop.ts';
 import { scaleDecisionAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
-import { nextSize } from './estimate.ts';
+import { exceeds, nextSize, raises } from './estimate.ts';
 
 /** Nodes repeat their reports every five minutes. */
 const ALL_REPORTED_MS = 6 * 60_000;
@@ -13,6 +13,8 @@ const REPORT_TTL_MS = 2 * ALL_REPORTED_MS;
 /** Minimum interval between rounds, and the number of services in one. */
 const PERIOD_MS = 1_000;
 const BATCH_SIZE = 1_000;
+/** An evaluation reads the reports of all nodes, so reports that cannot raise a size cause only one in this time. */
+const REVIEW_MS = 60_000;
 
 type Report = ServiceMemory & Readonly<{ atMs: number }>;
 
@@ -22,6 +24,7 @@ export class SizeLoop implements LoopBody {
   readonly #deps: LeaderDeps;
   /** By service and node. */
   readonly #reports = new Map<string, Map<string, Report>>();
+  readonly #reviewedAtMs = new Map<string, number>();
   /** The services to evaluate, each with the current use of its largest task or 0. */
   #due = new Map<string, number>();
   #writing = new Map<string, number>();
@@ -42,7 +45,7 @@ export class SizeLoop implements LoopBody {
       const maxBytes = memoryBytesOf(store.get('node', nodeId)?.description);
       for (const { taskId, serviceId, sizeBytes = 0 } of samples?.samples ?? []) {
         const storedBytes = store.get('autoscaling', serviceId)?.size?.peakBytes ?? 0;
-        if (!(sizeBytes > storedBytes && sizeBytes <= maxBytes)) continue;
+        if (!(sizeBytes <= maxBytes && exceeds(sizeBytes, storedBytes))) continue;
         const task = store.get('task', taskId);
         if (task?.nodeId === nodeId && task.serviceId === serviceId)
           this.#mark(serviceId, sizeBytes);
@@ -55,9 +58,15 @@ export class SizeLoop implements LoopBody {
         if (!isPossible || !own.has(serviceId) || !store.get('service', serviceId)) continue;
         const reports = this.#reports.get(serviceId) ?? new Map<string, Report>();
         this.#reports.set(serviceId, reports);
-        const bounded = { ...report, peakBytes: Math.min(peakBytes, maxBytes) };
+        const bounded = {
+          ...report,
+          typicalBytes: Math.min(typicalBytes, maxBytes),
+          peakBytes: Math.min(peakBytes, maxBytes),
+        };
         reports.set(nodeId, { ...bounded, atMs: clock.monotonicMs() });
-        this.#mark(serviceId, 0);
+        const sinceMs = clock.monotonicMs() - (this.#reviewedAtMs.get(serviceId) ?? -Infinity);
+        if (sinceMs >= REVIEW_MS || raises(store.get('autoscaling', serviceId)?.size, bounded))
+          this.#mark(serviceId, 0);
       }
     }
     if (wasIdle && this.#due.size > 0) this.#wake();
@@ -71,7 +80,9 @@ export class SizeLoop implements LoopBody {
   onCommit({ changes }: ChangeBatch): boolean {
     for (const { table, action, object } of changes) {
       if (table === 'node') this.#isSupported = undefined;
-      else if (table === 'service' && action === 'remove') this.#reports.delete(object.id);
+      if (table !== 'service' || action !== 'remove') continue;
+      this.#reports.delete(object.id);
+      this.#reviewedAtMs.delete(object.id);
     }
     return false;
   }
@@ -90,6 +101,7 @@ export class SizeLoop implements LoopBody {
       this.#due.delete(serviceId);
       const service = store.get('service', serviceId);
       if (service === undefined || !this.#isSupported) continue;
+      this.#reviewedAtMs.set(serviceId, monotonicMs);
       const isComplete = monotonicMs - this.#startedAtMs >= ALL_REPORTED_MS;
       const evidence = {
         reports: this.#recentReports(serviceId, monotonicMs),

@@ -1,8 +1,11 @@
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
+import { isOnNode, isWanted } from '../../../shared/model/service/task-state.ts';
 import type { ReadView } from '../../store/types.ts';
 import { Slot } from './draft.ts';
 import { newReplacement } from './restart.ts';
 import { newTask } from './tasks.ts';
+import { versionForAddedTasks } from './working-version.ts';
 
 /** Returns a hypothetical next task of the service, without a slot. */
 export function nextTask(
@@ -15,6 +18,19 @@ export function nextTask(
   const slot = new Slot('', 0, '');
   const context = { nowMs, defaultLogDriver, newId };
   return newTask(context, service, { slot, desiredState: TaskState.RUNNING });
+}
+
+/** Returns a hypothetical task for each replica that has no node yet if the service is scaled to `replicas`. */
+export function missingTasks(view: ReadView, service: Service, replicas: number): Task[] {
+  const placed = new Set<number>();
+  for (const task of view.tasksOfService(service.id))
+    if (task.slot > 0 && isOnNode(task) && isWanted(task.desiredState) && !isPreStart(task))
+      placed.add(task.slot);
+  const next = nextTask(view, versionForAddedTasks(view, service) ?? service, 0, () => service.id);
+  const tasks: Task[] = [];
+  for (let slot = 1; placed.size + tasks.length < replicas; slot++)
+    if (!placed.has(slot)) tasks.push({ ...next, id: `${service.id}/${slot}`, slot });
+  return tasks;
 }
 
 /**

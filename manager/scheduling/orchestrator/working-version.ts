@@ -13,6 +13,7 @@ import {
   withObstacle,
 } from '../../safety/working-version.ts';
 import { dataOf, writesOfTask } from '../../safety/written-data.ts';
+import type { ReadView } from '../../store/types.ts';
 import { isDirty, runningSinceMs, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, Slot } from './draft.ts';
 import { startsFirst } from './order.ts';
@@ -20,6 +21,18 @@ import { mayStillRun } from './partition.ts';
 import { permitStop } from './permit.ts';
 import { newTask } from './tasks.ts';
 import { canOverlap } from './volumes.ts';
+
+/** Returns the working version if added replicas get that instead of the current one. */
+export function versionForAddedTasks(
+  view: ReadView,
+  service: Service,
+  hasStalled = false,
+): Service | undefined {
+  const isOnTrial = service.updateStatus?.heldBy === 'canary' || service.preStart !== undefined;
+  return isOnTrial || hasStalled || hasFailedVersion(service)
+    ? fallbackVersion(view, service)?.version
+    : undefined;
+}
 
 /** Returns the task whose spec added replicas get, or undefined if they get that of `service`. */
 export function templateOf(
@@ -29,9 +42,7 @@ export function templateOf(
 ): Task | undefined {
   const { cluster } = context;
   const isCanary = service.updateStatus?.heldBy === 'canary';
-  const isUnusable = hasFailedVersion(service) || isStalled(draft, service, context);
-  if (!isCanary && service.preStart === undefined && !isUnusable) return undefined;
-  const version = fallbackVersion(cluster.view, service)?.version;
+  const version = versionForAddedTasks(cluster.view, service, isStalled(draft, service, context));
   if (version !== undefined) {
     const options = { slot: new Slot('', 0, ''), desiredState: TaskState.RUNNING };
     return newTask({ ...cluster, newId: () => '' }, version, options);

@@ -1,13 +1,11 @@
-import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isPreStart } from '../../../shared/model/service/pre-start.ts';
-import { isWanted } from '../../../shared/model/service/task-state.ts';
-
+import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { placementDetails } from '../../../shared/reasons/text.ts';
 import type { ReadView } from '../../store/types.ts';
-import { nextTask } from '../orchestrator/next-task.ts';
+import { missingTasks } from '../orchestrator/next-task.ts';
 import { groupOf } from './group.ts';
 import type { Mirror } from './mirror.ts';
 import type { Planner } from './plan.ts';
-import { isOnNode } from './usage.ts';
+import { queueKey } from './queue.ts';
 
 /** The running scheduler. */
 export interface AccountSource {
@@ -59,21 +57,20 @@ function roomFor(
   service: Service,
   replicas: number,
 ): Room | undefined {
-  let placed = 0;
-  for (const task of view.tasksOfService(service.id))
-    if (isOnNode(task) && isWanted(task.desiredState) && !isPreStart(task)) placed += 1;
-  const next = nextTask(view, service, 0, () => service.id);
-  const [first, ...others] = Array.from({ length: replicas - placed }, (_, index) => ({
-    ...next,
-    id: `${next.id}/${index}`,
-    slot: placed + index + 1,
-  }));
+  // Slots with their own volumes can each be bound to another node.
+  const refused = [...Map.groupBy(missingTasks(view, service, replicas), queueKey).values()]
+    .flatMap((tasks) =>
+      planner.place({ ...groupOf(view, mirror, tasks as [Task, ...Task[]]), needsRoom: true }),
+    )
+    .filter((decision) => decision.kind === 'wait');
+  const [first] = refused;
   if (first === undefined) return undefined;
-  const group = groupOf(view, mirror, [first, ...others]);
-  // Only a pending task can preempt others.
-  if (group.rules?.displaces && mirror.leastPriority < group.rules.priority) return undefined;
-  const decisions = planner.place({ ...group, needsRoom: true });
-  const refused = decisions.filter((decision) => decision.kind === 'wait');
-  if (refused[0] === undefined) return undefined;
-  return { replicas: replicas - refused.length, obstacle: refused[0].message || refused[0].err };
+  const { group, task, reason, err } = first;
+  // Only a pending task preempts others, and an estimate keeps no task pending.
+  const canPreempt =
+    group.rules?.displaces &&
+    mirror.leastPriority < group.rules.priority &&
+    planner.place({ ...group, tasks: [task], needsRoom: false })[0]?.kind === 'wait';
+  if (canPreempt) return undefined;
+  return { replicas: replicas - refused.length, obstacle: placementDetails(reason) ?? err };
 }

@@ -10,7 +10,7 @@ import { needsInbound } from '../../model/nodes/outward-only.ts';
 import { availabilityGroupOf, otherMembersOf } from '../../model/services/availability-group.ts';
 import { networkNeeds } from '../../model/services/network-needs.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
-import { scalingOf } from '../../model/services/scaling.ts';
+import { isActive as isScalingActive, scalingOf } from '../../model/services/scaling.ts';
 import { isUpdating } from '../../model/services/service-policy.ts';
 import { hostnameOf, needsPlugin } from '../../model/volumes/claims.ts';
 import { drillObstacle, drillTask, isDrill } from '../../model/volumes/drill.ts';
@@ -152,7 +152,8 @@ export function separateGroupOf(
 
 function isElastic(service: Service | undefined): boolean {
   const scaling = scalingOf(service);
-  return scaling !== undefined && (replicasOf(service?.spec) ?? 0) > Math.max(1, scaling.min ?? 1);
+  if (scaling === undefined || !isScalingActive(scaling)) return false;
+  return (replicasOf(service?.spec) ?? 0) > Math.max(1, scaling.min ?? 1);
 }
 
 /**

@@ -1,3 +1,4 @@
+import type { TaskSize } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import {
   type Node,
   type Service,
@@ -66,7 +67,7 @@ export class Mirror implements ClusterView {
    */
   loadWithoutTasks(view: ReadView): void {
     for (const node of view.all('node')) this.#nodes.set(node.id, node);
-    for (const service of view.all('service')) this.#trackSpec(service);
+    for (const service of view.all('service')) this.#trackRules(service);
     for (const { id, size } of view.all('autoscaling')) this.sizes.learn(id, size);
     this.#view = view;
   }
@@ -92,7 +93,7 @@ export class Mirror implements ClusterView {
         return { roomMayHaveGrown: this.#applyService(change) };
       case 'autoscaling': {
         const size = change.action === 'remove' ? undefined : change.object.size;
-        this.#resize(change.object.id, () => this.sizes.learn(change.object.id, size));
+        this.#resize(change.object.id, size);
         return { roomMayHaveGrown: false };
       }
       case 'volume':
@@ -181,7 +182,6 @@ export class Mirror implements ClusterView {
     const { object, previous, action } = change;
     if (action === 'remove') {
       this.#prioritized.delete(object.id);
-      this.#resize(object.id, () => this.sizes.declare(object.id, 0, 0));
       return this.#rules.delete(object.id);
     }
     // The service's tasks may have been waiting for a volume move or a recovery.
@@ -190,16 +190,16 @@ export class Mirror implements ClusterView {
       previous?.hold?.reason !== object.hold?.reason;
     if (previous?.spec === object.spec) return hasVolumeArrived;
     const hadRules = this.#rules.has(object.id);
-    this.#resize(object.id, () => this.#trackSpec(object));
+    this.#trackRules(object);
     // The placement rules of other services can refer to this service.
     const hasRules = hadRules || this.#rules.size > 0;
     return hasVolumeArrived || hasRules || object.carriedSpecVersion !== undefined;
   }
 
-  /** Applies a change that can affect a service's size, and reports the nodes whose expected use has changed. */
-  #resize(serviceId: string, change: () => void): void {
+  /** Applies a service's size, and reports the nodes whose expected use has changed. */
+  #resize(serviceId: string, size: TaskSize | undefined): void {
     const { version, defaultBytes } = this.sizes;
-    change();
+    this.sizes.learn(serviceId, size);
     if (this.sizes.version === version || this.#onNodeChange === undefined) return;
     // The view can be ahead of this change. The nodes of the later changes are reported with those.
     const nodeIds =
@@ -209,9 +209,7 @@ export class Mirror implements ClusterView {
     for (const nodeId of nodeIds) if (nodeId !== '') this.#onNodeChange(nodeId);
   }
 
-  #trackSpec({ id, spec }: Service): void {
-    const { reservations, limits } = spec?.task?.resources ?? {};
-    this.sizes.declare(id, reservations?.memoryBytes ?? 0, limits?.memoryBytes ?? 0);
+  #trackRules({ id, spec }: Service): void {
     const rules = placementOf(spec?.labels ?? {});
     if (rules === undefined) this.#rules.delete(id);
     else this.#rules.set(id, rules);

@@ -5,13 +5,12 @@ import { expectedSizeOf } from './sizes.ts';
 type Waiting = Readonly<{ serviceId: string; tasks: Readonly<{ values(): Iterator<Task> }> }>;
 
 /**
- * Sorts groups by priority. Within one priority, the services that replace a task come first, then the most constrained
- * tasks, then the largest. A task that fits anywhere then cannot take the only node of another one.
+ * Sorts groups by priority. Within one priority, the most constrained tasks come first, and then the largest.
+ * A task that fits anywhere then cannot take the only node of another one.
  */
 export function inPlacementOrder<T extends Waiting>(
   groups: readonly T[],
   mirror: Pick<Mirror, 'priorityOf' | 'sizes'>,
-  replacing?: ReadonlySet<string>,
 ): readonly T[] {
   if (groups.length < 2) return groups;
   const ranked = groups.map((group) => {
@@ -19,17 +18,12 @@ export function inPlacementOrder<T extends Waiting>(
     return {
       group,
       priority: mirror.priorityOf(group.serviceId),
-      isReplacing: Number(replacing?.has(group.serviceId) ?? false),
       constraint: task ? constraintOf(task) : 0,
       bytes: task ? expectedSizeOf(task, mirror.sizes) : 0,
     };
   });
   ranked.sort(
-    (a, b) =>
-      b.priority - a.priority ||
-      b.isReplacing - a.isReplacing ||
-      b.constraint - a.constraint ||
-      b.bytes - a.bytes,
+    (a, b) => b.priority - a.priority || b.constraint - a.constraint || b.bytes - a.bytes,
   );
   return ranked.map(({ group }) => group);
 }

@@ -15,6 +15,7 @@ import { chooseGeneric } from './generic.ts';
 import { NodeIndexes } from './node-indexes.ts';
 import { Overlay } from './overlay.ts';
 import { type Refusal, refusalFor, refusalOn } from './refusal.ts';
+import { roomFilter } from './room.ts';
 import { expectedSizeOf } from './sizes.ts';
 import { type Candidate, FAILURES_TO_AVOID, rankOf, rerank, spreadSubjects } from './spread.ts';
 import { type Branch, buildTree } from './spread-tree.ts';
@@ -158,6 +159,18 @@ export class Planner {
     else nodeIds.push(nodeId);
   }
 
+  /** Undoes the reservation of a task on its own node. */
+  release(task: Task): void {
+    this.#cluster.remove(task);
+    this.#indexes.nodeChanged(task.nodeId);
+  }
+
+  /** Returns a node with its usage, including this round's placements. */
+  seen(nodeId: string): NodeInfo | undefined {
+    const node = this.#cluster.node(nodeId);
+    return node && this.#infoOf(node);
+  }
+
   /** Discards the round's placements and reservations. Placements reach the cluster when they are committed. */
   endRound(): void {
     this.#addedTo.clear();
@@ -221,11 +234,25 @@ export class Planner {
       return;
     }
     const { stack, nodeId = this.#dataNodes.get(stack) } = stackData;
-    const near = this.#follow(group, task, nodeId, filters);
+    const near = this.#follow(group, task, nodeId, this.#withRoomIfAny(task, nodeId, filters));
     if (near === undefined) this.#placeAnywhere(group, tasks, filters, decisions);
     else decisions.push(near);
     const last = decisions.at(-1);
     if (nodeId === undefined && last?.kind === 'assign') this.#dataNodes.set(stack, last.nodeId);
+  }
+
+  /** Adds the filter for room if the node has no room for the task, and another suitable node has. */
+  #withRoomIfAny(
+    task: Task,
+    nodeId: string | undefined,
+    filters: readonly Filter[],
+  ): readonly Filter[] {
+    const [room, seen] = [roomFilter(task), this.seen(nodeId ?? '')];
+    if (seen === undefined || room.passes(seen)) return filters;
+    const strict = [...filters, room];
+    return Iterator.from(this.#indexes.nodes()).some((other) => passesAll(strict, other))
+      ? strict
+      : filters;
   }
 
   #ledgerOf({ storage, ledger }: Group): VolumeLedger | undefined {

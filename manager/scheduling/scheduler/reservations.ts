@@ -1,4 +1,5 @@
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import type { Decision, Group, Planner } from './plan.ts';
 import type { Expected } from './preempt.ts';
 import { slotKeyOf } from './vacancies.ts';
@@ -6,18 +7,18 @@ import { slotKeyOf } from './vacancies.ts';
 /**
  * Withholds capacity for one round. The capacity that pending tasks are waiting for is withheld from tasks of lower
  * priority, because the replacements of preempted tasks would otherwise take it back before enough has been freed. The
- * capacity of a vacant slot is withheld from other services, unless their priority is higher.
+ * capacity of a vacant slot is withheld from the tasks of other slots, unless their priority is higher.
  */
 export class Reservations {
   readonly #planner: Planner;
   readonly #priorityOf: (serviceId: string) => number;
   /** The waiting tasks that have been neither placed nor reserved in this round, by id. */
   readonly #waiting = new Map<string, Expected>();
-  /** The last tasks of the vacant slots that have been neither placed nor reserved in this round, by slot. */
+  /** The last tasks of the vacant slots whose capacity is not withheld yet, by slot. */
   readonly #vacated = new Map<string, Task>();
-  readonly #replacing = new Set<string>();
+  /** Those whose capacity is withheld. */
+  readonly #withheld = new Map<string, Task>();
   #priority = Number.POSITIVE_INFINITY;
-  #vacatedPriority = Number.POSITIVE_INFINITY;
 
   constructor(
     planner: Planner,
@@ -28,10 +29,7 @@ export class Reservations {
     this.#planner = planner;
     this.#priorityOf = priorityOf;
     for (const one of expected) this.#waiting.set(one.task.id, one);
-    for (const task of vacated) {
-      this.#vacated.set(slotKeyOf(task), task);
-      this.#replacing.add(task.serviceId);
-    }
+    for (const task of vacated) this.#vacated.set(slotKeyOf(task), task);
   }
 
   /** Places a group. Groups must be passed in the order of `inPlacementOrder`. */
@@ -44,21 +42,37 @@ export class Reservations {
         this.#planner.reserve(nodeId, task);
         this.#waiting.delete(task.id);
       }
-    }
-    if (priority < this.#vacatedPriority && !this.#replacing.has(group.serviceId)) {
-      this.#vacatedPriority = priority;
       for (const [slot, task] of this.#vacated) {
         if (this.#priorityOf(task.serviceId) < priority) continue;
-        this.#planner.reserve(task.nodeId, task);
+        this.#withhold(task);
         this.#vacated.delete(slot);
       }
     }
+    const released = this.#withheld.size === 0 ? undefined : this.#release(group);
     const decisions = this.#planner.place(group);
     for (const { kind, task } of decisions) {
-      if (kind !== 'assign') continue;
-      this.#waiting.delete(task.id);
-      if (this.#vacated.size > 0) this.#vacated.delete(slotKeyOf(task));
+      if (kind === 'assign') this.#waiting.delete(task.id);
+      const predecessor = kind === 'wait' ? released?.get(task.id) : undefined;
+      if (predecessor !== undefined) this.#withhold(predecessor);
     }
     return decisions;
+  }
+
+  #withhold(task: Task): void {
+    this.#planner.reserve(task.nodeId, task);
+    this.#withheld.set(slotKeyOf(task), task);
+  }
+
+  /** Releases the capacity of the group's own slots. Returns their last tasks by the id of the replacement. */
+  #release({ tasks }: Group): Map<string, Task> {
+    const released = new Map<string, Task>();
+    for (const task of tasks) {
+      const predecessor = isPreStart(task) ? undefined : this.#withheld.get(slotKeyOf(task));
+      if (predecessor === undefined) continue;
+      this.#planner.release(predecessor);
+      this.#withheld.delete(slotKeyOf(task));
+      released.set(task.id, predecessor);
+    }
+    return released;
   }
 }

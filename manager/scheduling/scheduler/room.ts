@@ -24,6 +24,12 @@ export function hasRoom({ node, usage }: NodeInfo, bytes: number): boolean {
   return bytes === 0 || usage.expectedMemoryBytes + bytes <= capacityOf(node);
 }
 
+/** Reports whether a node is low on memory, or its tasks are expected to need more than it has. */
+export function isOverfull({ node, usage }: NodeInfo): boolean {
+  const capacity = capacityOf(node);
+  return !hasRoom({ node, usage }, 0) || (capacity > 0 && usage.expectedMemoryBytes > capacity);
+}
+
 export function roomFilter(task: Task): Filter {
   const sizeFor = ({ usage }: NodeInfo) => expectedSizeOf(task, usage.sizes);
   return {

@@ -270,13 +270,12 @@ class Scheduler implements LoopBody, AccountSource {
     const reservations = new Reservations(planner, this.#expected.values(), vacated, (id) =>
       mirror.priorityOf(id),
     );
-    const replacing = new Set(vacated.map(({ serviceId }) => serviceId));
     const evaluationsBefore = planner.evaluations;
     const assignedSets = new Set<string>();
     let placements = 0;
     let more = false;
     try {
-      for (const waiting of inPlacementOrder(this.#queue.fresh(), mirror, replacing)) {
+      for (const waiting of inPlacementOrder(this.#queue.fresh(), mirror)) {
         const left = BATCH_SIZE - decisions.length;
         const work = planner.evaluations - evaluationsBefore + taken.size * GROUP_EVALUATIONS;
         if (left === 0 || placements >= ROUND_PLACEMENTS || work >= ROUND_EVALUATIONS) {

@@ -8,30 +8,39 @@ export interface Sizes {
   readonly version: number;
   /** Returns the learned use of one task. A service without a measurement gets about the median of the others. */
   learnedOf(serviceId: string): number;
-  /** Returns by how much the learned use exceeds the service's reservation. */
-  excessOf(serviceId: string): number;
 }
 
-export const NO_SIZES: Sizes = { version: 0, learnedOf: () => 0, excessOf: () => 0 };
+export const NO_SIZES: Sizes = { version: 0, learnedOf: () => 0 };
 
 /** Returns the larger of a task's reservation and its service's learned use, which cannot exceed the task's limit. */
 export function expectedSizeOf({ serviceId, spec }: Task, sizes: Sizes): number {
   const { reservations, limits } = spec?.resources ?? {};
-  const learned = Math.min(sizes.learnedOf(serviceId), limits?.memoryBytes || Infinity);
-  return Math.max(reservations?.memoryBytes ?? 0, learned);
+  return sizeWithin(
+    sizes.learnedOf(serviceId),
+    reservations?.memoryBytes ?? 0,
+    limits?.memoryBytes ?? 0,
+  );
+}
+
+/** A limit of 0 means none. */
+export function sizeWithin(
+  learnedBytes: number,
+  reservedBytes: number,
+  limitBytes: number,
+): number {
+  return Math.max(reservedBytes, Math.min(learnedBytes, limitBytes || Infinity));
 }
 
 /** Sizes are counted by their power of two in MiB. */
 const BUCKETS = 32;
 
-/** The stored sizes and the declared resources of all services. */
+/** The stored sizes of all services. */
 export class LearnedSizes implements Sizes {
   version = 0;
   /** The size of a service without a measurement. It is a power of two, so that it rarely changes. */
   defaultBytes = 0;
   readonly #level: 'typicalBytes' | 'peakBytes';
   readonly #learned = new Map<string, number>();
-  readonly #declared = new Map<string, Readonly<{ reservedBytes: number; limitBytes: number }>>();
   readonly #counts = new Array<number>(BUCKETS).fill(0);
 
   constructor(level: 'typicalBytes' | 'peakBytes' = 'peakBytes') {
@@ -40,13 +49,6 @@ export class LearnedSizes implements Sizes {
 
   learnedOf(serviceId: string): number {
     return this.#learned.get(serviceId) ?? this.defaultBytes;
-  }
-
-  excessOf(serviceId: string): number {
-    const learned = this.learnedOf(serviceId);
-    const declared = learned === 0 ? undefined : this.#declared.get(serviceId);
-    if (declared === undefined) return learned;
-    return Math.max(0, Math.min(learned, declared.limitBytes || Infinity) - declared.reservedBytes);
   }
 
   isMeasured(serviceId: string): boolean {
@@ -69,17 +71,6 @@ export class LearnedSizes implements Sizes {
       return count > 0 && left <= 0;
     });
     this.defaultBytes = median < 0 ? 0 : 2 ** median * MIB;
-  }
-
-  /** Records the memory reservation and limit of a service. A value of 0 means none. */
-  declare(serviceId: string, reservedBytes: number, limitBytes: number): void {
-    const before = this.#declared.get(serviceId);
-    if ((before?.reservedBytes ?? 0) === reservedBytes && (before?.limitBytes ?? 0) === limitBytes)
-      return;
-    const excess = this.excessOf(serviceId);
-    if (reservedBytes + limitBytes === 0) this.#declared.delete(serviceId);
-    else this.#declared.set(serviceId, { reservedBytes, limitBytes });
-    if (this.excessOf(serviceId) !== excess) this.version += 1;
   }
 
   #count(bytes: number, by: 1 | -1): void {

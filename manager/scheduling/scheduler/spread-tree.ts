@@ -144,5 +144,6 @@ function levels(a: Branch, b: Branch, before: Before): boolean {
   if (bestA === undefined || bestB === undefined) return bestA !== undefined;
   // A branch in which every node has recently failed the service's tasks is also a last resort.
   if (bestA.failing !== bestB.failing) return bestB.failing;
+  if (bestA.lacksRoom !== bestB.lacksRoom && bestA.need?.isFirst) return bestB.lacksRoom;
   return a.tasks === b.tasks ? before(bestA, bestB) : a.tasks < b.tasks;
 }

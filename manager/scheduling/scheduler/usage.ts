@@ -10,7 +10,7 @@ import { portKey } from '../../../shared/model/network/port-key.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { type Counts, MutableCounts } from './counts.ts';
-import { NO_SIZES, type Sizes } from './sizes.ts';
+import { NO_SIZES, type Sizes, sizeWithin } from './sizes.ts';
 
 /** The resources that are reserved by the tasks assigned to one node. */
 export type NodeUsage = Readonly<{
@@ -32,6 +32,8 @@ export type NodeUsage = Readonly<{
    */
   tasks: number;
   tasksOfService: Counts;
+  /** Number of those tasks that reserve or limit memory, by `service reservation limit`. An update can change both. */
+  declaringTasks: Counts;
 }>;
 
 export const NO_USAGE: NodeUsage = {
@@ -44,12 +46,15 @@ export const NO_USAGE: NodeUsage = {
   hostPorts: new MutableCounts(),
   tasks: 0,
   tasksOfService: new MutableCounts(),
+  declaringTasks: new MutableCounts(),
 };
 
 /** The resources that one task reserves. */
 export type Claim = Readonly<{
   nanoCpus: number;
   memoryBytes: number;
+  /** The task's memory limit, or 0 if it has none. */
+  limitBytes: number;
   generic: readonly (readonly [kind: string, units: number])[];
   names: readonly string[];
   hostPorts: readonly string[];
@@ -72,6 +77,7 @@ export function claimOf(task: Task): Claim {
   return {
     nanoCpus: reserved?.nanoCpus ?? 0,
     memoryBytes: reserved?.memoryBytes ?? 0,
+    limitBytes: task.spec?.resources?.limits?.memoryBytes ?? 0,
     generic: genericUnits(reserved),
     names: task.assignedResources.filter(({ value }) => value?.$case === 'named').map(nameKey),
     hostPorts: hostPortsOf(task),
@@ -130,6 +136,7 @@ export class MutableUsage implements NodeUsage {
   readonly hostPorts: MutableCounts;
   tasks: number;
   readonly tasksOfService: MutableCounts;
+  readonly declaringTasks: MutableCounts;
   readonly sizes: Sizes;
   /** The expected use beyond the reservations, and the version of `sizes` for which it was computed. */
   #excessBytes: number;
@@ -146,15 +153,22 @@ export class MutableUsage implements NodeUsage {
     this.hostPorts = new MutableCounts(from?.hostPorts);
     this.tasks = from?.tasks ?? 0;
     this.tasksOfService = new MutableCounts(from?.tasksOfService);
+    this.declaringTasks = new MutableCounts(from?.declaringTasks);
   }
 
   get expectedMemoryBytes(): number {
-    const { sizes, tasksOfService } = this;
+    const { sizes, tasksOfService, declaringTasks } = this;
     if (this.#sizesVersion !== sizes.version) {
       this.#sizesVersion = sizes.version;
       this.#excessBytes = 0;
       for (const id of tasksOfService.keys())
-        this.#excessBytes += (tasksOfService.get(id) ?? 0) * sizes.excessOf(id);
+        this.#excessBytes += (tasksOfService.get(id) ?? 0) * sizes.learnedOf(id);
+      for (const key of declaringTasks.keys()) {
+        const [id = '', reserved, limit] = key.split(' ');
+        const learned = sizes.learnedOf(id);
+        const excess = excessOf(learned, Number(reserved), Number(limit));
+        this.#excessBytes += (declaringTasks.get(key) ?? 0) * (excess - learned);
+      }
     }
     return this.reservedMemoryBytes + this.#excessBytes;
   }
@@ -170,7 +184,13 @@ export class MutableUsage implements NodeUsage {
   get isEmpty(): boolean {
     if (this.tasks !== 0 || this.reservedNanoCpus !== 0 || this.reservedMemoryBytes !== 0)
       return false;
-    const counts = [this.generic, this.names, this.hostPorts, this.tasksOfService];
+    const counts = [
+      this.generic,
+      this.names,
+      this.hostPorts,
+      this.tasksOfService,
+      this.declaringTasks,
+    ];
     return counts.every((each) => each.keys().length === 0);
   }
 
@@ -180,10 +200,17 @@ export class MutableUsage implements NodeUsage {
     for (const [kind, units] of claim.generic) this.generic.add(kind, sign * units);
     for (const name of claim.names) this.names.add(name, sign);
     for (const port of claim.hostPorts) this.hostPorts.add(port, sign);
-    if (claim.countsFor !== undefined) {
-      this.tasks += sign;
-      this.#excessBytes += sign * this.sizes.excessOf(claim.countsFor);
-      this.tasksOfService.add(claim.countsFor, sign);
-    }
+    const { countsFor: id, memoryBytes, limitBytes } = claim;
+    if (id === undefined) return;
+    this.tasks += sign;
+    this.tasksOfService.add(id, sign);
+    this.#excessBytes += sign * excessOf(this.sizes.learnedOf(id), memoryBytes, limitBytes);
+    if (memoryBytes + limitBytes > 0)
+      this.declaringTasks.add(`${id} ${memoryBytes} ${limitBytes}`, sign);
   }
+}
+
+/** Returns by how much a task's expected size exceeds its reservation. */
+function excessOf(learnedBytes: number, reservedBytes: number, limitBytes: number): number {
+  return sizeWithin(learnedBytes, reservedBytes, limitBytes) - reservedBytes;
 }

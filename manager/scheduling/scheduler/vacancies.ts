@@ -52,8 +52,9 @@ function awaitsReplacement(view: ReadView, ended: Task): boolean {
   if (ended.jobIteration !== undefined || ended.desiredState === TaskState.REMOVE) return false;
   // The task has exited by itself, and the orchestrator has not reacted yet.
   if (isWanted(ended.desiredState)) return ended.spec?.restart?.condition !== 'none';
-  // Only reservations can keep a replacement pending until its predecessor has stopped.
-  if (ended.spec?.resources?.reservations === undefined) return false;
+  // Only reservations and host ports can keep a replacement pending until its predecessor has stopped.
+  const hasHostPort = ended.ports.some(({ publishMode }) => publishMode === 'host');
+  if (ended.spec?.resources?.reservations === undefined && !hasHostPort) return false;
   const slot = slotKeyOf(ended);
   return Iterator.from(view.tasksOfService(ended.serviceId))
     .take(MAX_SEARCHED)

@@ -6,6 +6,7 @@ import { decide as realDecide } from '../../../manager/autoscaler/decide.ts';
 import type { ExternalMetric, ExternalReading } from '../../../manager/autoscaler/sources.ts';
 import type { Decide } from '../../../manager/autoscaler/types.ts';
 import type { TrafficReader } from '../../../manager/integrations/traffic/types.ts';
+import type { Account } from '../../../manager/scheduling/scheduler/account.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import type { Writer } from '../../../manager/store/types.ts';
 import type { AutoscaleSpec, TaskSample } from '../../../shared/gen/shoal/v1/autoscale.ts';
@@ -22,7 +23,7 @@ import { networkFixture, serviceFixture, taskOf, taskSpecFixture } from '../../s
 import { type StoreFixture, storeFixture } from '../../support/store.ts';
 import type { MessageInitShape } from '../../support/types.ts';
 
-const INGRESS = networkFixture({
+export const INGRESS = networkFixture({
   spec: { name: 'ingress', driver: 'overlay', ingress: true },
 });
 
@@ -88,6 +89,7 @@ export async function lead(
     fixture?: StoreFixture;
     writer?: (writer: Writer) => Writer;
     traffic?: TrafficReader;
+    account?: Account;
   } = {},
 ) {
   const fixture =
@@ -111,6 +113,7 @@ export async function lead(
     decide: options.decide ?? realDecide,
     openOutside: () => outside,
     traffic: options.traffic ?? NO_TRAFFIC,
+    ...(options.account && { account: options.account }),
   });
   const stop = new AbortController();
   const running = autoscaler.run(stop.signal);

@@ -369,6 +369,10 @@ export interface ScaleMemory {
 export interface Shortage {
   tasks: number;
   sinceMs: number;
+  /** When that many tasks were last needed. */
+  atMs: number;
+  /** Why the nodes cannot take another task. */
+  obstacle: string;
 }
 
 /** A target that is missed, and that the autoscaler cannot meet by adding tasks. */
@@ -3619,7 +3623,7 @@ export const ScaleMemory: MessageFns<ScaleMemory> = {
 };
 
 function createBaseShortage(): Shortage {
-  return { tasks: 0, sinceMs: 0 };
+  return { tasks: 0, sinceMs: 0, atMs: 0, obstacle: "" };
 }
 
 export const Shortage: MessageFns<Shortage> = {
@@ -3629,6 +3633,12 @@ export const Shortage: MessageFns<Shortage> = {
     }
     if (message.sinceMs !== 0) {
       writer.uint32(16).int64(message.sinceMs);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(24).int64(message.atMs);
+    }
+    if (message.obstacle !== "") {
+      writer.uint32(34).string(message.obstacle);
     }
     return writer;
   },
@@ -3662,6 +3672,22 @@ export const Shortage: MessageFns<Shortage> = {
             message.sinceMs = longToNumber(reader.int64());
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.atMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.obstacle = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3681,6 +3707,8 @@ export const Shortage: MessageFns<Shortage> = {
     const message = createBaseShortage();
     message.tasks = object.tasks ?? 0;
     message.sinceMs = object.sinceMs ?? 0;
+    message.atMs = object.atMs ?? 0;
+    message.obstacle = object.obstacle ?? "";
     return message;
   },
 };

@@ -16,6 +16,7 @@ import {
   preempt,
 } from '../../../../manager/scheduling/scheduler/preempt.ts';
 import { Reservations } from '../../../../manager/scheduling/scheduler/reservations.ts';
+import { expectedSizeOf, NO_SIZES } from '../../../../manager/scheduling/scheduler/sizes.ts';
 import { isOnNode } from '../../../../manager/scheduling/scheduler/usage.ts';
 import { taskDesiredStateAction } from '../../../../manager/store/desired-state.ts';
 import { Store } from '../../../../manager/store/store.ts';
@@ -40,6 +41,7 @@ import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { nodeFixture, serviceFixture, taskOf, taskSpecFixture } from '../../../support/objects.ts';
 import fc from '../../../support/properties.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
+import { sizeAction } from '../../../support/sizes.ts';
 import { applyDirect } from '../../../support/store.ts';
 import { referencePlan } from './reference-plan.ts';
 
@@ -135,6 +137,16 @@ class RandomCluster extends FollowedStore {
       () => create(this.pick([1, 2, 7]), TaskState.PENDING),
       () => create(1, TaskState.PENDING, this.pick([{ nodeId }, { volumeNodeId: nodeId }])),
       () => create(5, TaskState.FAILED, { nodeId }),
+      () => [sizeAction(service.id, this.pick([0.125, 0.5, 1, 2.5]) * GIB)],
+      () => [sizeAction(service.id, this.pick([0.25, 0.75, 5]) * GIB)],
+      () => [removeAction('autoscaling', service.id)],
+      () => [
+        updateAction('service', {
+          ...this.#service(service.id),
+          meta: service.meta,
+          specVersion: service.specVersion + 1,
+        }),
+      ],
       () => (task ? [taskDesiredStateAction(task.id, TaskState.SHUTDOWN)] : []),
       () => (task ? [taskStatusAction(task.id, status(TaskState.COMPLETE))] : []),
       () => (task ? [removeAction('task', task.id)] : []),
@@ -164,6 +176,10 @@ class RandomCluster extends FollowedStore {
       description: {
         hostname: id,
         platform: { os: 'linux', architecture: this.pick(['x86_64', 'x86_64', 'aarch64']) },
+        memory: this.maybe(0.7, {
+          setAsideBytes: this.pick([0, GIB / 2]),
+          isLow: this.maybe(0.1, true) ?? false,
+        }),
         diskPressure: this.maybe(0.05, `${id} is full`),
         resources: {
           nanoCpus: this.pick([2e9, 4e9]),
@@ -187,6 +203,7 @@ class RandomCluster extends FollowedStore {
     const [zone, rack] = ['node.labels.zone', 'node.labels.rack'];
     const task = taskSpecFixture({
       resources: {
+        limits: this.maybe(0.3, { memoryBytes: this.pick([GIB / 4, GIB]) }),
         reservations: {
           nanoCpus: this.pick([0, 0, 5e8, 2e9]),
           memoryBytes: this.pick([0, 0, GIB, 3 * GIB]),
@@ -222,6 +239,20 @@ function loaded(store: Store): Mirror {
   return mirror;
 }
 
+/** Checks each node's expected use against the sum over its tasks. A stopping task counts with its reservation. */
+function checkAccount(store: Store, mirror: Mirror): void {
+  const { sizes } = loaded(store);
+  for (const { id } of store.all('node')) {
+    const bytes = [...store.tasksOfNode(id)]
+      .filter(isOnNode)
+      .map((task) => expectedSizeOf(task, isWanted(task.desiredState) ? sizes : NO_SIZES));
+    deepStrictEqual(
+      mirror.usage(id).expectedMemoryBytes,
+      bytes.reduce((sum, each) => sum + each, 0),
+    );
+  }
+}
+
 /** Checks that a task preempts others only if the reference algorithm finds no node once the stopping tasks are gone. */
 function checkPreemption(store: Store, groups: readonly Group[], preemption: Preemption): void {
   const later = new Overlay(loaded(store));
@@ -253,9 +284,14 @@ test('a planner that follows a changing cluster decides like the reference algor
         const running = [...store.all('task')].filter((task) => isWanted(task.desiredState));
         const groups = cluster.pendingGroups().map((group) => {
           const old = running.find((task) => task.serviceId === group.serviceId && isOnNode(task));
-          return { ...group, relievedNodeIds: (old && cluster.maybe(0.2, [old.nodeId])) ?? [] };
+          const relievedNodeIds = (old && cluster.maybe(0.2, [old.nodeId])) ?? [];
+          const [isElastic = false, needsRoom = false] = [0.3, 0.1].map((chance) =>
+            cluster.maybe(chance, true),
+          );
+          return { ...group, relievedNodeIds, isElastic, needsRoom };
         });
         const fresh = loaded(store);
+        checkAccount(store, mirror);
         const decisions = cluster.round(groups, expected);
         const reference = referencePlan(fresh, groups, expected, (id) => fresh.priorityOf(id));
         deepStrictEqual(summary(decisions), summary(reference));
@@ -283,14 +319,23 @@ test('a planner that follows a changing cluster decides like the reference algor
 test('a mirror that loads its tasks while they change ends up like one that loads them at once', (t) => {
   const usageOf = (mirror: Mirror) =>
     [...mirror.nodes()].map(({ id }) => {
-      const { generic, names, hostPorts, tasksOfService, ...totals } = mirror.usage(id);
-      const counts = [generic, names, hostPorts, tasksOfService].map((each) =>
+      const usage = mirror.usage(id);
+      const {
+        generic,
+        names,
+        hostPorts,
+        tasksOfService,
+        declaringTasks,
+        sizes: _,
+        ...totals
+      } = usage;
+      const counts = [generic, names, hostPorts, tasksOfService, declaringTasks].map((each) =>
         each
           .keys()
           .sort()
           .map((key) => [key, each.get(key)]),
       );
-      return [id, { ...totals }, counts];
+      return [id, { ...totals }, usage.expectedMemoryBytes, counts];
     });
   fc.assert(
     fc.property(fc.noShrink(fc.integer()), (seed) => {

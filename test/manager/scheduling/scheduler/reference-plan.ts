@@ -147,6 +147,7 @@ function bestOf(
   return branches.sort(
     (a, b) =>
       Number(a.best.failing) - Number(b.best.failing) ||
+      (group.isElastic ? Number(a.best.lacksRoom) - Number(b.best.lacksRoom) : 0) ||
       a.tasks - b.tasks ||
       compare(a.best, b.best),
   )[0]?.best;
