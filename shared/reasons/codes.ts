@@ -151,6 +151,7 @@ export const FIELDS = {
   'no-progress': { seconds: 'number', task: 'string', error: 'string' },
   'task-delayed': { task: 'string', cause: 'reason' },
   'node-disk-pressure': { node: 'string', pressure: 'string' },
+  'no-room-to-overlap': { cause: 'reason' },
   'stop-refused': { cause: 'reason' },
 
   // Refusals of the safety rules. `override` completes "to override, ...".

@@ -162,6 +162,8 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
     `no progress for ${seconds} s: task ${task}: ${error}`,
   'task-delayed': ({ task, cause }) => `task ${task}: ${reasonText(cause)}`,
   'node-disk-pressure': ({ node, pressure }) => `node ${node}: disk pressure: ${pressure}`,
+  'no-room-to-overlap': ({ cause }) =>
+    `${reasonText(cause)}; start-first needs capacity for the old and the new task at once, so use the order stop-first`,
   'stop-refused': ({ cause }) => `more ready replicas: ${reasonText(cause)}`,
 
   'too-few-ready': ({ service, group, ready, replicas, minimum, missing, override }) =>

@@ -17,7 +17,7 @@ import { rolloutOf } from '../../../shared/model/service/rollout-labels.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { DISK_REMEDY, type Obstacle } from '../../../shared/project/deploy/service-state.ts';
 import type { Code, PlacementRule, Reason } from '../../../shared/reasons/codes.ts';
-import { findReason, isUnplaced, taskReason } from '../../../shared/reasons/read.ts';
+import { findReason, isUnplaced, taskReason, updateReason } from '../../../shared/reasons/read.ts';
 import { placementDetails, reasonText } from '../../../shared/reasons/text.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { displayName } from '../../model/find.ts';
@@ -148,9 +148,11 @@ function capacityObstacle(
   const mayChange = (node: Node) => isAway(node) || [...view.tasksOfNode(node.id)].some(isLeaving);
   if (!isFull || suitable.some(mayChange)) return undefined;
   const detail = placementDetails(reason) ?? task.status?.err;
-  const remedy = fails(['disk'])
-    ? DISK_REMEDY
+  const update = updateReason(view.get('service', task.serviceId)?.updateStatus);
+  const advice = findReason(update, 'no-room-to-overlap')
+    ? 'The order start-first needs capacity for the old and the new task at once. Set deploy.update_config.order to stop-first.'
     : 'Lower the replicas or the reservations, or add a node.';
+  const remedy = fails(['disk']) ? DISK_REMEDY : advice;
   return {
     kind: 'lasting',
     reason: printable(`no node has capacity for its task (${detail})`),

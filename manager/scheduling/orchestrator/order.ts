@@ -104,13 +104,7 @@ export function stopBlockingTasks(
   service: Service,
   context: ServiceContext,
 ): void {
-  const blocking = slots
-    .filter(({ wanted }) =>
-      wanted.some((entry) => isRefused(entry) && !isDirty(context, entry.task)),
-    )
-    .flatMap(({ wanted }) =>
-      wanted.filter((entry) => isRunning(entry) && isDirty(context, entry.task)),
-    );
+  const blocking = blockingTasks(slots, context);
   if (blocking.length === 0) return;
   // A task that is already stopping may free enough capacity.
   const isStopping = ({ task }: Entry) =>
@@ -124,19 +118,50 @@ export function stopBlockingTasks(
     draft.wakeAt(settledAtMs);
     return;
   }
-  const ids = new Set(blocking.map(({ task }) => task.id));
-  const spec = service.spec?.task;
-  for (const entry of blocking) {
-    const node = nodeOf(context, entry.task);
-    if (!node || !takesNewTasks(node) || !meets(spec?.placement?.constraints ?? [], node)) continue;
-    const staying = [...(context.cluster.locations?.tasksOfNode(node.id) ?? [])].filter(
-      (task) => isOnNode(task) && !ids.has(task.id),
-    );
-    if (!hasCapacity(node, staying, spec)) continue;
+  for (const entry of withRoomInPlace(blocking, service, context)) {
     const slot = draft.slot(entry.task.slot, entry.task.nodeId);
     const { approval } = permitStop(draft, slot, [entry], 'update', context);
     if (approval !== undefined) draft.stop([entry], approval);
   }
+}
+
+/** Reports whether a new task fits on no node only because the old task of its slot keeps running. */
+export function isBlockedByOldTask(
+  slots: readonly Slot[],
+  service: Service,
+  context: ServiceContext,
+): boolean {
+  return withRoomInPlace(blockingTasks(slots, context), service, context).length > 0;
+}
+
+/** Returns the running old tasks of the slots whose new task has found no capacity. */
+function blockingTasks(slots: readonly Slot[], context: ServiceContext): Entry[] {
+  return slots
+    .filter(({ wanted }) =>
+      wanted.some((entry) => isRefused(entry) && !isDirty(context, entry.task)),
+    )
+    .flatMap(({ wanted }) =>
+      wanted.filter((entry) => isRunning(entry) && isDirty(context, entry.task)),
+    );
+}
+
+/** Returns the old tasks whose node could run a new task once they have stopped. */
+function withRoomInPlace(
+  old: readonly Entry[],
+  service: Service,
+  context: ServiceContext,
+): Entry[] {
+  const ids = new Set(old.map(({ task }) => task.id));
+  const spec = service.spec?.task;
+  return old.filter((entry) => {
+    const node = nodeOf(context, entry.task);
+    if (!node || !takesNewTasks(node) || !meets(spec?.placement?.constraints ?? [], node))
+      return false;
+    const staying = [...(context.cluster.locations?.tasksOfNode(node.id) ?? [])].filter(
+      (task) => isOnNode(task) && !ids.has(task.id),
+    );
+    return hasCapacity(node, staying, spec);
+  });
 }
 
 function isRefused(entry: Entry): boolean {

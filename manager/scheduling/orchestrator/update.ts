@@ -26,7 +26,13 @@ import { isRunning, isServing, type ServiceDraft, type Slot } from './draft.ts';
 import { evictionReasonOf } from './eviction-reason.ts';
 import { awaitingLostNodes } from './fallback.ts';
 import { finishSlot, hasRoutes, READY_TIMEOUT_MS, unreadyUntilMs } from './handover.ts';
-import { awaitsListener, isNeededForRoutes, startsFirst, stopBlockingTasks } from './order.ts';
+import {
+  awaitsListener,
+  isBlockedByOldTask,
+  isNeededForRoutes,
+  startsFirst,
+  stopBlockingTasks,
+} from './order.ts';
 import { mayStillRun } from './partition.ts';
 import { budgetOf, permitStop, RECHECK_RULES_MS, type SlotPermit } from './permit.ts';
 import { exitedOnItsOwn, isPaused } from './restart.ts';
@@ -70,6 +76,9 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
     if (fail(draft, service, policy, progress.failed[0], context)) return;
   }
   if (policy.order === 'automatic') stopBlockingTasks(draft, slots, service, context);
+  // The operator can change the order while a task that was meant to start first is pending.
+  if (policy.order === 'stop-first')
+    stopBlockingTasks(draft, slots.filter(isStartedFirst), service, context);
   const busy = progress.inFlight + progress.unready;
   const count = Math.min(dirty.length, budgetOf(draft, service, context).openings('update', busy));
   const isHeld = policy.canary > 0 && dirty.length > 0;
@@ -109,7 +118,18 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
     stuck === undefined
       ? (dirty.map(blocker).find(Boolean) ?? (refusal && { code: 'stop-refused', cause: refusal }))
       : { code: 'task-delayed', task: slotName(stuck), cause: quotedError(stuck.status) };
-  reportProgress(draft, service, obstacle, startedAtMs, context);
+  // An explicit start-first never accepts fewer tasks, so only the operator can choose the other order.
+  const needsOverlap =
+    stuck !== undefined &&
+    policy.order === 'start-first' &&
+    isBlockedByOldTask(slots, service, context);
+  const reported: Reason | undefined =
+    obstacle && needsOverlap ? { code: 'no-room-to-overlap', cause: obstacle } : obstacle;
+  reportProgress(draft, service, reported, startedAtMs, context);
+}
+
+function isStartedFirst({ wanted }: Slot): boolean {
+  return wanted.length > 1 && wanted.every(({ task }) => task.desiredState === TaskState.RUNNING);
 }
 
 /** Counts the slots that have a task of the current spec version. */

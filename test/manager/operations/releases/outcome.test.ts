@@ -169,6 +169,17 @@ for (const [what, options, message] of UNPLACEABLE) {
   });
 }
 
+test('a start-first update without room for an additional task advises stop-first', async (t) => {
+  const options = { replicas: 2, task: reserving(5 * GIB) };
+  await deploy(t.context, [spec('web', 'web:1', options)]);
+  const release = await deploy(t.context, [spec('web', 'web:2', options)]);
+  t.regex(release?.message ?? '', /\nThe order start-first needs capacity .* to stop-first\./);
+  const update = { order: 'stop-first', parallelism: 1 };
+  t.like(await deploy(t.context, [spec('web', 'web:2', { ...options, update })]), {
+    state: 'deployed',
+  });
+});
+
 test('an update fails if disk pressure lasts, and continues once there is space', async (t) => {
   const world = t.context;
   await deploy(world, [spec('web', 'web:1')]);
