@@ -156,12 +156,13 @@ export const clusterReboot = command({
       return printLine('no node needs a reboot: to reboot anyway, name the nodes or add --force');
     }
     const plan = { Kind: 'reboot', Nodes: rest, Force, TimeoutMs, AllowDowntime, LBDelayMs };
+    const { previewPlan, warnAboutMemory } = await import('../provision/io/preview.ts');
     if (isDryRun) {
-      const { previewPlan } = await import('../provision/io/preview.ts');
       const json = await requiringSupport({ 'dry-run': true }, previewPlan(engine, plan));
       return printOutput(flags, { json, text: previewText(json) });
     }
     await (await upgrades()).warnAboutAutolock(engine);
+    await warnAboutMemory(engine, plan);
     await requiringSupport(
       { 'allow-downtime': AllowDowntime, 'lb-delay': LBDelayMs },
       runPlan(engine, plan, detach),

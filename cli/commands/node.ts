@@ -79,11 +79,11 @@ const drain = command({
     const withinMs = deadlineMs(flags.deadline);
     const { ID, Spec } = await engine.get<NodeJson>(`/nodes/${encodeURIComponent(name)}`);
     const allowsDowntime = flags['allow-downtime'] === true;
-    if (allowsDowntime) {
-      // A daemon of an earlier release would ignore the field.
-      const { previewRemoval } = await import('../provision/io/preview.ts');
-      if (!(await previewRemoval(engine, ID))) throw unsupportedFlag('--allow-downtime');
-    }
+    const { previewRemoval, warnAboutMemory } = await import('../provision/io/preview.ts');
+    // A daemon of an earlier release would ignore the field.
+    if (allowsDowntime && !(await previewRemoval(engine, ID)))
+      throw unsupportedFlag('--allow-downtime');
+    await warnAboutMemory(engine, { Kind: 'removal', Nodes: [ID] });
     // Overriding the availability rule for a drain in progress keeps the other settings of that drain.
     const kept = allowsDowntime && Spec.Availability === 'drain' ? Spec : undefined;
     const keptUntil = flags.deadline === undefined ? kept?.DrainUntil : undefined;

@@ -83,12 +83,13 @@ export function windowText({ Times, TimeZone, TimeoutMs, LBDelayMs }: RebootWind
 
 /** Formats the result of `cluster reboot --dry-run`. */
 export function previewText(previews: readonly NodePreviewJson[]): string {
-  const lines = previews.flatMap(({ Hostname, SkipReason, Obstacle, Interruptions }) => {
+  const lines = previews.flatMap(({ Hostname, SkipReason, Obstacle, Interruptions, Warning }) => {
     if (SkipReason !== '') return [`${Hostname}: skipped: ${SkipReason}`];
     return [
       `${Hostname}:${Interruptions.length === 0 ? ' no service is interrupted' : ''}`,
       ...Interruptions.map((one) => `  ${interruptionText(one)}`),
       ...(Obstacle === '' ? [] : [`  would wait: ${Obstacle}`]),
+      ...(Warning ? [`  warning: ${Warning}`] : []),
     ];
   });
   return [...lines, 'dry run: no node was rebooted'].map((line) => `${printable(line)}\n`).join('');

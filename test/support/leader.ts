@@ -6,6 +6,7 @@ import { replacesTasks } from '../../manager/model/services/spec-change.ts';
 import { runAllocator } from '../../manager/scheduling/allocator/runner.ts';
 import { runCron } from '../../manager/scheduling/orchestrator/cron-runner.ts';
 import { runOrchestrator } from '../../manager/scheduling/orchestrator/runner.ts';
+import { Account } from '../../manager/scheduling/scheduler/account.ts';
 import { runScheduler } from '../../manager/scheduling/scheduler/runner.ts';
 import { createAction, taskStatusAction, updateAction } from '../../manager/store/tables.ts';
 import type { Writer } from '../../manager/store/types.ts';
@@ -60,7 +61,7 @@ export type SimulatedClusterOptions = Readonly<{
   /** Replaces the orchestrator, for example with one that has a planted bug. */
   orchestrator?: typeof runOrchestrator;
   /** An additional loop that each leader runs. */
-  loop?: (deps: LeaderDeps, signal: AbortSignal) => Promise<unknown>;
+  loop?: (deps: LeaderDeps & { account: Account }, signal: AbortSignal) => Promise<unknown>;
 }>;
 
 const STEP_MS = 10;
@@ -138,7 +139,7 @@ export class SimulatedCluster {
   lead(): void {
     const { store, clock, random } = this.fixture;
     const writer = this.#faulty ?? this.fixture.checkedWriter;
-    const deps: LeaderDeps = { store, writer, clock, random, log: this.log };
+    const deps = { store, writer, clock, random, log: this.log, account: new Account() };
     const stop = new AbortController();
     const ended = Promise.all([
       runAllocator(deps, stop.signal),

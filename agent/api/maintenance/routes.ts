@@ -167,6 +167,7 @@ function previewJson(preview: NodePreview): NodePreviewJson {
     Hostname: preview.hostname,
     SkipReason: preview.skipReason,
     Obstacle: preview.obstacle,
+    ...(preview.warning && { Warning: preview.warning }),
     Interruptions: preview.interruptions.map((interruption) => ({
       Service: interruption.serviceName,
       StoppedTasks: interruption.stoppedTasks,

@@ -1,6 +1,7 @@
 import { MAINTENANCE_PATH, type NodePreviewJson } from '../../../shared/docker/api/maintenance.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { repeat } from '../../follow/io/repeat.ts';
+import { warn } from '../../output/io/output.ts';
 
 type Api = Pick<Engine, 'post'>;
 
@@ -9,6 +10,15 @@ export async function previewPlan(api: Api, Plan: object): Promise<readonly Node
   const request = { Action: 'preview', Plan };
   const preview = () => api.post<{ Previews: NodePreviewJson[] }>(MAINTENANCE_PATH, request);
   return (await repeat(preview)).Previews;
+}
+
+/** Prints the warnings of a plan's preview. If the managers refuse the preview, the operation itself reports why. */
+export async function warnAboutMemory(api: Api, Plan: object): Promise<void> {
+  const previews = await previewPlan(api, Plan).catch((error: unknown) => {
+    if (error instanceof EngineError) return [];
+    throw error;
+  });
+  for (const { Warning } of previews) if (Warning) warn(Warning);
 }
 
 /**

@@ -34,7 +34,7 @@ import {
 import { sharedTarget } from '../shared-target.ts';
 import { awaitCopies } from './copies.ts';
 import { updateNode, waitFor } from './nodes.ts';
-import { previewRemoval } from './preview.ts';
+import { previewRemoval, warnAboutMemory } from './preview.ts';
 import { demote, warnAboutQuorum } from './roles.ts';
 import { updateContext } from './stored-addresses.ts';
 
@@ -122,6 +122,7 @@ async function emptyNode(
   // Check before the drain too, because it restarts some tasks without their volumes and deletes anonymous ones.
   const before = await staying(await readLocations(engine, { node: ID }), replaceable);
   checkData(name, before, force);
+  await warnAboutMemory(engine, { Kind: 'removal', Nodes: [ID] });
   // The moves of a drain that has already started are blockers too, and can be waiting for `allowDowntime`.
   if (node.Spec.Availability !== 'drain') await waitForBlockers(engine, node, withinMs, signal);
   await drain(engine, node, options, signal);

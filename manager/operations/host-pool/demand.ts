@@ -12,7 +12,14 @@ import { findReason } from '../../../shared/reasons/read.ts';
 import { reasonText } from '../../../shared/reasons/text.ts';
 import type { StorageView } from '../../model/volumes/claims.ts';
 import type { ClusterView } from '../../scheduling/scheduler/cluster-view.ts';
-import { type Group, groupKey, plan } from '../../scheduling/scheduler/plan.ts';
+import {
+  type Decision,
+  type Group,
+  groupKey,
+  Planner,
+  plan,
+} from '../../scheduling/scheduler/plan.ts';
+import type { Sizes } from '../../scheduling/scheduler/sizes.ts';
 import { claimOf, MutableUsage } from '../../scheduling/scheduler/usage.ts';
 
 /** Tasks of one service version that no node has capacity for. */
@@ -22,6 +29,8 @@ export type WaitingTasks = Readonly<{
   plugins: readonly string[];
   /** Set if the tasks mount a cluster volume. */
   storage?: StorageView | undefined;
+  /** True if the tasks do not exist yet, because the autoscaler adds them only if they have room. */
+  needsRoom?: boolean;
 }>;
 
 export type DemandView = Readonly<{
@@ -32,6 +41,8 @@ export type DemandView = Readonly<{
   other: NodeDescription | undefined;
   /** Global services, which also use capacity on a new host. */
   everywhere: readonly Service[];
+  /** By default, only reservations count. */
+  sizes?: Sizes | undefined;
   /** Number of hosts that are being provisioned. */
   adding: number;
   /** Maximum number of additional hosts to request. */
@@ -47,26 +58,28 @@ export type Demand = Readonly<{ hosts: number; reason: string; note: string }>;
  */
 export function demandOf(view: DemandView): Demand {
   const { sample, other, adding, most } = view;
-  let left: Group[] = view.waiting.flatMap(({ tasks, plugins, storage }) => {
+  let left: Group[] = view.waiting.flatMap(({ tasks, plugins, storage, needsRoom = false }) => {
     const [first] = tasks;
     return first === undefined
       ? []
-      : [{ key: groupKey(first), serviceId: first.serviceId, tasks, plugins, storage }];
+      : [{ key: groupKey(first), serviceId: first.serviceId, tasks, plugins, storage, needsRoom }];
   });
   if (left.length === 0) return { hosts: 0, reason: '', note: '' };
-  const cluster = emptyHost(sample ?? withoutLimits(other), view.everywhere);
+  const cluster = emptyHost(sample ?? withoutLimits(other), view.everywhere, view.sizes);
   const satisfied = new Set<string>();
   let hosts = 0;
   let refusal = '';
   while (left.length > 0 && hosts < adding + most) {
     const waits = new Map<Group, Task[]>();
     let placed = 0;
-    for (const decision of plan(cluster, left)) {
+    for (const decision of fillHost(cluster, left)) {
       if (decision.kind === 'assign') {
         placed += 1;
         satisfied.add(decision.task.serviceId);
       } else {
-        waits.set(decision.group, [...(waits.get(decision.group) ?? []), decision.task]);
+        const tasks = waits.get(decision.group) ?? [];
+        waits.set(decision.group, tasks);
+        tasks.push(decision.task);
         refusal = reasonText(findReason(decision.reason, 'on-nodes')?.cause ?? decision.reason);
       }
     }
@@ -90,6 +103,21 @@ export function demandOf(view: DemandView): Demand {
   };
 }
 
+/** Fills a host up to its expected use. A pending task that is expected to need more than a host still gets one. */
+function fillHost(host: ClusterView, groups: readonly Group[]): Decision[] {
+  const planner = new Planner(host);
+  let isEmpty = true;
+  return groups.flatMap((group) => {
+    const exempt = isEmpty && !group.needsRoom ? 1 : 0;
+    const decisions = [
+      ...planner.place({ ...group, tasks: group.tasks.slice(0, exempt) }),
+      ...planner.place({ ...group, tasks: group.tasks.slice(exempt), needsRoom: true }),
+    ];
+    isEmpty &&= decisions.every(({ kind }) => kind === 'wait');
+    return decisions.map((one) => (one.kind === 'wait' ? { ...one, group } : one));
+  });
+}
+
 const MAX_NAMED = 3;
 
 function listed(names: readonly string[]): string {
@@ -105,6 +133,7 @@ const TEMPLATE_ID = 'a host of the pool';
 function emptyHost(
   description: NodeDescription | undefined,
   everywhere: readonly Service[],
+  sizes: Sizes | undefined,
 ): ClusterView {
   const node = Node.fromPartial({
     id: TEMPLATE_ID,
@@ -114,6 +143,7 @@ function emptyHost(
       ...description,
       hostname: '',
       diskPressure: undefined,
+      memory: description?.memory && { ...description.memory, isLow: false },
       overlayReach: undefined,
       joinProblem: undefined,
       inventory: { ...description?.inventory, addresses: [] },
@@ -126,7 +156,7 @@ function emptyHost(
     usage: () => usage,
     failures: () => 0,
   });
-  const usage = new MutableUsage();
+  const usage = new MutableUsage(undefined, sizes);
   for (const { id, spec } of everywhere) {
     const task = taskOf(id, spec);
     const group = { key: id, serviceId: id, tasks: [task], nodeId: node.id };

@@ -28,13 +28,15 @@ import { isDown, isJoining } from '../../model/nodes/node-state.ts';
 import { isReady as isReadyTask } from '../../safety/availability.ts';
 import { Blockers } from '../../safety/blockers.ts';
 import { hypotheticalReplacement } from '../../scheduling/orchestrator/next-task.ts';
-import { isPending } from '../../scheduling/scheduler/mirror.ts';
+import type { Account } from '../../scheduling/scheduler/account.ts';
+import { isPending, type Mirror } from '../../scheduling/scheduler/mirror.ts';
 import { groupKey } from '../../scheduling/scheduler/plan.ts';
 import { pluginsOf } from '../../scheduling/scheduler/plugins.ts';
 import { removeAction, updateAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import { type Demand, demandOf, type WaitingTasks } from './demand.ts';
 import { type HostProgram, programInput } from './program.ts';
+import { shortageTasks } from './shortage.ts';
 import { spareNodes } from './spare.ts';
 import { dueCalls, type PoolEffect, type PoolNode, type ProgramResult, stepPool } from './step.ts';
 
@@ -57,6 +59,7 @@ export type HostPoolDeps = LeaderDeps &
      */
     program: HostProgram | undefined;
     rootDigest: (certificatePem: string) => string;
+    account: Account;
   }>;
 
 /** Runs the leader loop for node autoscaling. Resolves after `signal` aborts and all program calls have finished. */
@@ -113,10 +116,15 @@ class PoolLoop implements LoopBody {
       return false;
     }
     let needsRound = false;
-    for (const { table, action, object } of batch.changes) {
+    for (const change of batch.changes) {
+      const { table, action, object } = change;
       if (['cluster', 'node', 'service', 'release', 'volume', 'claim', 'location'].includes(table))
         needsRound = true;
-      if (table === 'autoscaling' && this.#waiting.size > 0) needsRound = true;
+      if (change.table === 'autoscaling') {
+        const { object: now, previous } = change;
+        const hasShortage = (now.memory?.shortage ?? previous?.memory?.shortage) !== undefined;
+        needsRound ||= hasShortage || now.size !== previous?.size || this.#waiting.size > 0;
+      }
       if (table !== 'task') continue;
       const before = this.#waiting.size;
       if (action === 'remove') this.#waiting.delete(object.id);
@@ -134,13 +142,15 @@ class PoolLoop implements LoopBody {
     if (!this.#load()) return { units: [], wakeInMs: 0 };
     const restMs = this.#decidedAtMs + PERIOD_MS - clock.monotonicMs();
     if (restMs > 0) return { units: [], wakeInMs: restMs };
+    const { mirror } = this.#deps.account;
+    if (mirror === undefined) return { units: [], wakeInMs: PERIOD_MS };
     this.#decidedAtMs = clock.monotonicMs();
     const steppedMs = this.#steps.take();
     for (const [id, sinceMs] of this.#idleSinceMs)
       this.#idleSinceMs.set(id, sinceMs && sinceMs + steppedMs);
     const nowMs = clock.now();
     const before = adopted(cluster.hostPool ?? HostPool.fromPartial({}), store.all('node'), nowMs);
-    const { demand, atMs: pendingAtMs } = this.#demand(before, nowMs);
+    const { demand, atMs: pendingAtMs } = this.#demand(before, mirror, nowMs);
     if (program === undefined) return withNote(cluster, NO_PROGRAM);
     this.#consumedResults = this.#results.length;
     const { pool, effects, atMs } = stepPool(before, {
@@ -237,8 +247,12 @@ class PoolLoop implements LoopBody {
     else this.#waiting.delete(task.id);
   }
 
-  /** Returns the demand of the tasks that have been pending long enough. `atMs` is when the next task qualifies. */
-  #demand(pool: HostPool, nowMs: number): { demand: Demand; atMs: number | undefined } {
+  /** Returns the demand of the pending tasks and the shortages that have lasted long enough. `atMs` is when the next one qualifies. */
+  #demand(
+    pool: HostPool,
+    mirror: Mirror,
+    nowMs: number,
+  ): { demand: Demand; atMs: number | undefined } {
     const { store } = this.#deps;
     const { maxAdding = 0, pendingNs = 0, max = 0 } = store.cluster()?.spec?.hostPool ?? {};
     const groups = new Map<string, WaitingTasks & { tasks: Task[] }>();
@@ -259,10 +273,21 @@ class PoolLoop implements LoopBody {
         groups.set(key, { serviceName, tasks: [task], plugins: pluginsOf(store, task), storage });
       }
     }
-    if (groups.size === 0) return { demand: NO_DEMAND, atMs: next };
+    const waiting: WaitingTasks[] = [...groups.values()];
+    this.#deps.account.withRoomCheck(store, (check) => {
+      for (const scaling of store.all('autoscaling')) {
+        const { shortage, isOneClient } = scaling.memory ?? {};
+        if (shortage === undefined || isOneClient) continue;
+        const dueMs = this.#steps.adjust(shortage.sinceMs) + nsToMs(pendingNs);
+        if (dueMs > nowMs) next = Math.min(next ?? dueMs, dueMs);
+        else waiting.push(...shortageTasks(store, mirror, check, scaling));
+      }
+    });
+    if (waiting.length === 0) return { demand: NO_DEMAND, atMs: next };
     const adding = pool.hosts.filter(({ state }) => state === 'adding').length;
     const demand = demandOf({
-      waiting: [...groups.values()],
+      waiting,
+      sizes: mirror.sizes,
       sample: pool.sample,
       other: [...store.all('node')].find(isReady)?.description,
       everywhere: [...store.all('service')].filter(({ spec }) => spec?.mode?.$case === 'global'),
@@ -315,9 +340,10 @@ class PoolLoop implements LoopBody {
   /** Returns the pool nodes whose tasks would fit on other nodes. */
   #spare(candidateIds: readonly string[]): Set<string> {
     const { store } = this.#deps;
-    if (candidateIds.length === 0) return new Set();
+    const { mirror } = this.#deps.account;
+    if (candidateIds.length === 0 || mirror === undefined) return new Set();
     return spareNodes({
-      nodes: [...store.all('node')],
+      mirror,
       tasksOfNode: (id) => store.tasksOfNode(id),
       pool: candidateIds,
       isEverywhere: (id) => this.#isEverywhere(id),

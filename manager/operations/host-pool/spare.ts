@@ -1,11 +1,13 @@
-import type { Node, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import type { ClusterView } from '../../scheduling/scheduler/cluster-view.ts';
-import { type Group, groupKey, plan } from '../../scheduling/scheduler/plan.ts';
-import { claimOf, isOnNode, MutableUsage } from '../../scheduling/scheduler/usage.ts';
+import type { Mirror } from '../../scheduling/scheduler/mirror.ts';
+import { Overlay } from '../../scheduling/scheduler/overlay.ts';
+import { type Group, groupKey } from '../../scheduling/scheduler/plan.ts';
+import { relocate } from '../../scheduling/scheduler/relocation.ts';
+import { isOnNode } from '../../scheduling/scheduler/usage.ts';
 
 export type SpareView = Readonly<{
-  nodes: readonly Node[];
+  mirror: Mirror;
   tasksOfNode: (nodeId: string) => Iterable<Task>;
   /** Ids of the pool nodes that are candidates for removal. */
   pool: readonly string[];
@@ -17,39 +19,27 @@ export type SpareView = Readonly<{
 }>;
 
 /**
- * Returns pool nodes that can be removed together because the scheduler could place their tasks on the remaining nodes.
- * Nodes with the fewest tasks are tried first. A node is kept if one of its tasks stores data there.
+ * Returns pool nodes that can be removed together because the scheduler could place their tasks on the remaining nodes,
+ * and those are expected to have the memory. Nodes with the fewest tasks are tried first. A node is kept if one of its tasks stores data there.
  */
 export function spareNodes(view: SpareView): Set<string> {
-  const usage = new Map<string, MutableUsage>();
-  const tasks = new Map<string, Task[]>();
-  for (const { id } of view.nodes) {
-    const nodeTasks = [...view.tasksOfNode(id)].filter(isOnNode);
-    const taken = new MutableUsage();
-    for (const task of nodeTasks) taken.add(claimOf(task));
-    usage.set(id, taken);
-    const moving = nodeTasks.filter(
-      ({ serviceId, desiredState }) => isWanted(desiredState) && !view.isEverywhere(serviceId),
-    );
-    tasks.set(id, moving);
-  }
+  const cluster = new Overlay(view.mirror);
+  const isMoving = (task: Task) =>
+    isOnNode(task) && isWanted(task.desiredState) && !view.isEverywhere(task.serviceId);
+  const tasks = new Map(view.pool.map((id) => [id, [...view.tasksOfNode(id)].filter(isMoving)]));
   const spare = new Set<string>();
   const count = (id: string) => tasks.get(id)?.length ?? 0;
   for (const id of [...view.pool].sort((a, b) => count(a) - count(b) || (a < b ? -1 : 1))) {
     const moving = tasks.get(id) ?? [];
     if (moving.some(hasLocalData)) continue;
-    const others = view.nodes.filter((node) => node.id !== id && !spare.has(node.id));
-    const cluster: ClusterView = {
-      nodes: () => others,
-      node: (other) => others.find((node) => node.id === other),
-      usage: (other) => usage.get(other) ?? new MutableUsage(),
-      failures: () => 0,
-    };
-    const decisions = plan(cluster, groupsOf(moving, view));
-    if (decisions.some(({ kind }) => kind === 'wait')) continue;
+    const others = [...cluster.nodes()].filter((node) => node.id !== id && !spare.has(node.id));
+    const { decisions, overfull } = relocate(cluster, others, groupsOf(moving, view), view.mirror);
+    if (overfull.length > 0 || decisions.some(({ kind }) => kind === 'wait')) continue;
     spare.add(id);
     for (const decision of decisions) {
-      if (decision.kind === 'assign') usage.get(decision.nodeId)?.add(claimOf(decision.task));
+      if (decision.kind !== 'assign') continue;
+      cluster.add(decision.nodeId, decision.task);
+      tasks.get(decision.nodeId)?.push(decision.task);
     }
   }
   return spare;

@@ -13,7 +13,9 @@ import type { NodeInfo } from '../../scheduling/scheduler/filter.ts';
 import { separateGroupOf } from '../../scheduling/scheduler/group.ts';
 import { Mirror } from '../../scheduling/scheduler/mirror.ts';
 import { Overlay } from '../../scheduling/scheduler/overlay.ts';
+import { fullnessStepOf, hasRoom } from '../../scheduling/scheduler/room.ts';
 import { taskOfMember, wholeSetFilters } from '../../scheduling/scheduler/set-filters.ts';
+import { expectedSizeOf } from '../../scheduling/scheduler/sizes.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { VolumeCopier, VolumeFacts } from './copier.ts';
 
@@ -61,9 +63,15 @@ export function evaluateNodes(view: ReadView, set: VolumeSet, nowMs: number): Ve
       .flatMap(({ service }) => [service, ...otherMembersOf(view, service)])
       .map(({ id }) => id),
   );
+  const bytes = set.members.reduce(
+    (sum, member) => sum + expectedSizeOf(taskOfMember(member), mirror.sizes),
+    0,
+  );
   const rankOf = ({ node, usage }: NodeInfo) => [
     -set.locations.filter(({ nodeId }) => nodeId === node.id).length,
     [...spreadIds].reduce((sum, id) => sum + (usage.tasksOfService.get(id) ?? 0), 0),
+    Number(!hasRoom({ node, usage }, bytes)),
+    fullnessStepOf({ node, usage }),
     usage.tasks,
   ];
   return infos

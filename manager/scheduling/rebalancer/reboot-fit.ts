@@ -1,73 +1,129 @@
+import { formatBinarySize } from '../../../shared/docker/size.ts';
 import {
   type Node,
   NodeState,
   NodeStatus,
+  type Service,
   type Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { other } from '../../../shared/reasons/codes.ts';
+import { displayName } from '../../model/find.ts';
 import { restartsInPlace } from '../../model/volumes/reboot.ts';
 import type { ReadView } from '../../store/types.ts';
 import { hypotheticalReplacement } from '../orchestrator/next-task.ts';
-import type { ClusterView } from '../scheduler/cluster-view.ts';
 import type { Filter } from '../scheduler/filter.ts';
 import { separateGroupOf } from '../scheduler/group.ts';
 import { Mirror } from '../scheduler/mirror.ts';
-import { type Group, groupKey, Planner } from '../scheduler/plan.ts';
-import { claimOf, isOnNode, MutableUsage, type NodeUsage } from '../scheduler/usage.ts';
+import { type Group, groupKey } from '../scheduler/plan.ts';
+import { type Relocation, relocate } from '../scheduler/relocation.ts';
+import { capacityOf } from '../scheduler/room.ts';
+import { claimOf, isOnNode, MutableUsage } from '../scheduler/usage.ts';
 
 /** Why a node cannot be emptied for a reboot, or else the services whose placement rules allow no other node. */
-export type Fit = Readonly<{ obstacle?: string; pinnedServiceIds?: string[] }>;
+export type Fit = Readonly<{
+  obstacle?: string;
+  pinnedServiceIds?: string[];
+  /** Set if the tasks that move are expected to exhaust the memory of another node. An estimate blocks nothing. */
+  warning?: string | undefined;
+}>;
 
 /** Returns a function that checks whether a node's tasks can move to other nodes, or restart in place. */
 export function fitCheck(view: ReadView, nowMs: number): (node: Node) => Fit {
   let mirror: Mirror | undefined;
   return (node) => {
-    const tasks = [...view.tasksOfNode(node.id)].filter(
-      (task) => isOnNode(task) && isWanted(task.desiredState) && !runsToCompletion(task),
+    mirror ??= loaded(view, nowMs);
+    const groups = groupsOn(
+      view,
+      mirror,
+      node,
+      (service, task) => !restartsInPlace(service, task, node, []),
     );
-    if (mirror === undefined) {
-      mirror = new Mirror();
-      mirror.load(view, nowMs);
-    }
-    return fitOf(view, mirror, node, tasks);
+    return fitOf(view, mirror, node, groups);
   };
 }
 
-function fitOf(view: ReadView, mirror: Mirror, node: Node, tasks: readonly Task[]): Fit {
-  const moving = tasks.filter((task) => {
+/** Returns a warning if the tasks that a drain moves are expected to exhaust the memory of another node. */
+export function drainWarning(view: ReadView, node: Node, nowMs: number): string | undefined {
+  const mirror = loaded(view, nowMs);
+  const groups = groupsOn(view, mirror, node, (_, { slot }) => slot > 0);
+  return warningOf(node, relocate(mirror, othersOf(view, node), groups, mirror));
+}
+
+function loaded(view: ReadView, nowMs: number): Mirror {
+  const mirror = new Mirror();
+  mirror.load(view, nowMs);
+  return mirror;
+}
+
+function othersOf(view: ReadView, node: Node): Node[] {
+  return [...view.all('node')].filter(({ id }) => id !== node.id);
+}
+
+/** Returns the replacements of the node's tasks that move. */
+function groupsOn(
+  view: ReadView,
+  mirror: Mirror,
+  node: Node,
+  moves: (service: Service, task: Task) => boolean,
+): Group[] {
+  const moving = [...view.tasksOfNode(node.id)].filter((task) => {
     const service = view.get('service', task.serviceId);
-    return service && !restartsInPlace(service, task, node, []);
+    return (
+      isOnNode(task) &&
+      isWanted(task.desiredState) &&
+      !runsToCompletion(task) &&
+      service &&
+      moves(service, task)
+    );
   });
-  const groups = [...Map.groupBy(moving, groupKey).values()].flatMap((members) =>
+  return [...Map.groupBy(moving, groupKey).values()].flatMap((members) =>
     replacementGroup(view, mirror, members),
   );
-  const others = [...view.all('node')].filter(({ id }) => id !== node.id);
-  const refusal = (cluster: ClusterView, placed: readonly Group[]) => {
-    const planner = new Planner(cluster, (id) => view.tasksOfService(id));
-    return placed.flatMap((group) => planner.place(group)).find((it) => it.kind === 'wait');
-  };
-  const actual = clusterOf(others, (id) => mirror.usage(id));
-  if (refusal(actual, groups) === undefined) return {};
+}
+
+function warningOf(from: Node, { overfull: [first, ...others] }: Relocation): string | undefined {
+  if (first === undefined) return undefined;
+  const [expected, capacity] = [first.usage.expectedMemoryBytes, capacityOf(first.node)];
+  const state =
+    expected > capacity
+      ? `would need about ${formatBinarySize(expected, ' ')} of its ${formatBinarySize(capacity, ' ')}`
+      : 'is already low on memory';
+  const more = others.length === 0 ? '' : `, and ${others.length + 1} nodes in total lack memory`;
+  return `the tasks of ${displayName('node', from)} are not expected to fit in the memory of the other nodes: ${displayName('node', first.node)} ${state}${more}. Add a node, or scale a service down`;
+}
+
+function fitOf(view: ReadView, mirror: Mirror, node: Node, groups: readonly Group[]): Fit {
+  const others = othersOf(view, node);
+  const refusal = ({ decisions }: Relocation) => decisions.find((it) => it.kind === 'wait');
+  const all = relocate(mirror, others, groups, mirror);
+  if (refusal(all) === undefined) return { warning: warningOf(node, all) };
 
   // A service is pinned if no other node could run it, even with every node up and no resources reserved.
-  const ideal = clusterOf(others.map(recovered), (id) => {
-    const usage = new MutableUsage();
-    for (const task of view.tasksOfNode(id))
-      if (isOnNode(task)) usage.add(claimOf(unreserved(task)));
-    return usage;
-  });
+  const ideal = {
+    usage: (id: string) => {
+      const usage = new MutableUsage();
+      for (const task of view.tasksOfNode(id))
+        if (isOnNode(task)) usage.add(claimOf(unreserved(task)));
+      return usage;
+    },
+  };
+  const allUp = others.map(recovered);
   const isPinned = (group: Group) =>
     [group.tasks.slice(0, 1), group.tasks.map(unreserved)].some((some) =>
-      refusal(ideal, [{ ...group, tasks: some }]),
+      refusal(relocate(ideal, allUp, [{ ...group, tasks: some }], mirror)),
     );
   const pinned = new Set(groups.filter(isPinned).map(({ serviceId }) => serviceId));
-  const refused = refusal(
-    actual,
+  const rest = relocate(
+    mirror,
+    others,
     groups.filter(({ serviceId }) => !pinned.has(serviceId)),
+    mirror,
   );
-  if (refused === undefined) return { pinnedServiceIds: [...pinned] };
+  const refused = refusal(rest);
+  if (refused === undefined)
+    return { pinnedServiceIds: [...pinned], warning: warningOf(node, rest) };
   return {
     obstacle: `service ${refused.task.serviceName} does not fit on the other nodes: ${refused.err}`,
   };
@@ -91,11 +147,6 @@ function replacementGroup(view: ReadView, mirror: Mirror, tasks: readonly Task[]
   };
   const group = separateGroupOf(view, mirror, [first, ...rest]);
   return [{ ...group, storage: undefined, setFilters: () => [filter] }];
-}
-
-function clusterOf(nodes: readonly Node[], usage: (nodeId: string) => NodeUsage): ClusterView {
-  const byId = new Map(nodes.map((node) => [node.id, node]));
-  return { nodes: () => nodes, node: (id) => byId.get(id), usage, failures: () => 0 };
 }
 
 function recovered(node: Node): Node {

@@ -57,8 +57,9 @@ function roomFor(
   service: Service,
   replicas: number,
 ): Room | undefined {
+  const missing = missingTasks(view, service, replicas);
   // Slots with their own volumes can each be bound to another node.
-  const refused = [...Map.groupBy(missingTasks(view, service, replicas), queueKey).values()]
+  const refused = [...Map.groupBy(missing, queueKey).values()]
     .flatMap((tasks) =>
       planner.place({ ...groupOf(view, mirror, tasks as [Task, ...Task[]]), needsRoom: true }),
     )
@@ -72,5 +73,7 @@ function roomFor(
     mirror.leastPriority < group.rules.priority &&
     planner.place({ ...group, tasks: [task], needsRoom: false })[0]?.kind === 'wait';
   if (canPreempt) return undefined;
-  return { replicas: replicas - refused.length, obstacle: placementDetails(reason) ?? err };
+  // The orchestrator fills the lowest free slots, so it cannot skip one.
+  const lacking = missing.filter(({ slot }) => slot >= task.slot).length;
+  return { replicas: replicas - lacking, obstacle: placementDetails(reason) ?? err };
 }

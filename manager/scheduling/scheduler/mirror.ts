@@ -68,7 +68,7 @@ export class Mirror implements ClusterView {
   loadWithoutTasks(view: ReadView): void {
     for (const node of view.all('node')) this.#nodes.set(node.id, node);
     for (const service of view.all('service')) this.#trackRules(service);
-    for (const { id, size } of view.all('autoscaling')) this.sizes.learn(id, size);
+    this.sizes.load(view);
     this.#view = view;
   }
 

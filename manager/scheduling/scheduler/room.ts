@@ -18,6 +18,11 @@ export function fullnessOf({ node, usage }: NodeInfo): number {
   return expected === 0 ? 0 : expected / Math.max(MIB, capacityOf(node));
 }
 
+/** Returns the fullness in tenths, for ranking. Finer steps would let noise override the counts. */
+export function fullnessStepOf(seen: NodeInfo): number {
+  return Math.floor(10 * fullnessOf(seen));
+}
+
 /** Reports whether a further task of `bytes` is expected to fit. A node that is low on memory has no room. */
 export function hasRoom({ node, usage }: NodeInfo, bytes: number): boolean {
   if (node.description?.memory?.isLow) return false;

@@ -1,6 +1,7 @@
 import { MIB } from '../../../shared/docker/units.ts';
 import type { TaskSize } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { ReadView } from '../../store/types.ts';
 
 /** The memory that the tasks of each service are expected to use. */
 export interface Sizes {
@@ -13,7 +14,10 @@ export interface Sizes {
 export const NO_SIZES: Sizes = { version: 0, learnedOf: () => 0 };
 
 /** Returns the larger of a task's reservation and its service's learned use, which cannot exceed the task's limit. */
-export function expectedSizeOf({ serviceId, spec }: Task, sizes: Sizes): number {
+export function expectedSizeOf(
+  { serviceId, spec }: Pick<Task, 'serviceId' | 'spec'>,
+  sizes: Sizes,
+): number {
   const { reservations, limits } = spec?.resources ?? {};
   return sizeWithin(
     sizes.learnedOf(serviceId),
@@ -49,6 +53,10 @@ export class LearnedSizes implements Sizes {
 
   learnedOf(serviceId: string): number {
     return this.#learned.get(serviceId) ?? this.defaultBytes;
+  }
+
+  load(view: Pick<ReadView, 'all'>): void {
+    for (const { id, size } of view.all('autoscaling')) this.learn(id, size);
   }
 
   isMeasured(serviceId: string): boolean {

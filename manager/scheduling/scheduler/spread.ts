@@ -6,7 +6,7 @@ import {
   type Subject,
 } from '../../../shared/model/service/constraint.ts';
 import type { PlacementRules } from '../../model/services/placement-labels.ts';
-import { fullnessOf, hasRoom } from './room.ts';
+import { fullnessStepOf, hasRoom } from './room.ts';
 import type { NodeUsage } from './usage.ts';
 
 /** A node is ranked last for a service version whose tasks have recently failed on it this many times. */
@@ -21,7 +21,7 @@ export type Candidate = {
   /** True if the node's expected free memory is less than the task needs. */
   lacksRoom: boolean;
   tasksOfService: number;
-  /** The expected use of the node's memory, in tenths. Finer steps would let noise override the counts. */
+  /** The expected use of the node's memory, in tenths. */
   fullness: number;
   tasks: number;
   freeMemoryBytes: number;
@@ -44,7 +44,7 @@ export function rankOf(
     need,
     lacksRoom: need !== undefined && !hasRoom({ node, usage }, need.bytes),
     tasksOfService,
-    fullness: Math.floor(10 * fullnessOf({ node, usage })),
+    fullness: fullnessStepOf({ node, usage }),
     tasks: usage.tasks,
     freeMemoryBytes: memoryBytesOf(node.description) - usage.reservedMemoryBytes,
     freeNanoCpus: nanoCpusOf(node.description) - usage.reservedNanoCpus,

@@ -60,6 +60,8 @@ export type NodePreviewJson = Readonly<{
   SkipReason: string;
   /** Why the node would have to wait. */
   Obstacle: string;
+  /** Set if the node's tasks are not expected to fit in the memory of the other nodes. */
+  Warning?: string;
   Interruptions: readonly InterruptionJson[];
 }>;
 

@@ -162,6 +162,7 @@ function plans(existing?: string): Script {
   return (call, body) => {
     if (call === 'GET /nodes') return [{ ID: 'n1', Description, Status: { State: 'ready' } }];
     if (call.startsWith('POST /cluster/packages/')) return {};
+    if (body.Action === 'preview') return { Previews: [] };
     if (call === 'POST /cluster/maintenance') {
       const ID = String(body.PlanID ?? existing);
       // A second plan would replace the first one, and the command would fail.

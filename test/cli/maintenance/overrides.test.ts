@@ -72,6 +72,17 @@ for (const [command, flag] of [
   });
 }
 
+for (const command of ['node drain h2', 'cluster reboot -d h2']) {
+  test(`${command} warns if the tasks are not expected to fit, and proceeds`, async (t) => {
+    const { output, writes } = await shoal(t, command, {
+      [PREVIEW]: { Previews: [{ Obstacle: '', Warning: 'h1 would lack memory' }] },
+      'GET /swarm': { Spec: {} },
+    });
+    t.regex(output, /h1 would lack memory/);
+    t.is(writes.length, 1);
+  });
+}
+
 test('cluster reboot sends only the settings that are given, including a delay of 0', async (t) => {
   const { writes } = await shoal(t, 'cluster reboot -d h2 --lb-delay 0s', {
     'GET /swarm': { Spec: {} },
@@ -126,7 +137,7 @@ test('node remove --force does not touch a running node that has a blocker', asy
 test('node remove waits for a blocker that appears during the drain', async (t) => {
   const { output, writes } = await shoal(t, 'node remove h2 --force', {
     'GET /nodes/h2': node({ Availability: 'drain' }),
-    [PREVIEW]: { inTurn: ['', 'a backup is running', ''].map(previewOf) },
+    [PREVIEW]: { inTurn: ['', '', 'a backup is running', ''].map(previewOf) },
   });
   t.regex(output, /draining h2\nwaiting: a backup is running\nh2 was removed/);
   t.is(writes.at(-1)?.call, 'DELETE /nodes/h2');

@@ -76,7 +76,11 @@ test('volume use warns that the source of a move lacks later changes', async (t)
 });
 
 test('node drain --wait fails if the node was made active again', async (t) => {
-  const { shoal } = await daemon(t, { '/nodes/h2': NODE, '/nodes/n2': NODE });
+  const { shoal } = await daemon(t, {
+    '/cluster/maintenance': { Previews: [] },
+    '/nodes/h2': NODE,
+    '/nodes/n2': NODE,
+  });
   await t.throwsAsync(shoal('node drain h2 --wait'), { message: /drain was cancelled.*active/ });
 });
 

@@ -8,10 +8,11 @@ import type { Node } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isAwaiting, skipReason } from '../../../../shared/maintenance/selection.ts';
 import { reasonText } from '../../../../shared/reasons/text.ts';
 import { displayName } from '../../../model/find.ts';
+import { isDrained } from '../../../model/nodes/node-state.ts';
 import type { MemberStatus } from '../../../raft/client/consensus.ts';
 import { Blockers } from '../../../safety/blockers.ts';
 import { rebootInterruptions, rebootRefusal } from '../../../safety/reboot.ts';
-import { fitCheck } from '../../../scheduling/rebalancer/reboot-fit.ts';
+import { drainWarning, fitCheck } from '../../../scheduling/rebalancer/reboot-fit.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 /** Each node is evaluated as if it were the first, because the placement of the tasks that move is not known yet. */
@@ -28,12 +29,13 @@ export function previewReboot(
     .map((node) => {
       const skipped = skipReason(plan, node, false);
       if (skipped !== undefined) return previewOf(node, { skipReason: skipped });
-      const { obstacle: misfit, pinnedServiceIds: pinnedIds = [] } = fitOf(node);
+      const { obstacle: misfit, pinnedServiceIds: pinnedIds = [], warning } = fitOf(node);
       const refusal = spec.allowDowntime ? undefined : rebootRefusal(view, node, pinnedIds);
       return previewOf(node, {
         obstacle:
           blockers.of(node, 'reboot')?.reason ?? misfit ?? (refusal ? reasonText(refusal) : ''),
         interruptions: rebootInterruptions(view, node, pinnedIds),
+        warning,
       });
     })
     .sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
@@ -43,10 +45,15 @@ export function previewRemoval(
   view: ReadView,
   members: readonly MemberStatus[],
   nodes: readonly Node[],
+  nowMs: number,
 ): NodePreview[] {
   const blockers = new Blockers(view, members);
   return nodes.map((node) =>
-    previewOf(node, { obstacle: blockers.of(node, 'removal')?.reason ?? '' }),
+    previewOf(node, {
+      obstacle: blockers.of(node, 'removal')?.reason ?? '',
+      // A client repeats the request while it waits for a drain.
+      warning: isDrained(node) ? undefined : drainWarning(view, node, nowMs),
+    }),
   );
 }
 

@@ -66,6 +66,7 @@ function previewsOf(deps: Deps, given: MaintenanceSpec | undefined): NodePreview
       store,
       members,
       given.nodeIds.map((name) => find(store, 'node', name)),
+      clock.now(),
     );
   const spec = checkedSpec(store, given);
   if (spec.kind !== 'reboot') throw invalid('only a reboot or a removal has a preview');

@@ -10,6 +10,9 @@ import { copyObstacle } from '../../../../shared/model/volume/copy-support.ts';
 import { isJoining } from '../../../model/nodes/node-state.ts';
 import { isWithin } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
+import { fullnessStepOf, hasRoom, isOverfull } from '../../scheduler/room.ts';
+import { expectedSizeOf, LearnedSizes } from '../../scheduler/sizes.ts';
+import { claimOf, isOnNode, MutableUsage } from '../../scheduler/usage.ts';
 import type { Misfit } from './companions.ts';
 
 const ZONE_LABEL = 'zone';
@@ -53,7 +56,20 @@ export function bestNode(
   excluded: readonly string[],
 ): Node | undefined {
   const { preferred } = needs.spec;
+  const sizes = new LearnedSizes();
+  sizes.load(view);
+  const users = view.byKey('service', 'volume', needs.spec.name);
+  const bytes = users.reduce(
+    (sum, service) =>
+      sum + expectedSizeOf({ serviceId: service.id, spec: service.spec?.task }, sizes),
+    0,
+  );
   const rank = (node: Node): number[] => {
+    // After a failover, the volume's services run on the node of its other copy.
+    const usage = new MutableUsage(undefined, sizes);
+    for (const task of view.tasksOfNode(node.id))
+      if (isOnNode(task) && !users.some(({ id }) => id === task.serviceId))
+        usage.add(claimOf(task));
     const preference = preferred.findIndex((one) => isWithin({ segments: labelsOf(node) }, [one]));
     return [
       needs.misfit(node),
@@ -61,7 +77,9 @@ export function bestNode(
       preference === -1 ? preferred.length : preference,
       Number(!hasWireguard(node)),
       -siblingsOn(view, needs.spec, node, other),
+      Number(isOverfull({ node, usage }) || !hasRoom({ node, usage }, bytes)),
       view.countByKey('volume', 'copy', node.id),
+      fullnessStepOf({ node, usage }),
       -freeBytes(view, node),
     ];
   };

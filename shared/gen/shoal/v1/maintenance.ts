@@ -158,6 +158,8 @@ export interface NodePreview {
   /** Why the node would have to wait. */
   obstacle: string;
   interruptions: ServiceInterruption[];
+  /** Set if the node's tasks are not expected to fit in the memory of the other nodes. It delays nothing. */
+  warning?: string | undefined;
 }
 
 /** The tasks of one service that stop before a replacement runs. */
@@ -1432,7 +1434,7 @@ export const ChangeMaintenanceResponse: MessageFns<ChangeMaintenanceResponse> = 
 };
 
 function createBaseNodePreview(): NodePreview {
-  return { nodeId: "", hostname: "", skipReason: "", obstacle: "", interruptions: [] };
+  return { nodeId: "", hostname: "", skipReason: "", obstacle: "", interruptions: [], warning: undefined };
 }
 
 export const NodePreview: MessageFns<NodePreview> = {
@@ -1451,6 +1453,9 @@ export const NodePreview: MessageFns<NodePreview> = {
     }
     for (const v of message.interruptions) {
       ServiceInterruption.encode(v!, writer.uint32(42).fork()).join();
+    }
+    if (message.warning !== undefined) {
+      writer.uint32(50).string(message.warning);
     }
     return writer;
   },
@@ -1508,6 +1513,14 @@ export const NodePreview: MessageFns<NodePreview> = {
             message.interruptions.push(ServiceInterruption.decode(reader, reader.uint32()));
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.warning = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1530,6 +1543,7 @@ export const NodePreview: MessageFns<NodePreview> = {
     message.skipReason = object.skipReason ?? "";
     message.obstacle = object.obstacle ?? "";
     message.interruptions = object.interruptions?.map((e) => ServiceInterruption.fromPartial(e)) || [];
+    message.warning = object.warning ?? undefined;
     return message;
   },
 };

@@ -33,6 +33,7 @@ function waiting(
   return { serviceName, tasks, plugins: [] };
 }
 
+const using = (gib: number) => ({ version: 1, learnedOf: () => gib * GIB });
 const view = {
   sample: SAMPLE,
   other: SAMPLE,
@@ -56,6 +57,24 @@ const agent = serviceFixture({
 const CASES: readonly [string, Parameters<typeof demandOf>[0], number, RegExp][] = [
   ['no task is pending', { ...view, waiting: [] }, 0, /^$/],
   ['two tasks fit one host', { ...view, waiting: [waiting('a', 2, reserving(4))] }, 1, /^$/],
+  [
+    'tasks are expected to use more than they reserve',
+    { ...view, sizes: using(3), waiting: [waiting('a', 5, reserving(1))] },
+    3,
+    /^$/,
+  ],
+  [
+    'pending tasks are expected to need more than a host',
+    { ...view, sizes: using(20), waiting: [waiting('a', 2, reserving(1))] },
+    2,
+    /^$/,
+  ],
+  [
+    'the autoscaler would not add its tasks on a new host either',
+    { ...view, sizes: using(20), waiting: [{ ...waiting('a', 2, reserving(1)), needsRoom: true }] },
+    0,
+    /could not run tasks of a: insufficient memory/,
+  ],
   ['five tasks at two per host', { ...view, waiting: [waiting('a', 5, reserving(4))] }, 3, /^$/],
   [
     'one host is being provisioned',

@@ -3,10 +3,15 @@
 // loses or delays machines.
 
 import test, { type ExecutionContext } from 'ava';
+import { EMPTY_MEMORY } from '../../../../manager/autoscaler/memory.ts';
 import { admitted, poolHostOf } from '../../../../manager/model/nodes/host-pool.ts';
 import type { HostProgram } from '../../../../manager/operations/host-pool/program.ts';
 import { runHostPool } from '../../../../manager/operations/host-pool/runner.ts';
-import { createAction, updateAction } from '../../../../manager/store/tables.ts';
+import {
+  createAction,
+  scaleDecisionAction,
+  updateAction,
+} from '../../../../manager/store/tables.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import {
   type Cluster,
@@ -15,10 +20,12 @@ import {
   NodeAvailability,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
+import { withReplicas } from '../../../../shared/model/service/replicas.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { SimulatedCluster } from '../../../support/leader.ts';
 import { nodeFixture, serviceFixture, taskSpecFixture } from '../../../support/objects.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
+import { sizeAction } from '../../../support/sizes.ts';
 
 const SECOND = 1_000_000_000;
 const GIB = 1024 ** 3;
@@ -242,6 +249,60 @@ test('tasks are consolidated to free a host when the operator enables it', async
   t.is(cloud.machines.size, 1);
   t.is(cloud.made.size, 2);
 });
+
+test('consolidation keeps the hosts that the expected memory use needs', async (t) => {
+  const { cloud, cluster, set, service, run } = await start(t);
+  const reserving = await service(6);
+  await run(15);
+  const id = await cluster.create(
+    serviceFixture({ spec: { mode: { $case: 'replicated', value: { replicas: 3 } } } }),
+  );
+  await cluster.fixture.writer.write([sizeAction(id, 5 * GIB)]);
+  await run(5);
+  await cluster.update(reserving, (spec) => withReplicas(spec, 0));
+  await set({ pack: true });
+  await run(80);
+  t.is(cloud.machines.size, 2);
+  await cluster.fixture.writer.write([sizeAction(id, 3 * GIB)]);
+  await run(120);
+  t.deepEqual([cloud.machines.size, cluster.serving(id).length], [1, 3]);
+});
+
+for (const [title, memory, mounts, hosts] of [
+  ["the autoscaler's shortage provisions hosts for the tasks' expected size", {}, [], 2],
+  ['a shortage that one client may have caused provisions no host', { isOneClient: true }, [], 0],
+  [
+    'a shortage of slots whose volumes are on the full node provisions no host',
+    {},
+    [{ type: 'volume', source: 'data-{{.Task.Slot}}', target: '/data' }],
+    0,
+  ],
+] as const) {
+  test(title, async (t) => {
+    const { cloud, cluster, run } = await start(t, { settings: { idleNs: 600 * SECOND } });
+    const task = taskSpecFixture({ container: { image: 'app:1', mounts: [...mounts] } });
+    const mode = { $case: 'replicated', value: { replicas: 5 } } as const;
+    const serviceId = await cluster.create(
+      serviceFixture({ spec: { mode, task, autoscale: { max: 9 } } }),
+    );
+    await run(2);
+    await cluster.update(serviceId, (spec) => withReplicas(spec, 1));
+    await run(5);
+    // One more task fits on the node, and two fit on each new host. The record stays although the hosts have joined.
+    const shortage = { tasks: 4, sinceMs: cluster.nowMs, atMs: cluster.nowMs, obstacle: '' };
+    await cluster.fixture.writer.write([
+      sizeAction(serviceId, 3 * GIB),
+      scaleDecisionAction({
+        serviceId,
+        serviceName: '',
+        record: undefined,
+        memory: { ...EMPTY_MEMORY, ...memory, shortage },
+      }),
+    ]);
+    await run(15);
+    t.is(cloud.made.size, hosts);
+  });
+}
 
 test('without a provisioning program the pool does nothing and reports why', async (t) => {
   const cluster = await SimulatedCluster.start({

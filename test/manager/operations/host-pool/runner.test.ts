@@ -1,6 +1,9 @@
 import test from 'ava';
 import { EMPTY_MEMORY } from '../../../../manager/autoscaler/memory.ts';
 import { runHostPool } from '../../../../manager/operations/host-pool/runner.ts';
+import { Account } from '../../../../manager/scheduling/scheduler/account.ts';
+import { Mirror } from '../../../../manager/scheduling/scheduler/mirror.ts';
+import { Planner } from '../../../../manager/scheduling/scheduler/plan.ts';
 import {
   createAction,
   removeAction,
@@ -20,7 +23,15 @@ import {
 import { silentLog } from '../../../../shared/log.ts';
 import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
 import { clusterFixture, nodeFixture, serviceFixture, taskOf } from '../../../support/objects.ts';
-import { storeFixture } from '../../../support/store.ts';
+import { type StoreFixture, storeFixture } from '../../../support/store.ts';
+
+/** Returns the account of a scheduler that assigns nothing. */
+function idleAccount({ store }: StoreFixture): Account {
+  const [account, mirror] = [new Account(), new Mirror()];
+  mirror.load(store, 0);
+  account.attach({ mirror, simulate: (run) => run(new Planner(mirror)) });
+  return account;
+}
 
 for (const isDeleted of [false, true]) {
   const title = isDeleted
@@ -39,7 +50,13 @@ for (const isDeleted of [false, true]) {
     const calls: string[] = [];
     const program = { call: async (action: string) => void calls.push(action) };
     const stop = new AbortController();
-    const deps = { ...fixture, log: silentLog, program, rootDigest: () => 'd'.repeat(50) };
+    const deps = {
+      ...fixture,
+      account: idleAccount(fixture),
+      log: silentLog,
+      program,
+      rootDigest: () => 'd'.repeat(50),
+    };
     const ended = runHostPool(deps, stop.signal);
     // The loop pauses after its first round, so no round sees the following states.
     await clock.advance(1);
@@ -85,7 +102,13 @@ test("no host is provisioned while one client's abandoned requests may have caus
   const program = { call: async (action: string) => void calls.push(action) };
   const stop = new AbortController();
   const ended = runHostPool(
-    { ...fixture, log: silentLog, program, rootDigest: () => 'd'.repeat(50) },
+    {
+      ...fixture,
+      account: idleAccount(fixture),
+      log: silentLog,
+      program,
+      rootDigest: () => 'd'.repeat(50),
+    },
     stop.signal,
   );
   await clock.advance(5000);
@@ -117,7 +140,13 @@ for (const [title, state, nodeState] of [
     const { store, writer, clock } = fixture;
     const program = { call: async () => undefined };
     const stop = new AbortController();
-    const deps = { ...fixture, log: silentLog, program, rootDigest: () => 'd'.repeat(50) };
+    const deps = {
+      ...fixture,
+      account: idleAccount(fixture),
+      log: silentLog,
+      program,
+      rootDigest: () => 'd'.repeat(50),
+    };
     const ended = runHostPool(deps, stop.signal);
     const remaining = async () => {
       for (let second = 0; second < 10; second++) await clock.advance(1000);

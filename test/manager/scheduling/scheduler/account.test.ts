@@ -290,15 +290,18 @@ test('the room check lets a service preempt for its reservation, but not for an 
   t.is(it.room(plain, 2)?.replicas, 0);
 });
 
-test('the room check counts only the node of a shared local volume', async (t) => {
-  const container = {
-    image: 'app:1',
-    mounts: [{ type: 'volume', source: 'data', target: '/data' }],
-  };
-  const web = service('web', { container });
-  const it = await cluster(t, [sizedNode('a', 250), sizedNode('b', 250)], [web], [], { web: 100 });
-  await it.place(pending(web));
-  t.is(it.room(web, 4)?.replicas, 2);
+test('the room check stops at a slot whose volume is on a full node', async (t) => {
+  const mounts = [{ type: 'volume', source: 'data-{{.Task.Slot}}', target: '/data' }];
+  const web = service('web', { container: { image: 'app:1', mounts } }, { autoscale: { max: 9 } });
+  const it = await cluster(t, [sizedNode('a', 250)], [web], [], { web: 200 });
+  const second = pending(web, 2);
+  await it.place(pending(web, 1), second);
+  await it.write(
+    taskDesiredStateAction(second.id, TaskState.REMOVE),
+    ended(second, TaskState.SHUTDOWN),
+    createAction('node', sizedNode('b', 1000)),
+  );
+  t.is(it.room(web, 4)?.replicas, 1);
 });
 
 test("a stack's next local volume joins the others, unless only another node has room", async (t) => {
