@@ -73,6 +73,7 @@ export type NodeRow = Readonly<{
   /** Fractions of the node's resources that are in use. Undefined if the node does not report its load. */
   cpuLoad: number | undefined;
   memoryLoad: number | undefined;
+  account: NodeLoadJson['Account'];
   cpus: number;
   memoryBytes: number;
   labels: readonly string[];
@@ -278,6 +279,7 @@ function nodeRow(node: NodeJson, { cause, drainProgress, usage, load }: NodeFact
     memoryShare: share(usage?.MemoryBytes ?? 0, MemoryBytes),
     cpuLoad: isReady ? load?.CPU : undefined,
     memoryLoad: isReady ? load?.Memory : undefined,
+    account: load?.Account,
     cpus: NanoCPUs / 1e9,
     memoryBytes: MemoryBytes,
     labels: Object.entries(Spec.Labels ?? {}).map(([key, value]) => `${key}=${value}`),

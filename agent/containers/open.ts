@@ -64,7 +64,9 @@ import { removeStandalone } from './standalone/removal.ts';
 import { KeptLogs } from './task-logs/io/kept-logs.ts';
 import { NodeTaskLogs } from './task-logs/io/node-task-logs.ts';
 import type { TaskLogs } from './task-logs/types.ts';
+import { isStoredHistory } from './usage/history.ts';
 import { readCounters, readSize, usageFile } from './usage/io/host-usage.ts';
+import { isProfiles } from './usage/profile.ts';
 import { UsageRecorder } from './usage/recorder.ts';
 import { isPlainDirectory, LocalVolumes } from './volume/io/local-volumes.ts';
 import { kernelMounter } from './volume/io/mounter.ts';
@@ -144,6 +146,7 @@ type Context = OpenContext<
   | 'pluginVolumeMounts'
   | 'runcRoot'
   | 'serviceUsage'
+  | 'usageHistory'
   | 'stateDir'
   | 'taskLogs'
   | 'volumeMounts'
@@ -358,7 +361,8 @@ function registerRuntime({ flags, paths, log }: Context): void {
       runtime,
       read: (id) => readCounters(mounts, runtime.cgroupOf(id)),
       readSize: (id) => readSize(mounts, runtime.cgroupOf(id)),
-      file: usageFile(paths.serviceUsage),
+      file: usageFile(paths.serviceUsage, isProfiles),
+      historyFile: usageFile(paths.usageHistory, isStoredHistory),
       clock,
       log,
     });

@@ -33,6 +33,7 @@ export function hostPaths(
     pluginContainers: state('plugin-containers'),
     plugins: state('plugins'),
     serviceUsage: state('service-usage.json'),
+    usageHistory: state('usage-history.json'),
     shippedBlobs: state('shipped'),
     signatures: state('signatures'),
     taskLogs: state('containers', 'task-logs'),

@@ -1,4 +1,7 @@
+import { accountTexts, overfullText } from '../../shared/dashboard/account-text.ts';
 import type { ExplanationJson } from '../../shared/docker/api/advice.ts';
+import type { NodeAccountJson } from '../../shared/docker/api/extensions.ts';
+import { printable } from '../../shared/text/text.ts';
 import type { Output } from '../autoscale/autoscale.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { table } from '../terminal/table.ts';
@@ -29,11 +32,12 @@ export function placementText(explained: ExplanationJson): string {
   );
   const more = MoreTasks > 0 ? `and ${MoreTasks} more\n` : '';
   const nodes = table(
-    ['NODE', 'TASKS', `OF ${ServiceName}`, 'TAKES ONE MORE'],
-    Nodes.map(({ Hostname, Tasks: all, TasksOfService: own, Refusal, Next }) => [
+    ['NODE', 'TASKS', `OF ${ServiceName}`, 'EXPECTED MEMORY', 'TAKES ONE MORE'],
+    Nodes.map(({ Hostname, Tasks: all, TasksOfService: own, Refusal, Next, Account }) => [
       Hostname,
       String(all),
       String(own),
+      expectedText(Account),
       Refusal === undefined
         ? `yes${Next ? ', preferred for the next task' : ''}`
         : `no: ${Refusal}`,
@@ -44,7 +48,18 @@ export function placementText(explained: ExplanationJson): string {
   const kills = explained.KilledTasks === undefined ? '' : `\nWarning: ${explained.KilledTasks}\n`;
   const first = Tasks.length === 0 ? `${ServiceName} has no tasks\n` : `${tasks}${more}`;
   const failed = explained.FailedUpdate ? `\nFailed update: ${explained.FailedUpdate}\n` : '';
-  return `${first}\n${nodes}${moves}${canary}${failed}${kills}`;
+  const size = explained.ExpectedSize
+    ? `Expected memory per task: ${explained.ExpectedSize}\n\n`
+    : '';
+  const overfull = Nodes.filter(({ TasksOfService }) => TasksOfService > 0)
+    .flatMap(({ Hostname, Account }) => overfullText(printable(Hostname), Account) ?? [])
+    .map((text) => `\nWarning: ${text}\n`);
+  return `${first}\n${size}${nodes}${overfull.join('')}${moves}${canary}${failed}${kills}`;
+}
+
+function expectedText(account: NodeAccountJson | undefined): string {
+  const { expected, capacity } = accountTexts(account);
+  return account?.ExpectedBytes === undefined ? expected : `${expected} of ${capacity}`;
 }
 
 export function plansOutput(plans: readonly PlanJson[]): Output {

@@ -1317,6 +1317,45 @@ paths:
                   $ref: '#/components/schemas/ServiceUsage'
         default:
           $ref: '#/components/responses/Error'
+  /cluster/usage-history:
+    get:
+      operationId: ClusterUsageHistory
+      tags:
+        - Diagnostics
+      summary: Get the CPU and memory usage of a service or a node in the last day or week
+      description: Each node keeps its own part. The warnings name the nodes whose part is missing.
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: false
+      parameters:
+        - name: service
+          in: query
+          description: Name or ID. Exactly one of `service` and `node` is required.
+          required: false
+          schema:
+            type: string
+        - name: node
+          in: query
+          description: Name or ID.
+          required: false
+          schema:
+            type: string
+        - name: range
+          in: query
+          description: '`day` (the default) in steps of a minute, or `week` in steps of 15 minutes.'
+          required: false
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The averages, releases and OOM kills.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/UsageHistory'
+        default:
+          $ref: '#/components/responses/Error'
   /recommendations:
     get:
       operationId: ServiceRecommend
@@ -6235,6 +6274,8 @@ components:
               Next:
                 description: Whether the node would receive the next task.
                 type: boolean
+              Account:
+                $ref: '#/components/schemas/NodeAccount'
             required:
               - NodeID
               - Hostname
@@ -6271,6 +6312,9 @@ components:
           description: Number of tasks that were omitted.
           type: integer
           format: int64
+        ExpectedSize:
+          description: The memory that one task is expected to use, and where that figure comes from.
+          type: string
         Canary:
           description: The state or result of the latest update's canary.
           type: string
@@ -7806,6 +7850,33 @@ components:
           description: Why addresses or ports could not be allocated.
           type: string
       additionalProperties: true
+    NodeAccount:
+      description: The scheduler's account of a node's memory. A figure that is unknown is absent.
+      type: object
+      properties:
+        TotalBytes:
+          type: integer
+          format: int64
+        SetAsideBytes:
+          type: integer
+          format: int64
+          description: The part of the total that the host, Shoal and standalone containers need.
+        ReservedBytes:
+          type: integer
+          format: int64
+          description: The sum of the tasks' reservations.
+        ExpectedBytes:
+          type: integer
+          format: int64
+          description: The sum of the tasks' expected sizes. Absent if none of the tasks has a measured size.
+        UnmeasuredTasks:
+          type: integer
+          format: int64
+          description: The number of tasks that count with an assumed size, because their service has no measurement yet.
+      required:
+        - TotalBytes
+        - ReservedBytes
+        - UnmeasuredTasks
     Reason:
       description: The code of an error or message. Later versions add codes, and Docker and daemons before 0.5.0 send none.
       type: object
@@ -8125,6 +8196,48 @@ components:
         - ServiceID
         - Tasks
         - Warnings
+    UsageHistory:
+      description: The response of `GET /cluster/usage-history`. It covers all tasks of a service, or all processes of a node.
+      type: object
+      properties:
+        Start:
+          type: string
+          format: date-time
+          description: The start of the first step.
+        StepSeconds:
+          type: integer
+          format: int64
+        CPU:
+          description: The average of each step in cores, or null if nothing was recorded.
+          type: array
+          items:
+            type:
+              - number
+              - 'null'
+        MemoryBytes:
+          description: The average of each step, or null if nothing was recorded.
+          type: array
+          items:
+            type:
+              - number
+              - 'null'
+        Marks:
+          description: Oldest first.
+          type: array
+          items:
+            $ref: '#/components/schemas/UsageMark'
+        Warnings:
+          description: Names the nodes whose part is missing.
+          type: array
+          items:
+            type: string
+      required:
+        - Start
+        - StepSeconds
+        - CPU
+        - MemoryBytes
+        - Marks
+        - Warnings
     Recommendation:
       description: One element of the response of `GET /recommendations`.
       type: object
@@ -8272,6 +8385,9 @@ components:
         Memory:
           description: Fraction of memory in use.
           type: number
+        Account:
+          description: Absent if the leader runs a version before 0.6.0, or has just been elected.
+          $ref: '#/components/schemas/NodeAccount'
       required:
         - NodeID
         - CPU
@@ -9115,6 +9231,24 @@ components:
       required:
         - TaskID
         - Lines
+    UsageMark:
+      description: An OOM kill, or the first start of a task of a new version.
+      type: object
+      properties:
+        At:
+          type: string
+          format: date-time
+        Kind:
+          type: string
+          enum:
+            - release
+            - oom-kill
+        ServiceID:
+          description: Absent if the service was removed or is outside of the caller's scope.
+          type: string
+      required:
+        - At
+        - Kind
     TaskResources:
       description: The resources of a task, named as in Docker's `TaskTemplate.Resources`. A setting without a value is absent.
       type: object

@@ -17,7 +17,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     'nodes|services|tasks|autoscale|routes|problems|events|networks|volumes|secrets|configs',
     'cluster/(load|maintenance|operations|server-loss|task-summary|task-page|volumes)',
     'cluster/(backups|volume-replacements)',
-    'cluster/(backup-schedule|disk-usage|ingress|service-usage|volume-locations)',
+    'cluster/(backup-schedule|disk-usage|ingress|service-usage|usage-history|volume-locations)',
     'containers/json',
     'logs',
     'users|tokens',

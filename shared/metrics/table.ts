@@ -257,6 +257,36 @@ export const METRICS = {
     labels: ['node_id', 'hostname'],
     help: 'Whether a node receives no new tasks because of disk pressure: 1 or 0.',
   },
+  shoal_node_memory_total_bytes: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['node_id', 'hostname'],
+    help: "A node's memory. Only the leader exports it.",
+  },
+  shoal_node_memory_set_aside_bytes: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['node_id', 'hostname'],
+    help: 'Memory that a node sets aside for everything but tasks. Only the leader exports it.',
+  },
+  shoal_node_memory_reserved_bytes: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['node_id', 'hostname'],
+    help: "Sum of the memory reservations of a node's tasks. Only the leader exports it.",
+  },
+  shoal_node_memory_expected_bytes: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['node_id', 'hostname'],
+    help: "Sum of the expected sizes of a node's tasks, unless none of them is measured. Only the leader exports it.",
+  },
+  shoal_node_memory_used_bytes: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['node_id', 'hostname'],
+    help: 'Memory in use on a node, also outside of tasks. Only the leader exports it.',
+  },
   swarm_manager_tasks_total: {
     topic: 'cluster',
     type: 'gauge',

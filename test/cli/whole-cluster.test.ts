@@ -73,7 +73,18 @@ test('loadText() lists the busiest service first, and marks unknown figures', (t
   const text = loadText({
     Nodes: [
       { Hostname: 'h2', State: 'down' },
-      { Hostname: 'h1', State: 'ready', CPU: 0.5, Memory: 0.251 },
+      {
+        Hostname: 'h1',
+        State: 'ready',
+        CPU: 0.5,
+        Memory: 0.251,
+        Account: {
+          TotalBytes: 1_000 * 2 ** 20,
+          ReservedBytes: 0,
+          ExpectedBytes: 2 ** 27,
+          UnmeasuredTasks: 1,
+        },
+      },
     ],
     Services: [
       { Name: 'api', Replicas: '0/1', Warnings: ['node h2 is down'] },
@@ -83,6 +94,6 @@ test('loadText() lists the busiest service first, and marks unknown figures', (t
   });
   t.is(
     text.replace(/ +/g, ' '),
-    'NODE STATE CPU MEMORY\nh1 ready 50% 25%\nh2 down - -\n\nWarning: node h2 is down\n\nSERVICE REPLICAS CORES MEMORY\nweb 2/2 1.50 64MiB\napi 0/1 - -\n',
+    'NODE STATE CPU MEMORY USED EXPECTED RESERVED SET ASIDE TOTAL\nh1 ready 50% 25% 251MiB ~128MiB 0B unknown 1000MiB\nh2 down - - unknown unknown unknown unknown unknown\n\nWarning: node h2 is down\n\nSERVICE REPLICAS CORES MEMORY\nweb 2/2 1.50 64MiB\napi 0/1 - -\n',
   );
 });

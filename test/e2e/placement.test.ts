@@ -43,9 +43,17 @@ test.serial(
       why,
       /^web\.2 +pending +no suitable node \(scheduling constraints not satisfied on 2 nodes/m,
     );
-    t.regex(why, /^web\.1 +running +h2 +the scheduler would choose this node again$/m);
-    t.regex(why, /^h2 +1 +1 +no: already runs the maximum of 1 replicas per node$/m);
-    t.regex(why, /^h3 +0 +0 +no: constraint node\.labels\.disk==ssd$/m);
+    t.regex(
+      why,
+      /^web\.1 +running +h2 +no other node accepts it \(constraint node\.labels\.disk==ssd\)$/m,
+    );
+    t.regex(why, /^h2 +1 +1 .* no: already runs the maximum of 1 replicas per node$/m);
+    t.regex(why, /^h3 +0 +0 .* no: constraint node\.labels\.disk==ssd$/m);
+    await until('the leader to store the size of web', async () =>
+      /^Expected memory per task: \S+, the measured peak/m.test(
+        await shoal('service', 'explain', 'web'),
+      ),
+    );
     await cluster.ok(manager, 'service rm web');
   },
 );

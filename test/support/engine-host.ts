@@ -69,6 +69,7 @@ import { BlobStore } from '../../agent/containers/shipped/io/blob-store.ts';
 import { StandaloneContainers } from '../../agent/containers/standalone/containers.ts';
 import { PendingOperationFiles } from '../../agent/containers/standalone/io/pending-operations.ts';
 import { Lifecycle } from '../../agent/containers/standalone/lifecycle.ts';
+import { UsageHistory } from '../../agent/containers/usage/history.ts';
 import type { TaskUsage, UsageProfiles } from '../../agent/containers/usage/recorder.ts';
 import { LocalVolumes } from '../../agent/containers/volume/io/local-volumes.ts';
 import { kernelMounter } from '../../agent/containers/volume/io/mounter.ts';
@@ -83,11 +84,9 @@ import type { AuditTrail } from '../../manager/api/audit/audit-log.ts';
 import { checkChanges } from '../../manager/api/control/check-changes.ts';
 import { Control } from '../../manager/api/control/control.ts';
 import { accessLogSources } from '../../manager/api/control/ingress/access-log-sources.ts';
-import { runningUsageNodes, usageNodes } from '../../manager/api/control/nodes/usage-nodes.ts';
-import {
-  readableService,
-  readableServices,
-} from '../../manager/api/control/permissions/readable-service.ts';
+import { nodeAccounts } from '../../manager/api/control/nodes/node-accounts.ts';
+import { findUsageNodes } from '../../manager/api/control/nodes/usage-nodes.ts';
+import { readableService } from '../../manager/api/control/permissions/readable-service.ts';
 import { readProblems } from '../../manager/api/control/reads/problems.ts';
 import { findTaskContainer } from '../../manager/api/control/reads/task-container.ts';
 import { serviceFailures } from '../../manager/api/control/services/service-failures.ts';
@@ -101,6 +100,7 @@ import { runReleases } from '../../manager/operations/releases/runner.ts';
 import { serverLossOf } from '../../manager/problems/server-loss.ts';
 import { runAllocator } from '../../manager/scheduling/allocator/runner.ts';
 import { runOrchestrator } from '../../manager/scheduling/orchestrator/runner.ts';
+import { Mirror } from '../../manager/scheduling/scheduler/mirror.ts';
 import { runScheduler } from '../../manager/scheduling/scheduler/runner.ts';
 import { Store } from '../../manager/store/store.ts';
 import { createAction, taskStatusAction } from '../../manager/store/tables.ts';
@@ -278,6 +278,9 @@ export class EngineHost {
   readonly bindSources: Record<'own' | 'far', Record<string, SourceState>> = { own: {}, far: {} };
   /** The usage profiles of this host and of the other hosts. */
   readonly usage: Record<'own' | 'far', UsageProfiles> = { own: {}, far: {} };
+  readonly history = { own: new UsageHistory(), far: new UsageHistory() };
+  /** The caller for whom requests for usage are authorized. */
+  usageReader = SOCKET_CALLER;
   /** Stubs for the current usage of the tasks on this host and on the other hosts. */
   readonly currentUsage: Record<'own' | 'far', () => TaskUsage[]> = {
     own: () => [],
@@ -487,7 +490,11 @@ export class EngineHost {
       ...nodeVolumeRoutes({ ...farDeps, ...farArchives }),
       ...taskRoutes(farRoutes, this.farRuntime),
       ...volumeRoutes(farRoutes),
-      ...usageRoutes({ profiles: () => this.usage.far, current: () => this.currentUsage.far() }),
+      ...usageRoutes({
+        profiles: () => this.usage.far,
+        current: () => this.currentUsage.far(),
+        history: (query) => this.history.far.read(query, false),
+      }),
       ...nodeAccessLogRoutes(accessLog('far')),
       ...nodeTaskLogRoutes(this.taskLogs.far.search),
       ...nodeBindSourceRoutes(probe('far')),
@@ -535,7 +542,11 @@ export class EngineHost {
       ...recommendationRoutes({
         ...relay,
         ...deps,
-        usage: { profiles: () => this.usage.own, current: () => this.currentUsage.own() },
+        usage: {
+          profiles: () => this.usage.own,
+          current: () => this.currentUsage.own(),
+          history: (query) => this.history.own.read(query, false),
+        },
       }),
       ...accessLogRoutes({ ...relay, ...deps, accessLog: accessLog('own') }),
       ...taskLogRoutes({ ...relay, ...deps, taskLogs: this.taskLogs.own.search }),
@@ -760,12 +771,8 @@ export class EngineHost {
           Date.now(),
         ),
       findAccessLogs: async () => accessLogSources(this.store, this.accessLogReader),
-      findUsageNodes: async ({ services, running }) => {
-        if (running)
-          return runningUsageNodes(store, readableServices(store, SOCKET_CALLER, services));
-        const found = services.map((id) => readableService(this.store, SOCKET_CALLER, id));
-        return usageNodes(this.store, found, Date.now());
-      },
+      findUsageNodes: async (request) =>
+        findUsageNodes(store, this.usageReader, request, Date.now()),
       checkChanges: (changes) =>
         this.control.rehearse((draft, rehearsal) => checkChanges(rehearsal, draft, { changes })),
       createRelease: (request) => releases.create(request),
@@ -780,7 +787,14 @@ export class EngineHost {
       pruneReleases: (request) => releases.prune(request),
       removeReleases: (stack) => releases.remove({ stack }),
       planService: (change) => this.control.planService({ change }),
-      nodeLoads: async () => ({ [this.self.id]: { cpu: 0.25, memory: 0.5 } }),
+      nodeLoads: async () => {
+        const mirror = new Mirror();
+        mirror.load(store, Date.now());
+        return {
+          loads: { [this.self.id]: { cpu: 0.25, memory: 0.5 } },
+          accounts: nodeAccounts(mirror),
+        };
+      },
       certificates: () => control.certificates(),
       listVolumeLocations: (request) => this.control.listVolumeLocations(request),
       changeMaintenance: (request) => control.changeMaintenance(request),

@@ -1,4 +1,5 @@
 import { h } from 'preact';
+import { accountTexts } from '../../shared/dashboard/account-text.ts';
 import { sortedTasks, type TaskRow } from '../../shared/dashboard/tasks.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
 import { remainingOn } from '../drain.ts';
@@ -11,6 +12,7 @@ import { DiskGauge, Disks, useDisks } from './disks.ts';
 import { List } from './list.ts';
 import { ActionButton, bytes, Gauge, type ViewContext } from './parts.ts';
 import { drawTask } from './rows.ts';
+import { UsageHistory } from './usage-history.ts';
 import { usePolled } from './use-polled.ts';
 import { useTasks } from './use-tasks.ts';
 
@@ -38,6 +40,7 @@ export function Node({ node, shared, tab, show, close }: Props) {
     .filter((service) => own.has(service.id) && service.moveProblem !== '')
     .filter(() => drainProgress === '' && (availability === 'drain' || progress !== ''))
     .map((service) => `${service.name} cannot move yet: ${service.moveProblem}`);
+  const memory = accountTexts(node.account, node.memoryLoad, ' ');
   return h(Details, {
     kind: 'Node',
     name,
@@ -50,13 +53,20 @@ export function Node({ node, shared, tab, show, close }: Props) {
       version === '' ? '' : `version ${version}`,
       ...labels,
     ],
-    summary: h(
-      'div',
-      { class: 'gauges wide' },
-      h(Gauge, { label: 'CPU', used: node.cpuLoad, reserved: node.cpuShare }),
-      h(Gauge, { label: 'Memory', used: node.memoryLoad, reserved: node.memoryShare }),
-      h(DiskGauge, { node, disks }),
-    ),
+    summary: [
+      h(
+        'div',
+        { class: 'gauges wide' },
+        h(Gauge, { label: 'CPU', used: node.cpuLoad, reserved: node.cpuShare }),
+        h(Gauge, { label: 'Memory', used: node.memoryLoad, reserved: node.memoryShare }),
+        h(DiskGauge, { node, disks }),
+      ),
+      h(
+        'p',
+        { class: 'quiet' },
+        `Memory used: ${memory.used} · expected for tasks: ${memory.expected} · reserved: ${memory.reserved} · set aside: ${memory.setAside}`,
+      ),
+    ],
     problem: level === 'bad' ? reason : '',
     notices: [progress, ...staying].filter(Boolean),
     diagnosis: drainProgress !== '' && h(Drain, { node, tasks: tasks ?? [], shared }),
@@ -84,6 +94,11 @@ export function Node({ node, shared, tab, show, close }: Props) {
             empty: tasks === undefined ? 'Loading…' : 'No tasks.',
             draw: (task) => drawTask(task, cluster, true),
           }),
+      },
+      {
+        name: 'usage',
+        label: 'Usage',
+        draw: () => h(UsageHistory, { kind: 'node', id, services: cluster.services }),
       },
       { name: 'disks', label: 'Disks', draw: () => h(Disks, { node, nodes: cluster.nodes }) },
     ],

@@ -1,10 +1,10 @@
 import { h } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import uPlot from 'uplot';
 import type { ScaleRecordJson } from '../../shared/docker/api/extensions.ts';
 import { watchScaling } from '../io/feeds.ts';
-import { themeChanges } from '../io/theme.ts';
 import { decisionsOf, type Sample, withSamples } from '../scaling.ts';
+import { AXIS, Chart, colour, GRID, isolatedSamples } from './chart.ts';
 import { List } from './list.ts';
 import { Time } from './parts.ts';
 
@@ -35,7 +35,7 @@ export function Scaling({ id, name }: Readonly<{ id: string; name: string }>) {
   return h(
     'div',
     { class: 'scaling' },
-    h(Chart, { samples, name }),
+    h(LoadChart, { samples, name }),
     now !== '' && h('p', { class: 'now', title: now }, now),
     forecast !== '' && h('p', { class: 'forecast' }, `Forecast: ${forecast}`),
     h(List<ScaleRecordJson>, {
@@ -56,38 +56,12 @@ export function Scaling({ id, name }: Readonly<{ id: string; name: string }>) {
   );
 }
 
-const HEIGHT = 150;
-
-function Chart({ samples, name }: Readonly<{ samples: readonly Sample[]; name: string }>) {
-  const box = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot>(undefined);
-  useEffect(() => {
-    const element = box.current;
-    if (element === null) return;
-    const chart = new uPlot(options(element.clientWidth), [[], [], []], element);
-    plot.current = chart;
-    const observer = new ResizeObserver(() =>
-      chart.setSize({ width: element.clientWidth, height: HEIGHT }),
-    );
-    observer.observe(element);
-    const scheme = matchMedia('(prefers-color-scheme: dark)');
-    const redraw = () => chart.redraw();
-    scheme.addEventListener('change', redraw);
-    themeChanges.addEventListener('change', redraw);
-    return () => {
-      scheme.removeEventListener('change', redraw);
-      themeChanges.removeEventListener('change', redraw);
-      observer.disconnect();
-      chart.destroy();
-    };
-  }, []);
-  useEffect(() => {
-    plot.current?.setData([
-      samples.map(({ atMs }) => atMs / 1000),
-      samples.map(({ tasks }) => tasks ?? null),
-      samples.map(({ load }) => (load === undefined ? null : load * 100)),
-    ]);
-  }, [samples]);
+function LoadChart({ samples, name }: Readonly<{ samples: readonly Sample[]; name: string }>) {
+  const data: uPlot.AlignedData = [
+    samples.map(({ atMs }) => atMs / 1000),
+    samples.map(({ tasks }) => tasks ?? null),
+    samples.map(({ load }) => (load === undefined ? null : load * 100)),
+  ];
   const last = samples.at(-1);
   const load =
     last?.load === undefined
@@ -102,28 +76,13 @@ function Chart({ samples, name }: Readonly<{ samples: readonly Sample[]; name: s
       h('span', { class: 'key tasks' }, `tasks ${last?.tasks ?? ''}`),
       h('span', { class: 'key load' }, last ? load : 'load'),
     ),
-    h('div', { class: 'chart', ref: box }),
+    h(Chart, { options, data }),
   );
 }
 
-/** Returns a getter for a stylesheet colour, so that the chart follows changes between light and dark themes. */
-const colour = (name: string) => () => getComputedStyle(document.body).getPropertyValue(name);
-
-/** Returns the indexes of the samples of a series whose neighbours are both gaps. */
-function isolatedSamples(chart: uPlot, series: number): number[] | null {
-  const values = [...(chart.data[series] ?? [])];
-  const isSet = (index: number) => typeof values[index] === 'number';
-  const found = [...values.keys()].filter((at) => isSet(at) && !isSet(at - 1) && !isSet(at + 1));
-  return found.length > 0 ? found : null;
-}
-
-function options(width: number): uPlot.Options {
-  const axis = { stroke: colour('--quiet'), ticks: { show: false }, font: '11px system-ui' };
-  const grid = { stroke: colour('--line'), width: 1 };
+function options(): Omit<uPlot.Options, 'width' | 'height'> {
   const stepped = uPlot.paths.stepped?.({ align: 1 });
   return {
-    width,
-    height: HEIGHT,
     legend: { show: false },
     cursor: { drag: { x: false, y: false }, points: { show: false } },
     scales: {
@@ -131,16 +90,16 @@ function options(width: number): uPlot.Options {
       load: { range: (_, __, max) => [0, Math.max(120, (max ?? 0) * 1.1)] },
     },
     axes: [
-      { ...axis, grid: { show: false }, values: '{HH}:{mm}:{ss}', space: 70, size: 24 },
+      { ...AXIS, grid: { show: false }, values: '{HH}:{mm}:{ss}', space: 70, size: 24 },
       {
-        ...axis,
+        ...AXIS,
         scale: 'tasks',
-        grid,
+        grid: GRID,
         size: 34,
         incrs: [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000],
       },
       {
-        ...axis,
+        ...AXIS,
         scale: 'load',
         side: 1,
         grid: { show: false },

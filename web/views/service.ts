@@ -14,6 +14,7 @@ import { Placement } from './placement.ts';
 import { drawTask } from './rows.ts';
 import { Scaling } from './scaling.ts';
 import { ServiceSummary } from './usage.ts';
+import { UsageHistory } from './usage-history.ts';
 import { useTasks } from './use-tasks.ts';
 
 type Props = Readonly<{
@@ -98,6 +99,7 @@ export function Service({ service, shared, tab, show, close }: Props) {
         label: 'Logs',
         draw: () => h(Logs, { source: { kind: 'service', name } }),
       },
+      { name: 'usage', label: 'Usage', draw: () => h(UsageHistory, { kind: 'service', id }) },
       ...(isScaled
         ? [{ name: 'scaling', label: 'Scaling', draw: () => h(Scaling, { id, name }) }]
         : []),

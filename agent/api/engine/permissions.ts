@@ -27,6 +27,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   // The handler returns only the caller's volumes, unless the caller `usesHosts`.
   'GET /cluster/disk-usage',
   'GET /cluster/service-usage',
+  'GET /cluster/usage-history',
   'GET /cluster/task-summary',
   'GET /cluster/task-page',
   'GET /cluster/image-policy',

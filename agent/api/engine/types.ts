@@ -340,7 +340,7 @@ export interface ControlClient {
   /** Returns the metrics of this host's manager. Works without a leader. */
   metrics(signal?: AbortSignal): Promise<readonly Metric[]>;
   /** Returns the CPU and memory usage by node id. Nodes that do not report usage are omitted. */
-  nodeLoads(signal?: AbortSignal): Promise<GetNodeLoadsResponse['loads']>;
+  nodeLoads(signal?: AbortSignal): Promise<GetNodeLoadsResponse>;
   certificates(signal?: AbortSignal): Promise<ListCertificatesResponse>;
   /** Marks the certificate of a route's host name for renewal. */
   renewCertificate(host: string, signal?: AbortSignal): Promise<void>;

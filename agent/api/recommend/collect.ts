@@ -11,6 +11,11 @@ import {
   optional,
   type Shape,
 } from '../../../shared/json/shape.ts';
+import {
+  type HistoryQuery,
+  isNodeHistory,
+  type NodeHistory,
+} from '../../containers/usage/history.ts';
 import { isProfiles } from '../../containers/usage/profile.ts';
 import type { TaskUsage, UsageProfiles, UsageRecorder } from '../../containers/usage/recorder.ts';
 import { withDeadline } from '../engine/routes/common.ts';
@@ -21,6 +26,8 @@ import { type TaskHosts, toRelayedCall } from '../relay/relayed-routes.ts';
 export const USAGE_PATH = '/service-usage';
 /** The route on which a node returns the current usage of its tasks to managers. */
 export const CURRENT_USAGE_PATH = '/service-usage/current';
+/** The route on which a node returns its history to managers. */
+export const HISTORY_PATH = '/service-usage/history';
 
 const NODE_TIMEOUT_MS = 5_000;
 const CONCURRENT_NODES = 64;
@@ -30,7 +37,7 @@ const TASK_USAGES = arrayOf(
 );
 
 export type CollectDeps = Readonly<{
-  usage: Pick<UsageRecorder, 'profiles' | 'current'>;
+  usage: Pick<UsageRecorder, 'profiles' | 'current' | 'history'>;
   hosts: TaskHosts;
   /** Returns the id of this node. */
   nodeId: () => string;
@@ -53,7 +60,7 @@ export async function collectUsage(
   nodes: readonly UsageNode[],
   serviceIds: readonly string[],
 ): Promise<NodeUsage[]> {
-  const results = await collect(deps, call, nodes, serviceIds, {
+  const results = await collect(deps, call, nodes, servicesQuery(serviceIds), {
     path: USAGE_PATH,
     shape: isProfiles,
     local: () => deps.usage.profiles(serviceIds),
@@ -69,7 +76,7 @@ export function collectCurrentUsage(
   nodes: readonly UsageNode[],
   serviceIds: readonly string[],
 ): Promise<NodeResult<TaskUsage[]>[]> {
-  return collect(deps, call, nodes, serviceIds, {
+  return collect(deps, call, nodes, servicesQuery(serviceIds), {
     path: CURRENT_USAGE_PATH,
     shape: TASK_USAGES,
     local: () => deps.usage.current(serviceIds),
@@ -77,16 +84,36 @@ export function collectCurrentUsage(
   });
 }
 
+/** Requests the history of a service, or of the whole host, from nodes. */
+export function collectHistory(
+  deps: CollectDeps,
+  call: Call,
+  nodes: readonly UsageNode[],
+  query: HistoryQuery,
+): Promise<NodeResult<NodeHistory>[]> {
+  const { range, endMs, serviceId } = query;
+  const parameters = { range, end: String(endMs), ...(serviceId && { service: serviceId }) };
+  return collect(deps, call, nodes, new URLSearchParams(parameters), {
+    path: HISTORY_PATH,
+    shape: isNodeHistory,
+    local: () => deps.usage.history(query),
+    tooOld: 'the node runs a version of Shoal before 0.6.0',
+  });
+}
+
+function servicesQuery(serviceIds: readonly string[]): URLSearchParams {
+  return new URLSearchParams(serviceIds.map((id): [string, string] => ['service', id]));
+}
+
 /** Calls a route on each node. A node that fails does not affect the others. */
 function collect<T>(
   deps: CollectDeps,
   call: Call,
   nodes: readonly UsageNode[],
-  serviceIds: readonly string[],
+  query: URLSearchParams,
   route: NodeRoute<T>,
 ): Promise<NodeResult<T>[]> {
   const limiter = new Limiter(CONCURRENT_NODES);
-  const query = new URLSearchParams(serviceIds.map((id): [string, string] => ['service', id]));
   const request = async (node: UsageNode, signal: AbortSignal) => {
     const relayed = toRelayedCall({ ...call, query, signal }, '', route.path, undefined);
     return valueIn(await deps.hosts.send({ ...node, containerId: '' }, relayed), route);

@@ -1,7 +1,10 @@
 import {
+  HISTORY_RANGES,
+  type HistoryRange,
   MAX_MEASURED_SERVICES,
   MAX_RECOMMENDED_SERVICES,
 } from '../../../shared/docker/api/advice.ts';
+import type { HistoryQuery } from '../../containers/usage/history.ts';
 import type { ControlAccess } from '../engine/control-access.ts';
 import { type Call, HttpError, json, type Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
@@ -9,10 +12,13 @@ import {
   type CollectDeps,
   CURRENT_USAGE_PATH,
   collectCurrentUsage,
+  collectHistory,
   collectUsage,
+  HISTORY_PATH,
   USAGE_PATH,
 } from './collect.ts';
 import { serviceUsageJson } from './current-usage.ts';
+import { historyEndMs, historyJson } from './history.ts';
 import { recommendationJson } from './report.ts';
 
 type Deps = CollectDeps & Readonly<{ access: Pick<ControlAccess, 'control'> }>;
@@ -22,6 +28,7 @@ export function recommendationRoutes(deps: Deps): Route[] {
   return [
     ['GET /recommendations', (call) => recommendations(deps, call)],
     ['GET /cluster/service-usage', (call) => currentUsage(deps, call)],
+    ['GET /cluster/usage-history', (call) => history(deps, call)],
   ];
 }
 
@@ -33,6 +40,7 @@ export function usageRoutes(usage: CollectDeps['usage']): Route[] {
       `GET ${CURRENT_USAGE_PATH}`,
       (call) => json(usage.current(servicesOf(call, MAX_MEASURED_SERVICES))),
     ],
+    [`GET ${HISTORY_PATH}`, (call) => json(usage.history(historyQueryOf(call)))],
   ];
 }
 
@@ -58,6 +66,43 @@ async function currentUsage(deps: Deps, call: Call): Promise<Reply> {
   const ids = found.services.map(({ serviceId }) => serviceId);
   const results = await collectCurrentUsage(deps, call, found.nodes, ids);
   return json(found.services.map((service) => serviceUsageJson(service, results)));
+}
+
+async function history(deps: Deps, call: Call): Promise<Reply> {
+  const range = rangeOf(call);
+  const [services, nodes] = [call.query.getAll('service'), call.query.getAll('node')];
+  const subjects = [...services, ...nodes];
+  if (subjects.length !== 1 || subjects.includes(''))
+    throw new HttpError(400, 'invalid parameters: expected either one "service" or one "node"');
+  const control = deps.access.control(call.caller);
+  const found = await control.findUsageNodes(
+    { services, running: false, node: nodes[0] },
+    call.signal,
+  );
+  const [service] = found.services;
+  const endMs = historyEndMs(range, deps.clock.now());
+  const query = { range, endMs, ...(service && { serviceId: service.serviceId }) };
+  const results = await collectHistory(deps, call, found.nodes, query);
+  const ids = results.flatMap(({ value }) => value?.events.map(({ serviceId }) => serviceId) ?? []);
+  const readable = service
+    ? found
+    : await control.findUsageNodes({ services: ids, running: true }, call.signal);
+  return json(historyJson(query, results, readable.services, service?.skippedNodes ?? 0));
+}
+
+function historyQueryOf(call: Call): HistoryQuery {
+  const range = rangeOf(call);
+  const endMs = Number(call.query.get('end') ?? Number.NaN);
+  if (!Number.isSafeInteger(endMs) || endMs % HISTORY_RANGES[range].stepMs !== 0)
+    throw new HttpError(400, 'invalid parameter "end": expected the end of a step in milliseconds');
+  const serviceId = call.query.get('service');
+  return { range, endMs, ...(serviceId && { serviceId }) };
+}
+
+function rangeOf({ query }: Call): HistoryRange {
+  const range = query.get('range') ?? 'day';
+  if (range === 'day' || range === 'week') return range;
+  throw new HttpError(400, 'invalid parameter "range": expected "day" or "week"');
 }
 
 function servicesOf({ query }: Call, max = MAX_RECOMMENDED_SERVICES): string[] {

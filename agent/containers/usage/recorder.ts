@@ -5,6 +5,13 @@ import { PRE_START_STEP_LABEL, SERVICE_ID_LABEL } from '../../../shared/labels/n
 import type { Log } from '../../../shared/log.ts';
 import type { ContainerConfig, Runtime, RuntimeEvent } from '../runtime/types.ts';
 import { type Counters, INITIAL_COUNTERS, sampleBetween } from './counters.ts';
+import {
+  type HistoryQuery,
+  type NodeHistory,
+  type StoredHistory,
+  type Usage,
+  UsageHistory,
+} from './history.ts';
 import { addSample, ageProfile, emptyProfile, type UsageProfile } from './profile.ts';
 import { addSize, emptySize, serviceMemory } from './size.ts';
 
@@ -18,6 +25,8 @@ const STARTUP_INTERVAL_MS = 2_000;
 const MIN_SIZE_WINDOW_MS = 1_000;
 /** While a task or a measurement is younger than this, the percentiles would lag behind the current size. */
 const YOUNG_MS = 60 * 60_000;
+/** After a longer time without a heartbeat, the usage of the host in between is unknown. */
+const MAX_HOST_WINDOW_MS = 5 * 60_000;
 /** Number of containers to read before yielding to the event loop. */
 const READ_AT_ONCE = 16;
 /** Beyond this number, the profile that was updated least recently is dropped. */
@@ -28,13 +37,20 @@ export type UsageProfiles = Readonly<Record<string, UsageProfile>>;
 /** The current usage of one task. A value that the host cannot measure yet is absent. */
 export type TaskUsage = Readonly<{ serviceId: string; cores?: number; memoryBytes?: number }>;
 
+/** `load` returns undefined if the file does not exist. */
+export type StateFile<T> = Readonly<{
+  load(): Promise<T | undefined>;
+  save(state: T): Promise<void>;
+}>;
+
 export type RecorderDeps = Readonly<{
   runtime: Pick<Runtime, 'events' | 'list'>;
   /** Returns a container's counters, or undefined if its cgroup is gone. */
   read(containerId: string): Counters | undefined;
   /** Returns a container's memory without page cache, or undefined if that is unknown. */
   readSize(containerId: string): number | undefined;
-  file: Readonly<{ load(): Promise<UsageProfiles>; save(profiles: UsageProfiles): Promise<void> }>;
+  file: StateFile<UsageProfiles>;
+  historyFile: StateFile<StoredHistory>;
   clock: Clock;
   log: Log;
 }>;
@@ -62,6 +78,10 @@ export class UsageRecorder {
   readonly #containers = new Map<string, Tracked>();
   /** Least recently updated first. */
   #profiles = new Map<string, UsageProfile>();
+  #history = new UsageHistory();
+  /** The monotonic time of the last usage of the host. */
+  #hostAtMs = Number.NEGATIVE_INFINITY;
+  #saving: Promise<void> | undefined;
   #timer: Timer | undefined;
   #startupTimer: Timer | undefined;
   readonly #sizeListeners = new Set<() => void>();
@@ -76,12 +96,13 @@ export class UsageRecorder {
 
   /** Records until the signal aborts, and then saves the profiles. */
   async run(signal: AbortSignal): Promise<void> {
-    const { runtime, file, log } = this.#deps;
-    const saved = await file.load().catch((error: unknown) => {
+    const { runtime, file, historyFile, log } = this.#deps;
+    const startAgain = (error: unknown) => {
       log.warn('cannot read the usage history of services', { error: messageOf(error) });
-      return {};
-    });
-    this.#profiles = new Map(Object.entries(saved));
+      return undefined;
+    };
+    this.#profiles = new Map(Object.entries((await file.load().catch(startAgain)) ?? {}));
+    this.#history = new UsageHistory(await historyFile.load().catch(startAgain));
     try {
       const events = runtime.events(signal);
       await this.#adopt();
@@ -94,6 +115,8 @@ export class UsageRecorder {
       this.#timer?.cancel();
       this.#startupTimer?.cancel();
       await this.#round;
+      await this.#saving;
+      for (const tracked of this.#containers.values()) this.#readIfDue(tracked);
       await this.#save();
     }
   }
@@ -125,6 +148,23 @@ export class UsageRecorder {
         ...(memoryBytes !== undefined && { memoryBytes }),
       };
     });
+  }
+
+  history(query: HistoryQuery): NodeHistory {
+    return this.#history.read(query, this.#isRunning(query.serviceId ?? ''));
+  }
+
+  /** Records the usage of the whole host since the previous call. The heartbeats call it, so that it needs no timer. */
+  recordHost(usage: Usage): void {
+    const { clock } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    const elapsedMs = nowMs - this.#hostAtMs;
+    if (elapsedMs < MIN_WINDOW_MS || this.#isStopped) return;
+    this.#hostAtMs = nowMs;
+    if (elapsedMs > MAX_HOST_WINDOW_MS) return;
+    this.#history.addHost(usage, elapsedMs, clock.now());
+    this.#unsavedSinceMs ??= nowMs;
+    this.#saveIfDue();
   }
 
   /** Returns the sizes of the services that run on this host. */
@@ -223,6 +263,14 @@ export class UsageRecorder {
     const bytes = isNew ? 0 : (this.#deps.readSize(config.id) ?? 0);
     const size = isStep ? undefined : { bytes, readAtMs };
     if (isNew && !isStep) this.#resetSizeIfReplaced(serviceId, config);
+    // A container from before version 0.6.0 has no version.
+    const { specVersion = -1, createdAtMs } = config;
+    const nowMs = this.#deps.clock.now();
+    this.#history.addStart(
+      serviceId,
+      { version: specVersion, atMs: isNew ? nowMs : createdAtMs },
+      nowMs,
+    );
     this.#containers.set(config.id, { serviceId, config, counters, readAtMs, startedAtMs, size });
     this.#schedule();
     if (isNew) this.#scheduleStartups();
@@ -296,8 +344,16 @@ export class UsageRecorder {
       if (++count % READ_AT_ONCE === 0) await sleep(clock, 0);
     }
     this.#notify();
-    const unsavedMs = clock.monotonicMs() - (this.#unsavedSinceMs ?? Number.POSITIVE_INFINITY);
-    if (unsavedMs >= SAVE_INTERVAL_MS) await this.#save();
+    this.#saveIfDue();
+  }
+
+  #saveIfDue(): void {
+    const unsavedMs =
+      this.#deps.clock.monotonicMs() - (this.#unsavedSinceMs ?? Number.POSITIVE_INFINITY);
+    if (unsavedMs < SAVE_INTERVAL_MS) return;
+    this.#saving ??= this.#save().finally(() => {
+      this.#saving = undefined;
+    });
   }
 
   #readIfDue(tracked: Tracked): void {
@@ -315,6 +371,16 @@ export class UsageRecorder {
     const profile = this.#updated(serviceId);
     const sample = sampleBetween(tracked.counters, counters, durationMs, config.resources);
     addSample(profile, sample, clock.now());
+    // The memory of an exited container has been freed.
+    const memoryBytes =
+      counters.workingSetBytes ?? tracked.counters.workingSetBytes ?? tracked.size?.bytes ?? 0;
+    this.#history.addTask(
+      serviceId,
+      { cores: sample.cores ?? 0, memoryBytes },
+      durationMs,
+      clock.now(),
+    );
+    if (sample.oomKills > 0) this.#history.addOomKill(serviceId, clock.now());
     tracked.counters = counters;
     tracked.readAtMs = readAtMs;
     if (sample.oomKills > 0 && tracked.size !== undefined)
@@ -336,10 +402,11 @@ export class UsageRecorder {
   async #save(): Promise<void> {
     if (this.#unsavedSinceMs === undefined) return;
     this.#unsavedSinceMs = undefined;
-    const { file, log } = this.#deps;
-    await file.save(this.#aged([...this.#profiles.keys()])).catch((error: unknown) => {
+    const { file, historyFile, clock, log } = this.#deps;
+    const warn = (error: unknown) =>
       log.warn('cannot save the usage history of services', { error: messageOf(error) });
-    });
+    await file.save(this.#aged([...this.#profiles.keys()])).catch(warn);
+    await historyFile.save(this.#history.stored(clock.now())).catch(warn);
   }
 }
 

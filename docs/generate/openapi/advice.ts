@@ -43,6 +43,21 @@ export const ADVICE: Section = {
         array(ref('ServiceUsage')),
       ),
     },
+    'GET /cluster/usage-history': {
+      id: 'ClusterUsageHistory',
+      summary: 'Get the CPU and memory usage of a service or a node in the last day or week',
+      description:
+        'Each node keeps its own part. The warnings name the nodes whose part is missing.',
+      ...READS,
+      query: {
+        'service?': string('Name or ID. Exactly one of `service` and `node` is required.'),
+        'node?': string('Name or ID.'),
+        'range?': string(
+          '`day` (the default) in steps of a minute, or `week` in steps of 15 minutes.',
+        ),
+      },
+      responses: returns('The averages, releases and OOM kills.', ref('UsageHistory')),
+    },
     'GET /recommendations': {
       id: 'ServiceRecommend',
       summary: 'Recommend CPU and memory reservations and limits',

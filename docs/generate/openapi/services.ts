@@ -38,6 +38,7 @@ export const SERVICES: Section = {
           TasksOfService: integer("Number of this service's tasks on the node."),
           Tasks: integer('Number of all tasks on the node.'),
           Next: boolean('Whether the node would receive the next task.'),
+          'Account?': ref('NodeAccount'),
         }),
         'The nodes, sorted by hostname.',
       ),
@@ -53,6 +54,9 @@ export const SERVICES: Section = {
         'At most 200 tasks, with pending ones first.',
       ),
       MoreTasks: integer('Number of tasks that were omitted.'),
+      'ExpectedSize?': string(
+        'The memory that one task is expected to use, and where that figure comes from.',
+      ),
       'Canary?': string("The state or result of the latest update's canary."),
       'KilledTasks?': string('The tasks that were killed during recent scale-downs.'),
       'FailedUpdate?': string('The version that new tasks get after a failed update.'),

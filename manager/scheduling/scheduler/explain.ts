@@ -1,10 +1,16 @@
+import { formatBinarySize } from '../../../shared/docker/size.ts';
+import type { TaskSize } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Node, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { reasonText } from '../../../shared/reasons/text.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { filtersOf } from './filters.ts';
 import { candidateOf, type Group, plan } from './plan.ts';
-import { preference } from './spread.ts';
+import { fullnessOf } from './room.ts';
+import { expectedSizeOf, type Sizes } from './sizes.ts';
+import { LESS_FULL, preference, TIE } from './spread.ts';
 import { claimOf, MutableUsage } from './usage.ts';
+
+const MAX_REASONS = 2;
 
 /** The result of evaluating one node for an additional task of a group. */
 export type NodeEvaluation = Readonly<{
@@ -41,7 +47,10 @@ export function nextNode(cluster: ClusterView, group: Group): Node | undefined {
   return decision?.kind === 'assign' ? cluster.node(decision.nodeId) : undefined;
 }
 
-/** Explains whether the scheduler would place an assigned task on the same node again, and if not, why. */
+/**
+ * Names the criterion that decides for an assigned task's node, or for another node. The original decision is not
+ * stored, so the task is placed again in the current cluster.
+ */
 export function explainPlacement(cluster: ClusterView, group: Group, task: Task): string {
   const own = cluster.node(task.nodeId);
   if (own === undefined) return "the task's node was removed from the cluster";
@@ -50,18 +59,72 @@ export function explainPlacement(cluster: ClusterView, group: Group, task: Task)
   if (evaluation?.refusal !== undefined) {
     return `the task stays, but its node would not accept it now: ${evaluation.refusal}`;
   }
-  const next = nextNode(without, group);
-  if (next === undefined || next.id === own.id) {
-    return group.nodeId === undefined
-      ? 'the scheduler would choose this node again'
-      : 'one task runs on each node';
-  }
-  const [best, current] = [next, own].map((node) =>
+  if (group.nodeId !== undefined) return 'one task runs on each node';
+  const next = nextNode(without, group) ?? own;
+  if (next.id === own.id && task.volumeNodeId === own.id && group.rules?.volume !== 'ignore')
+    return 'the volumes of its slot are on this node';
+  const rival = next.id === own.id ? nextNode(withoutNode(without, own.id), group) : next;
+  if (rival === undefined) return onlyNodeReason(evaluateNodes(without, group), own);
+  const loser = next.id === own.id ? rival : own;
+  const [best, other] = [next, loser].map((node) =>
     candidateOf(without, node, without.usage(node.id), group),
   );
-  const why = best && current && preference(best, current, group.rules?.order);
-  const name = next.description?.hostname ?? next.id;
-  return `the task stays, but ${name} would be chosen now: ${why ?? 'placement preferences'}`;
+  const name = rival.description?.hostname ?? rival.id;
+  const ranked = best && other && preference(best, other, group.rules?.order);
+  if (ranked === TIE) return `as suitable as ${name}`;
+  const percent = (node: Node) =>
+    `${Math.round(100 * fullnessOf({ node, usage: without.usage(node.id) }))}%`;
+  const figures =
+    ranked === LESS_FULL ? ` (${percent(next)} against ${percent(loser)}, without this task)` : '';
+  const why = ranked === undefined ? overridingReason(group, task) : ranked + figures;
+  return next.id === own.id
+    ? `preferred to ${name}: ${why}`
+    : `the task stays, but ${name} would be chosen now: ${why}`;
+}
+
+/** Names the rule that has decided against the ranking of two nodes. */
+function overridingReason({ storage, stackData }: Group, { spec }: Task): string {
+  const descriptors = spec?.placement?.spreadOver ?? [];
+  if (descriptors.length > 0) return `spread over ${descriptors.join(' and ')}`;
+  if (stackData !== undefined) return "the stack's other volumes are there";
+  return storage === undefined
+    ? 'the volumes of its slot are there'
+    : 'its cluster volumes were last used there';
+}
+
+/** Names the most common reasons for which the other nodes refuse a task. */
+function onlyNodeReason(evaluations: readonly NodeEvaluation[], own: Node): string {
+  const others = evaluations.filter(({ node }) => node.id !== own.id);
+  if (others.length === 0) return 'the only node of the cluster';
+  const reasons = [...Map.groupBy(others, ({ refusal }) => refusal ?? 'does not have its data')]
+    .sort(([, a], [, b]) => b.length - a.length)
+    .map(([reason]) => reason);
+  const more = reasons.length > MAX_REASONS ? ['and other reasons'] : [];
+  return `no other node accepts it (${[...reasons.slice(0, MAX_REASONS), ...more].join('; ')})`;
+}
+
+/** Describes a task's expected size, and where that figure comes from. `stored` is the service's measurement. */
+export function explainSize(task: Task, sizes: Sizes, stored: TaskSize | undefined): string {
+  const bytes = expectedSizeOf(task, sizes);
+  if (bytes === 0) return 'unknown, because no task has been measured yet';
+  const { reservations, limits } = task.spec?.resources ?? {};
+  const size = formatBinarySize(bytes);
+  const measured = stored
+    ? `the measured peak is ${formatBinarySize(stored.peakBytes)}`
+    : 'no task has been measured yet';
+  if (bytes === reservations?.memoryBytes) return `${size}, its reservation (${measured})`;
+  if (stored === undefined) return `unknown, because ${measured} (the scheduler assumes ${size})`;
+  if (bytes === limits?.memoryBytes) return `${size}, its limit (${measured})`;
+  return `${size}, the measured peak (usually up to ${formatBinarySize(stored.typicalBytes)})`;
+}
+
+function withoutNode(cluster: ClusterView, nodeId: string): ClusterView {
+  return {
+    usage: (id) => cluster.usage(id),
+    failures: (id, key) => cluster.failures(id, key),
+    nodes: () => [...cluster.nodes()].filter(({ id }) => id !== nodeId),
+    node: (id) => (id === nodeId ? undefined : cluster.node(id)),
+  };
 }
 
 function withoutTask(cluster: ClusterView, task: Task): ClusterView {

@@ -70,6 +70,9 @@ export function rerank(candidate: Candidate, usage: NodeUsage, tasksOfService: n
   return isChanged;
 }
 
+export const TIE = 'lower node ID';
+export const LESS_FULL = 'less of its memory is expected to be in use';
+
 /** Reasons for preferring one node over another, in the order of the numbers that `Compare` returns. */
 const PREFERENCES = [
   'no recent task failures of the service',
@@ -77,13 +80,13 @@ const PREFERENCES = [
   'fewer tasks',
   'more free memory',
   'more free CPU',
-  'lower node ID',
+  TIE,
   'already runs tasks',
   'less free memory',
   'less free CPU',
   'more tasks',
   'has room for the expected memory use',
-  'less of its memory is expected to be in use',
+  LESS_FULL,
 ] as const;
 
 /**

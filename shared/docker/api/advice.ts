@@ -1,6 +1,7 @@
 // The responses of the routes that diagnose a service: its failures, its recent load and its resource recommendation.
 import type { ReasonJson } from '../../reasons/encoding.ts';
 import type { Integer, Timestamp } from './common.ts';
+import type { NodeAccountJson } from './extensions.ts';
 
 export type FailureCause = 'exit' | 'out-of-memory' | 'unhealthy' | 'rejected' | 'error';
 
@@ -134,6 +135,36 @@ export type ServiceUsageJson = Readonly<{
   Warnings: readonly string[];
 }>;
 
+/** The length and the number of the steps in each range of `GET /cluster/usage-history`. */
+export const HISTORY_RANGES = {
+  day: { stepMs: 60_000, steps: 1_440 },
+  week: { stepMs: 15 * 60_000, steps: 672 },
+} as const;
+export type HistoryRange = keyof typeof HISTORY_RANGES;
+
+/** The response of `GET /cluster/usage-history`. It covers all tasks of a service, or all processes of a node. */
+export type UsageHistoryJson = Readonly<{
+  /** The start of the first step. */
+  Start: Timestamp;
+  StepSeconds: Integer;
+  /** The average of each step in cores, or null if nothing was recorded. */
+  CPU: readonly (number | null)[];
+  /** The average of each step, or null if nothing was recorded. */
+  MemoryBytes: readonly (number | null)[];
+  /** Oldest first. */
+  Marks: readonly UsageMarkJson[];
+  /** Names the nodes whose part is missing. */
+  Warnings: readonly string[];
+}>;
+
+/** An OOM kill, or the first start of a task of a new version. */
+export type UsageMarkJson = Readonly<{
+  At: Timestamp;
+  Kind: 'release' | 'oom-kill';
+  /** Absent if the service was removed or is outside of the caller's scope. */
+  ServiceID?: string;
+}>;
+
 /** The response of `GET /services/{id}/explain`. */
 export type ExplanationJson = Readonly<{
   ServiceName: string;
@@ -143,6 +174,7 @@ export type ExplanationJson = Readonly<{
     TasksOfService: number;
     Tasks: number;
     Next: boolean;
+    Account?: NodeAccountJson;
   }>[];
   Tasks: readonly Readonly<{ Name: string; State: string; Hostname?: string; Reason: string }>[];
   MoreTasks: number;
@@ -154,4 +186,6 @@ export type ExplanationJson = Readonly<{
   KilledTasks?: string;
   /** The version that new tasks get after a failed update. */
   FailedUpdate?: string;
+  /** The memory that one task is expected to use, and where that figure comes from. */
+  ExpectedSize?: string;
 }>;

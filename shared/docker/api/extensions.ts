@@ -96,4 +96,19 @@ export type NodeLoadJson = Readonly<{
   CPU: number;
   /** Fraction of memory in use. */
   Memory: number;
+  /** Absent if the leader runs a version before 0.6.0, or has just been elected. */
+  Account?: NodeAccountJson;
+}>;
+
+/** The scheduler's account of a node's memory. A figure that is unknown is absent. */
+export type NodeAccountJson = Readonly<{
+  TotalBytes: Integer;
+  /** The part of the total that the host, Shoal and standalone containers need. */
+  SetAsideBytes?: Integer;
+  /** The sum of the tasks' reservations. */
+  ReservedBytes: Integer;
+  /** The sum of the tasks' expected sizes. Absent if none of the tasks has a measured size. */
+  ExpectedBytes?: Integer;
+  /** The number of tasks that count with an assumed size, because their service has no measurement yet. */
+  UnmeasuredTasks: Integer;
 }>;

@@ -94,12 +94,36 @@ test('explain shows each node and where the next task would be placed', async (t
   t.is(
     text,
     `TASK   STATE    NODE  WHY
-web.1  running  h1    the scheduler would choose this node again
-web.2  running  h2    the scheduler would choose this node again
+web.1  running  h1    preferred to h2: fewer tasks of the service
+web.2  running  h2    preferred to h1: fewer tasks of the service
 
-NODE  TASKS  OF web  TAKES ONE MORE
-h1    1      1       yes, preferred for the next task
-h2    1      1       yes
+Expected memory per task: unknown, because no task has been measured yet
+
+NODE  TASKS  OF web  EXPECTED MEMORY  TAKES ONE MORE
+h1    1      1       unknown          yes, preferred for the next task
+h2    1      1       unknown          yes
 `,
   );
+});
+
+test('explain warns about an overfull node that runs the service', (t) => {
+  const Account = {
+    TotalBytes: 2 ** 30,
+    SetAsideBytes: 2 ** 28,
+    ReservedBytes: 0,
+    ExpectedBytes: 2 ** 30,
+    UnmeasuredTasks: 0,
+  };
+  const Nodes = [1, 0].map((own) => ({
+    Hostname: `h${own}`,
+    Tasks: 2,
+    TasksOfService: own,
+    Next: false,
+    Account,
+  }));
+  const text = placementText({ ServiceName: 'web', Nodes, Tasks: [], MoreTasks: 0 });
+  t.regex(text, /^h0 +2 +0 +1GiB of 768MiB +yes$/m);
+  t.deepEqual(text.match(/^Warning.*/gm), [
+    'Warning: the tasks on h1 are expected to need 1GiB of memory at their peaks, but it has 768MiB for tasks',
+  ]);
 });

@@ -43,6 +43,28 @@ export const SERVICE_JOBS: readonly Job[] = [
     },
   },
   {
+    title: "see a service's memory before an OOM kill",
+    async run({ host, engine, openOverview }) {
+      const { ID: id } = await createService(engine, 'leaky', 1);
+      host.history.own.addTask(id, { cores: 0.5, memoryBytes: 2 ** 28 }, 3_600_000, Date.now());
+      host.history.own.addOomKill(id, Date.now());
+      const page = await openOverview();
+      await row(page, 'services', 'leaky').click();
+      await page.getByRole('button', { name: 'Usage' }).click();
+      await page
+        .getByRole('figure', { name: 'Memory: highest average 256 MiB' })
+        .locator('canvas')
+        .waitFor();
+      const week = page.waitForResponse(/usage-history.*range=week/);
+      await page.getByRole('button', { name: 'Last week' }).click();
+      await week;
+      await page
+        .getByRole('list', { name: 'latest releases and OOM kills' })
+        .getByText('OOM kill')
+        .waitFor();
+    },
+  },
+  {
     title: 'open a shell',
     async run({ engine, openOverview }) {
       await createService(engine, 'app', 1);

@@ -161,8 +161,7 @@ function controlClient(
       link.unary(ControlService.planService, { change }, read(signal)),
     metrics: async (signal) =>
       (await link.unary(ControlService.getMetrics, {}, read(signal))).metrics,
-    nodeLoads: async (signal) =>
-      (await link.unary(ControlService.getNodeLoads, {}, read(signal))).loads,
+    nodeLoads: (signal) => link.unary(ControlService.getNodeLoads, {}, read(signal)),
     certificates: (signal) => link.unary(ControlService.listCertificates, {}, read(signal)),
     renewCertificate: async (host, signal) => {
       await link.unary(ControlService.renewCertificate, { host }, write(signal));

@@ -3,6 +3,7 @@ import type {
   PlannedTask,
   PlanServiceResponse,
 } from '../../../../shared/gen/shoal/v1/control.ts';
+import { accountField } from './node-account.ts';
 import { taskState } from './task.ts';
 
 /** Returns the response of `GET /services/{id}/explain`, which explains the placement of a service's tasks. */
@@ -17,6 +18,7 @@ export function explanationJson(explained: ExplainServiceResponse) {
       TasksOfService: node.tasksOfService,
       Tasks: node.tasks,
       Next: node.next,
+      ...accountField(node.account),
     })),
     Tasks: explained.tasks.map((task) => ({
       ID: task.taskId,
@@ -26,6 +28,7 @@ export function explanationJson(explained: ExplainServiceResponse) {
       Reason: task.reason,
     })),
     MoreTasks: explained.moreTasks,
+    ...(explained.expectedSize !== undefined && { ExpectedSize: explained.expectedSize }),
     ...(explained.canary !== undefined && { Canary: explained.canary }),
     ...(explained.killedTasks !== undefined && { KilledTasks: explained.killedTasks }),
     ...(explained.failedUpdate !== undefined && { FailedUpdate: explained.failedUpdate }),

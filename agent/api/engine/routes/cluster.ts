@@ -42,6 +42,7 @@ import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { hostPoolJson, hostPoolSpec } from '../json/host-pool.ts';
 import { changedIngress, ingressJson } from '../json/ingress.ts';
+import { accountField } from '../json/node-account.ts';
 import { checkVersionGates } from '../version-gates.ts';
 import { recoveryStartOf } from './recovery-start.ts';
 
@@ -179,14 +180,15 @@ export function clusterRoutes(deps: Deps): Route[] {
   ];
 }
 
-/** Returns the fraction of CPU and memory that each node uses. */
+/** Returns the fraction of CPU and memory that each node uses, and the account of its memory. */
 async function load(deps: Deps, call: Call): Promise<Reply> {
-  const loads = await deps.access.control(call.caller).nodeLoads(call.signal);
+  const { loads, accounts } = await deps.access.control(call.caller).nodeLoads(call.signal);
   return json(
     Object.entries(loads).map(([NodeID, { cpu, memory }]) => ({
       NodeID,
       CPU: cpu,
       Memory: memory,
+      ...accountField(accounts[NodeID]),
     })),
   );
 }

@@ -2,6 +2,7 @@ import { aborted } from '../../../../shared/async/abort.ts';
 import { sleepOrAbort } from '../../../../shared/clock.ts';
 import { CSI_RELAY_PROTOCOL } from '../../../../shared/csi/io/relay-frames.ts';
 import { digestOfName } from '../../../../shared/docker/reference.ts';
+import { NANO_CPUS_PER_CPU } from '../../../../shared/docker/units.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { listeningPorts } from '../../../../shared/io/listening-ports.ts';
@@ -10,6 +11,7 @@ import { silentLog } from '../../../../shared/log.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { joinHostPort, splitHostPort } from '../../../../shared/model/network/host-port.ts';
 import { checkMeshPort } from '../../../../shared/model/network/mesh.ts';
+import { memoryBytesOf } from '../../../../shared/model/node/size.ts';
 import { isGuarded } from '../../../../shared/model/service/port-conflicts.ts';
 import { mountsDerivedVolume } from '../../../../shared/model/volume/unwritten.ts';
 import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identity.ts';
@@ -463,6 +465,7 @@ export async function startMember(
     if (areGuarded) dataPlane.keepPorts((hostListeners.current ?? []).filter(isGuarded));
   };
   guardListeners();
+  const readLoad = hostLoad(clock);
   const session = new AgentSession({
     link: managerLink(identity),
     managers: directory,
@@ -478,7 +481,14 @@ export async function startMember(
     log: log.with({ part: 'session' }),
     description: description(),
     address: advertised.host,
-    load: hostLoad(clock),
+    load() {
+      const load = readLoad();
+      const cores = (host.resources?.nanoCpus ?? 0) / NANO_CPUS_PER_CPU;
+      const memoryBytes = memoryBytesOf({ ...host, ...parts.capacity.report });
+      if (load)
+        parts.usage.recordHost({ cores: load.cpu * cores, memoryBytes: load.memory * memoryBytes });
+      return load;
+    },
   });
   const sizes: SizeReporter = new SizeReporter({
     sizes: () => parts.usage.sizes(),

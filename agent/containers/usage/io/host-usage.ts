@@ -2,10 +2,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { readStateFile } from '../../../../shared/io/state-file.ts';
+import type { Shape } from '../../../../shared/json/shape.ts';
 import type { CgroupMounts } from '../../runtime/cgroups/cgroup.ts';
 import { type Counters, countersOf } from '../counters.ts';
-import { isProfiles } from '../profile.ts';
-import type { RecorderDeps, UsageProfiles } from '../recorder.ts';
+import type { StateFile } from '../recorder.ts';
 import { unreclaimableBytes } from '../size.ts';
 
 /** Reads the counters of a cgroup. The files are not kept open, because they are read only once a minute. */
@@ -32,10 +32,10 @@ function read(mounts: CgroupMounts, controller: string, cgroup: string, file: st
   }
 }
 
-export function usageFile(path: string): RecorderDeps['file'] {
+export function usageFile<T>(path: string, shape: Shape): StateFile<T> {
   const remedy = 'the history starts again, and no action is needed';
   return {
-    load: async () => (await readStateFile<UsageProfiles>(path, isProfiles, remedy)) ?? {},
-    save: (profiles) => replaceFile(path, JSON.stringify(profiles)),
+    load: () => readStateFile<T>(path, shape, remedy),
+    save: (state) => replaceFile(path, JSON.stringify(state)),
   };
 }

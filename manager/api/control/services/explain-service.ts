@@ -30,12 +30,14 @@ import { decideRebalance, type RebalanceView } from '../../../scheduling/rebalan
 import {
   evaluateNodes,
   explainPlacement,
+  explainSize,
   nextNode,
 } from '../../../scheduling/scheduler/explain.ts';
 import { groupOf } from '../../../scheduling/scheduler/group.ts';
 import { Mirror } from '../../../scheduling/scheduler/mirror.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
+import { nodeAccount } from '../nodes/node-accounts.ts';
 
 const MAX_TASKS = 200;
 /**
@@ -53,7 +55,8 @@ export function explainService(
   const cluster = new Mirror();
   cluster.load(store, clock.now());
   const createId = () => newId(random);
-  const group = groupOf(store, cluster, [nextTask(store, service, clock.now(), createId)]);
+  const task = nextTask(store, service, clock.now(), createId);
+  const group = groupOf(store, cluster, [task]);
   const isGlobal = service.spec?.mode?.$case.startsWith('global') ?? false;
   const next = isGlobal ? undefined : nextNode(cluster, group);
   const nodes = evaluateNodes(cluster, group).map(({ node, refusal = '', ...counts }) => ({
@@ -62,6 +65,7 @@ export function explainService(
     refusal,
     ...counts,
     next: node.id === next?.id,
+    account: nodeAccount(cluster, node),
   }));
   const tasks = [...store.tasksOfService(service.id)]
     .filter((task) => isWanted(task.desiredState) && !isTerminal(stateOf(task)))
@@ -73,6 +77,7 @@ export function explainService(
     nodes: nodes.sort((a, b) => (a.hostname < b.hostname ? -1 : 1)),
     tasks: explainTasks(store, service, cluster, tasks.slice(0, MAX_TASKS)),
     moreTasks: Math.max(0, tasks.length - MAX_TASKS),
+    expectedSize: explainSize(task, cluster.sizes, store.get('autoscaling', service.id)?.size),
     canary: explainCanary(store, service),
     killedTasks: kills && killsText(kills),
     failedUpdate: failedUpdateText(store, service),
@@ -133,10 +138,10 @@ function explainTasks(
     const portProblem = portProblemOf(task);
     if (portProblem !== undefined) return portProblem;
     // Tasks with the same spec version on the same node have the same explanation.
-    const key = `${task.specVersion}/${task.nodeId}/${task.volumes ? task.id : ''}`;
+    const key = `${task.specVersion}/${task.nodeId}/${task.volumes || task.volumeNodeId ? task.id : ''}`;
     const reason = known.get(key);
     if (reason !== undefined || evaluationsLeft <= 0) return reason ?? '';
-    evaluationsLeft -= 2 * cluster.nodeCount;
+    evaluationsLeft -= 3 * cluster.nodeCount;
     const isGlobal = service.spec?.mode?.$case.startsWith('global') ?? false;
     const group = groupOf(store, cluster, [task]);
     const own = isGlobal ? group : { ...group, nodeId: undefined };

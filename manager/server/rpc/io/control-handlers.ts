@@ -11,11 +11,13 @@ import type { AuthorizedControl } from '../../../api/control/authorized-control.
 import { type BackupDeps, backup } from '../../../api/control/backups/backup.ts';
 import type { Control } from '../../../api/control/control.ts';
 import { accessLogSources } from '../../../api/control/ingress/access-log-sources.ts';
-import { runningUsageNodes, usageNodes } from '../../../api/control/nodes/usage-nodes.ts';
 import {
-  readableService,
-  readableServices,
-} from '../../../api/control/permissions/readable-service.ts';
+  currentLoads,
+  nodeAccounts,
+  nodeMemoryMetrics,
+} from '../../../api/control/nodes/node-accounts.ts';
+import { findUsageNodes } from '../../../api/control/nodes/usage-nodes.ts';
+import { readableService } from '../../../api/control/permissions/readable-service.ts';
 import { autoscaleMetrics, managerMetrics } from '../../../api/control/reads/metrics.ts';
 import { readProblems } from '../../../api/control/reads/problems.ts';
 import { findTaskContainer } from '../../../api/control/reads/task-container.ts';
@@ -37,6 +39,7 @@ import { listOperations } from '../../../operations/progress/list-operations.ts'
 import type { Releases } from '../../../operations/releases/releases.ts';
 import { serverLossOf } from '../../../problems/server-loss.ts';
 import type { Consensus } from '../../../raft/client/consensus.ts';
+import type { Account } from '../../../scheduling/scheduler/account.ts';
 import type { Admitted } from '../guard.ts';
 import type { Methods } from './methods.ts';
 
@@ -60,6 +63,7 @@ type ControlHandlerDeps = BackupDeps &
     releasesFor: (caller: Admitted) => Releases;
     hostnameOf: (nodeId: string) => string;
     autoscaler: Autoscaler;
+    account: Account;
     alertSinks: AlertSinks;
     traffic: TrafficMonitor;
     openStore: OpenBackupStore;
@@ -256,12 +260,9 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
       }),
     ),
     findUsageNodes: handleUnary(
-      methods.here(ControlService.findUsageNodes.path, ({ services, running }, _signal, caller) => {
-        if (running)
-          return runningUsageNodes(deps.store, readableServices(deps.store, caller.user, services));
-        const found = services.map((service) => readableService(deps.store, caller.user, service));
-        return usageNodes(deps.store, found, deps.clock.now());
-      }),
+      methods.here(ControlService.findUsageNodes.path, (request, _signal, caller) =>
+        findUsageNodes(deps.store, caller.user, request, deps.clock.now()),
+      ),
     ),
     checkChanges: handleUnary(
       methods.here(ControlService.checkChanges.path, (request, signal, caller) =>
@@ -333,18 +334,23 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         const status = consensus.status();
         const now = { wallMs: clock.now(), monotonicMs: clock.monotonicMs() };
         const all = { services: [], records: false, replay: false };
+        const { mirror } = deps.account;
         return {
           metrics: [
             ...managerMetrics(store, status, now),
             ...(autoscaler.isLeading ? autoscaleMetrics(autoscaler.describe(all).services) : []),
             ...(deps.traffic.isLeading ? routeMetrics(store, deps.traffic) : []),
+            ...(mirror ? nodeMemoryMetrics(mirror, currentLoads(store, liveness.loads())) : []),
             ...processMetrics('shoal-manager'),
           ],
         };
       }),
     ),
     getNodeLoads: handleUnary(
-      methods.onLeader(ControlService.getNodeLoads, async () => ({ loads: liveness.loads() })),
+      methods.onLeader(ControlService.getNodeLoads, async () => ({
+        loads: currentLoads(deps.store, liveness.loads()),
+        accounts: nodeAccounts(deps.account.mirror),
+      })),
     ),
     issueServerCertificate: handleUnary(
       methods.here(ControlService.issueServerCertificate.path, async (request) => ({

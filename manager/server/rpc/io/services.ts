@@ -217,6 +217,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
       alertSinks,
       authority,
       autoscaler,
+      account,
       traffic,
       channels,
       dispatcher,

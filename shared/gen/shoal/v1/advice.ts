@@ -51,6 +51,8 @@ export interface FindUsageNodesRequest {
    * that the caller is not allowed to read, is omitted from the response.
    */
   running: boolean;
+  /** An id or name. If it is set, only this node is selected, and the other fields are ignored. */
+  node?: string | undefined;
 }
 
 export interface FindUsageNodesResponse {
@@ -68,6 +70,7 @@ export interface ServiceUsageNodes {
   skippedNodes: number;
   /** Recent OOM kills in the task history of the selected nodes. */
   oomKills: NodeOomKills[];
+  isJob?: boolean | undefined;
 }
 
 export interface NodeOomKills {
@@ -436,7 +439,7 @@ export const FailedSlot: MessageFns<FailedSlot> = {
 };
 
 function createBaseFindUsageNodesRequest(): FindUsageNodesRequest {
-  return { services: [], running: false };
+  return { services: [], running: false, node: undefined };
 }
 
 export const FindUsageNodesRequest: MessageFns<FindUsageNodesRequest> = {
@@ -446,6 +449,9 @@ export const FindUsageNodesRequest: MessageFns<FindUsageNodesRequest> = {
     }
     if (message.running !== false) {
       writer.uint32(16).bool(message.running);
+    }
+    if (message.node !== undefined) {
+      writer.uint32(26).string(message.node);
     }
     return writer;
   },
@@ -479,6 +485,14 @@ export const FindUsageNodesRequest: MessageFns<FindUsageNodesRequest> = {
             message.running = reader.bool();
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.node = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -498,6 +512,7 @@ export const FindUsageNodesRequest: MessageFns<FindUsageNodesRequest> = {
     const message = createBaseFindUsageNodesRequest();
     message.services = object.services?.map((e) => e) || [];
     message.running = object.running ?? false;
+    message.node = object.node ?? undefined;
     return message;
   },
 };
@@ -570,7 +585,7 @@ export const FindUsageNodesResponse: MessageFns<FindUsageNodesResponse> = {
 };
 
 function createBaseServiceUsageNodes(): ServiceUsageNodes {
-  return { serviceId: "", nodeIds: [], skippedNodes: 0, oomKills: [] };
+  return { serviceId: "", nodeIds: [], skippedNodes: 0, oomKills: [], isJob: undefined };
 }
 
 export const ServiceUsageNodes: MessageFns<ServiceUsageNodes> = {
@@ -586,6 +601,9 @@ export const ServiceUsageNodes: MessageFns<ServiceUsageNodes> = {
     }
     for (const v of message.oomKills) {
       NodeOomKills.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.isJob !== undefined) {
+      writer.uint32(40).bool(message.isJob);
     }
     return writer;
   },
@@ -635,6 +653,14 @@ export const ServiceUsageNodes: MessageFns<ServiceUsageNodes> = {
             message.oomKills.push(NodeOomKills.decode(reader, reader.uint32()));
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isJob = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -656,6 +682,7 @@ export const ServiceUsageNodes: MessageFns<ServiceUsageNodes> = {
     message.nodeIds = object.nodeIds?.map((e) => e) || [];
     message.skippedNodes = object.skippedNodes ?? 0;
     message.oomKills = object.oomKills?.map((e) => NodeOomKills.fromPartial(e)) || [];
+    message.isJob = object.isJob ?? undefined;
     return message;
   },
 };

@@ -110,7 +110,11 @@ export interface ExplainServiceResponse {
     | string
     | undefined;
   /** The version that new tasks get after a failed update. Absent if no update has failed. */
-  failedUpdate?: string | undefined;
+  failedUpdate?:
+    | string
+    | undefined;
+  /** The memory that one task is expected to use, and where that figure comes from. */
+  expectedSize?: string | undefined;
 }
 
 export interface NodeVerdict {
@@ -122,6 +126,7 @@ export interface NodeVerdict {
   tasks: number;
   /** True if this node would receive the next task. */
   next: boolean;
+  account?: NodeAccount | undefined;
 }
 
 export interface TaskPlacement {
@@ -261,11 +266,29 @@ export interface GetNodeLoadsRequest {
 export interface GetNodeLoadsResponse {
   /** By node id. Nodes that have not reported their usage are omitted. */
   loads: { [key: string]: NodeLoad };
+  /** By node id. Empty before version 0.6.0, and until a new leader has loaded all tasks. */
+  accounts: { [key: string]: NodeAccount };
 }
 
 export interface GetNodeLoadsResponse_LoadsEntry {
   key: string;
   value: NodeLoad | undefined;
+}
+
+export interface GetNodeLoadsResponse_AccountsEntry {
+  key: string;
+  value: NodeAccount | undefined;
+}
+
+/** The scheduler's account of one node's memory. */
+export interface NodeAccount {
+  totalBytes: number;
+  /** Absent if the node runs a version before 0.6.0. */
+  setAsideBytes?: number | undefined;
+  reservedBytes: number;
+  /** Absent if none of the node's tasks has a measured size. */
+  expectedBytes?: number | undefined;
+  unmeasuredTasks: number;
 }
 
 export interface IssueServerCertificateRequest {
@@ -705,6 +728,7 @@ function createBaseExplainServiceResponse(): ExplainServiceResponse {
     canary: undefined,
     killedTasks: undefined,
     failedUpdate: undefined,
+    expectedSize: undefined,
   };
 }
 
@@ -736,6 +760,9 @@ export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
     }
     if (message.failedUpdate !== undefined) {
       writer.uint32(106).string(message.failedUpdate);
+    }
+    if (message.expectedSize !== undefined) {
+      writer.uint32(242).string(message.expectedSize);
     }
     return writer;
   },
@@ -825,6 +852,14 @@ export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
             message.failedUpdate = reader.string();
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.expectedSize = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -851,12 +886,13 @@ export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
     message.canary = object.canary ?? undefined;
     message.killedTasks = object.killedTasks ?? undefined;
     message.failedUpdate = object.failedUpdate ?? undefined;
+    message.expectedSize = object.expectedSize ?? undefined;
     return message;
   },
 };
 
 function createBaseNodeVerdict(): NodeVerdict {
-  return { nodeId: "", hostname: "", refusal: "", tasksOfService: 0, tasks: 0, next: false };
+  return { nodeId: "", hostname: "", refusal: "", tasksOfService: 0, tasks: 0, next: false, account: undefined };
 }
 
 export const NodeVerdict: MessageFns<NodeVerdict> = {
@@ -878,6 +914,9 @@ export const NodeVerdict: MessageFns<NodeVerdict> = {
     }
     if (message.next !== false) {
       writer.uint32(48).bool(message.next);
+    }
+    if (message.account !== undefined) {
+      NodeAccount.encode(message.account, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -943,6 +982,14 @@ export const NodeVerdict: MessageFns<NodeVerdict> = {
             message.next = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.account = NodeAccount.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -966,6 +1013,9 @@ export const NodeVerdict: MessageFns<NodeVerdict> = {
     message.tasksOfService = object.tasksOfService ?? 0;
     message.tasks = object.tasks ?? 0;
     message.next = object.next ?? false;
+    message.account = (object.account !== undefined && object.account !== null)
+      ? NodeAccount.fromPartial(object.account)
+      : undefined;
     return message;
   },
 };
@@ -2414,13 +2464,16 @@ export const GetNodeLoadsRequest: MessageFns<GetNodeLoadsRequest> = {
 };
 
 function createBaseGetNodeLoadsResponse(): GetNodeLoadsResponse {
-  return { loads: {} };
+  return { loads: {}, accounts: {} };
 }
 
 export const GetNodeLoadsResponse: MessageFns<GetNodeLoadsResponse> = {
   encode(message: GetNodeLoadsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     globalThis.Object.entries(message.loads).forEach(([key, value]: [string, NodeLoad]) => {
       GetNodeLoadsResponse_LoadsEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    globalThis.Object.entries(message.accounts).forEach(([key, value]: [string, NodeAccount]) => {
+      GetNodeLoadsResponse_AccountsEntry.encode({ key: key as any, value }, writer.uint32(18).fork()).join();
     });
     return writer;
   },
@@ -2449,6 +2502,17 @@ export const GetNodeLoadsResponse: MessageFns<GetNodeLoadsResponse> = {
             }
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            const entry2 = GetNodeLoadsResponse_AccountsEntry.decode(reader, reader.uint32());
+            if (entry2.value !== undefined) {
+              message.accounts[entry2.key] = entry2.value;
+            }
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2470,6 +2534,15 @@ export const GetNodeLoadsResponse: MessageFns<GetNodeLoadsResponse> = {
       (acc: { [key: string]: NodeLoad }, [key, value]: [string, NodeLoad]) => {
         if (value !== undefined) {
           acc[key] = NodeLoad.fromPartial(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.accounts = (globalThis.Object.entries(object.accounts ?? {}) as [string, NodeAccount][]).reduce(
+      (acc: { [key: string]: NodeAccount }, [key, value]: [string, NodeAccount]) => {
+        if (value !== undefined) {
+          acc[key] = NodeAccount.fromPartial(value);
         }
         return acc;
       },
@@ -2544,6 +2617,178 @@ export const GetNodeLoadsResponse_LoadsEntry: MessageFns<GetNodeLoadsResponse_Lo
     message.value = (object.value !== undefined && object.value !== null)
       ? NodeLoad.fromPartial(object.value)
       : undefined;
+    return message;
+  },
+};
+
+function createBaseGetNodeLoadsResponse_AccountsEntry(): GetNodeLoadsResponse_AccountsEntry {
+  return { key: "", value: undefined };
+}
+
+export const GetNodeLoadsResponse_AccountsEntry: MessageFns<GetNodeLoadsResponse_AccountsEntry> = {
+  encode(message: GetNodeLoadsResponse_AccountsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== undefined) {
+      NodeAccount.encode(message.value, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetNodeLoadsResponse_AccountsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetNodeLoadsResponse_AccountsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = NodeAccount.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<GetNodeLoadsResponse_AccountsEntry>): GetNodeLoadsResponse_AccountsEntry {
+    return GetNodeLoadsResponse_AccountsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<GetNodeLoadsResponse_AccountsEntry>): GetNodeLoadsResponse_AccountsEntry {
+    const message = createBaseGetNodeLoadsResponse_AccountsEntry();
+    message.key = object.key ?? "";
+    message.value = (object.value !== undefined && object.value !== null)
+      ? NodeAccount.fromPartial(object.value)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseNodeAccount(): NodeAccount {
+  return { totalBytes: 0, setAsideBytes: undefined, reservedBytes: 0, expectedBytes: undefined, unmeasuredTasks: 0 };
+}
+
+export const NodeAccount: MessageFns<NodeAccount> = {
+  encode(message: NodeAccount, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.totalBytes !== 0) {
+      writer.uint32(9).double(message.totalBytes);
+    }
+    if (message.setAsideBytes !== undefined) {
+      writer.uint32(17).double(message.setAsideBytes);
+    }
+    if (message.reservedBytes !== 0) {
+      writer.uint32(25).double(message.reservedBytes);
+    }
+    if (message.expectedBytes !== undefined) {
+      writer.uint32(33).double(message.expectedBytes);
+    }
+    if (message.unmeasuredTasks !== 0) {
+      writer.uint32(40).int64(message.unmeasuredTasks);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeAccount {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeAccount();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.totalBytes = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.setAsideBytes = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.reservedBytes = reader.double();
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.expectedBytes = reader.double();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.unmeasuredTasks = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<NodeAccount>): NodeAccount {
+    return NodeAccount.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodeAccount>): NodeAccount {
+    const message = createBaseNodeAccount();
+    message.totalBytes = object.totalBytes ?? 0;
+    message.setAsideBytes = object.setAsideBytes ?? undefined;
+    message.reservedBytes = object.reservedBytes ?? 0;
+    message.expectedBytes = object.expectedBytes ?? undefined;
+    message.unmeasuredTasks = object.unmeasuredTasks ?? 0;
     return message;
   },
 };

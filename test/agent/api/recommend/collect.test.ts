@@ -2,6 +2,7 @@ import test from 'ava';
 import type { Call, Reply } from '../../../../agent/api/http/http.ts';
 import { collectUsage } from '../../../../agent/api/recommend/collect.ts';
 import { recommendationJson } from '../../../../agent/api/recommend/report.ts';
+import { UsageHistory } from '../../../../agent/containers/usage/history.ts';
 import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { MIB } from '../../../../shared/docker/units.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
@@ -38,7 +39,11 @@ test('old, silent and faulty nodes are named, and their OOM kills come from the 
   const names = ['own', ...Object.keys(NODES)];
   const collecting = collectUsage(
     {
-      usage: { current: () => [], profiles: () => PROFILES },
+      usage: {
+        history: (query) => new UsageHistory().read(query, false),
+        current: () => [],
+        profiles: () => PROFILES,
+      },
       hosts: { send: ({ nodeId }) => NODES[nodeId]?.() ?? response(500, '') },
       nodeId: () => 'own',
       clock,

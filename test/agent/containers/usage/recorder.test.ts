@@ -26,6 +26,7 @@ class Host {
   readonly reports: ServiceMemory[] = [];
   running: ContainerConfig[] = [];
   saved = '{}';
+  savedHistory: string | undefined;
   saves = 0;
 
   async start() {
@@ -53,6 +54,12 @@ class Host {
           this.saves += 1;
         },
       },
+      historyFile: {
+        load: async () => this.savedHistory && JSON.parse(this.savedHistory),
+        save: async (history) => {
+          this.savedHistory = JSON.stringify(history);
+        },
+      },
       clock: this.clock,
       log: silentLog,
     });
@@ -71,6 +78,7 @@ class Host {
     return {
       days: () => recorder.profiles(['web']).web?.days ?? [],
       current: () => recorder.current(['web']),
+      recorder,
       reconnect: () => reporter.repeat(),
       emit,
       begin: (config: ContainerConfig) => {
@@ -302,4 +310,27 @@ test("a pre_start step does not count toward its service's size", async (t) => {
   await shoald.begin(step);
   await host.clock.advance(MINUTE_MS);
   t.deepEqual(host.reports, []);
+});
+
+test('the history has the usage, versions and OOM kills, also after a restart', async (t) => {
+  const host = new Host();
+  const first = await host.start();
+  const config = taskContainer({ specVersion: 7 });
+  host.set(config, { workingSetBytes: 10 * MIB });
+  await first.begin(config);
+  for (let beat = 0; beat < 60; beat++) {
+    first.recorder.recordHost({ cores: 1, memoryBytes: 500 * MIB });
+    await host.clock.advance(5_000);
+  }
+  await first.exit(config, true);
+  await first.stop();
+  const { recorder } = await host.start();
+  const query = {
+    range: 'day',
+    endMs: (Math.floor(host.clock.now() / MINUTE_MS) - 1) * MINUTE_MS,
+  } as const;
+  const { memoryBytes, events } = recorder.history({ ...query, serviceId: 'web' });
+  t.is(memoryBytes.at(-1), 10 * MIB);
+  t.like(events, [{ oomKillsAtMs: [host.clock.now()], versions: [{ version: 7 }] }]);
+  t.is(recorder.history(query).memoryBytes.at(-1), 500 * MIB);
 });

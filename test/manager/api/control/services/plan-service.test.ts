@@ -244,8 +244,8 @@ test('explainService() names the rule that each node fails, and the next node', 
   t.deepEqual(
     tasks.map(({ name, hostname, reason }) => [name, hostname, reason]),
     [
-      ['web.1', 'h1', 'the scheduler would choose this node again'],
-      ['web.2', 'h2', 'the scheduler would choose this node again'],
+      ['web.1', 'h1', 'preferred to h2: fewer tasks of the service'],
+      ['web.2', 'h2', 'preferred to h1: fewer tasks of the service'],
     ],
   );
   t.is(service.id, (await control.explainService({ service: service.id })).serviceId);
