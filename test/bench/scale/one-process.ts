@@ -1,12 +1,9 @@
-// Runs one manager's store, orchestrator, allocator, scheduler and dispatcher without Raft, gRPC and TLS, with a
+// Runs one manager's store, dispatcher and all of the leader's loops without Raft, gRPC and TLS, with a
 // simulated host on each session. Prints the CPU time of the whole process.
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Dispatcher } from '../../../manager/nodes/dispatcher/dispatcher.ts';
-import { LeaderLiveness } from '../../../manager/nodes/dispatcher/leader-liveness.ts';
-import { runAllocator } from '../../../manager/scheduling/allocator/runner.ts';
-import { runOrchestrator } from '../../../manager/scheduling/orchestrator/runner.ts';
-import { runScheduler } from '../../../manager/scheduling/scheduler/runner.ts';
+import { leaderLoops } from '../../../manager/server/leader/loops.ts';
 import { leaderHandlers } from '../../../manager/server/rpc/leader-link.ts';
 import { Store } from '../../../manager/store/store.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
@@ -25,9 +22,10 @@ import {
   taskSpecFixture,
 } from '../../support/objects.ts';
 import { InMemoryConsensus } from '../../support/store.ts';
+import { leaderPorts } from './leader.ts';
 import { bytesText, memoryMiB, threadCpuMs } from './measure.ts';
 import { startProfile } from './profiled.ts';
-import { decodeOwn, describeHost, statusesFor } from './simulated-host.ts';
+import { decodeOwn, describeHost, memoryOf, serviceIdsIn, statusesFor } from './simulated-host.ts';
 
 const text = (value: string) => ({ type: 'string', default: value }) as const;
 const { values: flags } = parseArgs({
@@ -39,6 +37,7 @@ const { values: flags } = parseArgs({
     publish: { type: 'boolean', default: false },
     global: { type: 'boolean', default: false },
     changes: text('20'),
+    idle: text('3'),
     limit: text('300'),
   },
 });
@@ -46,11 +45,14 @@ const [nodeCount, replicas] = [Number(flags.nodes), Number(flags.replicas)];
 /** The period is so long that the simulated hosts need no heartbeats. */
 const HEARTBEAT_NS = 3600e9;
 const TICK_MS = 25;
+/** A host repeats the sizes of its services at this interval. */
+const REPEAT_SIZES_MS = 300_000;
 
 const store = new Store();
 const consensus = new InMemoryConsensus(store);
 const writer = new StoreWriter({ consensus, store, clock, random });
 const deps = { store, writer, consensus, clock, random, log };
+const ports = leaderPorts(deps);
 const stop = new AbortController();
 const received = { bytes: 0, items: 0, messages: 0 };
 const written = { bytes: 0, entries: 0 };
@@ -137,6 +139,17 @@ async function openSession(dispatcher: Dispatcher, node: ReturnType<typeof makeN
   const address = node.status?.address ?? '';
   const topics = { resumeToken: '', held: [] };
   send({ $case: 'hello', value: { description: node.description, address, topics } });
+  const measured = new Set<string>();
+  const reportSizes = (serviceIds: readonly string[]) => {
+    const memory = { services: serviceIds.map(memoryOf) };
+    if (serviceIds.length > 0)
+      send({ $case: 'samples', value: { samples: [], knocks: [], memory } });
+  };
+  const repeatSizes = () => {
+    reportSizes([...measured]);
+    setTimeout(repeatSizes, REPEAT_SIZES_MS).unref();
+  };
+  setTimeout(repeatSizes, random.next() * REPEAT_SIZES_MS).unref();
   void (async () => {
     let sequence = 0;
     const signal = new AbortController().signal;
@@ -145,6 +158,9 @@ async function openSession(dispatcher: Dispatcher, node: ReturnType<typeof makeN
       if (message?.$case !== 'assignments') continue;
       const changes = statusesFor(message.value, atHosts);
       if (changes.length > 0) send({ $case: 'report', value: { sequence: ++sequence, changes } });
+      const added = serviceIdsIn(message.value).difference(measured);
+      for (const id of added) measured.add(id);
+      reportSizes([...added]);
       if (message.value.more) continue;
       if (message.value.topics?.reportApplied) {
         send({ $case: 'heartbeat', value: { appliedRevision: message.value.revision } });
@@ -155,8 +171,9 @@ async function openSession(dispatcher: Dispatcher, node: ReturnType<typeof makeN
   await served.promise;
 }
 
-function lead(signal: AbortSignal): void {
-  for (const run of [runAllocator, runOrchestrator, runScheduler]) void run(deps, signal);
+/** Runs the leader's loops until `signal` aborts. A loop that fails ends the process. */
+function lead(signal: AbortSignal): Promise<unknown> {
+  return Promise.all(leaderLoops(ports).map(({ run }) => run(signal)));
 }
 
 const nodes = Array.from({ length: nodeCount }, (_, index) => makeNode(index));
@@ -173,8 +190,7 @@ await writeInBatches(writer, [
   ...[networkOf('ingress', true), ...networks].map((network) => createAction('network', network)),
   ...nodes.map((node) => createAction('node', node)),
 ]);
-const liveness = new LeaderLiveness(deps);
-const side = leaderHandlers(writer, liveness, { report: () => undefined }, (ids) =>
+const side = leaderHandlers(writer, ports.liveness, ports.autoscaler, (ids) =>
   dispatcher.followers(ids),
 );
 const dispatcher: Dispatcher = new Dispatcher({
@@ -183,14 +199,13 @@ const dispatcher: Dispatcher = new Dispatcher({
   leader: {
     reportTaskStatuses: side.takeStatuses,
     reportLiveness: async (digest) => side.takeDigest(digest),
-    reportSamples: async () => undefined,
+    reportSamples: async (batch) => side.takeSamples(batch),
     awaitApplied: side.awaitApplied,
   },
 });
-void liveness.run(stop.signal);
 void dispatcher.run(stop.signal);
 const leading = new AbortController();
-lead(leading.signal);
+const firstTerm = lead(leading.signal);
 
 await step(`${nodeCount} sessions open`, async () => {
   for (const [index, node] of nodes.entries()) {
@@ -238,7 +253,7 @@ console.log(
 globalThis.gc?.();
 console.log(`  heap ${bytesText(process.memoryUsage().heapUsed)}`);
 await sleep(1000);
-idleShare = await step('idle, without heartbeats', () => sleep(3000));
+idleShare = await step('idle, without heartbeats', () => sleep(Number(flags.idle) * 1000));
 
 const changes = Number(flags.changes);
 async function addTask(serviceId: string): Promise<void> {
@@ -266,8 +281,9 @@ const joinSome = async () => {
 await step('one more node', joinSome, changes);
 
 leading.abort();
+await firstTerm;
 await step('a new leader starts', async () => {
-  lead(stop.signal);
+  void lead(stop.signal);
   // The task runs only after all loops have loaded the cluster and the other services are reconciled.
   await addTask(replicated.at(-1)?.id ?? '');
 });

@@ -1,5 +1,6 @@
 // A simulated host, which processes its manager's messages without running containers.
 import { createHash } from 'node:crypto';
+import type { ServiceMemory } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import {
   Assignments,
   ManagerMessage,
@@ -103,6 +104,18 @@ export function statusesFor({ changes }: Assignments, running: Set<string>): Tas
     statuses.push({ taskId: id, status: TaskStatus.fromPartial(fields) });
   }
   return statuses;
+}
+
+export function serviceIdsIn({ changes }: Assignments): Set<string> {
+  return new Set(
+    changes.flatMap(({ item }) => (item?.item?.$case === 'task' ? item.item.value.serviceId : [])),
+  );
+}
+
+/** Returns a measurement between 64 and 554 MiB, which is the same on every host. */
+export function memoryOf(serviceId: string): ServiceMemory {
+  const peakBytes = (64 + 14 * Number.parseInt(serviceId.slice(-1), 36)) * 2 ** 20;
+  return { serviceId, typicalBytes: peakBytes, peakBytes, observedMs: 60_000, isReset: false };
 }
 
 /** Returns the ID of a node that is part of the cluster's initial state. */
