@@ -1,4 +1,4 @@
-// Prints how often the loss of one of three nodes overloads a survivor. See README.md.
+// Prints how often the loss of one of three nodes overloads a survivor. See docs/performance.md.
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { type Loss, lossesOf } from './losses.ts';
