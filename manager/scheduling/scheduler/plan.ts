@@ -15,8 +15,7 @@ import { chooseGeneric } from './generic.ts';
 import { NodeIndexes } from './node-indexes.ts';
 import { Overlay } from './overlay.ts';
 import { type Refusal, refusalFor, refusalOn } from './refusal.ts';
-import { roomFilter } from './room.ts';
-import { expectedSizeOf } from './sizes.ts';
+import { needOf, roomFilter } from './room.ts';
 import { type Candidate, FAILURES_TO_AVOID, rankOf, rerank, spreadSubjects } from './spread.ts';
 import { type Branch, buildTree } from './spread-tree.ts';
 import type { NodeUsage } from './usage.ts';
@@ -94,8 +93,9 @@ export function candidateOf(
   group: Pick<Group, 'key' | 'serviceId' | 'memberIds' | 'outgoing' | 'tasks' | 'isElastic'>,
 ): Candidate {
   const failing = cluster.failures(node.id, group.key) >= FAILURES_TO_AVOID;
-  const bytes = group.tasks[0] === undefined ? 0 : expectedSizeOf(group.tasks[0], usage.sizes);
-  const need = { bytes, isFirst: group.isElastic === true };
+  const [task] = group.tasks;
+  const { bytes = 0, usedBytes } = task === undefined ? {} : needOf(task, usage.sizes);
+  const need = { bytes, usedBytes, isFirst: group.isElastic === true };
   return rankOf(node, usage, spreadCount(node.id, usage, group), failing, need);
 }
 

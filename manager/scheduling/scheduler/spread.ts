@@ -6,7 +6,7 @@ import {
   type Subject,
 } from '../../../shared/model/service/constraint.ts';
 import type { PlacementRules } from '../../model/services/placement-labels.ts';
-import { fullnessStepOf, hasRoom } from './room.ts';
+import { fullnessStepOf, hasRoom, type TaskNeed } from './room.ts';
 import type { NodeUsage } from './usage.ts';
 
 /** A node is ranked last for a service version whose tasks have recently failed on it this many times. */
@@ -29,7 +29,7 @@ export type Candidate = {
 };
 
 /** The expected size of a group's task. If `isFirst` is set, room matters more than the spread of the service. */
-export type Need = Readonly<{ bytes: number; isFirst: boolean }>;
+export type Need = TaskNeed & Readonly<{ isFirst: boolean }>;
 
 export function rankOf(
   node: Node,
@@ -42,7 +42,7 @@ export function rankOf(
     node,
     failing,
     need,
-    lacksRoom: need !== undefined && !hasRoom({ node, usage }, need.bytes),
+    lacksRoom: need !== undefined && !hasRoom({ node, usage }, need.bytes, need.usedBytes),
     tasksOfService,
     fullness: fullnessStepOf({ node, usage }),
     tasks: usage.tasks,

@@ -260,6 +260,23 @@ test('the room check counts learned sizes, reservations and host ports, and leav
   t.is(it.expectedOn('a'), 350);
 });
 
+test('reservations can fill the memory that is set aside, but the learned use cannot', async (t) => {
+  const [db, web, plain] = [
+    service('db', reserving(400)),
+    service('web', reserving(250)),
+    service('plain'),
+  ];
+  const node = sizedNode('a', 1000, { setAsideBytes: 300 * MIB });
+  const it = await cluster(t, [node], [db, web, plain], [running(db, 'a')], {
+    db: 300,
+    web: 100,
+    plain: 100,
+  });
+  t.deepEqual([it.room(web, 9)?.replicas, it.room(plain, 9)?.replicas], [2, 3]);
+  await it.write(sizeAction('web', 240 * MIB));
+  t.is(it.room(web, 9)?.replicas, 1);
+});
+
 test('the room check uses the working version after a failed update', async (t) => {
   const failed = serviceFixture({
     id: 'web',
