@@ -8564,6 +8564,9 @@ components:
         Obstacle:
           description: Why the node would have to wait.
           type: string
+        Warning:
+          description: Set if the node's tasks are not expected to fit in the memory of the other nodes.
+          type: string
         Interruptions:
           type: array
           items:
