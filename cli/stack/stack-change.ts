@@ -1,7 +1,7 @@
 import type { ClusterVolumeBody } from '../../shared/docker/api/cluster-volume.ts';
 import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
 import type { ReleaseJson, StackSourceJson } from '../../shared/docker/api/release.ts';
-import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
+import type { ResourcesJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { ROTATED_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { parseAutoscaleLabels, specInLabels } from '../../shared/model/autoscale/labels.ts';
@@ -9,6 +9,7 @@ import { queueWarnings } from '../../shared/model/autoscale/queue-warnings.ts';
 import { routeAddresses, routeErrors, routesOf } from '../../shared/model/http/routes.ts';
 import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
 import { availabilityGroupErrors } from '../../shared/model/service/availability-group.ts';
+import { reservationWarnings } from '../../shared/model/service/reservation-warnings.ts';
 import { rolloutErrors } from '../../shared/model/service/rollout-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
 import { mayBeDestructive } from '../../shared/project/changes/changes.ts';
@@ -285,6 +286,10 @@ export async function stackChange(
       ...wanted.services.flatMap(({ Name, Labels, TaskTemplate }) =>
         [
           ...labelWarnings(Labels ?? {}, TaskTemplate.ContainerSpec?.Labels ?? {}),
+          ...reservationWarnings(
+            amountsOf(TaskTemplate.Resources?.Reservations),
+            amountsOf(TaskTemplate.Resources?.Limits),
+          ),
           ...queueWarnings(specInLabels(Labels ?? {}), TaskTemplate.ContainerSpec?.StopGracePeriod),
         ].map((warning) => `${Name}: ${warning}`),
       ),
@@ -470,4 +475,8 @@ async function fileChange(
     }
   }
   return { steps, names, notes, outdated, rotated };
+}
+
+function amountsOf({ NanoCPUs, MemoryBytes }: ResourcesJson = {}) {
+  return { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes };
 }

@@ -12,6 +12,8 @@ import type { ReadView } from '../store/types.ts';
 export type Finding = Readonly<{
   /** Set if the condition holds. It must not contain the current time, because each change costs a Raft write. */
   cause?: string;
+  /** Sentences after `cause` that name services. Callers with a scope can read the problems of nodes, but not this text. */
+  unscopedCause?: string;
   /** Replace the defaults of the kind. */
   remedy?: string;
   severity?: Severity;

@@ -18,6 +18,7 @@ import {
   UNCHANGED,
   UNOBSERVED,
 } from './finding.ts';
+import { memoryLow, nodeOutOfMemory } from './memory.ts';
 
 const DAY_MS = 86_400_000;
 const REBOOT_OVERDUE_DAYS = 14;
@@ -92,6 +93,8 @@ function reportedFindings(facts: Facts, node: Node): Findings {
   return {
     'disk-pressure': causeIf(diskPressure && `${diskPressure}: the node receives no new tasks`),
     'disk-nearly-full': diskPressure ? UNCHANGED : causeIf(diskWarning),
+    'memory-low': memoryLow(node),
+    'node-out-of-memory': nodeOutOfMemory(facts, node),
     'manager-unreachable': unlessRestarting(
       isSilent ? { cause: 'the manager does not respond to the leader' } : facts.ifConfirmed,
     ),

@@ -47,10 +47,13 @@ export function stepOf(stored: Alert | undefined, observation: Observation, nowM
 /** Completes the finding of an active problem. Its severity never falls, because each rise sends an alert. */
 function continued(stored: Alert, observation: Observation): Observation {
   const { kind, finding } = observation;
-  const { cause, severity: earlier } = problemOf(stored);
+  const { severity: earlier } = problemOf(stored);
   if (finding.cause === undefined) {
-    const remedy = stored.details?.remedy ?? '';
-    return { ...observation, finding: { ...finding, cause, remedy, severity: earlier } };
+    const { remedy = '', unscopedCause = '' } = stored.details ?? {};
+    return {
+      ...observation,
+      finding: { ...finding, cause: stored.message, unscopedCause, remedy, severity: earlier },
+    };
   }
   const { severity = PROBLEM_KINDS[kind].severity } = finding;
   const isLower = SEVERITIES.indexOf(severity) > SEVERITIES.indexOf(earlier);
@@ -64,11 +67,7 @@ function recordOf({ kind, subject, isPreview, finding }: Observation, sinceMs: n
     kind,
     subjectId: subject.id,
     subjectName: subject.name,
-    // A task's error can have several lines, and a cut can split a character.
-    message: (finding.cause ?? '')
-      .replace(/\p{Cc}+/gu, ' ')
-      .slice(0, MAX_CAUSE)
-      .toWellFormed(),
+    message: oneLine(finding.cause ?? ''),
     details: {
       severity: finding.severity ?? PROBLEM_KINDS[kind].severity,
       subjectType: subject.type,
@@ -76,7 +75,16 @@ function recordOf({ kind, subject, isPreview, finding }: Observation, sinceMs: n
       sinceMs: finding.sinceMs ?? sinceMs,
       stack: subject.stack,
       isPreview,
+      ...(finding.unscopedCause && { unscopedCause: oneLine(finding.unscopedCause) }),
       isUnobserved: finding.keeps === 'unobserved',
     },
   };
+}
+
+/** A task's error can have several lines, and a cut can split a character. */
+function oneLine(text: string): string {
+  return text
+    .replace(/\p{Cc}+/gu, ' ')
+    .slice(0, MAX_CAUSE)
+    .toWellFormed();
 }

@@ -38,6 +38,7 @@ import {
 import { groupNotSpread } from './groups.ts';
 import { portConflict } from './host-ports.ts';
 import { tasksKilled } from './killed-tasks.ts';
+import { memoryLimitReached } from './memory.ts';
 import { capacityRemedy, overloaded } from './overload.ts';
 import { taskFindings } from './replicas.ts';
 import { nameOfTask } from './task-text.ts';
@@ -60,6 +61,7 @@ export function evaluateService(facts: Facts, id: string): Evaluation | undefine
     'scaling-failed-version': scalingFailedVersion(view, service),
     'port-conflict': portConflict(view, service),
     'metric-unreadable': unreadableMetric(view.get('autoscaling', id), service),
+    'memory-limit-reached': memoryLimitReached(facts, service),
     'tasks-killed': tasksKilled(facts, service),
     'service-overloaded': overloaded(view.get('autoscaling', id), service),
     'data-left-behind': dataLeftBehind(view, service),

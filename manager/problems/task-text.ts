@@ -20,10 +20,11 @@ export function failureText(task: StoredTask): string {
   return (plainError(error) || stored.status?.message || 'unknown reason').replace(/^task: /, '');
 }
 
-/** Returns the remedy for a failure that `failureText` has reworded, in the style of a problem's remedy. */
+/** Returns the remedy for an OOM kill or for a failure that `failureText` has reworded, in the style of a problem's remedy. */
 export function failureRemedy(task: StoredTask): Readonly<{ remedy?: string }> {
   const isReworded =
     plainError(task.error) !== task.error || diagnosisOf(task.reason) !== undefined;
-  const advice = isReworded ? causeOf(task).remedy : undefined;
+  const advice =
+    isReworded || task.reason?.code === 'out-of-memory' ? causeOf(task).remedy : undefined;
   return advice ? { remedy: advice.charAt(0).toLowerCase() + advice.slice(1, -1) } : {};
 }

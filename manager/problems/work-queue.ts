@@ -137,6 +137,9 @@ export class WorkQueue {
     const view = this.#view;
     this.add('node', node.id);
     this.#changedNodes.add(node.id);
+    for (const one of [node, previous])
+      for (const { serviceId } of one?.description?.memory?.kills ?? [])
+        this.add('service', serviceId);
     this.#addEach('cluster', view.all('cluster'));
     if (sameValue(node.description?.listeners, previous?.description?.listeners)) return;
     this.#addEach('service', view.byKey('service', 'publishMode', 'ingress'));

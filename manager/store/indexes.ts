@@ -31,6 +31,9 @@ export const INDEXES: {
     image: ({ description }) => description?.images?.unpublished ?? [],
     raft: ({ managerStatus }) => (managerStatus === undefined ? [] : ['member']),
     overlay: ({ description }) => (description?.overlayReach ? ['outward-only'] : []),
+    oomKills: ({ description }) => [
+      ...new Set(description?.memory?.kills.flatMap(({ serviceId }) => serviceId || [])),
+    ],
     wireguardAddress: ({ description }) =>
       description?.wireguardKey ? [description.dataPathAddress] : [],
   },

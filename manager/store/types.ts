@@ -51,9 +51,19 @@ export interface IndexNames extends Record<TableName, string> {
   /**
    * `name` is the hostname, `label` holds the engine labels, and `role` is the desired role: `manager` or `worker`. The
    * only key of `raft` is `member`. `wireguardAddress` is the data path address of a node that has a WireGuard key.
+   * `oomKills` has the IDs of the services with a recent OOM kill on the node.
    * `image` has the digests of the node's images that are in no registry. The only key of `overlay` is `outward-only`.
    */
-  node: 'name' | 'label' | 'nodeLabel' | 'role' | 'raft' | 'overlay' | 'wireguardAddress' | 'image';
+  node:
+    | 'name'
+    | 'label'
+    | 'nodeLabel'
+    | 'role'
+    | 'raft'
+    | 'overlay'
+    | 'wireguardAddress'
+    | 'image'
+    | 'oomKills';
   /**
    * The keys of `port` look like `tcp/80`, those of `network` are ids, and `publishMode` is `host` or `ingress`. `route`
    * has each host name with and without its path, and `ANY_ROUTE`. `routeDomain` has the wildcard that matches each

@@ -22,6 +22,8 @@ export function causeText(slot: FailedSlotJson): string {
       return reason?.code === 'exited' && reason.error ? `${exit}: ${reason.error}` : exit;
     }
     case 'out-of-memory': {
+      if (reason?.code === 'out-of-memory' && reason.isNodeFull)
+        return `${exit}: out of memory on the node`;
       const limit =
         MemoryLimitBytes === undefined
           ? 'no memory limit'

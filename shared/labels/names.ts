@@ -4,6 +4,8 @@
 export const ALLOW_FROM_LABEL = 'shoal.allow-from';
 export const AVAILABILITY_GROUP_LABEL = 'shoal.availability-group';
 export const BLOCK_MAINTENANCE_LABEL = 'shoal.block-maintenance';
+export const CPU_SHARES_LABEL = 'resources.cpu-shares';
+export const AUTOMATIC_OOM_SCORE_LABEL = 'resources.automatic-oom-score';
 export const DRAIN_DELAY_LABEL = 'shoal.drain-delay';
 export const LIFECYCLE_LABEL = 'shoal.lifecycle';
 export const MAY_FINISH_LABEL = 'shoal.may-finish';

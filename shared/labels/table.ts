@@ -67,6 +67,19 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     description: 'Controls what happens to the tasks on a node that cannot reach any manager.',
   },
 
+  [names.CPU_SHARES_LABEL]: {
+    ...setting('containers', 'service'),
+    format: 'A positive integer',
+    default: '1024, plus 1024 for each reserved CPU',
+    description: "Sets the tasks' relative CPU weight, like `cpu_shares`.",
+  },
+  [names.AUTOMATIC_OOM_SCORE_LABEL]: {
+    ...setting('containers', 'service'),
+    format: '`true` or `false`',
+    default: '`true`',
+    description:
+      'If `false`, tasks without an OOM score keep the score 0, like `oom_score_adj: 0`.',
+  },
   [names.PRIVILEGED_LABEL]: {
     ...setting('containers', 'container'),
     format: '`true` or `false`',

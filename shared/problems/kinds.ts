@@ -34,6 +34,8 @@ const HOUR = 60 * MINUTE;
 export const ADDRESS_COLLISION_REMEDY =
   'on the host, set "task-address-pool" for the range "tasks" or "bip" for the default bridge; recreate a network with another --subnet; for other ranges, change the route';
 const EXPLAIN = 'run "shoal service explain NAME"';
+const MEMORY_REMEDY =
+  'set a memory limit for a service that keeps growing, move services to other nodes, or add memory. Run "shoal service recommend" for the usual sizes';
 const BACKUP_STATUS = 'run "shoal backup status"';
 const RESUME_PLAN =
   'fix the cause and run "shoal cluster maintenance resume", or run "shoal cluster maintenance cancel"';
@@ -136,6 +138,15 @@ const TABLE = {
     delayMs: 0,
     remedy:
       'set stop_grace_period to more than the longest job or request, make the program finish its work and exit after its stop signal, and deploy again',
+  },
+  'memory-limit-reached': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      'The kernel has killed a process, because its task reached its own memory limit. It ends when the limit changes, or an hour after the last kill.',
+    delayMs: 0,
+    remedy:
+      'raise deploy.resources.limits.memory, or make the program use less memory. Run "shoal service recommend NAME" for a value',
   },
   'service-overloaded': {
     subject: 'service',
@@ -256,6 +267,22 @@ const TABLE = {
     condition: 'A state disk is [almost full or read-only](disk-failures.md).',
     delayMs: 0,
     remedy: 'run "shoal doctor" on NAME, and then free space or repair the disk',
+  },
+  'memory-low': {
+    subject: 'node',
+    severity: 'warning',
+    condition:
+      "Less than 10% of the node's memory, and less than 512 MiB, is available. It ends after 30 s with one and a half times as much.",
+    delayMs: 0,
+    remedy: MEMORY_REMEDY,
+  },
+  'node-out-of-memory': {
+    subject: 'node',
+    severity: 'warning',
+    condition:
+      "The kernel has killed a process in a container, because the node's memory [ran out](../guides/resources.md#when-memory-runs-out). It ends an hour after the last kill.",
+    delayMs: 0,
+    remedy: MEMORY_REMEDY,
   },
   'proxy-failing': {
     subject: 'node',

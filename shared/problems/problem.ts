@@ -45,7 +45,7 @@ export function problemOf(alert: Alert): Problem {
       SEVERITIES.find((one) => one === details?.severity) ?? definition?.severity ?? 'warning',
     subject: { type, id: subjectId, name: subjectName, stack },
     sinceMs: details?.sinceMs || (meta?.createdAtMs ?? 0),
-    cause: message,
+    cause: details?.unscopedCause ? `${message}. ${details.unscopedCause}` : message,
     remedy: details?.remedy || (definition?.remedy.replaceAll('NAME', () => subjectName) ?? ''),
     isUnobserved: details?.isUnobserved ?? false,
     isPreview: details?.isPreview ?? false,

@@ -34,7 +34,8 @@ export const FIELDS = {
   // The statuses that agents report.
   /** The process has exited with a code other than 0. `error` is set if something else than the process caused that. */
   exited: { exitCode: 'number', error: 'string?' },
-  'out-of-memory': { exitCode: 'number' },
+  /** `isNodeFull` is false if the task has reached its own limit, and absent if the cause is unknown. */
+  'out-of-memory': { exitCode: 'number', isNodeFull: 'boolean?' },
   /** The task was stopped because its health check failed. */
   unhealthy: { output: 'string', diagnosis: 'reason?' },
   /** The health check fails, but the task keeps running. */

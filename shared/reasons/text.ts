@@ -40,7 +40,8 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   other: ({ text }) => text,
 
   exited: ({ exitCode, error }) => `task: non-zero exit (${exitCode})${suffix(error)}`,
-  'out-of-memory': ({ exitCode }) => `task: non-zero exit (${exitCode}): out of memory`,
+  'out-of-memory': ({ exitCode, isNodeFull }) =>
+    `task: non-zero exit (${exitCode}): out of memory${isNodeFull ? ' on the node' : ''}`,
   unhealthy: ({ output }) => `task: unhealthy container: ${output}`,
   initializing: ({ output }) =>
     `its health check fails, but it keeps running because it may be initializing its data: ${output || 'no output'}`,

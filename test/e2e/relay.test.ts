@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import type { RecommendationJson } from '../../shared/docker/api/advice.ts';
+import type { ProblemsJson } from '../../shared/docker/api/problems.ts';
 import { type Host, PAGE, type TaskView, TestCluster, until } from './support/cluster.ts';
 
 const SHOAL = fileURLToPath(new URL('../../deploy/shoal', import.meta.url));
@@ -218,6 +219,47 @@ test.serial(
     await cluster.ok(manager, `${Command.replace('docker ', '')} -d --restart-delay 1s`);
     await until('a task that has loaded', async () =>
       (await cluster.docker(manager, 'service logs hungry')).stdout.includes('loaded'),
+    );
+  },
+);
+
+test.serial(
+  'a leak on a full worker spares a larger task with data, and is reported',
+  async (t) => {
+    const [manager, worker] = [cluster.host(2), cluster.host(3)];
+    await cluster.ok(manager, 'service rm hungry');
+    await cluster.resize(worker, 200);
+    const flags = '-d --constraint node.role==worker --stop-grace-period 0s';
+    const hold = 'dd if=/dev/zero bs=110M count=1 | { head -c 1 >/data/ready; sleep 1h; }';
+    const volume = '--mount type=volume,source=store,target=/data';
+    await cluster.create(manager, 'store', `${flags} ${volume}`, 'sh', '-c', hold);
+    const [store] = (await cluster.running(manager, 'store', 1)) as [TaskView];
+    await until(
+      'the memory to be used',
+      async () => (await cluster.execIn(store, 'test -s /data/ready')).code === 0,
+    );
+    // Only a child is killed. The task itself then completes.
+    const leak = 'dd if=/dev/zero of=/dev/null bs=300M count=1; true';
+    await cluster.create(manager, 'leak', `${flags} --restart-condition none`, 'sh', '-c', leak);
+    const problem = await until('the problem', async () => {
+      const { Problems } = (await cluster.api(manager, 'GET', '/problems')).body as ProblemsJson;
+      return Problems.find(({ Kind }) => Kind === 'node-out-of-memory');
+    });
+    t.regex(
+      problem.Cause,
+      /200MiB of memory ran out.* chose leak\. The largest users were store \(1\d\dMiB\), leak/,
+    );
+    await until('the leaking task to complete', async () =>
+      (await cluster.tasks(manager, 'leak', [])).some(({ Status }) => Status.State === 'complete'),
+    );
+    t.is(await cluster.ok(worker, 'inspect -f {{.State.OOMKilled}}', containerOf(store)), 'false');
+
+    const labels =
+      '--label-add resources.cpu-shares=2048 --label-add resources.automatic-oom-score=false';
+    await cluster.ok(manager, `service update -d ${labels} store`);
+    const read = 'cd /sys/fs/cgroup; cat /proc/1/oom_score_adj cpu/cpu.shares cpu.weight';
+    await until('the same task to have the new priority', async () =>
+      /^0\n(2048|200)\n$/.test((await cluster.execIn(store, 'sh -c', read)).stdout),
     );
   },
 );

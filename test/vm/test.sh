@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # npm run test:vm [-- SUITE... SCRIPT...]
-# Runs the given scripts on the given Debian releases. By default, runs host, controllers, firewalls and package on Debian 12
+# Runs the given scripts on the given Debian releases. By default, runs host, controllers, memory, firewalls and package on Debian 12
 # and 13, and differential, provision, replicated and site on Debian 13. readme, maintenance and memory-pressure take much longer, and run
 # only if they are named. The last line is "N passed, N failed".
 set -uo pipefail
@@ -9,12 +9,12 @@ suites=() scripts=()
 for word in "$@"; do
   case $word in
   bookworm | trixie | sid) suites+=("$word") ;;
-  host | controllers | firewalls | package | differential | provision | readme | maintenance | replicated | site | memory-pressure) scripts+=("$word") ;;
-  *) echo "test:vm: unknown \"$word\": use bookworm, trixie or sid, and host, controllers, firewalls, package, differential, provision, readme, maintenance, replicated, site or memory-pressure" >&2; exit 2 ;;
+  host | controllers | memory | firewalls | package | differential | provision | readme | maintenance | replicated | site | memory-pressure) scripts+=("$word") ;;
+  *) echo "test:vm: unknown \"$word\": use bookworm, trixie or sid, and host, controllers, memory, firewalls, package, differential, provision, readme, maintenance, replicated, site or memory-pressure" >&2; exit 2 ;;
   esac
 done
 [ ${#suites[@]} -gt 0 ] || suites=(bookworm trixie)
-[ ${#scripts[@]} -gt 0 ] || scripts=(host controllers firewalls package differential provision replicated site)
+[ ${#scripts[@]} -gt 0 ] || scripts=(host controllers memory firewalls package differential provision replicated site)
 bash deploy/setup.sh || exit 1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -1,3 +1,4 @@
+import { MIB } from '../../../shared/docker/units.ts';
 import type { ContainerConfig, ContainerNetwork } from '../../containers/runtime/types.ts';
 import type { RunStep } from '../plan-types.ts';
 import type { BuildRequest } from '../types.ts';
@@ -82,7 +83,11 @@ export function runConfig(
   };
 }
 
-/** Returns the memory limit of a step whose build sets none. It leaves a quarter of the host's memory to the tasks. */
-export function defaultMemoryLimit(hostBytes: number): number {
-  return Math.floor((0.75 * hostBytes) / 2 ** 20) * 2 ** 20;
+/** A step gets this much even on a full host, where its OOM score protects the tasks. */
+const MIN_LIMIT_BYTES = 256 * MIB;
+
+/** Returns the memory limit of a step whose build sets none. The step gets most of the free memory, up to 75% of the node. */
+export function defaultMemoryLimit(totalBytes: number, availableBytes: number): number {
+  const bytes = Math.min(0.75 * totalBytes, Math.max(MIN_LIMIT_BYTES, 0.9 * availableBytes));
+  return Math.floor(bytes / MIB) * MIB;
 }

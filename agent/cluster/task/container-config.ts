@@ -55,6 +55,7 @@ import type { LocalTask, TaskNetworking } from '../../network/model/types.ts';
 import type { ClusterMount } from '../volumes/backend.ts';
 import { hostnameOf } from './hostname.ts';
 import { interfaceNames, interfaceSysctls } from './interfaces.ts';
+import { priorityOf } from './priority.ts';
 import { resourceEnv } from './resource-env.ts';
 import { securityOf } from './security.ts';
 
@@ -152,6 +153,8 @@ export type ConfigInputs = Readonly<{
   files: readonly FileContent[];
   networkName: (networkId: string) => string;
   names: HostNameFiles;
+  /** The node's memory for containers, if it is known. */
+  nodeBytes?: number | undefined;
 }>;
 
 /** Returns the container configuration for a task. Throws ShoalError `invalid-argument` if the spec is invalid. */
@@ -213,7 +216,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
     capabilityDrop: spec.capabilityDrop,
     sysctls: { ...wiring?.sysctls, ...spec.sysctls, ...interfaceSysctls(task, wiring) },
     ulimits: spec.ulimits,
-    oomScoreAdj: spec.oomScoreAdj,
+    ...priorityOf(task, inputs.nodeBytes ?? 0),
     ...(spec.privileges === undefined ? {} : { security: securityOf(spec.privileges) }),
     network: usesHostNetwork(task.spec)
       ? { mode: 'host' }

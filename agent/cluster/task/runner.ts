@@ -120,13 +120,14 @@ export class TaskRunner {
   }
 
   /**
-   * Applies a newer version of the task, of which only the desired state matters. If `drainWaitsFor` is set, some hosts
+   * Applies a newer version of the task, of which only the desired state and some labels matter. If `drainWaitsFor` is set, some hosts
    * may still send the task new connections. A stop then waits, for a limited time, for an update that clears it.
    */
   update(task: Task, drainWaitsFor?: string): void {
     this.#task = task;
     this.#drain.set(drainWaitsFor);
     this.#process?.taskChanged();
+    if (this.isStarted) void this.#container.updatePriority();
     if (!isWanted(task.desiredState)) {
       this.#stop.abort(new ShoalError('cancelled', 'the task is being stopped'));
     }
@@ -219,6 +220,7 @@ export class TaskRunner {
         return { kind: 'started', pid };
       }
       case 'running': {
+        void container.updatePriority();
         const result = await this.#monitor(state.pid);
         return result.kind === 'exited' ? { ...result, isRestart: this.#isRestart } : result;
       }

@@ -295,17 +295,19 @@ function drainSlow(pid: number, nodes: string): Report {
 
 /** Returns the status of a process that exited although its task was not being stopped. */
 function exitReport(
-  { exitCode, oomKilled, error, isHostShutdown }: Outcome,
+  { exitCode, oomKilled, oomCause, error, isHostShutdown }: Outcome,
   isRestart = false,
 ): Report {
   // The managers replace the task without counting a failure. A job's task is not complete, even with exit code 0.
   if (isHostShutdown) return { ...SHUTDOWN, message: { code: 'host-shutdown' }, exitCode };
   // A failure lets the restart condition `on-failure` replace the task, whatever the exit code is.
   if (isRestart) return { ...FAILED, error: { code: 'restarted' }, exitCode };
-  if (exitCode === 0 && !oomKilled) return { ...COMPLETE, exitCode };
-  const reason: Reason = oomKilled
-    ? { code: 'out-of-memory', exitCode }
-    : { code: 'exited', exitCode, ...(error !== undefined && { error }) };
+  // A process can outlive the OOM kill of a child, which the node reports separately.
+  if (exitCode === 0) return { ...COMPLETE, exitCode };
+  const reason: Reason =
+    oomKilled && oomCause !== 'earlier'
+      ? { code: 'out-of-memory', exitCode, ...(oomCause && { isNodeFull: oomCause === 'node' }) }
+      : { code: 'exited', exitCode, ...(error !== undefined && { error }) };
   return { ...FAILED, error: reason, exitCode };
 }
 

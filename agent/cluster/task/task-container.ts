@@ -23,7 +23,12 @@ import {
   specOf,
 } from '../../containers/common/task-template.ts';
 import type { VolumeClaims } from '../../containers/common/volume-claims.ts';
-import type { Container, ContainerConfig, Runtime } from '../../containers/runtime/types.ts';
+import type {
+  Container,
+  ContainerConfig,
+  ContainerPriority,
+  Runtime,
+} from '../../containers/runtime/types.ts';
 import type { ShippedFiles } from '../../containers/shipped/types.ts';
 import type { ImagePeers } from '../../image/peers/types.ts';
 import type { ImageGate } from '../../image/trust/types.ts';
@@ -49,6 +54,7 @@ import { withContainerOptions } from './container-options.ts';
 import type { DriverSecrets } from './driver-secrets.ts';
 import { type IsEmpty, importPorts, newDataPaths } from './import-watch.ts';
 import { type Note, Preparation } from './preparation.ts';
+import { priorityOf } from './priority.ts';
 import {
   findNetworkOwner,
   inNetworkOf,
@@ -89,6 +95,8 @@ export type TaskContainerDeps = Readonly<{
   isEmpty: IsEmpty;
   health: HealthStore;
   host: HostFacts;
+  /** Returns the node's memory for containers, if it is known. */
+  nodeBytes?(): number | undefined;
   hostNames(): Promise<HostNameFiles>;
   secret(id: string): Secret | undefined;
   config(id: string): Config | undefined;
@@ -119,6 +127,7 @@ export class TaskContainer {
   readonly #adopted: Container['config'] | undefined;
   #id: string | undefined;
   #hostname: string | undefined;
+  #priority: ContainerPriority | undefined;
   #ports: readonly PortConfig[] = [];
   /** The id of the container whose networks are attached or being attached. */
   #attachedId: string | undefined;
@@ -140,6 +149,7 @@ export class TaskContainer {
     const { config, state } = existing;
     this.#id = config.id;
     this.#hostname = config.hostname;
+    this.#priority = config;
     this.#ports = boundPorts(config);
     if (state.status !== 'created' && config.network.mode === 'netns') this.#attachedId = config.id;
   }
@@ -208,6 +218,7 @@ export class TaskContainer {
         files,
         networkName: (networkId) => deps.network(networkId)?.spec?.name ?? networkId,
         names: await deps.hostNames(),
+        nodeBytes: deps.nodeBytes?.(),
       });
       const own = await this.#joinNetwork(withContainerOptions(plain, task), steps);
       const packed = (await deps.driverTasks?.prepare(task, own)) ?? own;
@@ -218,6 +229,7 @@ export class TaskContainer {
       signal.throwIfAborted();
       this.#id = id;
       this.#hostname = config.hostname;
+      this.#priority = config;
       await steps.during('creating the container', (note) =>
         this.#retry(() => deps.runtime.create(config, image, contents, signal), note),
       );
@@ -225,6 +237,25 @@ export class TaskContainer {
       deps.volumeClaims.release(id);
       void deps.shipped?.release(id);
       steps.end();
+    }
+  }
+
+  /** Applies a changed OOM score or CPU weight to the running container, such as one of an earlier version. Never rejects. */
+  async updatePriority(): Promise<void> {
+    const { runtime, nodeBytes, log } = this.#deps;
+    const [id, before] = [this.#id, this.#priority];
+    const wanted = priorityOf(this.#task(), nodeBytes?.() ?? 0);
+    if (id === undefined || before === undefined) return;
+    if (wanted.oomScoreAdj === before.oomScoreAdj && wanted.cpuWeight === before.cpuWeight) return;
+    this.#priority = wanted;
+    try {
+      await runtime.configure(id, wanted);
+    } catch (error) {
+      this.#priority = before;
+      log.warn('failed to change the OOM score or the CPU weight of a task', {
+        task: this.#task().id,
+        error: messageOf(error),
+      });
     }
   }
 

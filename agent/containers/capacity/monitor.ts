@@ -1,8 +1,11 @@
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { MIB } from '../../../shared/docker/units.ts';
-import { type NodeDescription, NodeMemory } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { MemoryUser, NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
+import { SERVICE_ID_LABEL } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import type { Runtime } from '../runtime/types.ts';
+import { parseOomKills } from '../runtime/cgroups/cgroup.ts';
+import type { ContainerConfig, OomKill, Runtime } from '../runtime/types.ts';
+import { KillLog } from './kills.ts';
 import {
   type KernelFiles,
   type MemoryReading,
@@ -11,6 +14,7 @@ import {
   usedBytesOf,
 } from './reading.ts';
 import { neededOutsideTasks, SetAside } from './set-aside.ts';
+import { type ContainerUse, differMuch, largestUsers, userName } from './users.ts';
 
 export type CapacityReport = Pick<NodeDescription, 'limits' | 'memory'>;
 
@@ -18,7 +22,8 @@ export type CapacityDeps = Readonly<{
   files: KernelFiles;
   cgroupParent(): string;
   hostNanoCpus: number;
-  runtime: Pick<Runtime, 'list'> & Readonly<{ cgroupOf(id: string): string | undefined }>;
+  runtime: Pick<Runtime, 'list' | 'events'> &
+    Readonly<{ cgroupOf(id: string): string | undefined; findOomKills(): void }>;
   clock: Clock;
 }>;
 
@@ -33,10 +38,17 @@ const RECOVERY_FACTOR = 1.5;
 /** Numbers of consecutive polls after which low memory starts and ends. */
 const POLLS = { start: 2, end: 6 };
 
-/** Measures the capacity that this host has for tasks. The report changes rarely, because the managers store it. */
+/** Measures the capacity that this host has for tasks, and records its OOM kills. The report changes rarely, because the managers store it. */
 export class CapacityMonitor {
   readonly #deps: CapacityDeps;
   #report: CapacityReport = {};
+  readonly #kills = new KillLog();
+  #reading: MemoryReading | undefined;
+  /** The kernel's count of all OOM kills on the host at the last poll. */
+  #hostKills: number | undefined;
+  /** The last sample of the containers' memory. */
+  #sample: readonly ContainerUse[] = [];
+  #largestUsers: MemoryUser[] = [];
   #setAside: SetAside | undefined;
   #sampledAtMs = 0;
   #nanoCpus = 0;
@@ -52,8 +64,60 @@ export class CapacityMonitor {
     return this.#report;
   }
 
-  /** Polls until the signal aborts, and calls `onChange` after each change of the report. */
+  /** The result of the last poll. */
+  get reading(): MemoryReading | undefined {
+    return this.#reading;
+  }
+
+  /** Follows the host until the signal aborts, and calls `onChange` after each change of the report. */
   async follow(onChange: () => void, signal: AbortSignal): Promise<void> {
+    await Promise.all([this.#poll(onChange, signal), this.#followKills(signal)]);
+  }
+
+  async refresh(): Promise<void> {
+    const { files, hostNanoCpus, runtime, clock } = this.#deps;
+    const hostKills = parseOomKills(files.proc('vmstat'));
+    if (hostKills !== this.#hostKills) runtime.findOomKills();
+    this.#hostKills = hostKills;
+    const parent = this.#deps.cgroupParent();
+    const reading = readMemory(files, parent);
+    this.#reading = reading;
+    if (reading === undefined) return;
+    const { totalBytes, limited } = reading;
+    const isResized = this.#setAside?.totalBytes !== totalBytes;
+    const isDue = isResized || clock.monotonicMs() - this.#sampledAtMs >= SAMPLE_MS;
+    if (isDue) {
+      this.#sampledAtMs = clock.monotonicMs();
+      this.#nanoCpus = readCpuLimit(files, parent, hostNanoCpus);
+      this.#sample = await this.#readContainers();
+      const tasks = this.#sample.filter(({ config }) => config.standalone === undefined);
+      const needed = neededOutsideTasks(
+        reading,
+        tasks.reduce((sum, { bytes }) => sum + bytes, 0),
+      );
+      if (isResized) this.#setAside = new SetAside(totalBytes, needed);
+      else this.#setAside?.add(needed);
+    }
+    const wasLow = this.#isLow;
+    this.#followShortage(reading);
+    if (!this.#isLow) this.#largestUsers = [];
+    else if (isDue || !wasLow) {
+      const users = largestUsers(isDue ? this.#sample : await this.#readContainers(), reading);
+      if (differMuch(this.#largestUsers, users)) this.#largestUsers = users;
+    }
+    const limits = { memoryBytes: limited.length > 0 ? totalBytes : 0, nanoCpus: this.#nanoCpus };
+    this.#report = {
+      limits: limits.memoryBytes + limits.nanoCpus > 0 ? limits : undefined,
+      memory: {
+        setAsideBytes: this.#setAside?.bytes ?? 0,
+        isLow: this.#isLow,
+        largestUsers: this.#largestUsers,
+        kills: this.#kills.report(clock.monotonicMs()),
+      },
+    };
+  }
+
+  async #poll(onChange: () => void, signal: AbortSignal): Promise<void> {
     for (;;) {
       await sleepOrAbort(this.#deps.clock, POLL_MS, signal);
       if (signal.aborted) return;
@@ -63,29 +127,31 @@ export class CapacityMonitor {
     }
   }
 
-  async refresh(): Promise<void> {
-    const { files, hostNanoCpus, clock } = this.#deps;
-    const parent = this.#deps.cgroupParent();
-    const reading = readMemory(files, parent);
-    if (reading === undefined) return;
-    const { totalBytes, limited } = reading;
-    const isResized = this.#setAside?.totalBytes !== totalBytes;
-    if (isResized || clock.monotonicMs() - this.#sampledAtMs >= SAMPLE_MS) {
-      this.#sampledAtMs = clock.monotonicMs();
-      this.#nanoCpus = readCpuLimit(files, parent, hostNanoCpus);
-      const sample = neededOutsideTasks(reading, await this.#taskBytes());
-      if (isResized) this.#setAside = new SetAside(totalBytes, sample);
-      else this.#setAside?.add(sample);
-    }
-    this.#followShortage(reading);
-    const limits = { memoryBytes: limited.length > 0 ? totalBytes : 0, nanoCpus: this.#nanoCpus };
-    this.#report = {
-      limits: limits.memoryBytes + limits.nanoCpus > 0 ? limits : undefined,
-      memory: NodeMemory.fromPartial({
-        setAsideBytes: this.#setAside?.bytes ?? 0,
-        isLow: this.#isLow,
-      }),
+  async #followKills(signal: AbortSignal): Promise<void> {
+    for await (const event of this.#deps.runtime.events(signal))
+      if (event.kind === 'oom' && event.kill) await this.#recordKill(event.config, event.kill);
+  }
+
+  async #recordKill(config: ContainerConfig, { count, cause, peakBytes }: OomKill): Promise<void> {
+    const { files, clock } = this.#deps;
+    const isOwnLimit = cause === 'limit';
+    // The limit of a standalone container concerns neither a service nor the node.
+    if (isOwnLimit && config.standalone) return;
+    // Read the containers before the total. Otherwise, the memory that the victim frees meanwhile would count for the host.
+    const containers = isOwnLimit ? [] : await this.#readContainers();
+    const reading = isOwnLimit ? undefined : readMemory(files, this.#deps.cgroupParent());
+    // Before Linux 5.19, cgroup v2 records no peak.
+    const bytes =
+      peakBytes || (this.#sample.find((use) => use.config.id === config.id)?.bytes ?? 0);
+    const kills = {
+      serviceId: config.standalone ? '' : (config.labels[SERVICE_ID_LABEL] ?? ''),
+      name: userName(config),
+      limitBytes: isOwnLimit ? config.resources.memoryBytes : 0,
+      count,
+      lastAtMs: Math.round(clock.now()),
+      largestUsers: reading ? largestUsers(containers, reading, { config, bytes }) : [],
     };
+    this.#kills.add(kills, clock.monotonicMs());
   }
 
   #followShortage({ totalBytes, availableBytes }: MemoryReading): void {
@@ -97,13 +163,11 @@ export class CapacityMonitor {
     this.#contraryPolls = 0;
   }
 
-  async #taskBytes(): Promise<number> {
+  async #readContainers(): Promise<ContainerUse[]> {
     const { runtime, files } = this.#deps;
-    let sum = 0;
-    for (const { config, state } of await runtime.list()) {
-      const cgroup = state.pid > 0 && !config.standalone && runtime.cgroupOf(config.id);
-      if (cgroup) sum += usedBytesOf(files, cgroup);
-    }
-    return sum;
+    return (await runtime.list()).flatMap(({ config, state }) => {
+      const cgroup = state.pid > 0 && runtime.cgroupOf(config.id);
+      return cgroup ? { config, bytes: usedBytesOf(files, cgroup) } : [];
+    });
   }
 }

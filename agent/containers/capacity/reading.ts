@@ -14,7 +14,7 @@ export type Pool = Readonly<{ totalBytes: number; usedBytes: number }>;
 
 export type MemoryReading = Readonly<{
   host: Pool;
-  /** The cgroups above the containers whose limit is below the host's memory. */
+  /** The cgroups above the containers whose limit does not exceed the memory of the host. */
   limited: readonly Pool[];
   /** The size of the smallest pool. */
   totalBytes: number;
@@ -38,7 +38,7 @@ export function readMemory(files: KernelFiles, parent: string): MemoryReading | 
   const file = files.cgroupVersion === 1 ? 'memory.limit_in_bytes' : 'memory.max';
   const limited = chainOf(parent).flatMap((path) => {
     const limitBytes = parseSingle(files.cgroup('memory', path, file));
-    if (limitBytes === 0 || limitBytes >= totalBytes) return [];
+    if (limitBytes === 0 || limitBytes > totalBytes) return [];
     return { totalBytes: limitBytes, usedBytes: usedBytesOf(files, path) };
   });
   const pools = [host, ...limited];

@@ -3,7 +3,7 @@ import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/container/signal.ts';
-import type { Runtime } from '../runtime/types.ts';
+import type { OomCause, Runtime } from '../runtime/types.ts';
 
 /** How long to wait after SIGKILL. A process that is still alive then is reported as stuck in the kernel. */
 const KILL_WAIT_MS = 10_000;
@@ -15,6 +15,7 @@ const SLOW_STOP_MS = 2_000;
 export type Outcome = Readonly<{
   exitCode: number;
   oomKilled: boolean;
+  oomCause?: OomCause;
   error?: string;
   isHostShutdown?: boolean;
 }>;

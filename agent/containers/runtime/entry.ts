@@ -2,7 +2,13 @@ import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Mount } from '../../../shared/gen/containerd/types.ts';
 import { INITIAL_STATUS, type StatusRecord, stoppedState } from './record.ts';
 import type { Attachment } from './streams/io/attachment.ts';
-import type { Container, ContainerConfig, ContainerExit, ContainerState } from './types.ts';
+import type {
+  Container,
+  ContainerConfig,
+  ContainerExit,
+  ContainerState,
+  OomKill,
+} from './types.ts';
 
 type Waiter = Readonly<{ resolve: (end: ContainerExit) => void; reject: (error: unknown) => void }>;
 
@@ -24,6 +30,10 @@ export class Entry {
   mounts: readonly Mount[] | undefined;
   /** Whether the kernel has OOM-killed a process in the container. */
   oomSeen = false;
+  /** The number of OOM kills of the current run that have been handled. */
+  oomKills = 0;
+  /** The last OOM kill of the current run that this process has observed. The time is monotonic. */
+  lastOomKill: Readonly<{ cause: OomKill['cause']; atMs: number }> | undefined;
   /** Shoal has sent SIGKILL during the current run. */
   wasKilled = false;
   /** Shoal has sent the stop signal or SIGKILL during the current run. */
@@ -124,10 +134,11 @@ export class Entry {
   }
 
   end(): ContainerExit {
-    const { exitCode, oomKilled, finishedAtMs, error, shutdownExit } = this.life;
+    const { exitCode, oomKilled, oomCause, finishedAtMs, error, shutdownExit } = this.life;
     return {
       exitCode,
       oomKilled,
+      ...(oomCause && { oomCause }),
       atMs: finishedAtMs,
       ...(error !== '' && { error }),
       ...(shutdownExit && { isHostShutdown: true }),

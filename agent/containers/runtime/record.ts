@@ -4,7 +4,7 @@ import { TASK_ID_LABEL } from '../../../shared/labels/names.ts';
 import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { cgroupPath } from './cgroups/cgroup-location.ts';
 import type { OciSpec } from './spec/oci.ts';
-import type { ContainerConfig, ContainerMount, ContainerState } from './types.ts';
+import type { ContainerConfig, ContainerMount, ContainerState, OomCause } from './types.ts';
 
 /** Name of the extension in containerd's container record that stores the `ContainerConfig`. */
 export const CONFIG_EXTENSION = 'shoal.config';
@@ -16,6 +16,7 @@ export type StatusRecord = Readonly<{
   finishedAtMs: number;
   exitCode: number;
   oomKilled: boolean;
+  oomCause?: OomCause;
   error: string;
   /** Set if shoald stopped the container because the host was shutting down. */
   shutdownExit?: Readonly<{ exitCode: number; atMs: number }>;
@@ -116,6 +117,7 @@ const STATUS_SCHEMA = objectWith({
   finishedAtMs: optional(isNumber),
   exitCode: optional(isNumber),
   oomKilled: optional(isBoolean),
+  oomCause: optional(isString),
   error: optional(isString),
   shutdownExit: optional(objectWith({ exitCode: isNumber, atMs: isNumber })),
 });
@@ -129,7 +131,11 @@ export function decodeStatus(text: string | undefined): StatusRecord {
 }
 
 /** Returns the state of a container that has no task, because it has exited or was never started. */
-export function stoppedState({ shutdownExit, ...status }: StatusRecord): ContainerState {
+export function stoppedState({
+  shutdownExit,
+  oomCause: _,
+  ...status
+}: StatusRecord): ContainerState {
   return {
     ...status,
     status: status.startedAtMs > 0 ? 'exited' : 'created',

@@ -6,7 +6,7 @@ import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/container/
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
 import { layerDirectories, syncLayer } from '../../host/containerd/io/snapshot-files.ts';
 import { FileTool } from '../../host/file-tool/io/file-tool.ts';
-import { signalMember } from '../../host/process/io/processes.ts';
+import { replaceOomScore, signalMember } from '../../host/process/io/processes.ts';
 import type { Image } from '../../image/types.ts';
 import { cgroupLocation } from './cgroups/cgroup-location.ts';
 import { enforceableLimits } from './cgroups/enforceable-limits.ts';
@@ -485,7 +485,21 @@ export class ContainerdRuntime implements Runtime {
 
   async configure(id: string, change: ContainerChange): Promise<void> {
     const entry = this.#table.need(id);
-    await entry.serial.run(() => this.#configure(entry, change));
+    await entry.serial.run(async () => {
+      const before = entry.config;
+      await this.#configure(entry, change);
+      if (!entry.alive) return;
+      const { cpuWeight, oomScoreAdj } = entry.config;
+      if (cpuWeight !== before.cpuWeight) this.#table.applyCpuWeight(entry);
+      if (oomScoreAdj === before.oomScoreAdj) return;
+      for (const pid of await this.#cgroups.processes(entry.cgroup))
+        replaceOomScore(pid, before.oomScoreAdj, oomScoreAdj);
+    });
+  }
+
+  /** Emits an `oom` event for each running container with a kill that containerd has not reported. */
+  findOomKills(): void {
+    this.#table.findOomKills();
   }
 
   async withRoot<T>(id: string, use: (root: string) => Promise<T>): Promise<T> {

@@ -63,6 +63,8 @@ export class Starter {
     if (entry.taskLeft) await this.#deps.table.dropTask(entry, 'kill');
     entry.mounts ??= await this.#deps.store.mounts(config);
     entry.oomSeen = false;
+    entry.oomKills = 0;
+    entry.lastOomKill = undefined;
     const release = await this.#buildSpec(entry, signal);
     try {
       entry.taskLeft = true;
@@ -72,6 +74,7 @@ export class Starter {
         this.#createTask(entry, root, streams),
       );
       if (!entry.alive) this.#correct(pid, config);
+      if (config.cpuWeight !== undefined) this.#deps.table.applyCpuWeight(entry);
       if (!entry.alive) await this.#deps.logSupervisor.supervise(id);
       entry.hasStreams = true;
       await this.#deps.streams.connectWaiting(entry);

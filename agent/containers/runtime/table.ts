@@ -8,12 +8,13 @@ import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
 import { processStartMs } from '../../host/process/io/processes.ts';
 import { Broadcast } from './broadcast.ts';
 import type { CgroupFiles } from './cgroups/io/cgroup-files.ts';
+import { cpuWeightWrite } from './cgroups/limit-change.ts';
 import type { ContainerStore } from './containerd/io/container-store.ts';
 import { type TaskEvent, taskEvents, toMs } from './containerd/io/task-events.ts';
 import { OutageWatcher } from './containerd/outage-watcher.ts';
 import { Entry } from './entry.ts';
 import type { ContainerDirectories } from './io/container-directories.ts';
-import type { RuntimeEvent } from './types.ts';
+import type { OomCause, OomKill, RuntimeEvent } from './types.ts';
 
 export type TableOptions = Readonly<{
   client: ContainerdClient;
@@ -30,6 +31,9 @@ export type TableOptions = Readonly<{
 
 const RECONNECT = { firstMs: 50, lastMs: 2_000 };
 const ORPHANS_AFTER_MS = [0, 2_000];
+const OOM_RECHECK_MS = 500;
+/** An exit within this time after an OOM kill is attributed to the kill, as when a shell reports its child's failure. */
+const OOM_EXIT_MS = 30_000;
 const REFRESH_RETRY_MS = 2_000;
 const KILLED = 128 + 9;
 /** Exit codes that containerd reports for a task whose shim has died. */
@@ -161,12 +165,69 @@ export class ContainerTable {
     }
   }
 
+  /** Looks for new OOM kills in all running containers. On cgroup v1, a kill for lack of host memory causes no event. */
+  findOomKills(): void {
+    for (const entry of this.#entries.values()) if (entry.alive) this.#readOomKills(entry);
+  }
+
+  /**
+   * On cgroup v1, the event precedes the kill, and every container below an exhausted cgroup receives it. Only the
+   * container's own counter shows whether it has lost a process.
+   */
+  #onOomEvent(entry: Entry): void {
+    const { cgroups, clock } = this.#options;
+    const { config } = entry;
+    if (config.resources.oomKillDisable && cgroups.version === 1) {
+      entry.markOomKilled();
+      this.#events.emit({ kind: 'oom', id: config.id, config });
+    } else if (cgroups.oomState(entry.cgroup, 0) === undefined) {
+      const cause = config.resources.memoryBytes > 0 ? 'limit' : 'node';
+      if (entry.oomKills === 0) this.#recordOomKill(entry, { count: 1, cause, peakBytes: 0 });
+    } else if (!this.#readOomKills(entry)) {
+      clock.after(OOM_RECHECK_MS, () => entry.alive && this.#readOomKills(entry));
+    }
+  }
+
+  /** Records the OOM kills since the last call, and reports whether there were any. */
+  #readOomKills(entry: Entry): boolean {
+    const { cgroups } = this.#options;
+    if (cgroups.oomKills(entry.cgroup) <= entry.oomKills) return false;
+    const state = cgroups.oomState(entry.cgroup, entry.config.resources.memoryBytes);
+    if (state) this.#recordOomKill(entry, { ...state, count: state.count - entry.oomKills });
+    return state !== undefined;
+  }
+
+  #recordOomKill(entry: Entry, kill: OomKill): void {
+    entry.markOomKilled();
+    entry.oomKills += kill.count;
+    entry.lastOomKill = { cause: kill.cause, atMs: this.#options.clock.monotonicMs() };
+    this.#events.emit({ kind: 'oom', id: entry.config.id, config: entry.config, kill });
+  }
+
+  #oomCauseOf({ lastOomKill, oomKills }: Entry): OomCause | undefined {
+    const ageMs = this.#options.clock.monotonicMs() - (lastOomKill?.atMs ?? 0);
+    if (lastOomKill !== undefined && ageMs < OOM_EXIT_MS) return lastOomKill.cause;
+    return oomKills > 0 ? 'earlier' : undefined;
+  }
+
+  /** Writes a container's CPU weight to its cgroup. A host without the CPU controller runs the container without it. */
+  applyCpuWeight({ config, cgroup }: Entry): void {
+    const { cgroups, log } = this.#options;
+    try {
+      cgroups.write(cgroup, [cpuWeightWrite(config.cpuWeight, cgroups.version)]);
+    } catch (error) {
+      log.warn('cannot set the CPU weight of a container', {
+        id: config.id,
+        error: messageOf(error),
+      });
+    }
+  }
+
   #onEvent(event: Exclude<TaskEvent, { kind: 'subscribed' }>): void {
     const entry = this.#entries.get(event.containerId);
     if (entry === undefined) return;
     if (event.kind === 'oom') {
-      entry.markOomKilled();
-      this.#events.emit({ kind: 'oom', id: event.containerId, config: entry.config });
+      this.#onOomEvent(entry);
       return;
     }
     if (event.id !== event.containerId) return;
@@ -319,7 +380,10 @@ export class ContainerTable {
       case TaskStatus.PAUSED:
       case TaskStatus.PAUSING: {
         // containerd does not repeat the OOM events that occurred while shoald was not subscribed.
-        if (this.#options.cgroups.oomKills(entry.cgroup) > 0) entry.markOomKilled();
+        // The kills from before this process started have an unknown time, and may have been reported already.
+        if (entry.alive) this.#readOomKills(entry);
+        else entry.oomKills = this.#options.cgroups.oomKills(entry.cgroup);
+        if (entry.oomKills > 0) entry.markOomKilled();
         if (entry.alive && entry.state.pid === task.pid) {
           entry.paused(task.status !== TaskStatus.RUNNING);
           return;
@@ -386,11 +450,10 @@ export class ContainerTable {
   /** Records a start. Must be called inside `entry.serial`, so that the start event precedes the exit event. */
   async recordStart(entry: Entry, pid: number, startedAtMs: number): Promise<void> {
     const { config } = entry;
-    // The shim watches for OOM kills only after it has started the process, and can miss an early one.
-    if (config.resources.memoryBytes > 0 && this.#options.cgroups.oomKills(entry.cgroup) > 0)
-      entry.markOomKilled();
     entry.markStarted(pid, startedAtMs);
     this.#events.emit({ kind: 'start', id: config.id, config });
+    // The shim watches for OOM kills only after it has started the process, and can miss an early one.
+    if (config.resources.memoryBytes > 0) this.#readOomKills(entry);
     await this.saveStatus(entry);
   }
 
@@ -415,9 +478,19 @@ export class ContainerTable {
   async #finish(entry: Entry, exitCode: number, atMs: number, error = ''): Promise<void> {
     const { id } = entry.config;
     if (error !== '') this.#options.log.warn(error, { id, exitCode });
-    const oomKilled = entry.oomSeen || this.#options.cgroups.oomKills(entry.cgroup) > 0;
+    this.#readOomKills(entry);
+    const oomKilled = entry.oomSeen;
+    const oomCause = this.#oomCauseOf(entry);
     const startedAtMs = entry.life.startedAtMs || atMs;
-    const status = { ...entry.life, startedAtMs, finishedAtMs: atMs, exitCode, oomKilled, error };
+    const status = {
+      ...entry.life,
+      startedAtMs,
+      finishedAtMs: atMs,
+      exitCode,
+      oomKilled,
+      ...(oomCause && { oomCause }),
+      error,
+    };
     this.#options.cgroups.forget(entry.cgroup);
     this.#options.log.debug('container exited', { id, exitCode, oomKilled });
     let stored = true;

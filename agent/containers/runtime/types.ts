@@ -202,6 +202,11 @@ export type ContainerConfig = Readonly<{
   sysctls: Readonly<Record<string, string>>;
   ulimits: readonly Readonly<{ name: string; soft: number; hard: number }>[];
   oomScoreAdj: number;
+  /**
+   * The CPU weight of a task, where 1024 is the default on both cgroup versions. `resources.cpuShares` is unsuitable,
+   * because many OCI runtimes convert 1024 shares to less than half of the default weight of cgroup v2.
+   */
+  cpuWeight?: number | undefined;
   security?: ContainerSecurity;
   namespaces?: ContainerNamespaces;
   devices?: ContainerDevices;
@@ -299,6 +304,20 @@ export type Container = Readonly<{
   apparmorProfile?: string | undefined;
 }>;
 
+/** The processes of a container that the kernel has killed since the previous event. */
+export type OomKill = Readonly<{
+  count: number;
+  /** Whether the container's own limit or the node's memory was exhausted. */
+  cause: 'limit' | 'node';
+  /** The container's highest usage, or 0 if it is unknown. */
+  peakBytes: number;
+}>;
+
+/** The cause of the last OOM kill before an exit, or `earlier` if that kill was too long ago to explain the exit. */
+export type OomCause = OomKill['cause'] | 'earlier';
+
+export type ContainerPriority = Pick<ContainerConfig, 'oomScoreAdj' | 'cpuWeight'>;
+
 export type RuntimeEvent =
   /** An exit event. It includes the configuration, because the container may be removed before the event is read. */
   | Readonly<{
@@ -311,7 +330,9 @@ export type RuntimeEvent =
       config: ContainerConfig;
     }>
   /** A start event always precedes the exit event of the same run, however short the run is. */
-  | Readonly<{ kind: 'start' | 'oom'; id: string; config: ContainerConfig }>
+  | Readonly<{ kind: 'start'; id: string; config: ContainerConfig }>
+  /** `kill` is absent if the container has run out of memory, but its OOM killer is disabled. */
+  | Readonly<{ kind: 'oom'; id: string; config: ContainerConfig; kill?: OomKill }>
   /**
    * Events may have been missed, for example because containerd restarted. The listener must list the containers again.
    */
@@ -349,6 +370,7 @@ export interface ExecProcess {
 export type ContainerExit = Readonly<{
   exitCode: number;
   oomKilled: boolean;
+  oomCause?: OomCause;
   atMs: number;
   error?: string;
   isHostShutdown?: boolean;
@@ -399,6 +421,7 @@ export type ContainerChange = Partial<
     | 'hosts'
     | 'resolvConf'
     | 'linkEnv'
+    | keyof ContainerPriority
   >
 >;
 

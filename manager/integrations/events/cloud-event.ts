@@ -102,8 +102,8 @@ function alertEvents(
 }
 
 function alertEvent(action: AlertChange, alert: Alert): SwarmEvent {
-  const { kind, subjectId, subjectName, message } = alert;
-  const { severity, remedy } = problemOf(alert);
+  const { kind, subjectId, subjectName } = alert;
+  const { cause: message, severity, remedy } = problemOf(alert);
   const attributes = { alert: kind, name: subjectName, message, severity, remedy };
   return { type: 'alert', action, actorId: subjectId, attributes };
 }

@@ -15,6 +15,7 @@ import { killOf, recordKills } from './kills.ts';
 import { explainMoves, forgetVolumeMove, moveTasks } from './move.ts';
 import { superviseOneOffs } from './one-off.ts';
 import { stepPreStart } from './pre-start.ts';
+import { recordPriority } from './priority.ts';
 import { orphanLost, reapSlot } from './reap.ts';
 import { replacePreempted, superviseSlot } from './restart.ts';
 import { recordRouteTargets } from './routes.ts';
@@ -49,6 +50,7 @@ export function reconcileService(
     recordRouteTargets(draft, service);
     recordTargetPorts(draft, service);
     recordMayFinish(draft, service);
+    recordPriority(draft, service);
   }
   if (service === undefined) {
     removeAll(draft, [...draft.slots.values(), draft.steps], 'service-removed');

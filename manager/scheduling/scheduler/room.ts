@@ -50,7 +50,7 @@ export function isOverfull(seen: NodeInfo): boolean {
 /** Reservations can fill a node's whole memory, as long as the learned use leaves the part that is set aside. */
 function fitsByUse({ node, usage }: NodeInfo, bytes: number, usedBytes: number): boolean {
   const { expectedMemoryBytes, tasksOfService, sizes } = usage;
-  if (expectedMemoryBytes + bytes > (node.description?.resources?.memoryBytes ?? 0)) return false;
+  if (expectedMemoryBytes + bytes > memoryBytesOf(node.description)) return false;
   let used = usedBytes;
   for (const id of tasksOfService.keys())
     used += (tasksOfService.get(id) ?? 0) * sizes.learnedOf(id);

@@ -55,10 +55,8 @@ export function causeOf(task: Failed): Cause {
     case 'unhealthy':
     case 'initializing':
       return healthCause(reason, printable(coded.output), diagnosisOf(coded));
-    case 'out-of-memory': {
-      const remedy = 'Raise deploy.resources.limits.memory, or make the program use less memory.';
-      return { reason, remedy, kind: 'crash' };
-    }
+    case 'out-of-memory':
+      return { reason, remedy: memoryRemedy(coded.isNodeFull), kind: 'crash' };
     case 'exited':
     case 'restarted':
     case 'container-lost':
@@ -74,6 +72,14 @@ export function causeOf(task: Failed): Cause {
     default:
       return commandCause(reason, task) ?? setupCause(withoutRuntimePrefix(reason));
   }
+}
+
+function memoryRemedy(isNodeFull: boolean | undefined): string {
+  if (isNodeFull === undefined)
+    return "Check the memory of the node, and the service's memory limit if it has one.";
+  return isNodeFull
+    ? 'Free or add memory on the node. Another service can be the cause, and "shoal status" lists the largest users.'
+    : 'Raise deploy.resources.limits.memory, or make the program use less memory.';
 }
 
 function setupCause(reason: string): Cause {

@@ -10,6 +10,7 @@ import {
   UPDATE_PREFIX,
 } from '../../labels/names.ts';
 import { nearest } from '../../text/nearest.ts';
+import { PRIORITY_LABELS, priorityLabelWarnings } from './priority-labels.ts';
 
 /**
  * Shoal's service labels that do not belong to a group with a common prefix, such as `shoal.place-*`. Unknown labels
@@ -21,6 +22,7 @@ const SINGLE_LABELS = [
   PARTITION_LABEL,
   DRAIN_DELAY_LABEL,
   AVAILABILITY_GROUP_LABEL,
+  ...PRIORITY_LABELS,
 ];
 const FAMILIES = [PLACE_PREFIX, UPDATE_PREFIX, REBALANCE_PREFIX, HTTP_PREFIX];
 
@@ -47,5 +49,5 @@ export function labelWarnings(ofService: Labels, ofContainer: Labels = {}): stri
       (label) =>
         `label ${label} has no effect on containers: use --label, or deploy.labels in a compose file`,
     );
-  return [...misspelled, ...misplaced];
+  return [...misspelled, ...misplaced, ...priorityLabelWarnings(ofService)];
 }

@@ -7,7 +7,13 @@ import type {
 } from '../../docker/api/service-spec.ts';
 import { withTag } from '../../docker/reference.ts';
 import { messageOf } from '../../errors.ts';
-import { CRON_SCHEDULE_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../../labels/names.ts';
+import {
+  AUTOMATIC_OOM_SCORE_LABEL,
+  CPU_SHARES_LABEL,
+  CRON_SCHEDULE_LABEL,
+  STACK_IMAGE_LABEL,
+  STACK_LABEL,
+} from '../../labels/names.ts';
 import { INTERFACE_OPTION } from '../../model/network/endpoint-options.ts';
 import { hasHealthcheck, isServer } from '../../model/service/lifecycle.ts';
 import { capabilities } from './capabilities.ts';
@@ -56,6 +62,7 @@ export function readService(name: string, service: Entry, around: StackContext):
     Name: stack === '' ? name : `${stack}_${name}`,
     Labels: {
       ...preStopLabels(service, meaning),
+      ...priorityLabels(service),
       ...(meaning === 'compose' && stack !== '' && lifecycleLabels(service, canFinish)),
       ...(deploy.at('labels').isGiven && deploy.at('labels').words),
       ...own,
@@ -122,6 +129,15 @@ function cpuQuota(service: Entry): ResourcesJson {
     service.at(key).isGiven ? service.at(key).number : 0,
   );
   return quota > 0 ? { NanoCPUs: Math.round((quota / (period || CPU_PERIOD_US)) * 1e9) } : {};
+}
+
+/** The spec cannot distinguish an OOM score of 0 from none. */
+function priorityLabels(service: Entry): Readonly<Record<string, string>> {
+  const [shares, score] = [service.at('cpu_shares'), service.at('oom_score_adj')];
+  return {
+    ...(shares.isGiven && shares.count > 0 && { [CPU_SHARES_LABEL]: String(shares.count) }),
+    ...(score.isGiven && score.number === 0 && { [AUTOMATIC_OOM_SCORE_LABEL]: 'false' }),
+  };
 }
 
 function ownLabels(service: Entry): Readonly<Record<string, string>> {

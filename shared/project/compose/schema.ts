@@ -167,7 +167,7 @@ const service = keys({
   cpu_quota: number,
   cpu_rt_period: ignored(),
   cpu_rt_runtime: ignored(),
-  cpu_shares: ignored(RESOURCES),
+  cpu_shares: count,
   cpus: number,
   cpuset: ignored(RESOURCES),
   credential_spec: ignored('the option applies only to Windows'),

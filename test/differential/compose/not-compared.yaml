@@ -15,7 +15,6 @@ services:
     cpu_percent: 50
     cpu_rt_period: 1000000
     cpu_rt_runtime: 950000
-    cpu_shares: 512
     cpuset: "0"
     credential_spec: {file: account.json}
     depends_on:

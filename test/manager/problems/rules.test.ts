@@ -149,6 +149,31 @@ async function watch(objects: Objects, more: Partial<Shape<typeof trackProblems>
   return { ...fixture, after, end };
 }
 
+const SIZE = { resources: { memoryBytes: 700 << 20 } };
+const USERS = [
+  { name: 'db', bytes: 400 << 20, tasks: 1 },
+  { name: 'web', bytes: 200 << 20, tasks: 2 },
+  { name: '', bytes: 50 << 20 },
+];
+const killing = (limitBytes: number) =>
+  host({
+    ...SIZE,
+    memory: {
+      kills: [
+        {
+          serviceId: 'web',
+          name: 'web',
+          limitBytes,
+          count: 2,
+          lastAtMs: HOUR,
+          largestUsers: USERS,
+        },
+      ],
+    },
+  });
+const limited = (memoryBytes: number) =>
+  web({ id: 'web', spec: { task: { resources: { limits: { memoryBytes } } } } }, RUNNING);
+
 const killed = (fields: ServiceShape, isSignalIgnored = false) =>
   web(
     {
@@ -222,6 +247,10 @@ const ROWS: readonly (readonly [title: string, objects: Objects, afterMs: number
   ['a backup that does not end', scheduled({ schedule: '@daily' }, { doneUntilMs: 1 }), 2 * DAY, /^backup-overdue .*$/],
   ['a move with an obstacle', { location: [VolumeLocation.fromPartial({ id: 'data', volume: 'data', move: { problem: 'no node has space' } })] }, HOUR, /^move-stalled .*no node has space$/],
   ['a drain that does not finish', { ...web({}, RUNNING), node: [host({}, { spec: { availability: NodeAvailability.DRAIN } })] }, HOUR, /^drain-stalled .*still runs 1 task$/],
+  ['a node with little memory', { node: [host({ ...SIZE, memory: { isLow: true, largestUsers: USERS } })] }, 2_000, /^memory-low warning: .*700MiB .*users are db \(400MiB\), web \(200MiB in 2 tasks\), the host, Shoal and builds \(50MiB\)$/],
+  ['a node that has killed a task below its limit', { ...limited(64 << 20), node: [killing(0)] }, 2_000, /^node-out-of-memory warning: .*2 processes, the last at 01:00 UTC. The kernel chose web. The largest users were db .*$/],
+  ['a task that has reached its limit', { ...limited(64 << 20), node: [killing(64 << 20)] }, 2_000, /^memory-limit-reached warning: a task on h1 reached its own memory limit of 64MiB.*$/],
+  ['a service whose limit was raised after a kill', { ...limited(128 << 20), node: [killing(64 << 20)] }, 2_000, NONE],
   ['a nearly full disk', { node: [host({ diskWarning: 'nearly full' })] }, 2_000, /^disk-nearly-full warning: nearly full$/],
   ['an address range that overlaps a route', { node: [host({ addressCollision: 'overlaps' })] }, 2 * MINUTE, /^address-collision warning: overlaps$/],
   ['a node behind a firewall', { node: [host({ inboundProblem: 'not reachable' })] }, MINUTE, /^node-unreachable warning: not reachable$/],
@@ -363,5 +392,16 @@ test('the errors of a route end with good responses, and not with a lack of requ
   t.regex(await after(MINUTE), /^route-errors unobserved/);
   rates = { requestsPerSecond: 10, errorsPerSecond: 0 };
   t.is(await after(MINUTE), '');
+  await end();
+});
+
+test("a kill for lack of a node's memory stays a problem through a restart of the node, and then ends", async (t) => {
+  const { store, writer, after, end } = await watch({ node: [killing(0)] });
+  const before = await after(2_000);
+  t.notRegex(store.get('alert', 'node-out-of-memory/h1')?.message ?? 'web', /web|db/);
+  const restarted = { ...(store.get('node', 'h1') ?? host()), description: host().description };
+  await writer.write([updateAction('node', restarted)]);
+  t.is(await after(30 * MINUTE), before);
+  t.is(await after(31 * MINUTE), '');
   await end();
 });

@@ -4,6 +4,7 @@
 import type { ServiceSpec, TaskSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { usesHostNetwork } from '../../../../shared/model/network/host-network.ts';
 import { parseSpreadSubject } from '../../../../shared/model/service/constraint.ts';
+import { reservationWarnings } from '../../../../shared/model/service/reservation-warnings.ts';
 
 /** Returns a warning for each setting of the request that has no effect. */
 export function ignoredSettingWarnings({ task, rollback, endpoint }: ServiceSpec): string[] {
@@ -23,6 +24,7 @@ export function ignoredSettingWarnings({ task, rollback, endpoint }: ServiceSpec
   if (task?.resources?.reservations?.pids) {
     warnings.push('a PID reservation has no effect: set a PID limit instead');
   }
+  warnings.push(...reservationWarnings(task?.resources?.reservations, task?.resources?.limits));
   if (rollback?.failureAction === 'rollback') {
     warnings.push('rollback failure action "rollback" has no effect: a failed rollback pauses');
   }

@@ -465,7 +465,7 @@ export async function startMember(
     if (areGuarded) dataPlane.keepPorts((hostListeners.current ?? []).filter(isGuarded));
   };
   guardListeners();
-  const readLoad = hostLoad(clock);
+  const readLoad = hostLoad(clock, () => parts.capacity.reading);
   const session = new AgentSession({
     link: managerLink(identity),
     managers: directory,

@@ -199,6 +199,7 @@ export function createTaskRuntime(
       os: host.platform?.os ?? '',
       address: flags.hostGateway || record.dataPathAddress,
     },
+    nodeBytes: () => parts.capacity.reading?.totalBytes,
     hostNames: hostNameFiles,
     defaults: flags.taskDefaults,
     file: assignmentFile(join(flags.stateDir, 'tasks', 'assignments.bin')),

@@ -1,4 +1,5 @@
 import { parseMountinfo } from '../../../../shared/linux/mountinfo.ts';
+import type { OomKill } from '../types.ts';
 
 /** Mount points of the host's cgroups. v2 has a single hierarchy, and v1 has one per controller. */
 export type CgroupMounts =
@@ -44,6 +45,33 @@ export function parseSingle(text: string): number {
 /** Returns the number of OOM kills from memory.oom_control (v1) or memory.events (v2). */
 export function parseOomKills(text: string): number {
   return parseKeyed(text).get('oom_kill') ?? 0;
+}
+
+/** On cgroup v1, a container whose peak has reached this fraction of its limit is taken to have exhausted that limit. */
+const NEAR_LIMIT = 0.95;
+
+/** Returns all OOM kills of a cgroup, or undefined if it is gone. `read` returns '' for a missing file of the memory controller. */
+export function oomStateOf(
+  version: 1 | 2,
+  limitBytes: number,
+  read: (file: string) => string,
+): OomKill | undefined {
+  const isV1 = version === 1;
+  const events = read(isV1 ? 'memory.oom_control' : 'memory.events');
+  if (events === '') return undefined;
+  const highestBytes = parseSingle(read(isV1 ? 'memory.max_usage_in_bytes' : 'memory.peak'));
+  const cacheBytes = parseKeyed(read('memory.stat')).get(
+    isV1 ? 'total_inactive_file' : 'inactive_file',
+  );
+  // cgroup v2 counts `oom` in the cgroup whose limit was reached, and `oom_kill` in that of the victim.
+  const isAtLimit = isV1
+    ? highestBytes >= NEAR_LIMIT * limitBytes
+    : (parseKeyed(events).get('oom') ?? 0) > 0;
+  return {
+    count: parseOomKills(events),
+    cause: limitBytes > 0 && isAtLimit ? 'limit' : 'node',
+    peakBytes: Math.max(0, highestBytes - (cacheBytes ?? 0)),
+  };
 }
 
 /** One counter of one block device. */

@@ -1,3 +1,4 @@
+import { CPU_SHARES } from '../../../../shared/model/service/priority-labels.ts';
 import type { OciResources } from '../spec/oci.ts';
 
 type Limits = Omit<OciResources, 'devices'>;
@@ -38,4 +39,13 @@ export function liftedLimits(before: Limits, after: Limits, cgroupVersion: 1 | 2
       : []),
     ...(isLifted(({ pids }) => pids?.limit) ? [write('pids', 'max', 'max')] : []),
   ];
+}
+
+/** Returns the write that sets a CPU weight, which is given in shares. The default of 1024 shares is 100 on cgroup v2. */
+export function cpuWeightWrite(shares: number | undefined, version: 1 | 2): CgroupWrite {
+  const relative = (shares ?? CPU_SHARES.default) / CPU_SHARES.default;
+  const weight = Math.min(Math.max(Math.round(100 * relative), 1), 10_000);
+  return version === 1
+    ? { controller: 'cpu', file: 'cpu.shares', value: String(shares ?? CPU_SHARES.default) }
+    : { controller: 'cpu', file: 'cpu.weight', value: String(weight) };
 }

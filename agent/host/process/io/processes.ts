@@ -1,4 +1,11 @@
-import { accessSync, constants, readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import {
+  accessSync,
+  constants,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  writeFileSync,
+} from 'node:fs';
 
 /** Returns the PIDs listed in /proc. */
 export function processIds(): number[] {
@@ -98,6 +105,17 @@ export function readTextOrEmpty(path: string): string {
     return readFileSync(path, 'utf8');
   } catch {
     return '';
+  }
+}
+
+/** Changes the OOM score of a process, unless the process has chosen a score of its own or has exited. */
+export function replaceOomScore(pid: number, from: number, to: number): void {
+  const path = `/proc/${pid}/oom_score_adj`;
+  if (readTextOrEmpty(path).trim() !== String(from)) return;
+  try {
+    writeFileSync(path, String(to));
+  } catch (error) {
+    if (!['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
   }
 }
 

@@ -23,6 +23,7 @@ import type {
 import type { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import {
   ALLOW_FROM_LABEL,
+  AUTOMATIC_OOM_SCORE_LABEL,
   AVAILABILITY_GROUP_LABEL,
   BINDS_LABEL,
   BLOCK_MAINTENANCE_LABEL,
@@ -33,6 +34,7 @@ import {
   CANARY_MIN_REQUESTS_LABEL,
   CANARY_SHARE_LABEL,
   CGROUP_LABEL,
+  CPU_SHARES_LABEL,
   CRON_CATCH_UP_LABEL,
   CRON_CONCURRENCY_LABEL,
   CRON_KEEP_COMPLETED_LABEL,
@@ -172,6 +174,8 @@ const SERVICE_LABELS: KeyRules<ServiceSpec> &
   [ALLOW_FROM_LABEL]: own,
   [AVAILABILITY_GROUP_LABEL]: availabilityGroup,
   [BLOCK_MAINTENANCE_LABEL]: () => [setting('hosts', `the label ${BLOCK_MAINTENANCE_LABEL}`)],
+  [AUTOMATIC_OOM_SCORE_LABEL]: own,
+  [CPU_SHARES_LABEL]: own,
   [DRAIN_DELAY_LABEL]: own,
   [PARTITION_LABEL]: own,
   [PRE_STOP_LABEL]: workload,

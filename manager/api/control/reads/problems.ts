@@ -42,10 +42,18 @@ export async function readProblems(
   }
   const status = consensus.status();
   const now = { wallMs: clock.now(), monotonicMs: clock.monotonicMs() };
-  const problems = listProblems(store, status, now, isCurrent).filter(
-    (alert) => caller.scope.length === 0 || isInScope(store, caller, problemOf(alert).subject),
-  );
+  const all = listProblems(store, status, now, isCurrent);
+  const problems =
+    caller.scope.length === 0
+      ? all
+      : all
+          .filter((alert) => isInScope(store, caller, problemOf(alert).subject))
+          .map(withoutUnscopedCause);
   return { problems, isCurrent, knownAtMs: isCurrent ? 0 : lastContactMs(status, now) };
+}
+
+function withoutUnscopedCause(alert: Alert): Alert {
+  return { ...alert, details: alert.details && { ...alert.details, unscopedCause: undefined } };
 }
 
 /** Returns the stored problems, and those that a leader cannot store because it is missing or a manager is too old. */

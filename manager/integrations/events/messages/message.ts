@@ -125,7 +125,7 @@ function detailsOf(entry: Entry, origin: Origin): string {
   return [
     `${headingOf(entry)}${name && `: ${name}`}`,
     // The prefix keeps a user's text from imitating a heading.
-    `${label}: ${oneLine(alert.message)}`,
+    `${label}: ${oneLine(problemOf(alert).cause)}`,
     begins > 1 ? `${period} (began ${begins} times)` : period,
     ...(change === 'end' ? [] : [`Severity: ${severity}`, advice]),
   ]
@@ -142,7 +142,7 @@ function summaryOf(entries: readonly Entry[], origin: Origin, maxBytes: number):
     const names = group.map(({ alert }) => nameOf(alert, origin) || 'the cluster');
     const line = start + fitList(names, ', ', shareBytes - byteLength(start));
     const freeBytes = shareBytes - byteLength(line);
-    const example = `\nFirst problem: ${oneLine(group[0]?.alert.message ?? '')}`;
+    const example = `\nFirst problem: ${oneLine(group[0] ? problemOf(group[0].alert).cause : '')}`;
     return freeBytes < MIN_GROUP_BYTES / 2 ? line : line + clip(example, freeBytes);
   });
   return fitList(lines, '\n', maxBytes);

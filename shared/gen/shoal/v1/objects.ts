@@ -1087,6 +1087,31 @@ export interface NodeMemory {
   setAsideBytes: number;
   /** True while so little memory is available that the kernel may soon kill a process. */
   isLow: boolean;
+  /** Set while `is_low` is, largest first. */
+  largestUsers: MemoryUser[];
+  /** The kills of the last hour, most recent first. A restart of shoald clears the list. */
+  kills: OomKills[];
+}
+
+export interface MemoryUser {
+  /** The name of a service, `container NAME`, or empty for everything outside of containers. */
+  name: string;
+  bytes: number;
+  tasks: number;
+}
+
+/** The processes of one service or standalone container that the kernel has killed for one cause. */
+export interface OomKills {
+  /** Empty for a standalone container. */
+  serviceId: string;
+  /** As in `MemoryUser`. */
+  name: string;
+  /** The container's own limit if it has reached that, or 0 if the node's memory ran out. */
+  limitBytes: number;
+  count: number;
+  lastAtMs: number;
+  /** The largest users at the last kill, if the node's memory ran out. */
+  largestUsers: MemoryUser[];
 }
 
 /** One boot of a node's server. A copy of its disk has the same identity, but starts another incarnation. */
@@ -1973,6 +1998,8 @@ export interface ProblemDetails {
   stack: string;
   isPreview: boolean;
   isUnobserved: boolean;
+  /** Sentences that follow the message and name services. Callers with a scope do not receive them. */
+  unscopedCause?: string | undefined;
 }
 
 /** One deployment or rollback of a stack. The leader executes the newest release of each stack. */
@@ -10257,7 +10284,7 @@ export const NodeLimits: MessageFns<NodeLimits> = {
 };
 
 function createBaseNodeMemory(): NodeMemory {
-  return { setAsideBytes: 0, isLow: false };
+  return { setAsideBytes: 0, isLow: false, largestUsers: [], kills: [] };
 }
 
 export const NodeMemory: MessageFns<NodeMemory> = {
@@ -10267,6 +10294,12 @@ export const NodeMemory: MessageFns<NodeMemory> = {
     }
     if (message.isLow !== false) {
       writer.uint32(16).bool(message.isLow);
+    }
+    for (const v of message.largestUsers) {
+      MemoryUser.encode(v!, writer.uint32(26).fork()).join();
+    }
+    for (const v of message.kills) {
+      OomKills.encode(v!, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -10300,6 +10333,22 @@ export const NodeMemory: MessageFns<NodeMemory> = {
             message.isLow = reader.bool();
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.largestUsers.push(MemoryUser.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.kills.push(OomKills.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -10319,6 +10368,202 @@ export const NodeMemory: MessageFns<NodeMemory> = {
     const message = createBaseNodeMemory();
     message.setAsideBytes = object.setAsideBytes ?? 0;
     message.isLow = object.isLow ?? false;
+    message.largestUsers = object.largestUsers?.map((e) => MemoryUser.fromPartial(e)) || [];
+    message.kills = object.kills?.map((e) => OomKills.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseMemoryUser(): MemoryUser {
+  return { name: "", bytes: 0, tasks: 0 };
+}
+
+export const MemoryUser: MessageFns<MemoryUser> = {
+  encode(message: MemoryUser, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(16).int64(message.bytes);
+    }
+    if (message.tasks !== 0) {
+      writer.uint32(24).uint32(message.tasks);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MemoryUser {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMemoryUser();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.bytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.tasks = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<MemoryUser>): MemoryUser {
+    return MemoryUser.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<MemoryUser>): MemoryUser {
+    const message = createBaseMemoryUser();
+    message.name = object.name ?? "";
+    message.bytes = object.bytes ?? 0;
+    message.tasks = object.tasks ?? 0;
+    return message;
+  },
+};
+
+function createBaseOomKills(): OomKills {
+  return { serviceId: "", name: "", limitBytes: 0, count: 0, lastAtMs: 0, largestUsers: [] };
+}
+
+export const OomKills: MessageFns<OomKills> = {
+  encode(message: OomKills, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceId !== "") {
+      writer.uint32(10).string(message.serviceId);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    if (message.limitBytes !== 0) {
+      writer.uint32(24).int64(message.limitBytes);
+    }
+    if (message.count !== 0) {
+      writer.uint32(32).uint32(message.count);
+    }
+    if (message.lastAtMs !== 0) {
+      writer.uint32(40).int64(message.lastAtMs);
+    }
+    for (const v of message.largestUsers) {
+      MemoryUser.encode(v!, writer.uint32(50).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OomKills {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOomKills();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.limitBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.count = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.lastAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.largestUsers.push(MemoryUser.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<OomKills>): OomKills {
+    return OomKills.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<OomKills>): OomKills {
+    const message = createBaseOomKills();
+    message.serviceId = object.serviceId ?? "";
+    message.name = object.name ?? "";
+    message.limitBytes = object.limitBytes ?? 0;
+    message.count = object.count ?? 0;
+    message.lastAtMs = object.lastAtMs ?? 0;
+    message.largestUsers = object.largestUsers?.map((e) => MemoryUser.fromPartial(e)) || [];
     return message;
   },
 };
@@ -17688,7 +17933,16 @@ export const Alert: MessageFns<Alert> = {
 };
 
 function createBaseProblemDetails(): ProblemDetails {
-  return { severity: "", subjectType: "", remedy: "", sinceMs: 0, stack: "", isPreview: false, isUnobserved: false };
+  return {
+    severity: "",
+    subjectType: "",
+    remedy: "",
+    sinceMs: 0,
+    stack: "",
+    isPreview: false,
+    isUnobserved: false,
+    unscopedCause: undefined,
+  };
 }
 
 export const ProblemDetails: MessageFns<ProblemDetails> = {
@@ -17713,6 +17967,9 @@ export const ProblemDetails: MessageFns<ProblemDetails> = {
     }
     if (message.isUnobserved !== false) {
       writer.uint32(56).bool(message.isUnobserved);
+    }
+    if (message.unscopedCause !== undefined) {
+      writer.uint32(66).string(message.unscopedCause);
     }
     return writer;
   },
@@ -17786,6 +18043,14 @@ export const ProblemDetails: MessageFns<ProblemDetails> = {
             message.isUnobserved = reader.bool();
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.unscopedCause = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -17810,6 +18075,7 @@ export const ProblemDetails: MessageFns<ProblemDetails> = {
     message.stack = object.stack ?? "";
     message.isPreview = object.isPreview ?? false;
     message.isUnobserved = object.isUnobserved ?? false;
+    message.unscopedCause = object.unscopedCause ?? undefined;
     return message;
   },
 };

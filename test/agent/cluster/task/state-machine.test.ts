@@ -92,7 +92,7 @@ const TRANSITIONS: readonly (readonly [StateName, EventName, boolean, StateName,
   ['running', 'stop-requested', STOP, 'draining', ''],
   ['running', 'exit 0', RUN, 'detaching', 'complete'],
   ['running', 'exit 3', RUN, 'detaching', 'failed'],
-  ['running', 'exit 0, OOM', RUN, 'detaching', 'failed'],
+  ['running', 'exit 0, OOM', RUN, 'detaching', 'complete'],
   ['running', 'exit 3', STOP, 'detaching', 'shutdown'],
   ['running', 'failed', RUN, 'detaching', 'failed'],
   ['withdrawing', 'done', RUN, 'stopping, unhealthy', ''],
@@ -157,4 +157,15 @@ test('a task that the shutdown of its host stopped has neither failed nor comple
       { state: TaskState.SHUTDOWN, message: { code: 'host-shutdown' }, exitCode },
     ]);
   }
+});
+
+test('a failure names the cause of an OOM kill, and ignores a kill from long ago', (t) => {
+  const errorOf = (oomCause: 'limit' | 'node' | 'earlier') => {
+    const outcome = { exitCode: 1, oomKilled: true, oomCause };
+    const running = { phase: 'running', pid: 1, isReported: true } as const;
+    return step(running, { kind: 'exited', outcome }, false).reports.at(-1)?.error;
+  };
+  t.deepEqual(errorOf('limit'), { code: 'out-of-memory', exitCode: 1, isNodeFull: false });
+  t.deepEqual(errorOf('node'), { code: 'out-of-memory', exitCode: 1, isNodeFull: true });
+  t.deepEqual(errorOf('earlier'), { code: 'exited', exitCode: 1 });
 });

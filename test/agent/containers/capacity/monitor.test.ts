@@ -1,7 +1,15 @@
 import test from 'ava';
+import { defaultMemoryLimit } from '../../../../agent/builder/solver/run-config.ts';
 import { CapacityMonitor } from '../../../../agent/containers/capacity/monitor.ts';
-import type { Container } from '../../../../agent/containers/runtime/types.ts';
+import type {
+  Container,
+  OomKill,
+  RuntimeEvent,
+} from '../../../../agent/containers/runtime/types.ts';
+import { Channel } from '../../../../shared/async/channel.ts';
 import { MIB } from '../../../../shared/docker/units.ts';
+import type { NodeMemory } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { SERVICE_ID_LABEL, SERVICE_NAME_LABEL } from '../../../../shared/labels/names.ts';
 import { containerConfig, standaloneRecord } from '../../../support/container-config.ts';
 import { FakeKernel } from '../../../support/kernel-files.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
@@ -10,12 +18,17 @@ const PARENT = '/shoal.slice/containers';
 const POLL_MS = 5_000;
 const MINUTE_MS = 60_000;
 
+const usersOf = (list: Pick<NodeMemory, 'largestUsers'> | undefined) =>
+  list?.largestUsers.map(({ name, bytes }) => `${name} ${bytes / MIB}`);
+
 class Host {
   readonly clock = new ManualClock();
   readonly kernel: FakeKernel;
   readonly monitor: CapacityMonitor;
   readonly containers = new Map<string, Container>();
+  readonly events = new Channel<RuntimeEvent>(100);
   changes = 0;
+  searches = 0;
 
   constructor(cgroupVersion: 1 | 2 = 2) {
     this.kernel = new FakeKernel(cgroupVersion);
@@ -23,7 +36,12 @@ class Host {
       files: this.kernel,
       cgroupParent: () => PARENT,
       hostNanoCpus: 4e9,
-      runtime: { list: async () => [...this.containers.values()], cgroupOf: (id) => `/${id}` },
+      runtime: {
+        list: async () => [...this.containers.values()],
+        cgroupOf: (id) => `/${id}`,
+        events: () => this.events,
+        findOomKills: () => this.searches++,
+      },
       clock: this.clock,
     });
   }
@@ -39,6 +57,14 @@ class Host {
     const state = { pid: 1, exitCode: 0, oomKilled: false, error: '', ...times };
     this.containers.set(name, { config, state: { ...state, status: 'running' } });
     this.kernel.use(`/${name}`, mebibytes);
+  }
+
+  /** Emits a kill in a task that no longer runs. */
+  kill(name: string, kill: OomKill): void {
+    const labels = { [SERVICE_ID_LABEL]: `${name}-id`, [SERVICE_NAME_LABEL]: name };
+    const resources = { nanoCpus: 0, memoryBytes: 64 * MIB, memoryReservationBytes: 0, pids: 0 };
+    const config = containerConfig('', { id: name, labels, resources });
+    this.events.push({ kind: 'oom', id: name, config, kill });
   }
 
   async start(): Promise<void> {
@@ -133,4 +159,61 @@ test('memory is low while the fullest pool is nearly full, and recovers with hys
   t.true(await isLowAfter(880, MINUTE_MS));
   t.true(await isLowAfter(500, 2 * POLL_MS));
   t.false(await isLowAfter(500, MINUTE_MS));
+});
+
+test('low memory names the largest users, also those outside of containers', async (t) => {
+  const host = new Host();
+  host.run('db', 1000);
+  host.run('own', 200, true);
+  host.run('tiny', 10);
+  host.kernel.available = 100;
+  await host.start();
+  await host.pass(10 * MINUTE_MS);
+  t.deepEqual(usersOf(host.monitor.report.memory), [' 2690', 'db 1000', 'container own 200']);
+  t.is(host.changes, 1);
+});
+
+test('a kill is reported with the memory that its victim had, for an hour after the task is gone', async (t) => {
+  const host = new Host();
+  host.kernel.limit(PARENT, 700);
+  host.kernel.use(PARENT, 400);
+  host.run('db', 400);
+  await host.start();
+  host.kill('web', { count: 1, cause: 'node', peakBytes: 300 * MIB });
+  await host.pass(POLL_MS);
+  const [kills] = host.monitor.report.memory?.kills ?? [];
+  t.like(kills, { serviceId: 'web-id', name: 'web', limitBytes: 0, count: 1 });
+  t.deepEqual(usersOf(kills), ['db 400', 'web 300']);
+  await host.pass(61 * MINUTE_MS);
+  t.deepEqual([host.monitor.report.memory?.kills, host.changes], [[], 2]);
+});
+
+test('repeated kills change the report at most twice a minute', async (t) => {
+  const host = new Host();
+  await host.start();
+  for (let poll = 0; poll < 24; poll++) {
+    host.kill('web', { count: 1, cause: 'limit', peakBytes: 0 });
+    await host.pass(POLL_MS);
+  }
+  t.is(host.changes, 4);
+  await host.pass(MINUTE_MS);
+  t.like(host.monitor.report.memory?.kills, [{ limitBytes: 64 * MIB, count: 24 }]);
+});
+
+test("the containers are searched for kills only when the kernel's count changes", async (t) => {
+  const host = new Host();
+  await host.start();
+  await host.pass(MINUTE_MS);
+  t.is(host.searches, 1);
+  host.kernel.oomKills++;
+  await host.pass(MINUTE_MS);
+  t.is(host.searches, 2);
+});
+
+test('defaultMemoryLimit() gives a build step what is free, within bounds', (t) => {
+  const limit = (total: number, free: number) => defaultMemoryLimit(total * MIB, free * MIB) / MIB;
+  t.deepEqual(
+    [limit(4000, 3900), limit(4000, 1000), limit(4000, 10), limit(200, 10)],
+    [3000, 900, 256, 150],
+  );
 });

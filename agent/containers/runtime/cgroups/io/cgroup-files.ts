@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseMountinfo } from '../../../../../shared/linux/mountinfo.ts';
 import { killProcess, readTextOrEmpty } from '../../../../host/process/io/processes.ts';
-import type { ContainerStats } from '../../types.ts';
-import { type CgroupMounts, parseCgroupMounts, parseOomKills } from '../cgroup.ts';
+import type { ContainerStats, OomKill } from '../../types.ts';
+import { type CgroupMounts, oomStateOf, parseCgroupMounts, parseOomKills } from '../cgroup.ts';
 import type { CgroupWrite } from '../limit-change.ts';
 import { containerStats, STATS_FILES } from '../stats.ts';
 
@@ -68,6 +68,12 @@ export class CgroupFiles {
     } catch {
       return 0;
     }
+  }
+
+  /** Returns all OOM kills of a cgroup with the memory limit `limitBytes`, or undefined if it no longer exists. */
+  oomState(path: string, limitBytes: number): OomKill | undefined {
+    const read = (file: string) => readTextOrEmpty(this.#file('memory', path, file));
+    return oomStateOf(this.version, limitBytes, read);
   }
 
   /**

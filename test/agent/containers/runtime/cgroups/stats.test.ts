@@ -1,5 +1,6 @@
 import test from 'ava';
 import {
+  oomStateOf,
   parseCgroupMounts,
   parseOomKills,
   parseSingle,
@@ -128,4 +129,20 @@ test('a hybrid host counts as cgroup v1, with separate or joint controller mount
   });
   const unified = '30 23 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate';
   t.deepEqual(parseCgroupMounts(unified), { version: 2, root: '/sys/fs/cgroup' });
+});
+
+test("oomStateOf() distinguishes a container's own limit from the memory of its node", (t) => {
+  const causeOf = (version: 1 | 2, limitBytes: number, files: Record<string, string>) =>
+    oomStateOf(version, limitBytes, (file) => files[file] ?? '')?.cause;
+  const v1 = { 'memory.oom_control': 'oom_kill 1\n', 'memory.max_usage_in_bytes': '1000\n' };
+  t.deepEqual(
+    [causeOf(1, 1000, v1), causeOf(1, 2000, v1), causeOf(1, 0, v1)],
+    ['limit', 'node', 'node'],
+  );
+  t.is(causeOf(2, 1000, { 'memory.events': 'oom 1\noom_kill 1\n' }), 'limit');
+  t.is(
+    causeOf(2, 1000, { 'memory.events': 'max 9\noom 0\noom_kill 1\n', 'memory.peak': '1000' }),
+    'node',
+  );
+  t.is(causeOf(2, 1000, {}), undefined);
 });

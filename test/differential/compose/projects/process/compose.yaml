@@ -51,6 +51,7 @@ services:
     ulimits: {nproc: 500, nofile: {soft: 1000, hard: 2000}}
     oom_score_adj: 200
     cpus: 0.5
+    cpu_shares: 512
     mem_limit: 128m
     mem_reservation: 32m
     memswap_limit: 192m

@@ -39,7 +39,13 @@ async function cluster() {
     ),
     alert: ALL.map((id) => {
       const [kind = '', subjectId = ''] = id.split('/');
-      return Alert.fromPartial({ id, kind, subjectId, subjectName: subjectId });
+      return Alert.fromPartial({
+        id,
+        kind,
+        subjectId,
+        subjectName: subjectId,
+        details: { unscopedCause: 'names' },
+      });
     }),
   });
 }
@@ -54,6 +60,15 @@ test('readProblems() omits the objects outside the scope of the caller', async (
     await visible({ ...SOCKET_CALLER, role: 'viewer', way: 'token', scope }),
     [...idsOf('shop'), ...SHARED].sort(),
   );
+});
+
+test('readProblems() hides the services that a problem names from a caller with a scope', async (t) => {
+  const deps = await cluster();
+  const hasNames = async (caller: Caller) =>
+    (await readProblems(deps, caller)).problems.some(({ details }) => details?.unscopedCause);
+  const scope = [{ prefixes: ['shop_'], labels: [] }];
+  t.true(await hasNames(SOCKET_CALLER));
+  t.false(await hasNames({ ...SOCKET_CALLER, role: 'viewer', way: 'token', scope }));
 });
 
 test('readProblems() marks the last known problems of a manager without a quorum', async (t) => {
