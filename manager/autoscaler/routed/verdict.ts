@@ -78,8 +78,10 @@ function verdictWhenWarm(traffic: Traffic, state: CapacityState, trial: Trial): 
 
 /** Reports whether the demand alone explains the misses of tasks whose throughput does not show their load. */
 function areTooFew(traffic: Traffic, window: RouteWindow, peakRate: number): boolean {
-  const isSaturated = peakRate > 0 && window.rate / traffic.situation.ready > UNDERUSED * peakRate;
-  return isSaturated && traffic.wastesWork(window);
+  const { windows, ready } = traffic.situation;
+  const isSaturated = peakRate > 0 && window.rate / ready > UNDERUSED * peakRate;
+  // The few answers of a short window can be slow by chance.
+  return isSaturated && traffic.wastesWork(window) && traffic.isLoaded(windows.stable);
 }
 
 function success(
