@@ -113,7 +113,9 @@ export function useless(
   if (capacity === 0 || after.timed === 0) return limitedTo(helpful);
   // The last helpful step can have added more replicas than the bottleneck is able to feed.
   const needed = ceil((isFailingPoint(after) ? window.rate : after.rate) / (HEADROOM * capacity));
-  // If tasks that have served under load now serve hardly anyone, those that the demand needs stay for the recovery.
+  // If tasks that have served under load now serve hardly anyone, up to half stay for the recovery.
   const hasStopped = traffic.isCollapsed(window) && window.served < peakRate / 2;
-  return limitedTo(Math.min(hasStopped ? after.replicas : helpful, needed));
+  return limitedTo(
+    Math.min(hasStopped ? Math.max(helpful, ceil(after.replicas / 2)) : helpful, needed),
+  );
 }

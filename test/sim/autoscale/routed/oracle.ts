@@ -76,8 +76,10 @@ function surplus(
   const repeated = isLimited ? 1 + (load.retries ?? 0) : 1;
   const allowed = Math.max(min, 2.5 * saturated * repeated + 2 + (saturated > 0.3 ? waiting : 0));
   const lowest = Math.min(scenario.room ?? Infinity, summarize(run, LOAD.to - 240, LOAD.to).min);
-  if (lowest <= allowed || (metric === 'concurrency' && isLimited && lowest < max))
-    return undefined;
+  // Held requests can take a concurrency target to the maximum before any task has run, so that no baseline exists.
+  const isExcused =
+    metric === 'concurrency' && isLimited && (lowest < max || scenario.replicas === 0);
+  if (lowest <= allowed || isExcused) return undefined;
   return {
     rule: 'surplus',
     detail: `${lowest} tasks stayed for a load that saturates ${saturated.toFixed(1)}`,
