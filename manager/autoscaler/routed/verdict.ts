@@ -55,7 +55,9 @@ function verdictWhenWarm(traffic: Traffic, state: CapacityState, trial: Trial): 
   const window = traffic.evidence(warmAtMs, minMs, before);
   if (window === undefined) return OPEN;
   const isEarly = !traffic.since(warmAtMs).some(({ lengthMs }) => lengthMs >= LONG_WINDOW_MS);
-  if (window.timed < ENOUGH_RESPONSES && isEarly && !isSilent(window)) return OPEN;
+  // Silence is conclusive early only after a hang. A quiet service can be silent between two long polls.
+  const stillHangs = before.timed === 0 && isSilent(window);
+  if (window.timed < ENOUGH_RESPONSES && isEarly && !stillHangs) return OPEN;
   const after = traffic.point(window);
   // A wrong verdict costs minutes of overload, and one more step costs little. A likely improvement is enough here.
   const servesMore = hasMoreThroughput(before, after, 'likely');
