@@ -73,7 +73,10 @@ function verdictWhenWarm(traffic: Traffic, state: CapacityState, trial: Trial): 
   if (load / ready < UNDERUSED * peakRate) {
     // The remaining misses can be those of older tasks that still work for clients that have left.
     if (isEarly && trial.isPeakUncertain && traffic.isTail(window)) return OPEN;
-    if (ready >= maxReplicas) return useless(traffic, state, trial, window, ready);
+    // The count stays until the next probe, so a likely improvement does not justify it.
+    const isCertain = trial.isConfirmed || isFaster(before, after, 'certain');
+    if (ready >= maxReplicas)
+      return useless(traffic, state, trial, window, isCertain ? ready : before.replicas);
   }
   return { kind: 'helped', next: stepFor(traffic, state, window, { ...trial, peakRate }) };
 }
