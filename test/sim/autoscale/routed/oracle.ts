@@ -74,7 +74,12 @@ function surplus(
       (load.flood ? load.flood.rate * load.flood.patienceMs : 0)) /
     1000;
   const repeated = isLimited ? 1 + (load.retries ?? 0) : 1;
-  const allowed = Math.max(min, 2.5 * saturated * repeated + 2 + (saturated > 0.3 ? waiting : 0));
+  // If the load begins during a trial, its traffic justifies one step that lasts until the next probe.
+  const spare = metric === 'memory' ? 3 : 2;
+  const allowed = Math.max(
+    min,
+    2.5 * saturated * repeated + spare + (saturated > 0.3 ? waiting : 0),
+  );
   const lowest = Math.min(scenario.room ?? Infinity, summarize(run, LOAD.to - 240, LOAD.to).min);
   // Held requests can take a concurrency target to the maximum before any task has run, so that no baseline exists.
   const isExcused =
