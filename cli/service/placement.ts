@@ -1,6 +1,5 @@
 import { accountTexts, overfullText } from '../../shared/dashboard/account-text.ts';
-import type { ExplanationJson } from '../../shared/docker/api/advice.ts';
-import type { NodeAccountJson } from '../../shared/docker/api/extensions.ts';
+import type { ExplanationJson, NodeAccountJson } from '../../shared/docker/api/advice.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Output } from '../autoscale/autoscale.ts';
 import type { Engine } from '../engine/io/engine.ts';

@@ -1,4 +1,4 @@
-import type { NodeAccountJson } from '../docker/api/extensions.ts';
+import type { NodeAccountJson } from '../docker/api/advice.ts';
 import { formatBinarySize } from '../docker/size.ts';
 
 /**

@@ -1,6 +1,6 @@
 import type { SecretVariable } from '../../../shared/model/container/container-options.ts';
 import type { Image } from '../../image/types.ts';
-import type { BlockCounter } from './cgroups/cgroup.ts';
+import type { BlockCounter, OomKill } from './cgroups/cgroup.ts';
 import type {
   BlockLimits,
   ContainerDevices,
@@ -304,14 +304,7 @@ export type Container = Readonly<{
   apparmorProfile?: string | undefined;
 }>;
 
-/** The processes of a container that the kernel has killed since the previous event. */
-export type OomKill = Readonly<{
-  count: number;
-  /** Whether the container's own limit or the node's memory was exhausted. */
-  cause: 'limit' | 'node';
-  /** The container's highest usage, or 0 if it is unknown. */
-  peakBytes: number;
-}>;
+export type { OomKill };
 
 /** The cause of the last OOM kill before an exit, or `earlier` if that kill was too long ago to explain the exit. */
 export type OomCause = OomKill['cause'] | 'earlier';

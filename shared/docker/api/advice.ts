@@ -1,7 +1,6 @@
 // The responses of the routes that diagnose a service: its failures, its recent load and its resource recommendation.
 import type { ReasonJson } from '../../reasons/encoding.ts';
 import type { Integer, Timestamp } from './common.ts';
-import type { NodeAccountJson } from './extensions.ts';
 
 export type FailureCause = 'exit' | 'out-of-memory' | 'unhealthy' | 'rejected' | 'error';
 
@@ -188,4 +187,17 @@ export type ExplanationJson = Readonly<{
   FailedUpdate?: string;
   /** The memory that one task is expected to use, and where that figure comes from. */
   ExpectedSize?: string;
+}>;
+
+/** The scheduler's account of a node's memory. A figure that is unknown is absent. */
+export type NodeAccountJson = Readonly<{
+  TotalBytes: Integer;
+  /** The part of the total that the host, Shoal and standalone containers need. */
+  SetAsideBytes?: Integer;
+  /** The sum of the tasks' reservations. */
+  ReservedBytes: Integer;
+  /** The sum of the tasks' expected sizes. Absent if none of the tasks has a measured size. */
+  ExpectedBytes?: Integer;
+  /** The number of tasks that count with an assumed size, because their service has no measurement yet. */
+  UnmeasuredTasks: Integer;
 }>;

@@ -1,5 +1,5 @@
 // The responses of the routes that Shoal adds to Docker's API.
-import type { LoadHistoryJson } from './advice.ts';
+import type { LoadHistoryJson, NodeAccountJson } from './advice.ts';
 import type { Integer, StringMap } from './common.ts';
 import type { TaskJson } from './swarm.ts';
 
@@ -98,17 +98,4 @@ export type NodeLoadJson = Readonly<{
   Memory: number;
   /** Absent if the leader runs a version before 0.6.0, or has just been elected. */
   Account?: NodeAccountJson;
-}>;
-
-/** The scheduler's account of a node's memory. A figure that is unknown is absent. */
-export type NodeAccountJson = Readonly<{
-  TotalBytes: Integer;
-  /** The part of the total that the host, Shoal and standalone containers need. */
-  SetAsideBytes?: Integer;
-  /** The sum of the tasks' reservations. */
-  ReservedBytes: Integer;
-  /** The sum of the tasks' expected sizes. Absent if none of the tasks has a measured size. */
-  ExpectedBytes?: Integer;
-  /** The number of tasks that count with an assumed size, because their service has no measurement yet. */
-  UnmeasuredTasks: Integer;
 }>;

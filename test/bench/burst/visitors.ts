@@ -55,7 +55,8 @@ export async function sendVisitors(
   };
   const visits: Promise<Visit>[] = [];
   for (const atMs of arrivalsOf(scenario)) {
-    if (atMs > sinceBurstMs()) await sleep(atMs - sinceBurstMs());
+    const waitMs = atMs - sinceBurstMs();
+    if (waitMs > 0) await sleep(waitMs);
     visits.push(visit(atMs));
   }
   return Promise.all(visits).finally(() => agent.destroy());

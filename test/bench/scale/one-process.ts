@@ -158,9 +158,9 @@ async function openSession(dispatcher: Dispatcher, node: ReturnType<typeof makeN
       if (message?.$case !== 'assignments') continue;
       const changes = statusesFor(message.value, atHosts);
       if (changes.length > 0) send({ $case: 'report', value: { sequence: ++sequence, changes } });
-      const added = serviceIdsIn(message.value).difference(measured);
+      const added = [...serviceIdsIn(message.value)].filter((id) => !measured.has(id));
       for (const id of added) measured.add(id);
-      reportSizes([...added]);
+      reportSizes(added);
       if (message.value.more) continue;
       if (message.value.topics?.reportApplied) {
         send({ $case: 'heartbeat', value: { appliedRevision: message.value.revision } });

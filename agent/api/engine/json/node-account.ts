@@ -1,4 +1,4 @@
-import type { NodeAccountJson } from '../../../../shared/docker/api/extensions.ts';
+import type { NodeAccountJson } from '../../../../shared/docker/api/advice.ts';
 import type { NodeAccount } from '../../../../shared/gen/shoal/v1/control.ts';
 
 /** Returns the field `Account`, or no field if the account or the node's size is unknown. */

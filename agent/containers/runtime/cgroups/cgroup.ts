@@ -1,5 +1,4 @@
 import { parseMountinfo } from '../../../../shared/linux/mountinfo.ts';
-import type { OomKill } from '../types.ts';
 
 /** Mount points of the host's cgroups. v2 has a single hierarchy, and v1 has one per controller. */
 export type CgroupMounts =
@@ -46,6 +45,15 @@ export function parseSingle(text: string): number {
 export function parseOomKills(text: string): number {
   return parseKeyed(text).get('oom_kill') ?? 0;
 }
+
+/** The processes of a container that the kernel has killed since the previous event. */
+export type OomKill = Readonly<{
+  count: number;
+  /** Whether the container's own limit or the node's memory was exhausted. */
+  cause: 'limit' | 'node';
+  /** The container's highest usage, or 0 if it is unknown. */
+  peakBytes: number;
+}>;
 
 /** On cgroup v1, a container whose peak has reached this fraction of its limit is taken to have exhausted that limit. */
 const NEAR_LIMIT = 0.95;
