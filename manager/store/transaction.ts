@@ -201,7 +201,7 @@ class Draft {
       setReplicas,
       serviceName,
       model: model !== undefined && model.observedMs > 0 ? model : undefined,
-      ...((size ?? stored?.size) && { size: size ?? stored?.size }),
+      size: size ?? stored?.size,
     };
     this.#put('autoscaling', object);
   }
