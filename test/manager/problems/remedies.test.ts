@@ -19,6 +19,8 @@ type Scenario = Readonly<{
   produce(host: RemedyHost): Promise<unknown>;
   /** What the remedy tells its reader to do outside Shoal. */
   repair?(host: RemedyHost): unknown;
+  /** What real hosts do after the remedy's commands. */
+  respond?(host: RemedyHost): Promise<unknown>;
   /** The indexes of the remedy's alternatives that end the problem here. The default is the first one. */
   choices?: readonly number[];
   check?(host: RemedyHost): boolean;
@@ -40,6 +42,15 @@ async function endTasks({ store, writer }: RemedyHost, state: TaskState) {
     [...store.all('task')].filter((one) => one.status?.state === TaskState.RUNNING);
   await until('a task to run', async () => running().length > 0);
   const status = TaskStatus.fromPartial({ state, atMs: Date.now() });
+  await writer.write(running().map(({ id }) => taskStatusAction(id, status)));
+}
+
+/** Reports `count` running tasks as healthy, which these hosts do not do. */
+async function reportHealthy({ store, writer }: RemedyHost, count: number) {
+  const state = TaskState.RUNNING;
+  const running = () => [...store.all('task')].filter((one) => one.status?.state === state);
+  await until(`${count} tasks to run`, async () => running().length === count);
+  const status = TaskStatus.fromPartial({ state, healthy: true, atMs: Date.now() });
   await writer.write(running().map(({ id }) => taskStatusAction(id, status)));
 }
 
@@ -79,6 +90,7 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
       docker(
         'service create -d --name web -l shoal.http.host=shop.test -l shoal.http.port=80 -l autoscale.max=2 -l autoscale.requests=10/s web:1',
       ),
+    respond: (host) => reportHealthy(host, 4),
     check: ({ store }) => replicasOf(store.byName('service', 'web')?.spec) === 4,
   },
   'backup-missing': {
@@ -261,6 +273,7 @@ for (const kind of KINDS) {
         const reports = code === 1 && REPORTS.includes(words.slice(0, 2).join(' '));
         t.true(code === 0 || reports, `shoal ${words.join(' ')}: ${stderr}`);
       }
+      await scenario.respond?.(host);
       await waitFor(`the end of ${kind}`, false);
       t.true(scenario.check?.(host) ?? true);
     });
