@@ -106,7 +106,8 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   const waitingFor = [...progress.waitingFor, ...progress.skipped];
   const done = dirty.length === 0 && waitingFor.length === 0 && progress.inFlight === 0;
   // A canary update pauses only after its tasks have survived the monitor period.
-  if (isHeld && picked.length === 0) draft.wakeAt(progress.watchedUntilMs);
+  if (isHeld && picked.length === 0 && progress.watchedUntilMs > context.nowMs)
+    draft.wakeAt(progress.watchedUntilMs);
   if (done && progress.watchedUntilMs <= context.nowMs) {
     const updateStatus = completedStatus(service, startedAtMs, context.nowMs);
     draft.service = { ...service, updateStatus };
