@@ -1,6 +1,7 @@
 // Derives the capacity for containers from /proc/meminfo and from the cgroups above the containers.
 import { NANO_CPUS_PER_CPU } from '../../../shared/docker/units.ts';
-import { parseKeyed, parseSingle } from '../runtime/cgroups/cgroup.ts';
+import { parseSingle } from '../runtime/cgroups/cgroup.ts';
+import { unreclaimableBytes } from '../usage/size.ts';
 
 /** The kernel's files. A missing file is read as an empty string. */
 export type KernelFiles = Readonly<{
@@ -21,11 +22,6 @@ export type MemoryReading = Readonly<{
   /** The free memory of the fullest pool. */
   availableBytes: number;
 }>;
-
-const UNRECLAIMABLE = {
-  1: ['total_rss', 'total_shmem'],
-  2: ['anon', 'shmem', 'slab_unreclaimable', 'pagetables', 'kernel_stack', 'sock'],
-} as const;
 
 /** Returns the memory of the containers below the cgroup `parent`, or undefined if /proc/meminfo is unusable. */
 export function readMemory(files: KernelFiles, parent: string): MemoryReading | undefined {
@@ -52,8 +48,7 @@ export function readMemory(files: KernelFiles, parent: string): MemoryReading | 
 
 /** Returns the memory of a cgroup and its descendants that the kernel cannot reclaim without swap. */
 export function usedBytesOf(files: KernelFiles, path: string): number {
-  const stat = parseKeyed(files.cgroup('memory', path, 'memory.stat'));
-  return UNRECLAIMABLE[files.cgroupVersion].reduce((sum, key) => sum + (stat.get(key) || 0), 0);
+  return unreclaimableBytes(files.cgroupVersion, files.cgroup('memory', path, 'memory.stat')) ?? 0;
 }
 
 /** Returns the lowest CPU quota of `parent` and its ancestors in nano CPUs, or 0 if none is below `hostNanoCpus`. */
