@@ -5,6 +5,7 @@ import { messageOf } from '../../shared/errors.ts';
 import type { HostUsers } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
 import { processMetrics } from '../../shared/metrics/io/process-metrics.ts';
+import { withDefaultRanges } from '../../shared/model/network/address-ranges.ts';
 import type { IdentitySource, TlsIdentity } from '../../shared/pki/identity.ts';
 import { provide, resolve, token } from '../../shared/process/open.ts';
 import { connectToNode } from '../../shared/rpc/io/node-connection.ts';
@@ -44,6 +45,7 @@ import { CONTAINERD, FILE_TOOL, FREE_SPACE } from '../host/open.ts';
 import { PackageStore } from '../host/packages/io/package-store.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
 import { hostRoutes } from '../network/host-routes/io/host-routes.ts';
+import { linkAddresses } from '../network/model/internal-addresses.ts';
 import { HOST_LISTENERS, HOST_NETWORKS } from '../network/open.ts';
 import { sendProbe } from '../network/proxy/haproxy/io/send-probe.ts';
 import type { DaemonContext } from '../settings/open.ts';
@@ -88,6 +90,8 @@ import { handoverRoutes, nodeHandoverRoutes } from './recovery/handover-routes.t
 import { recoveryRoutes } from './recovery/recovery-routes.ts';
 import { RemoteTaskHosts } from './relay/io/task-hosts.ts';
 import { TaskServer } from './relay/io/task-server.ts';
+import { readTcpSockets } from './relay/io/task-sockets.ts';
+import { longConnectionRoutes } from './relay/long-connections.ts';
 import { probeRoutes } from './relay/probe-route.ts';
 import { relayedRoutes } from './relay/relayed-routes.ts';
 import { taskRoutes } from './relay/task-routes.ts';
@@ -276,6 +280,13 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
       ...nodeBindSourceRoutes(probe),
       ...nodeHandoverRoutes(membership),
       ...probeRoutes((probe, signal) => sendProbe(paths.proxyProbeSocket, probe, signal)),
+      ...longConnectionRoutes({
+        runtime,
+        clock,
+        proxyAddress: () =>
+          linkAddresses(withDefaultRanges(options.node.addressRanges() ?? {}), 4).proxy,
+        readSockets: readTcpSockets,
+      }),
       ...nodeDiskUsageRoutes(diskUsage),
       ...replicas.nodeRoutes(),
       ...nodeVolumeRoutes({ ...deps, pausedUsers }),

@@ -1,5 +1,6 @@
 /* Lists a container's changes to its image by reading the overlayfs layers. */
 #include "tool.h"
+#include <strings.h>
 #include <sys/xattr.h>
 
 enum { MOST_DEPTH = 2048 };
@@ -8,6 +9,9 @@ static char path[PATH_LIMIT];
 /* The parent directories of the current entry. Each has the length of its path and whether it has been listed. */
 static struct level { size_t length; bool is_listed; } levels[MOST_DEPTH];
 static size_t depth;
+/* Set only by `list_written`. `entries_left` becomes negative when the search stops early. */
+static const char *skipped_directories;
+static long entries_left;
 
 /* Reports whether the runtime creates the current path in every container. Such paths are not user changes. */
 static bool is_own(void) {
@@ -25,6 +29,7 @@ static void line(char kind, size_t length) {
 
 /* Lists the current entry, preceded by any parent directories that have not been listed yet. */
 static void list(char kind) {
+  if (skipped_directories != NULL) return;
   for (size_t i = 0; i < depth; i++) {
     if (!levels[i].is_listed && levels[i].length > 0) line('C', levels[i].length);
     levels[i].is_listed = true;
@@ -107,6 +112,25 @@ static void list_hidden(struct dirent **names, int count, const int *lower, int 
   path[length] = 0;
 }
 
+static bool is_skipped(const char *name) {
+  for (const char *at = skipped_directories; *at != 0;) {
+    size_t length = strcspn(at, ":");
+    const char *subject = *at == '/' ? path : name;
+    if (strlen(subject) == length && strncasecmp(subject, at, length) == 0) return true;
+    at += length + (at[length] == ':');
+  }
+  return false;
+}
+
+/* Lists a regular file, unless only its owner or mode differs from the image's file `before`. */
+static void list_content(const struct stat *s, const struct stat *before) {
+  if (before != NULL && s->st_size == before->st_size && same_time(&s->st_mtim, &before->st_mtim)) return;
+  char head[64];
+  long long changed_ms = (long long)s->st_ctim.tv_sec * 1000 + s->st_ctim.tv_nsec / 1000000;
+  put(head, (size_t)snprintf(head, sizeof head, "%lld %lld ", (long long)s->st_size, changed_ms));
+  put(path, strlen(path) + 1);
+}
+
 static void walk(int upper, const int *lower, int layers);
 
 static void look(int upper, const int *lower, int layers, const char *name) {
@@ -120,7 +144,10 @@ static void look(int upper, const int *lower, int layers, const char *name) {
   /* The runtime's link replaces any /etc/mtab of the image. */
   if (S_ISLNK(s.st_mode) && strcmp(path, "/etc/mtab") == 0) return;
   bool is_listed = false;
-  if (found < 0 ? !is_own() : !is_same(&s, &before) || (S_ISREG(s.st_mode) && !same_capability(upper, lower[found], name))) {
+  if (skipped_directories != NULL) {
+    if (S_ISREG(s.st_mode)) list_content(&s, found < 0 ? NULL : &before);
+    else if (is_skipped(name)) return;
+  } else if (found < 0 ? !is_own() : !is_same(&s, &before) || (S_ISREG(s.st_mode) && !same_capability(upper, lower[found], name))) {
     list(found < 0 ? 'A' : 'C');
     is_listed = true;
   }
@@ -148,8 +175,9 @@ static void walk(int upper, const int *lower, int layers) {
   struct dirent **names;
   size_t length = strlen(path);
   int count = list_folder(upper, &names);
-  if (is_opaque(upper)) list_hidden(names, count, lower, layers, length);
+  if (skipped_directories == NULL && is_opaque(upper)) list_hidden(names, count, lower, layers, length);
   for (int i = 0; i < count; i++) {
+    if (skipped_directories != NULL && --entries_left < 0) break;
     set_name(length, names[i]->d_name);
     look(upper, lower, layers, names[i]->d_name);
     path[length] = 0;
@@ -165,4 +193,11 @@ void list_changes(int count, char **layers) {
   }
   if (folders == NULL) fail(FAILED, "out of memory");
   walk(folders[0], folders + 1, count - 1);
+}
+
+void list_written(long max_entries, const char *skipped, int count, char **layers) {
+  entries_left = max_entries;
+  skipped_directories = skipped;
+  list_changes(count, layers);
+  if (entries_left >= 0) put("", 1);
 }

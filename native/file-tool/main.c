@@ -7,6 +7,10 @@
  *                                  PID is its init process.
  *   export ROOT all                Writes the root file system including submounts.
  *   changes UPPER LOWER...         Prints each change in the upper layer as A, C or D, the path and a zero byte.
+ *   written MAX SKIP UPPER LOWER...
+ *                                  Prints the size, the ctime in ms, the path and a zero byte for each regular file whose
+ *                                  content is new. SKIP has the names or paths of directories to omit, separated by colons.
+ *                                  A further zero byte follows unless the search has stopped after MAX entries.
  *   mount ROOT SOURCE PATH ro|rw   Bind-mounts the host path SOURCE at PATH, which is created if necessary.
  *   limit BYTES PROJECT FOLDER...  Limits the combined size of new directories (limit.c).
  *   find ROOT BYTES                Prints the files that match the patterns on stdin, with their contents if they have at
@@ -86,6 +90,8 @@ int file_tool_main(int argc, char **argv) {
     pack_root(argv[2], argv[3]);
   } else if (strcmp(what, "changes") == 0 && argc > 2) {
     list_changes(argc - 2, argv + 2);
+  } else if (strcmp(what, "written") == 0 && argc > 4) {
+    list_written(atol(argv[2]), argv[3], argc - 4, argv + 4);
   } else if (strcmp(what, "mount") == 0 && argc == 6) {
     mount_at(argv[2], argv[3], argv[4], strcmp(argv[5], "ro") == 0);
   } else if (strcmp(what, "limit") == 0 && argc > 4) {

@@ -72,6 +72,7 @@ void unpack(const char *path, bool keep_kinds, const char *owner);
 /* Like unpack(), but requires the end marker, and gives every entry exactly the metadata in the archive. */
 void unpack_volume(const char *path);
 void list_changes(int count, char **layers);
+void list_written(long max_entries, const char *skipped, int count, char **layers);
 void mount_at(const char *root, const char *source, const char *path, bool is_read_only);
 /* `number` is the quota project ID. */
 void limit_folders(const char *size, const char *number, int count, char **folders);

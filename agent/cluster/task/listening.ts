@@ -4,6 +4,7 @@ import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { usesHostNetwork } from '../../../shared/model/network/host-network.ts';
+import { addressPattern, ESTABLISHED, LISTEN, LOOPBACK_ADDRESS } from '../../host/socket-table.ts';
 
 /** Returns the ports that a process listens on, such as "80/tcp". The set is empty if the process has exited. */
 export type ReadPorts = (scope?: PortScope) => Promise<ReadonlySet<string>>;
@@ -40,24 +41,10 @@ const POLL_INTERVALS = { firstMs: 10, lastMs: 250 };
  * that slow polls leave CPU time to the starting process.
  */
 const AWAITED_PAUSE = { minMs: 4, maxMs: 50 };
-/** TCP socket states in /proc/net/tcp (see include/net/tcp_states.h). */
-const LISTEN = '0A';
-const ESTABLISHED = '01';
-/** The process has closed the connection, but the peer has not acknowledged all data. */
+/** The TCP state in which the process has closed the connection, but the peer has not acknowledged all data. */
 const FIN_WAIT1 = '04';
 /** The state of a UDP socket that is bound but not connected. */
 const UNCONNECTED = '07';
-/**
- * Matches the loopback addresses 127.0.0.0/8, ::1 and ::ffff:127.0.0.0/104. The kernel prints them as 32-bit words in
- * host byte order.
- */
-const OWN_ADDRESS = /^(.{6}7F|0{24}01000000|0{16}FFFF0000.{6}7F)$/;
-
-/** Returns a pattern for an IPv4 address in the same format, and for its IPv4-mapped form. */
-function addressPattern(address: string): RegExp {
-  const hex = Buffer.from(address.split('.').map(Number)).reverse().toString('hex');
-  return new RegExp(`^(0{16}FFFF0000)?${hex}:`, 'i');
-}
 
 /**
  * Returns the ports that a task should listen on. `exposed` uses the image format, "80/tcp" or "80". Returns undefined
@@ -88,7 +75,7 @@ export function openPorts(
   return table.split('\n').flatMap((line) => {
     const [, local = '', , state] = line.trim().split(/\s+/);
     const [address = '', port = ''] = local.split(':');
-    return state === open && OWN_ADDRESS.test(address) === (scope === 'loopback')
+    return state === open && LOOPBACK_ADDRESS.test(address) === (scope === 'loopback')
       ? [`${Number.parseInt(port, 16)}/${protocol}`]
       : [];
   });

@@ -1,3 +1,4 @@
+import type { WrittenFilesJson } from '../../../shared/docker/api/written-files.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import type { FileTool } from '../../host/file-tool/io/file-tool.ts';
 import { splitOnNul } from '../../host/file-tool/split-on-nul.ts';
@@ -9,6 +10,9 @@ import { absolutePath, baseName } from './container-path.ts';
 import type { ContainerLayers } from './io/container-layers.ts';
 import { syncContainerFiles } from './io/sync-files.ts';
 import { type PathStat, parsePathStat } from './path-stat.ts';
+import { MAX_SEARCHED_ENTRIES, SCRATCH_DIRECTORIES, summarizeWritten } from './written-files.ts';
+
+const WRITTEN_TIMEOUT_MS = 5_000;
 
 export type ContainerFilesOptions = Readonly<{
   runtime: Pick<Runtime, 'get' | 'withRoot'>;
@@ -100,6 +104,24 @@ export class ContainerFiles {
   async changes(id: string, signal: AbortSignal): Promise<Change[]> {
     const directories = await this.#layers.directories(id);
     return parseChanges((await this.#tool.read(['changes', ...directories], signal)).toString());
+  }
+
+  /** Returns the directories in which the container has written data outside its mounts. The work is bounded. */
+  async written(id: string, signal: AbortSignal): Promise<WrittenFilesJson> {
+    const container = await this.#runtime.get(id);
+    if (container === undefined) throw new ShoalError('not-found', `No such container: ${id}`);
+    const Volumes = container.config.mounts.flatMap((mount) =>
+      mount.type === 'volume' && !mount.readOnly ? mount.target : [],
+    );
+    const limits = [String(MAX_SEARCHED_ENTRIES), SCRATCH_DIRECTORIES.join(':')];
+    const args = ['written', ...limits, ...(await this.#layers.directories(id))];
+    const late = AbortSignal.timeout(WRITTEN_TIMEOUT_MS);
+    const output = await this.#tool.read(args, AbortSignal.any([signal, late])).catch((error) => {
+      // An empty output is an incomplete result.
+      if (late.aborted) return '';
+      throw error;
+    });
+    return { ...summarizeWritten(output.toString(), container.state.startedAtMs), Volumes };
   }
 
   /**

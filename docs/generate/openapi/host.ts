@@ -44,6 +44,13 @@ export const HOST: Section = {
         }),
       ),
     },
+    'GET /containers/{id}/written-files': {
+      id: 'ContainerWrittenFiles',
+      summary: 'List the directories in which a container has written data outside its mounts',
+      description:
+        'The search reads at most 10,000 entries. A manager also reaches tasks on other nodes.',
+      responses: returns('The directories.', ref('WrittenFiles')),
+    },
     'GET /containers/{id}/ports/{port}': {
       id: 'ContainerConnect',
       summary: 'Connect to a port in a running container',

@@ -6,7 +6,7 @@ import { findContainer } from './find-container.ts';
 
 const KINDS: Readonly<Record<Change['kind'], number>> = { changed: 0, added: 1, deleted: 2 };
 
-/** `docker diff`. */
+/** `docker diff`, and a summary of the written data that Docker's API lacks. */
 export function changeRoutes(deps: Pick<EngineDeps, 'runtime' | 'files'>): Route[] {
   return [
     [
@@ -15,6 +15,13 @@ export function changeRoutes(deps: Pick<EngineDeps, 'runtime' | 'files'>): Route
         const { config } = await findContainer(deps.runtime, params.id ?? '');
         const changes = await deps.files.changes(config.id, signal);
         return json(changes.map(({ kind, path }) => ({ Path: path, Kind: KINDS[kind] })));
+      },
+    ],
+    [
+      'GET /containers/{id}/written-files',
+      async ({ params, signal }) => {
+        const { config } = await findContainer(deps.runtime, params.id ?? '');
+        return json(await deps.files.written(config.id, signal));
       },
     ],
   ];

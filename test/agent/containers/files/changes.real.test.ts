@@ -1,6 +1,6 @@
 // `docker diff` and `docker export` with the real CLI.
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import anyTest, { type TestFn } from 'ava';
 import { FilesApi } from '../../../support/files-api.ts';
@@ -16,8 +16,7 @@ test.after.always('nothing is left', async (t) => {
 
 /** Imports an image with extra files that a container can delete and replace. */
 async function image(): Promise<{ imageId: string; chainId: string }> {
-  const folder = join(api.folder, 'image');
-  mkdirSync(folder);
+  const folder = mkdtempSync(join(api.folder, 'image-'));
   const script = `cp "$(command -v busybox)" .; mkdir -p bin data/old/deep gone same etc
     ln busybox bin/sh; mv busybox bin/busybox
     for name in sleep rm mkdir touch chmod mv cat; do ln -s busybox bin/$name; done
@@ -99,3 +98,32 @@ test.serial(
     await api.host.runtime.remove(id, { force: true });
   },
 );
+
+test.serial('written() names the directories with new content outside the mounts', async (t) => {
+  const source = join(api.folder, 'mounted.conf');
+  writeFileSync(source, 'c');
+  const bind = { readOnly: true, propagation: '', recursive: true };
+  const id = await api.host.run('exec sleep 600', {
+    ...(await image()),
+    mounts: [{ type: 'bind', source, target: '/app/mounted.conf', ...bind }],
+  });
+  const after = async (script: string) => {
+    t.is((await api.host.exec(id, script)).code, 0);
+    const { Directories, Complete } = await api.files.written(id, AbortSignal.timeout(100_000));
+    return [Complete, ...Directories.map(({ Path, Files }) => `${Path} ${Files}`)];
+  };
+  const fill = (directory: string) =>
+    `mkdir -p ${directory}; i=0; while [ $((i+=1)) -le 10001 ]; do : > ${directory}/$i.log; done`;
+  t.deepEqual(
+    await after(`mkdir -p /tmp /run /var/log /empty; chmod 600 /same/d; rm /gone/c
+      for file in /tmp/a /run/b /var/log/c; do echo x > $file; done; ${fill('/app/Cache')}`),
+    [true],
+  );
+  t.deepEqual(await after('mkdir /app/run; echo x > /app/run/a; echo more >> /data/old/a'), [
+    true,
+    '/data/old 1',
+    '/app/run 1',
+  ]);
+  t.deepEqual(await after(fill('/a')), [false]);
+  await api.host.runtime.remove(id, { force: true });
+});

@@ -1,0 +1,25 @@
+import type { WrittenFilesJson } from '../../docker/api/written-files.ts';
+
+const MAX_NAMED = 3;
+
+export function writtenFilesPath(containerId: string): string {
+  return `/containers/${containerId}/written-files`;
+}
+
+/**
+ * Describes the data that a task's replacement on another node would lack. Returns undefined only if there is none.
+ * `declared` has the targets of the mounts in the task's spec.
+ */
+export function unmountedDataText(
+  { Directories, Volumes, Complete }: WrittenFilesJson,
+  declared: readonly string[],
+): string | undefined {
+  const paths = Directories.map(({ Path }) => Path);
+  if (paths.length > 0) {
+    const more = paths.length > MAX_NAMED ? ` and ${paths.length - MAX_NAMED} more` : '';
+    return `has written files outside its mounts, in ${paths.slice(0, MAX_NAMED).join(', ')}${more}`;
+  }
+  const anonymous = Volumes.find((target) => !declared.includes(target));
+  if (anonymous !== undefined) return `has a volume of its image at ${anonymous}`;
+  return Complete ? undefined : 'has changed too many files to check them';
+}
