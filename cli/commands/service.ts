@@ -23,7 +23,6 @@ import { delayedStopsText, failuresText, serviceFailures } from '../service/fail
 import {
   createService,
   hasImage,
-  rebalanceService,
   rollBackService,
   updateService,
 } from '../service/io/change-service.ts';
@@ -31,7 +30,7 @@ import { converge, followChange, followScaling } from '../service/io/converge.ts
 import { plansOfDocker } from '../service/io/docker-plan.ts';
 import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
 import { serviceLogs } from '../service/io/print-logs.ts';
-import { waitForMove } from '../service/io/wait-for-tasks.ts';
+import { rebalanceAll, rebalanceNamed } from '../service/io/rebalance.ts';
 import { explainPlacement, placementText, plansOutput } from '../service/placement.ts';
 import { dockerArguments, planOfSpec } from '../service/plan.ts';
 import { serviceRecommend } from '../service/recommend.ts';
@@ -297,32 +296,25 @@ const DEFAULT_BUDGET = 10;
 
 const rebalance = command({
   name: 'rebalance',
-  about: 'Spread the tasks of a service evenly across the nodes, respecting its update settings',
-  takes: 'SERVICE',
+  about: 'Spread the tasks of all or some services evenly across the nodes',
+  takes: '[SERVICE...]',
   flags: {
     budget: { value: 'N', about: `Maximum number of tasks to move (default: ${DEFAULT_BUDGET})` },
     ...DETACH,
   },
   waits: true,
-  examples: ['shoal service rebalance web', 'shoal service rebalance --budget 3 web'],
+  examples: ['shoal service rebalance', 'shoal service rebalance --budget 3 web'],
   async run({ engine, flags, rest }) {
-    const name = oneArgument(rest, 'a service');
     const { budget = String(DEFAULT_BUDGET) } = flags;
     if (!/^[1-9]\d{0,3}$/.test(budget)) {
       throw new UsageError(
         `invalid --budget "${budget}": expected a number of tasks, for example 3`,
       );
     }
-    const { ID } = await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
-    const Tasks = await rebalanceService(engine, ID, Number(budget));
-    if (Tasks.length === 0) {
-      printLine(`${name} is already as balanced as the capacity of the nodes allows`);
-      return;
-    }
-    printLine(
-      Tasks.length === 1 ? `moving 1 task of ${name}` : `moving ${Tasks.length} tasks of ${name}`,
-    );
-    if (!flags.detach) await waitForMove(engine, ID, Tasks);
+    const options = { budget: Number(budget), detach: flags.detach === true };
+    await (rest.length === 0
+      ? rebalanceAll(engine, options)
+      : rebalanceNamed(engine, rest, options));
   },
 });
 

@@ -33,6 +33,7 @@ export function statusText(status: Status, nowMs: number, showsAll = false): str
         .map((line) => `${printable(line)}\n`)
         .join(''),
     ),
+    imbalanceText(status, limits),
     section(status.Operations ?? [], limits, 'operation', (shown) => operationTable(shown, nowMs)),
     section(status.Problems ?? [], limits, 'problem', (shown) =>
       shown.map((problem) => problemText(problem, nowMs)).join(''),
@@ -61,6 +62,15 @@ function projectText({ Project }: Status, limits: Limits): string {
   return section(unhealthyFirst(Project.Services), limits, 'service', (shown) =>
     workloadTable(`SERVICE OF ${stack}`, shown, limits),
   );
+}
+
+function imbalanceText({ Imbalances }: Status, limits: Limits): string {
+  const reasons = [...new Set(Imbalances?.map(({ Reason }) => Reason))];
+  if (reasons.length === 0) return '';
+  const lines = section(reasons, limits, 'imbalance', (shown) =>
+    shown.map((reason) => `Unbalanced: ${printable(reason)}.\n`).join(''),
+  );
+  return `${lines}  -> move tasks with "shoal service rebalance"\n`;
 }
 
 function unhealthyFirst<T extends Readonly<{ Health: Health }>>(entries: readonly T[]): T[] {

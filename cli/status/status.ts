@@ -2,6 +2,7 @@
 
 import { nodeState } from '../../shared/dashboard/node-state.ts';
 import { compareNames } from '../../shared/dashboard/tasks.ts';
+import type { ImbalanceJson } from '../../shared/docker/api/imbalances.ts';
 import type { OperationJson } from '../../shared/docker/api/operations.ts';
 import type { ProblemJson, ProblemsJson } from '../../shared/docker/api/problems.ts';
 import type { ServerLossJson } from '../../shared/docker/api/server-loss.ts';
@@ -23,6 +24,7 @@ export type StatusFacts = Readonly<{
   problems: ProblemsJson | undefined;
   /** Also undefined without a leader. */
   serverLoss?: readonly ServerLossJson[] | undefined;
+  imbalances?: readonly ImbalanceJson[] | undefined;
 }>;
 
 export type Health = 'healthy' | 'warning' | 'critical' | 'unknown';
@@ -48,6 +50,7 @@ export type Status = Readonly<{
   /** The stack of the project, with its services by their names in the Compose file. Absent outside a project. */
   Project?: Readonly<{ Stack: string; Services: readonly WorkloadStatus[] }>;
   ServerLoss: readonly ServerLossJson[] | null;
+  Imbalances: readonly ImbalanceJson[] | null;
   Operations: readonly OperationJson[] | null;
   Problems: readonly ProblemJson[] | null;
 }>;
@@ -132,6 +135,7 @@ export function statusOf(facts: StatusFacts, project?: string): Status {
       },
     }),
     ServerLoss: facts.serverLoss ?? null,
+    Imbalances: facts.imbalances ?? null,
     Operations: operations ?? null,
     Problems: problems ?? null,
   };

@@ -490,7 +490,7 @@ paths:
       operationId: ServiceRebalance
       tags:
         - Services
-      summary: Move tasks to nodes that run fewer of the service's tasks
+      summary: Move tasks to nodes that run fewer of the service's tasks, or are less loaded
       x-shoal-permission:
         role: operator
         scoped: true
@@ -1615,6 +1615,34 @@ paths:
       responses:
         '200':
           description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/imbalances:
+    get:
+      operationId: ClusterImbalances
+      tags:
+        - Cluster
+      summary: List the services of which a rebalance would move a task
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      parameters:
+        - name: all
+          in: query
+          description: Include the imbalances that are too small for `shoal status`.
+          required: false
+          schema:
+            type: boolean
+      responses:
+        '200':
+          description: At most 100 services in the caller's scope, starting with those on the most loaded nodes.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  $ref: '#/components/schemas/Imbalance'
         default:
           $ref: '#/components/responses/Error'
   /cluster/server-loss:
@@ -5349,6 +5377,33 @@ paths:
                   - Findings
         default:
           $ref: '#/components/responses/Error'
+  /containers/{id}/written-files:
+    get:
+      operationId: ContainerWrittenFiles
+      tags:
+        - Host
+      summary: List the directories in which a container has written data outside its mounts
+      description: The search reads at most 10,000 entries. A manager also reaches tasks on other nodes.
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      parameters:
+        - name: id
+          in: path
+          description: ID or name of the container.
+          required: true
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The directories.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/WrittenFiles'
+        default:
+          $ref: '#/components/responses/Error'
   /containers/{id}/ports/{port}:
     get:
       operationId: ContainerConnect
@@ -6325,7 +6380,7 @@ components:
           description: The version that new tasks get after a failed update.
           type: string
         Rebalancing:
-          description: What automatic rebalancing would move, if the service enables it.
+          description: What automatic rebalancing would move, or why it would not.
           type: string
       required:
         - ServiceID
@@ -8392,6 +8447,21 @@ components:
         - NodeID
         - CPU
         - Memory
+    Imbalance:
+      description: An entry in the response of `GET /cluster/imbalances`.
+      type: object
+      properties:
+        ServiceID:
+          type: string
+        ServiceName:
+          type: string
+        Reason:
+          description: The imbalance that a move of one of the service's tasks would reduce.
+          type: string
+      required:
+        - ServiceID
+        - ServiceName
+        - Reason
     ServerLoss:
       description: An entry in the response of `GET /cluster/server-loss`.
       type: object
@@ -9015,6 +9085,38 @@ components:
         - Level
         - Text
         - Remedy
+    WrittenFiles:
+      description: The response of `GET /containers/{id}/written-files`. Logs, caches and temporary files are omitted.
+      type: object
+      properties:
+        Directories:
+          description: At most 10 directories with files that are deleted with the container, largest first. Each includes its subdirectories.
+          type: array
+          items:
+            type: object
+            properties:
+              Path:
+                type: string
+              Files:
+                type: number
+              SizeBytes:
+                type: number
+            required:
+              - Path
+              - Files
+              - SizeBytes
+        Volumes:
+          description: The mount points of the container's writable volumes, including those that its image declares. They are not searched.
+          type: array
+          items:
+            type: string
+        Complete:
+          description: False if the search has reached its limit, so that further files can exist.
+          type: boolean
+      required:
+        - Directories
+        - Volumes
+        - Complete
     ReleaseService:
       type: object
       properties:

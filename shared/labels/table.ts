@@ -409,8 +409,9 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
   },
   [names.REBALANCE_AFTER_LABEL]: {
     ...setting('placement', 'service'),
-    format: 'A duration from `5s` to `24h`',
-    description: 'Rebalances the tasks when the nodes and tasks have been stable for this long.',
+    format: 'A duration from `5s` to `24h`, or `never`',
+    description:
+      'Rebalances the tasks when the nodes and tasks have been stable for this long, without the checks of [the default](scheduling.md#rebalancing).',
   },
   [names.REBALANCE_BUDGET_LABEL]: {
     ...setting('placement', 'service'),

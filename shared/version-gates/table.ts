@@ -31,6 +31,7 @@ import {
   PLACE_GROUP_LABEL,
   PLACE_GROUP_RESERVE_LABEL,
   PLACE_VOLUME_LABEL,
+  REBALANCE_AFTER_LABEL,
   VOLUME_REPLICATE_LABEL,
 } from '../labels/names.ts';
 import { needsRoute } from '../model/autoscale/autoscale.ts';
@@ -708,6 +709,15 @@ const TABLE = {
     since: '0.6.0',
     // An older manager takes the record of a size for a decision of the autoscaler.
     detect: {},
+    requiredInLog: false,
+  },
+  'default-rebalancing': {
+    title: 'rebalancing by default',
+    usage:
+      '`shoal.rebalance-after: never`. Tasks that are deployed before all managers support it do not move by default.',
+    since: '0.6.0',
+    // An older leader rejects every update of a service with this value.
+    detect: { service: ({ labels }) => labels[REBALANCE_AFTER_LABEL]?.trim() === 'never' },
     requiredInLog: false,
   },
   'backup-targets': {

@@ -173,6 +173,40 @@ test.serial('tasks are rebalanced automatically onto a host that returns', async
   await cluster.ok(manager, 'service rm even');
 });
 
+test.serial(
+  'status reports replicas that share a node, and rebalance spares written files',
+  async (t) => {
+    const manager = cluster.host(1);
+    const [names, onH1] = [['plain', 'writer'], 'node.hostname==h1'];
+    for (const name of names) {
+      const create = `service create -d --no-resolve-image --replicas 2 --name ${name}`;
+      await cluster.ok(manager, `${create} --constraint ${onH1}`, IMAGE);
+      const [task] = await cluster.running(manager, name, 2);
+      const directory = name === 'writer' ? '/uploads' : '/tmp';
+      if (task) await cluster.execIn(task, `mkdir -p ${directory}; echo x > ${directory}/a`);
+      await cluster.ok(manager, `service update -d --constraint-rm ${onH1} ${name}`);
+    }
+    const env = { ...process.env, DOCKER_HOST: `unix://${manager.socket}` };
+    // The exit code of the status depends on the problems that earlier tests have left.
+    const output = (...args: string[]) =>
+      new Promise<string>((done) =>
+        execFile(SHOAL, args, { env }, (_, out, err) => done(out + err)),
+      );
+    await until('the status to name the command', async () =>
+      /h1 has 2 tasks of plain.*h1 has 2 tasks of writer.*"shoal service rebalance"/s.test(
+        await output('status'),
+      ),
+    );
+    const printed = await output('service', 'rebalance');
+    t.regex(printed, /^moving 1 task of plain$/m);
+    t.regex(printed, /skipping writer, because writer\.\d has written files .* in \/uploads\./);
+    const nodesOf = async (name: string) =>
+      new Set((await cluster.running(manager, name, 2)).map(({ NodeID }) => NodeID)).size;
+    t.deepEqual([await nodesOf('plain'), await nodesOf('writer')], [2, 1]);
+    await cluster.ok(manager, 'service rm plain writer');
+  },
+);
+
 test.serial('a task is rescheduled on the node that has its local volume', async (t) => {
   const manager = cluster.host(1);
   const volume = ['--mount', 'type=volume,source=kept,target=/kept'];

@@ -100,6 +100,7 @@ import { runReleases } from '../../manager/operations/releases/runner.ts';
 import { serverLossOf } from '../../manager/problems/server-loss.ts';
 import { runAllocator } from '../../manager/scheduling/allocator/runner.ts';
 import { runOrchestrator } from '../../manager/scheduling/orchestrator/runner.ts';
+import { imbalancesOf } from '../../manager/scheduling/rebalancer/requests.ts';
 import { Mirror } from '../../manager/scheduling/scheduler/mirror.ts';
 import { runScheduler } from '../../manager/scheduling/scheduler/runner.ts';
 import { Store } from '../../manager/store/store.ts';
@@ -776,6 +777,9 @@ export class EngineHost {
       checkChanges: (changes) =>
         this.control.rehearse((draft, rehearsal) => checkChanges(rehearsal, draft, { changes })),
       createRelease: (request) => releases.create(request),
+      listImbalances: async ({ includesMinor }) => ({
+        imbalances: imbalancesOf(store, SOCKET_CALLER, includesMinor, Date.now()),
+      }),
       listServerLoss: async ({ stack }) => ({ stacks: serverLossOf(store, SOCKET_CALLER, stack) }),
       listOperations: async ({ stale }) => {
         if (!stale) await consensus.readBarrier();

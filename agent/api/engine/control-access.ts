@@ -130,6 +130,7 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     checkChanges: (changes, signal) => client.checkChanges(changes, signal).catch(raise),
     createRelease: (request, signal) => client.createRelease(request, signal).catch(raise),
     listOperations: (request, signal) => client.listOperations(request, signal).catch(raise),
+    listImbalances: (request, signal) => client.listImbalances(request, signal).catch(raise),
     listServerLoss: (request, signal) => client.listServerLoss(request, signal).catch(raise),
     listReleases: (request, signal) => client.listReleases(request, signal).catch(raise),
     checkDeployment: (request, signal) => client.checkDeployment(request, signal).catch(raise),

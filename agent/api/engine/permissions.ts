@@ -39,6 +39,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /cluster/maintenance',
   'GET /cluster/operations',
   'GET /cluster/server-loss',
+  'GET /cluster/imbalances',
   'GET /cluster/dns',
   'POST /cluster/dns',
   'DELETE /cluster/dns',

@@ -61,6 +61,8 @@ import type {
   ChangeOneOffTaskResponse,
 } from '../../../shared/gen/shoal/v1/one_off.ts';
 import type {
+  ListImbalancesRequest,
+  ListImbalancesResponse,
   ListOperationsRequest,
   ListOperationsResponse,
   ListServerLossRequest,
@@ -317,6 +319,10 @@ export interface ControlClient {
     request: ListOperationsRequest,
     signal?: AbortSignal,
   ): Promise<ListOperationsResponse>;
+  listImbalances(
+    request: ListImbalancesRequest,
+    signal?: AbortSignal,
+  ): Promise<ListImbalancesResponse>;
   listServerLoss(
     request: ListServerLossRequest,
     signal?: AbortSignal,

@@ -1,3 +1,4 @@
+import type { ImbalanceJson } from '../../../shared/docker/api/imbalances.ts';
 import type { ProblemsJson } from '../../../shared/docker/api/problems.ts';
 import type { ServerLossJson } from '../../../shared/docker/api/server-loss.ts';
 import { type Engine, EngineError } from './engine.ts';
@@ -14,6 +15,15 @@ export function readServerLoss(
 ): Promise<ServerLossJson[] | undefined> {
   const query = stack === undefined ? '' : `?stack=${encodeURIComponent(stack)}`;
   return engine.get<ServerLossJson[]>(`/cluster/server-loss${query}`).catch(ifUnsupported);
+}
+
+/** Returns the services of which a rebalance would move a task, or undefined if the manager is too old. */
+export function readImbalances(
+  engine: Pick<Engine, 'get'>,
+  includesMinor = false,
+): Promise<ImbalanceJson[] | undefined> {
+  const query = includesMinor ? '?all=1' : '';
+  return engine.get<ImbalanceJson[]>(`/cluster/imbalances${query}`).catch(ifUnsupported);
 }
 
 /** Returns undefined if shoald lacks the route (404) or its manager lacks the method (501). Throws any other error. */

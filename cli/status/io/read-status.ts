@@ -1,7 +1,12 @@
 import type { OperationJson } from '../../../shared/docker/api/operations.ts';
 import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
-import { ifUnsupported, readProblems, readServerLoss } from '../../engine/io/problems.ts';
+import {
+  ifUnsupported,
+  readImbalances,
+  readProblems,
+  readServerLoss,
+} from '../../engine/io/problems.ts';
 import { readHttpsPort } from '../../stack/io/https-port.ts';
 import { readyAddress } from '../../stack/urls.ts';
 import type { StatusFacts } from '../status.ts';
@@ -29,11 +34,12 @@ async function readObjects(
   engine: Reader,
   isCurrent: boolean,
 ): Promise<Omit<StatusFacts, 'problems'>> {
-  const [nodes, services, operations, serverLoss, httpsPort] = await Promise.all([
+  const [nodes, services, operations, serverLoss, imbalances, httpsPort] = await Promise.all([
     engine.get<NodeJson[]>('/nodes'),
     engine.get<ServiceJson[]>('/services?status=true'),
     engine.get<OperationJson[]>('/cluster/operations').catch(ifUnsupported),
     isCurrent ? readServerLoss(engine) : undefined,
+    isCurrent ? readImbalances(engine) : undefined,
     readHttpsPort(engine).catch((error: unknown) => {
       // Before 0.4.0, a manager needs a leader to return the ports of the proxies.
       if (isCurrent || !isUnavailable(error)) throw error;
@@ -41,7 +47,7 @@ async function readObjects(
     }),
   ]);
   const urlBase = { httpsPort, nodeAddress: readyAddress(nodes) };
-  return { isCurrent, nodes, services, operations, serverLoss, urlBase };
+  return { isCurrent, nodes, services, operations, serverLoss, imbalances, urlBase };
 }
 
 function isUnavailable(error: unknown): boolean {

@@ -158,6 +158,16 @@ export const CLUSTER: Section = {
       },
       responses: DONE,
     },
+    'GET /cluster/imbalances': {
+      id: 'ClusterImbalances',
+      summary: 'List the services of which a rebalance would move a task',
+      role: 'viewer',
+      query: { 'all?': boolean('Include the imbalances that are too small for `shoal status`.') },
+      responses: returns(
+        "At most 100 services in the caller's scope, starting with those on the most loaded nodes.",
+        array(ref('Imbalance')),
+      ),
+    },
     'GET /cluster/server-loss': {
       id: 'ClusterServerLoss',
       summary: 'List the servers whose loss would stop each stack',

@@ -60,7 +60,7 @@ export const SERVICES: Section = {
       'Canary?': string("The state or result of the latest update's canary."),
       'KilledTasks?': string('The tasks that were killed during recent scale-downs.'),
       'FailedUpdate?': string('The version that new tasks get after a failed update.'),
-      'Rebalancing?': string('What automatic rebalancing would move, if the service enables it.'),
+      'Rebalancing?': string('What automatic rebalancing would move, or why it would not.'),
     }),
     Plan: object({
       ServiceName: string(),
@@ -199,7 +199,7 @@ export const SERVICES: Section = {
     },
     'POST /services/{id}/rebalance': {
       id: 'ServiceRebalance',
-      summary: "Move tasks to nodes that run fewer of the service's tasks",
+      summary: "Move tasks to nodes that run fewer of the service's tasks, or are less loaded",
       ...CHANGES,
       query: { version: VERSION, budget: integer('Maximum number of moves, from 1 to 1000.') },
       responses: returns(

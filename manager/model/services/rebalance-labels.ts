@@ -16,7 +16,15 @@ export type RebalancePolicy = Readonly<{
   afterMs: number;
   /** Maximum number of tasks to move per hour. */
   budget: number;
+  /** True if no label has asked for moves. A task then moves only after its node has inspected it. */
+  isDefault?: true;
 }>;
+
+export const DEFAULT_POLICY: RebalancePolicy = {
+  afterMs: 10 * 60_000,
+  budget: DEFAULT_BUDGET,
+  isDefault: true,
+};
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -26,7 +34,7 @@ const PARSERS = {
       const afterMs = parseLabelDuration(text);
       return afterMs !== undefined && afterMs >= MIN_MS && afterMs <= MAX_MS ? afterMs : undefined;
     },
-    expected: 'a duration from 5s to 24h, for example 5m',
+    expected: 'a duration from 5s to 24h, for example 5m, or never',
   },
   budget: {
     read(text: string): number | undefined {
@@ -53,6 +61,7 @@ export function rebalanceErrors(labels: Labels): string[] {
       return [`${label} is unknown: ${advice}`];
     }
     if (PARSERS[key].read(text.trim()) !== undefined) return [];
+    if (key === 'after' && isRebalancingOff(labels)) return [];
     return [`${label} ${JSON.stringify(text)} is not valid: use ${PARSERS[key].expected}`];
   });
   if (labels[REBALANCE_BUDGET_LABEL] !== undefined && labels[REBALANCE_AFTER_LABEL] === undefined) {
@@ -64,7 +73,7 @@ export function rebalanceErrors(labels: Labels): string[] {
 }
 
 /**
- * Returns the rebalancing policy of a service, or undefined if rebalancing is off. Invalid labels are rejected when the
+ * Returns the rebalancing policy that the labels set, or undefined if they set none. Invalid labels are rejected when the
  * service is created or updated.
  */
 export function rebalancePolicyOf(labels: Labels): RebalancePolicy | undefined {
@@ -74,6 +83,10 @@ export function rebalancePolicyOf(labels: Labels): RebalancePolicy | undefined {
   };
   const afterMs = read('after');
   return afterMs === undefined ? undefined : { afterMs, budget: read('budget') ?? DEFAULT_BUDGET };
+}
+
+export function isRebalancingOff(labels: Labels): boolean {
+  return labels[REBALANCE_AFTER_LABEL]?.trim() === 'never';
 }
 
 function isLabelKey(key: string): key is LabelKey {

@@ -5,9 +5,18 @@ import type { NodeInfo } from '../scheduler/filter.ts';
 import { filtersOf } from '../scheduler/filters.ts';
 import { Overlay } from '../scheduler/overlay.ts';
 import { type Group, plan } from '../scheduler/plan.ts';
+import { fullnessOf, hasRoom } from '../scheduler/room.ts';
+import { expectedSizeOf } from '../scheduler/sizes.ts';
 import { FAILURES_TO_AVOID, spreadSubjects } from '../scheduler/spread.ts';
+import type { Goal } from './goals.ts';
 
-export type Move = Readonly<{ task: Task; toNodeId: string; reason: string }>;
+export type Move = Readonly<{
+  task: Task;
+  toNodeId: string;
+  /** The imbalance in the present tense, and the stop reason of the task. */
+  imbalance: string;
+  reason: string;
+}>;
 
 export type MoveOptions = Readonly<{
   /** The tasks that can move. The balance is computed from all of the service's tasks. */
@@ -16,6 +25,8 @@ export type MoveOptions = Readonly<{
   budget: number;
   /** Selects nodes that must not receive a task. */
   avoids?: (node: Node) => boolean;
+  /** The reasons to move further tasks once the service is spread evenly. */
+  goals?: readonly Goal[];
 }>;
 
 /**
@@ -23,6 +34,8 @@ export type MoveOptions = Readonly<{
  * them.
  */
 const MAX_REFUSALS = 20;
+/** The scheduler chooses nearly the same destination for every source, so few loaded nodes need to be tried. */
+const MAX_SOURCES = 3;
 
 /**
  * Returns the task moves that balance a service, first across the values of its placement preferences, such as zones,
@@ -30,48 +43,86 @@ const MAX_REFUSALS = 20;
  *
  * A task moves only to where the scheduler would place it, and only from a node or zone that has at least two more
  * tasks than the destination. Each move therefore lowers the sum of the squared task counts, so moves never oscillate.
+ * Further tasks then move for the `goals`, if that leaves the service as evenly spread.
  */
 export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOptions): Move[] {
-  const { tasks, budget, avoids = () => false } = options;
+  const { tasks, budget, avoids = () => false, goals = [] } = options;
   const [next] = group.tasks;
   if (next === undefined) return [];
   const one = { ...group, tasks: [next] };
   const subjects = spreadSubjects(next.spec?.placement?.spreadOver ?? []);
   const overlay = new Overlay(cluster);
-  const movable = newestLast(tasks);
+  const sizeOn = ({ usage }: NodeInfo) => expectedSizeOf(next, usage.sizes);
   const moves: Move[] = [];
-  for (let refusals = 0; moves.length < budget && refusals < MAX_REFUSALS; ) {
-    const places = placesOf(overlay, one, subjects, movable, avoids);
-    const crowded = findCrowded(places, 0);
-    const task = crowded && movable.get(crowded.node.id)?.pop();
-    if (crowded === undefined || task === undefined) break;
-    // The replacement is placed while the old task still runs, in either update order.
-    const [decision] = plan(overlay, [{ ...one, relievedNodeIds: [task.nodeId] }]);
-    const to = decision?.kind === 'assign' ? decision.nodeId : undefined;
-    const target = places.find(({ node }) => node.id === to);
-    const gap = target && !avoids(target.node) ? gapBetween(crowded, target, places) : undefined;
-    if (target === undefined || gap === undefined) {
-      // Keep this task and all others on its node in place.
-      movable.delete(task.nodeId);
-      refusals += 1;
-      continue;
+  const search = (maxRefusals: number, sourceOf: SourceOf, imbalanceOf: ImbalanceOf) => {
+    const movable = newestLast(tasks.filter((task) => !moves.some((move) => move.task === task)));
+    for (let refusals = 0; moves.length < budget && refusals < maxRefusals; ) {
+      const places = placesOf(overlay, one, subjects, movable, avoids);
+      const source = sourceOf(places);
+      const task = source && movable.get(source.node.id)?.pop();
+      if (source === undefined || task === undefined) return;
+      // The replacement is placed while the old task still runs, in either update order.
+      const [decision] = plan(overlay, [{ ...one, relievedNodeIds: [task.nodeId] }]);
+      const to = decision?.kind === 'assign' ? decision.nodeId : undefined;
+      const target = places.find(({ node }) => node.id === to);
+      const isAllowed = target && !avoids(target.node) && hasRoom(target, sizeOn(target));
+      const found = isAllowed ? imbalanceOf(source, target, places) : undefined;
+      if (target === undefined || found === undefined) {
+        // Keep this task and all others on its node in place.
+        movable.delete(task.nodeId);
+        refusals += 1;
+        continue;
+      }
+      // The texts read the nodes' usage, so they are built before it changes.
+      const reason = `rebalanced${found.by}: ${found.text('had')}`;
+      moves.push({ task, toNodeId: target.node.id, imbalance: found.text('has'), reason });
+      overlay.remove(task);
+      overlay.add(target.node.id, task);
     }
-    overlay.remove(task);
-    overlay.add(target.node.id, task);
-    moves.push({ task, toNodeId: target.node.id, reason: reasonOf(gap, next, subjects) });
-  }
+  };
+  search(
+    MAX_REFUSALS,
+    (places) => findCrowded(places, 0),
+    (from, to, places) => {
+      const gap = gapBetween(from, to, places);
+      return typeof gap === 'object' ? spreadImbalance(gap, next, subjects) : undefined;
+    },
+  );
+  // The counts omit the other members of an availability group, so a move could bring two members together.
+  if (goals.length === 0 || group.memberIds !== undefined) return moves;
+  const goalsOf = (from: Place) => goals.filter((goal) => goal.isSource(from, sizeOn(from)));
+  search(
+    MAX_SOURCES,
+    (places) => places.filter((at) => at.isMovable && goalsOf(at).length > 0).sort(byLoad)[0],
+    (from, to, places) => {
+      const goal = goalsOf(from).find(({ accepts }) => accepts(from, to, sizeOn(to)));
+      return goal && gapBetween(from, to, places) !== 'worse'
+        ? loadImbalance(goal, from, to)
+        : undefined;
+    },
+  );
   return moves;
 }
 
-type Place = Readonly<{
-  node: Node;
-  /** The node's path in the spread tree, which is its value for each preference followed by its id. */
-  path: readonly string[];
-  /** Number of the service's tasks on the node. */
-  count: number;
-  isMovable: boolean;
-  isOpen: boolean;
-}>;
+type Place = NodeInfo &
+  Readonly<{
+    /** The node's path in the spread tree, which is its value for each preference followed by its id. */
+    path: readonly string[];
+    /** Number of the service's tasks on the node. */
+    count: number;
+    isMovable: boolean;
+    isOpen: boolean;
+  }>;
+
+/** `by` names the placement preference or the measure, and `text` describes the difference with the given verb. */
+type Imbalance = Readonly<{ by: string; text(verb: 'has' | 'had'): string }>;
+type SourceOf = (places: readonly Place[]) => Place | undefined;
+type ImbalanceOf = (from: Place, to: Place, places: readonly Place[]) => Imbalance | undefined;
+
+function byLoad(a: Place, b: Place): number {
+  const tenths = (place: Place) => Math.floor(10 * fullnessOf(place));
+  return tenths(b) - tenths(a) || b.usage.tasks - a.usage.tasks || (a.node.id < b.node.id ? -1 : 1);
+}
 
 function newestLast(tasks: readonly Task[]): Map<string, Task[]> {
   const createdAtMs = ({ meta }: Task) => meta?.createdAtMs ?? 0;
@@ -99,6 +150,7 @@ function placesOf(
     const isFailing = cluster.failures(node.id, group.key) >= FAILURES_TO_AVOID;
     return {
       node,
+      usage,
       path: [...subjects.map((subject) => subjectValue(subject, node)), node.id],
       count: usage.tasksOfService.get(group.serviceId) ?? 0,
       isMovable: (movable.get(node.id)?.length ?? 0) > 0,
@@ -152,18 +204,18 @@ type Gap = Readonly<{ depth: number; from: Branch; to: Branch }>;
 
 /**
  * Returns the highest level of the placement preference tree whose balance improves if a task moves from `a` to `b`.
- * Returns undefined if no level improves or a higher level would get worse. If the two branches differ by one task, the
+ * Returns `worse` if a higher level would get worse, and `equal` if no level changes. If the two branches differ by one task, the
  * move merely swaps their counts, so the next level decides.
  */
-function gapBetween(a: Place, b: Place, places: readonly Place[]): Gap | undefined {
+function gapBetween(a: Place, b: Place, places: readonly Place[]): Gap | 'equal' | 'worse' {
   const divergesAt = a.path.findIndex((value, i) => value !== b.path[i]);
-  if (divergesAt < 0) return undefined;
+  if (divergesAt < 0) return 'worse';
   for (let depth = divergesAt; depth < a.path.length; depth++) {
     const [from, to] = [branchOf(a, depth, places), branchOf(b, depth, places)];
     if (from.count - to.count >= 2) return { depth, from, to };
-    if (from.count <= to.count) return undefined;
+    if (from.count <= to.count) return 'worse';
   }
-  return undefined;
+  return 'equal';
 }
 
 function branchOf({ path }: Place, depth: number, places: readonly Place[]): Branch {
@@ -172,16 +224,31 @@ function branchOf({ path }: Place, depth: number, places: readonly Place[]): Bra
   return { value: path[depth] ?? '', places: members, count: sum(members) };
 }
 
-function reasonOf(
+function spreadImbalance(
   { depth, from, to }: Gap,
   { serviceName, spec }: Task,
   subjects: readonly Subject[],
-): string {
+): Imbalance {
   const isNode = depth >= subjects.length;
   const nameOf = ({ value, places: [first] }: Branch) =>
     isNode ? (first?.node.description?.hostname ?? value) : value || 'none';
-  const of = isNode ? '' : ` by ${descriptorAt(spec?.placement?.spreadOver ?? [], depth)}`;
-  return `rebalanced${of}: ${nameOf(from)} had ${from.count} tasks of ${serviceName}, ${nameOf(to)} had ${to.count}`;
+  return {
+    by: isNode ? '' : ` by ${descriptorAt(spec?.placement?.spreadOver ?? [], depth)}`,
+    text: (has) =>
+      `${nameOf(from)} ${has} ${from.count} tasks of ${serviceName}, ${nameOf(to)} ${has} ${to.count}`,
+  };
+}
+
+function loadImbalance({ measure }: Goal, from: Place, to: Place): Imbalance {
+  const nameOf = ({ node }: Place) => node.description?.hostname ?? node.id;
+  const loadOf = (place: Place) =>
+    measure === 'memory' ? `${Math.round(100 * fullnessOf(place))}%` : place.usage.tasks;
+  const unit = measure === 'memory' ? 'of its memory in expected use' : 'tasks in total';
+  return {
+    by: '',
+    text: (has) =>
+      `${nameOf(from)} ${has} ${loadOf(from)} ${unit}, ${nameOf(to)} ${has} ${loadOf(to)}`,
+  };
 }
 
 /**

@@ -1,11 +1,12 @@
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { NETWORK_OF_LABEL } from '../../../shared/labels/names.ts';
 import { conditionOf } from '../../../shared/model/replica/task.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import { isDown, takesNewTasks } from '../../model/nodes/node-state.ts';
 import { placementOf } from '../../model/services/placement-labels.ts';
-import type { RebalancePolicy } from '../../model/services/rebalance-labels.ts';
+import { isRebalancingOff, type RebalancePolicy } from '../../model/services/rebalance-labels.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { StoredTask } from '../../model/services/replicas.ts';
 import { isSingleNode } from '../../model/volumes/claims.ts';
@@ -14,18 +15,27 @@ import { hasDataBind, hasWrittenData } from '../../model/volumes/task-data.ts';
 import { volumesOfSource } from '../../model/volumes/volumes.ts';
 import type { ReadView } from '../../store/types.ts';
 import { nextTask } from '../orchestrator/next-task.ts';
+import { hasFollowers } from '../scheduler/affinity.ts';
+import type { ClusterView } from '../scheduler/cluster-view.ts';
+import type { NodeInfo } from '../scheduler/filter.ts';
 import { groupOf } from '../scheduler/group.ts';
 import type { Mirror } from '../scheduler/mirror.ts';
+import { expectedSizeOf } from '../scheduler/sizes.ts';
 import { chooseMoves, type Move } from './choose.ts';
+import { type Goal, relief } from './goals.ts';
 
 /** The period to which the limit on automatic task moves applies. */
 const HOUR_MS = 3_600_000;
 /** Maximum node evaluations (moves × nodes) per round. Remaining tasks move in a later round. */
 const MAX_EVALUATIONS = 200_000;
+/** By default, few tasks move at once, so that each moves soon after its node has inspected it. */
+const MAX_DEFAULT_MOVES = 3;
 
 export type RebalanceView = Readonly<{
   store: ReadView;
   cluster: Mirror;
+  /** The nodes' usage after the moves in progress. By default, it is the present one. */
+  planned?: ClusterView;
   nowMs: number;
   newId: () => string;
 }>;
@@ -77,48 +87,115 @@ export function immovableReason(store: ReadView, service: Service): string | und
   return undefined;
 }
 
+type Search = Readonly<{
+  goals?: readonly Goal[];
+  /** Selects the tasks that must not move. */
+  stays?: ((task: Task) => boolean) | undefined;
+  /** The nodes that must not receive a task. By default, those are the nodes on which the service fails. */
+  avoided?: ReadonlySet<string>;
+}>;
+
 /** Returns the moves that would balance a service, given its placement rules. */
 export function movesFor(
   view: RebalanceView,
   service: Service,
   budget: number,
-  avoided: ReadonlySet<string> = failingNodes(view, service),
+  { goals = [], stays, avoided = failingNodes(view, service) }: Search = {},
 ): Move[] {
-  const { store, cluster, nowMs, newId } = view;
-  // Skip paused nodes, which are left alone, and drained nodes, which the orchestrator empties.
-  const tasks = runningTasks(store, service).filter(({ nodeId }) => {
-    const node = cluster.node(nodeId);
-    return node !== undefined && takesNewTasks(node);
-  });
-  return chooseMoves(cluster, groupOf(store, cluster, [nextTask(store, service, nowMs, newId)]), {
+  const { store, cluster, planned = cluster, nowMs, newId } = view;
+  const tasks = movableTasks(view, service).filter((task) => !stays?.(task));
+  if (tasks.length === 0) return [];
+  return chooseMoves(planned, groupOf(store, cluster, [nextTask(store, service, nowMs, newId)]), {
     tasks,
     budget,
     avoids: ({ id }) => avoided.has(id),
+    goals: goals.length > 0 && isFollowed(view, service) ? [] : goals,
   });
 }
+
+/** Returns the nodes on which replicas run together, or from which a goal could move one. It visits no other node. */
+export function sourcesOf(
+  view: RebalanceView,
+  service: Service,
+  goals: readonly Goal[],
+): NodeInfo[] {
+  const { cluster, planned = cluster } = view;
+  return movableTasks(view, service).flatMap((task) => {
+    const [node, usage] = [cluster.node(task.nodeId), planned.usage(task.nodeId)];
+    if (node === undefined) return [];
+    const bytes = expectedSizeOf(task, usage.sizes);
+    const isShared = (usage.tasksOfService.get(service.id) ?? 0) > 1;
+    return isShared || goals.some((goal) => goal.isSource({ node, usage }, bytes))
+      ? { node, usage }
+      : [];
+  });
+}
+
+/** Omits paused nodes, which are left alone, and drained nodes, which the orchestrator empties. */
+function movableTasks({ store, cluster }: RebalanceView, service: Service): Task[] {
+  return runningTasks(store, service).filter(({ nodeId }) => {
+    const node = cluster.node(nodeId);
+    return node !== undefined && takesNewTasks(node);
+  });
+}
+
+/** Reports whether the tasks of another service run near those of this one, or in their network namespace. */
+function isFollowed({ store, cluster }: RebalanceView, { id, spec }: Service): boolean {
+  return (
+    hasFollowers(store, cluster, id) ||
+    Iterator.from(store.all('service')).some(
+      (other) => other.spec?.task?.container?.labels[NETWORK_OF_LABEL] === spec?.name,
+    )
+  );
+}
+
+export function isPacked(store: ReadView): boolean {
+  return store.cluster()?.spec?.hostPool?.pack === true;
+}
+
+/** Returns why no task of the service moves now unless the service is named, or undefined if its tasks can move. */
+export function holdOf({ store }: RebalanceView, service: Service): string | undefined {
+  const fixed = immovableReason(store, service);
+  if (fixed !== undefined) return fixed;
+  if (isRebalancingOff(service.spec?.labels ?? {}))
+    return 'the label shoal.rebalance-after is never';
+  if (isPacked(store)) return 'node autoscaling packs tasks onto as few nodes as possible';
+  const state = service.updateStatus?.state ?? '';
+  if (state !== '' && !state.endsWith('completed'))
+    return `the service update has not completed (${state})`;
+  if (service.moves !== undefined) return 'tasks are already being moved';
+  const running = runningTasks(store, service).length;
+  const wanted = replicasOf(service.spec) ?? 0;
+  return running < wanted ? `${wanted - running} of ${wanted} tasks are not running` : undefined;
+}
+
+function defaultHoldOf(view: RebalanceView, service: Service): string | undefined {
+  if (view.store.cluster()?.maintenance?.plan?.state === 'running')
+    return 'nodes are being rebooted or upgraded';
+  if (isFollowed(view, service)) return 'another service has to run near its tasks';
+  const isUnready = runningTasks(view.store, service).some(({ status }) => !status?.healthy);
+  return isUnready ? 'not all tasks are ready' : undefined;
+}
+
+type Options = Pick<Search, 'stays'> &
+  Readonly<{
+    /** Selects the nearly full nodes to relieve. By default, tasks move only for the spread of their service. */
+    relieves?: (nodeId: string) => boolean;
+  }>;
 
 /** Decides what automatic rebalancing would do now, assuming that the quiet period has passed. */
 export function decideRebalance(
   view: RebalanceView,
   service: Service,
   policy: RebalancePolicy,
+  { stays, relieves }: Options = {},
 ): RebalanceDecision {
-  const { store, nowMs, cluster } = view;
-  const fixed = immovableReason(store, service);
-  if (fixed !== undefined) return { kind: 'held', reason: fixed };
-  if (store.cluster()?.spec?.hostPool?.pack === true) {
-    return { kind: 'held', reason: 'node autoscaling packs tasks onto as few nodes as possible' };
-  }
-  const state = service.updateStatus?.state ?? '';
-  if (state !== '' && !state.endsWith('completed')) {
-    return { kind: 'held', reason: `the service update has not completed (${state})` };
-  }
-  if (service.moves !== undefined) return { kind: 'held', reason: 'tasks are already being moved' };
-  const running = runningTasks(store, service).length;
-  const wanted = replicasOf(service.spec) ?? 0;
-  if (running < wanted) {
-    return { kind: 'held', reason: `${wanted - running} of ${wanted} tasks are not running` };
-  }
+  const { nowMs, cluster } = view;
+  const goals = relieves && service.automaticRebalancing ? [relief(relieves)] : [];
+  if (policy.isDefault && sourcesOf(view, service, goals).length === 0)
+    return { kind: 'moves', moves: [] };
+  const hold = holdOf(view, service) ?? (policy.isDefault && defaultHoldOf(view, service));
+  if (hold) return { kind: 'held', reason: hold };
   const left = policy.budget - movedTasks(service, nowMs);
   if (left <= 0) {
     const untilMs = Math.min(...recent(service, nowMs).map(({ atMs }) => atMs)) + HOUR_MS;
@@ -127,9 +204,12 @@ export function decideRebalance(
   }
   const maxMoves = Math.max(1, Math.floor(MAX_EVALUATIONS / Math.max(1, cluster.nodeCount)));
   const avoided = failingNodes(view, service);
-  const moves = movesFor(view, service, Math.min(left, maxMoves), avoided);
+  const budget = Math.min(left, maxMoves, policy.isDefault ? MAX_DEFAULT_MOVES : left);
+  const moves = movesFor(view, service, budget, { goals, stays, avoided });
   const [blockedMove] =
-    moves.length === 0 && avoided.size > 0 ? movesFor(view, service, 1, new Set()) : [];
+    moves.length === 0 && avoided.size > 0
+      ? movesFor(view, service, 1, { goals, stays, avoided: new Set() })
+      : [];
   if (blockedMove === undefined) return { kind: 'moves', moves };
   const name = cluster.node(blockedMove.toNodeId)?.description?.hostname ?? blockedMove.toNodeId;
   return { kind: 'held', reason: `tasks of the service failed on ${name} within the last hour` };

@@ -42,6 +42,14 @@ export function affinityRulesOf(view: ReadView, cluster: Rules, serviceId: strin
   return found;
 }
 
+/** Reports whether another service has to run near this one. */
+export function hasFollowers(view: ReadView, cluster: Rules, serviceId: string): boolean {
+  return [...cluster.rules()].some(
+    ([id, { near }]) =>
+      id !== serviceId && near.some(({ service }) => idOfNamed(view, id, service) === serviceId),
+  );
+}
+
 /** Resolves a service name. Services in a stack refer to each other by their names in the Compose file. */
 function idOfNamed(view: ReadView, requester: string, name: string): string | undefined {
   const stack = view.get('service', requester)?.spec?.labels[STACK_LABEL];

@@ -28,6 +28,7 @@ import { runAllocator } from '../../scheduling/allocator/runner.ts';
 import { runCron } from '../../scheduling/orchestrator/cron-runner.ts';
 import { runOrchestrator } from '../../scheduling/orchestrator/runner.ts';
 import { runConfigCollector } from '../../scheduling/orchestrator/superseded-configs.ts';
+import { taskInspector } from '../../scheduling/rebalancer/inspect.ts';
 import { runRebalancer } from '../../scheduling/rebalancer/runner.ts';
 import type { Account } from '../../scheduling/scheduler/account.ts';
 import { runScheduler } from '../../scheduling/scheduler/runner.ts';
@@ -82,7 +83,7 @@ export function leaderLoops(ports: LeaderPorts): readonly LeaderLoop[] {
     volumes: (signal) => runVolumes(ports, signal),
     'config-collector': (signal) => runConfigCollector(ports, signal),
     'local-volumes': (signal) => runLocalVolumes(ports, signal),
-    rebalancer: (signal) => runRebalancer(ports, signal),
+    rebalancer: (signal) => runRebalancer({ ...ports, inspect: taskInspector(ports) }, signal),
     maintenance: (signal) => runMaintenance(ports, signal),
     'host-pool': (signal) => runHostPool(ports, signal),
     events: (signal) => runEvents(ports, signal),

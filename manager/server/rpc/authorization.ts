@@ -76,6 +76,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/ListReleases': ADMINISTRATORS,
   '/shoal.v1.Control/ListOperations': ADMINISTRATORS,
   '/shoal.v1.Control/ListServerLoss': ADMINISTRATORS,
+  '/shoal.v1.Control/ListImbalances': ADMINISTRATORS,
   '/shoal.v1.Control/CheckDeployment': ADMINISTRATORS,
   '/shoal.v1.Control/CancelRelease': ADMINISTRATORS,
   '/shoal.v1.Control/RemoveReleases': ADMINISTRATORS,

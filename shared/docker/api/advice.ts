@@ -177,7 +177,7 @@ export type ExplanationJson = Readonly<{
   }>[];
   Tasks: readonly Readonly<{ Name: string; State: string; Hostname?: string; Reason: string }>[];
   MoreTasks: number;
-  /** The rebalancing status, for services whose labels enable rebalancing. */
+  /** What automatic rebalancing would move, or why it would not. */
   Rebalancing?: string;
   /** The state or result of the latest update's canary. */
   Canary?: string;

@@ -23,15 +23,22 @@ export function updateOrderOf(
   return toleratesOverlap(task) ? 'automatic' : 'stop-first';
 }
 
-/** Reports whether a task serves a route and uses nothing that a second task of its slot could corrupt or need. */
-export function toleratesOverlap(task: Pick<Task, 'spec' | 'ports' | 'serviceLabels'>): boolean {
-  const { container, placement } = task.spec ?? {};
+type Overlapping = Pick<Task, 'spec' | 'ports' | 'serviceLabels'>;
+
+/** Reports whether a task serves a route, and its replacement can run beside it. */
+export function toleratesOverlap(task: Overlapping): boolean {
+  return (
+    routesOfTask(task).length > 0 && !task.spec?.placement?.maxReplicasPerNode && canRunTwice(task)
+  );
+}
+
+/** Reports whether a task uses nothing that a second task of its slot could corrupt or need. */
+export function canRunTwice(task: Overlapping): boolean {
+  const { container } = task.spec ?? {};
   const { devices, networkOf } = containerOptions(container?.labels);
   return (
-    routesOfTask(task).length > 0 &&
     (container?.mounts ?? []).every(({ type, readOnly }) => readOnly || type === 'tmpfs') &&
     task.ports.every(({ publishMode }) => publishMode !== 'host') &&
-    !placement?.maxReplicasPerNode &&
     partitionPolicyOf(task.serviceLabels).kind !== 'stop-after' &&
     devices.length === 0 &&
     networkOf === undefined

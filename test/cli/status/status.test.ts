@@ -92,3 +92,13 @@ test('a long list is shortened, and keeps the entries with problems', (t) => {
   t.regex(short, /disk-pressure, for 10 minutes\n +a cause \(last known state\)\n +-> a remedy/);
   t.regex(statusText(status({ nodes }, problems), 0, true), /^n28 /m);
 });
+
+test('an imbalance is listed once with its command, and is no problem', (t) => {
+  const Reason = 'h1 has 5 tasks in total, h3 has 0';
+  const imbalances = ['a', 'b'].map((name) => ({ ServiceID: name, ServiceName: name, Reason }));
+  t.true(
+    text({ imbalances }).endsWith(
+      `\n\nUnbalanced: ${Reason}.\n  -> move tasks with "shoal service rebalance"\n\nHealth: no problems\n`,
+    ),
+  );
+});

@@ -10,6 +10,7 @@ import { runAllocator } from '../../../manager/scheduling/allocator/runner.ts';
 import { runCron } from '../../../manager/scheduling/orchestrator/cron-runner.ts';
 import { runOrchestrator } from '../../../manager/scheduling/orchestrator/runner.ts';
 import { runRebalancer } from '../../../manager/scheduling/rebalancer/runner.ts';
+import { Account } from '../../../manager/scheduling/scheduler/account.ts';
 import { runScheduler } from '../../../manager/scheduling/scheduler/runner.ts';
 import { superviseLeadership } from '../../../manager/server/leader/leadership.ts';
 import {
@@ -155,9 +156,11 @@ export class Manager {
       world.count('leaders');
       return liveness.run(signal);
     };
+    // The hosts have no server for inspections, so no task moves by default.
+    const loopDeps = { ...deps, account: new Account(), inspect: async () => 'cannot be checked' };
     const all = Object.entries(loops).map(([name, run]) => ({
       name,
-      run: (signal: AbortSignal) => run(deps, signal),
+      run: (signal: AbortSignal) => run(loopDeps, signal),
     }));
     const { signal: never } = new AbortController();
     await Promise.all([

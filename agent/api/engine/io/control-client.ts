@@ -145,6 +145,8 @@ function controlClient(
       link.unary(ControlService.createRelease, request, write(signal)),
     listOperations: (request, signal) =>
       link.unary(ControlService.listOperations, request, read(signal)),
+    listImbalances: (request, signal) =>
+      link.unary(ControlService.listImbalances, request, read(signal)),
     listServerLoss: (request, signal) =>
       link.unary(ControlService.listServerLoss, request, read(signal)),
     listReleases: (request, signal) =>

@@ -1,11 +1,12 @@
+import type { ImbalanceJson } from '../../../../shared/docker/api/imbalances.ts';
 import type { OperationJson } from '../../../../shared/docker/api/operations.ts';
 import type { ServerLossJson } from '../../../../shared/docker/api/server-loss.ts';
 import type { Operation, StackServerLoss } from '../../../../shared/gen/shoal/v1/operations.ts';
-import { json } from '../../http/http.ts';
+import { isTrue, json } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 
-/** Lists the operations in progress and the effects of losing a server, for `shoal status` and the dashboard. Docker has no equivalent. */
+/** Lists the operations in progress, the imbalances and the effects of losing a server, for `shoal status` and the dashboard. Docker has no equivalent. */
 export function operationRoutes({ access }: Pick<EngineDeps, 'access'>): Route[] {
   return [
     [
@@ -13,6 +14,22 @@ export function operationRoutes({ access }: Pick<EngineDeps, 'access'>): Route[]
       async ({ caller, reads: { stale }, signal }) => {
         const { operations } = await access.control(caller).listOperations({ stale }, signal);
         return json(operations.map(operationJson));
+      },
+    ],
+    [
+      'GET /cluster/imbalances',
+      async ({ caller, query, signal }) => {
+        const request = { includesMinor: isTrue(query.get('all')) };
+        const { imbalances } = await access.control(caller).listImbalances(request, signal);
+        return json(
+          imbalances.map(
+            (one): ImbalanceJson => ({
+              ServiceID: one.serviceId,
+              ServiceName: one.serviceName,
+              Reason: one.reason,
+            }),
+          ),
+        );
       },
     ],
     [

@@ -75,6 +75,7 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/ChangeRecovery': 'by-object',
   '/shoal.v1.Control/ListOperations': 'by-object',
   '/shoal.v1.Control/ListServerLoss': 'by-object',
+  '/shoal.v1.Control/ListImbalances': 'by-object',
 
   '/shoal.v1.Access/Identify': 'nobody',
   '/shoal.v1.Access/GetSignInMethods': 'nobody',

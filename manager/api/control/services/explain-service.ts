@@ -19,14 +19,21 @@ import { isUnreachable } from '../../../model/nodes/outward-only.ts';
 import { portProblemOf } from '../../../model/routes/route-readiness.ts';
 import { explainCanary } from '../../../model/services/canary.ts';
 import { killsText, recentKills } from '../../../model/services/killed-tasks.ts';
-import { rebalancePolicyOf } from '../../../model/services/rebalance-labels.ts';
+import { isRebalancingOff } from '../../../model/services/rebalance-labels.ts';
 import { claimId, claimObstacle } from '../../../model/volumes/claims.ts';
 import { moveText } from '../../../model/volumes/locations/placed.ts';
 import { setOfTask } from '../../../model/volumes/locations/volume-set.ts';
 import { describeFallback } from '../../../safety/working-version.ts';
 import { stateOf } from '../../../scheduling/orchestrator/draft.ts';
 import { nextTask } from '../../../scheduling/orchestrator/next-task.ts';
-import { decideRebalance, type RebalanceView } from '../../../scheduling/rebalancer/decide.ts';
+import {
+  decideRebalance,
+  immovableReason,
+  movesFor,
+  type RebalanceView,
+} from '../../../scheduling/rebalancer/decide.ts';
+import { relief } from '../../../scheduling/rebalancer/goals.ts';
+import { exclusionOf, policyOf } from '../../../scheduling/rebalancer/policy.ts';
 import {
   evaluateNodes,
   explainPlacement,
@@ -89,14 +96,25 @@ export function explainService(
 }
 
 function explainRebalancing(view: RebalanceView, service: Service): string {
-  const policy = rebalancePolicyOf(service.spec?.labels ?? {});
-  if (policy === undefined) return '';
-  const decision = decideRebalance(view, service, policy);
+  const policy = policyOf(service);
+  if (policy === undefined) {
+    if (immovableReason(view.store, service) !== undefined) return '';
+    const [move] = movesFor(view, service, 1, { goals: [relief()] });
+    if (move === undefined) return '';
+    const advice = isRebalancingOff(service.spec?.labels ?? {})
+      ? ''
+      : ': run "shoal service rebalance"';
+    return `${move.imbalance}. The service does not move by default, because ${exclusionOf(service)}${advice}`;
+  }
+  const decision = decideRebalance(view, service, policy, { relieves: () => true });
   if (decision.kind === 'held') return `automatic rebalancing is on hold: ${decision.reason}`;
   const { length } = decision.moves;
   if (length === 0) return 'tasks are as evenly spread as node capacity allows';
-  const after = service.spec?.labels[REBALANCE_AFTER_LABEL];
-  return `${length} ${length === 1 ? 'task' : 'tasks'} will move once nodes and tasks have been stable for ${after}`;
+  const after = service.spec?.labels[REBALANCE_AFTER_LABEL] ?? `${policy.afterMs / 60_000}m`;
+  const unless = policy.isDefault
+    ? ', except those with long connections or with files outside their mounts'
+    : '';
+  return `${length} ${length === 1 ? 'task' : 'tasks'} will move once nodes and tasks have been stable for ${after}${unless}`;
 }
 
 /** Reports whether a task has been asked to move, or its node would not receive it again. */

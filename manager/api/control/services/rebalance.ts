@@ -1,9 +1,8 @@
-import { newId } from '../../../../shared/ids.ts';
 import { invalid, outOfSequence, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
 import { MOVE_TIMEOUT_MS } from '../../../model/volumes/move-timeouts.ts';
-import { immovableReason, movesFor } from '../../../scheduling/rebalancer/decide.ts';
-import { Mirror } from '../../../scheduling/scheduler/mirror.ts';
+import { immovableReason } from '../../../scheduling/rebalancer/decide.ts';
+import { requestedMoves } from '../../../scheduling/rebalancer/requests.ts';
 import { updateAction } from '../../../store/tables.ts';
 import type { ControlDeps } from '../deps.ts';
 
@@ -13,9 +12,9 @@ import type { ControlDeps } from '../deps.ts';
  */
 const MAX_MOVES = 1_000;
 
-/** Requests that up to `budget` tasks of a service move to nodes that run fewer of its tasks. */
+/** Requests that up to `budget` tasks of a service move to nodes that run fewer of its tasks, or are less loaded. */
 export async function rebalance(
-  { store, writer, clock, random }: ControlDeps,
+  { store, writer, clock }: ControlDeps,
   reference: string,
   version: number,
   budget: number,
@@ -35,9 +34,7 @@ export async function rebalance(
     );
   }
   const nowMs = clock.now();
-  const cluster = new Mirror();
-  cluster.load(store, nowMs);
-  const chosen = movesFor({ store, cluster, nowMs, newId: () => newId(random) }, service, budget);
+  const chosen = requestedMoves(store, service, budget, nowMs);
   const moves = {
     taskIds: chosen.map(({ task }) => task.id),
     untilMs: nowMs + MOVE_TIMEOUT_MS,

@@ -123,6 +123,7 @@ export async function createService(
     lastExecutionAtMs: isJob(spec) && !hasSchedule ? nowMs : undefined,
     cron: hasSchedule ? { followedUntilMs: nowMs, openRuns: [] } : undefined,
     ...automaticOrderOf(store, spec),
+    ...automaticRebalancingOf(store),
     ...(spec.preStart &&
       !rollback && { preStart: progressAfter(0), updateStatus: startedUpdate(false, nowMs) }),
   };
@@ -169,7 +170,11 @@ export async function updateService(
   const updated =
     changed.specVersion === stored.specVersion
       ? changed
-      : { ...changed, workingVersion: workingVersionOf(store, stored, clock.now()) };
+      : {
+          ...changed,
+          ...automaticRebalancingOf(store),
+          workingVersion: workingVersionOf(store, stored, clock.now()),
+        };
   // Jobs have no rolling updates.
   if (updated.specVersion !== stored.specVersion && !isJob(validated)) {
     checkUpdateCapacity(store, stored, counted.spec, options.rollback);
@@ -201,6 +206,12 @@ function automaticOrderOf(
 ): Pick<Service, 'automaticOrder'> {
   if (routesOfSpec(spec).length === 0 || routesOfSpec(before).length > 0) return {};
   return blockingNode(view.all('node'), 'automatic-update-order') ? {} : { automaticOrder: true };
+}
+
+/** Marks a service whose tasks are created or replaced now. Other services keep their tasks in place after an upgrade. */
+function automaticRebalancingOf(view: ReadView): Pick<Service, 'automaticRebalancing'> {
+  const managers = view.byKey('node', 'raft', 'member');
+  return blockingNode(managers, 'default-rebalancing') ? {} : { automaticRebalancing: true };
 }
 
 /** Checks that the cluster supports the features of the spec. Returns the actions that must start the Raft entry. */

@@ -35,7 +35,7 @@ import { unreachable } from '../../../../shared/unreachable.ts';
 import { invalid, unimplemented } from '../../../model/errors.ts';
 import { checkAllowFrom } from '../../../model/services/allow-from.ts';
 import { placementErrors } from '../../../model/services/placement-labels.ts';
-import { rebalanceErrors } from '../../../model/services/rebalance-labels.ts';
+import { rebalanceErrors, rebalancePolicyOf } from '../../../model/services/rebalance-labels.ts';
 import { checkAutoscale } from './autoscale.ts';
 import { checkContainerOptions } from './container-options.ts';
 import { checkContainerSpec } from './container-spec.ts';
@@ -92,7 +92,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
     ...driverLabelErrors(spec.labels),
     ...lifecycleErrors(spec.labels),
   ];
-  if (spec.labels[REBALANCE_AFTER_LABEL] !== undefined && spec.mode?.$case !== 'replicated') {
+  if (rebalancePolicyOf(spec.labels) !== undefined && spec.mode?.$case !== 'replicated') {
     problems.push(
       `${REBALANCE_AFTER_LABEL} applies only to replicated services: tasks of other modes cannot be moved`,
     );

@@ -39,6 +39,7 @@ import { listOperations } from '../../../operations/progress/list-operations.ts'
 import type { Releases } from '../../../operations/releases/releases.ts';
 import { serverLossOf } from '../../../problems/server-loss.ts';
 import type { Consensus } from '../../../raft/client/consensus.ts';
+import { imbalancesOf } from '../../../scheduling/rebalancer/requests.ts';
 import type { Account } from '../../../scheduling/scheduler/account.ts';
 import type { Admitted } from '../guard.ts';
 import type { Methods } from './methods.ts';
@@ -279,6 +280,17 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         if (!stale) await deps.consensus.readBarrier(signal);
         return { operations: listOperations(deps.store, caller.user) };
       }),
+    ),
+    listImbalances: handleUnary(
+      methods.here(
+        ControlService.listImbalances.path,
+        async ({ includesMinor }, signal, caller) => {
+          await deps.consensus.readBarrier(signal);
+          return {
+            imbalances: imbalancesOf(deps.store, caller.user, includesMinor, deps.clock.now()),
+          };
+        },
+      ),
     ),
     listServerLoss: handleUnary(
       methods.here(ControlService.listServerLoss.path, async ({ stack }, signal, caller) => {

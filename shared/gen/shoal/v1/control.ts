@@ -59,6 +59,8 @@ import {
 } from "./objects.ts";
 import { ChangeOneOffTaskRequest, ChangeOneOffTaskResponse } from "./one_off.ts";
 import {
+  ListImbalancesRequest,
+  ListImbalancesResponse,
   ListOperationsRequest,
   ListOperationsResponse,
   ListServerLossRequest,
@@ -99,7 +101,7 @@ export interface ExplainServiceResponse {
   tasks: TaskPlacement[];
   /** Number of tasks that were omitted. */
   moreTasks: number;
-  /** Describes what automatic rebalancing would move, or why it would not. Empty if the service has not enabled it. */
+  /** Describes what automatic rebalancing would move, or why it would not. Empty if it has no policy and needs no move. */
   rebalancing: string;
   /** The state or result of the latest canary update. Absent if the latest update had no canary. */
   canary?:
@@ -6808,6 +6810,18 @@ export const ControlService = {
       Buffer.from(ListServerLossResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ListServerLossResponse => ListServerLossResponse.decode(value),
   },
+  /** Returns the services of which a rebalance would move a task. */
+  listImbalances: {
+    path: "/shoal.v1.Control/ListImbalances" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListImbalancesRequest): Buffer =>
+      Buffer.from(ListImbalancesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ListImbalancesRequest => ListImbalancesRequest.decode(value),
+    responseSerialize: (value: ListImbalancesResponse): Buffer =>
+      Buffer.from(ListImbalancesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ListImbalancesResponse => ListImbalancesResponse.decode(value),
+  },
 } as const;
 
 export interface ControlServer extends UntypedServiceImplementation {
@@ -6907,6 +6921,8 @@ export interface ControlServer extends UntypedServiceImplementation {
   listOperations: handleUnaryCall<ListOperationsRequest, ListOperationsResponse>;
   /** Returns for each stack the servers whose loss would stop it. */
   listServerLoss: handleUnaryCall<ListServerLossRequest, ListServerLossResponse>;
+  /** Returns the services of which a rebalance would move a task. */
+  listImbalances: handleUnaryCall<ListImbalancesRequest, ListImbalancesResponse>;
 }
 
 export interface ControlClient extends Client {
@@ -7621,6 +7637,22 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ListServerLossResponse) => void,
+  ): ClientUnaryCall;
+  /** Returns the services of which a rebalance would move a task. */
+  listImbalances(
+    request: ListImbalancesRequest,
+    callback: (error: ServiceError | null, response: ListImbalancesResponse) => void,
+  ): ClientUnaryCall;
+  listImbalances(
+    request: ListImbalancesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ListImbalancesResponse) => void,
+  ): ClientUnaryCall;
+  listImbalances(
+    request: ListImbalancesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ListImbalancesResponse) => void,
   ): ClientUnaryCall;
 }
 

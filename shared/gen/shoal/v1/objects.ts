@@ -805,13 +805,20 @@ export interface Service {
   volumeMove?:
     | VolumeMove
     | undefined;
-  /** Tasks that automatic rebalancing, configured by labels, has moved within the last hour. */
+  /** Tasks that automatic rebalancing has moved within the last hour. */
   rebalanced: RebalancedTasks[];
   /**
    * True if an empty update order can mean start-first (shared/model/http/update-order.ts). It is set when the
    * service gets its first HTTP route. Services that already had a route in an earlier version lack it.
    */
   automaticOrder?:
+    | boolean
+    | undefined;
+  /**
+   * True if tasks can be rebalanced without a label. It is set when a deployment creates or replaces the tasks, so that
+   * an upgrade moves none.
+   */
+  automaticRebalancing?:
     | boolean
     | undefined;
   /**
@@ -8334,6 +8341,7 @@ function createBaseService(): Service {
     volumeMove: undefined,
     rebalanced: [],
     automaticOrder: undefined,
+    automaticRebalancing: undefined,
     preStart: undefined,
     downtimeSpecVersion: undefined,
     moveProblem: undefined,
@@ -8391,6 +8399,9 @@ export const Service: MessageFns<Service> = {
     }
     if (message.automaticOrder !== undefined) {
       writer.uint32(120).bool(message.automaticOrder);
+    }
+    if (message.automaticRebalancing !== undefined) {
+      writer.uint32(152).bool(message.automaticRebalancing);
     }
     if (message.preStart !== undefined) {
       PreStartProgress.encode(message.preStart, writer.uint32(130).fork()).join();
@@ -8552,6 +8563,14 @@ export const Service: MessageFns<Service> = {
             message.automaticOrder = reader.bool();
             continue;
           }
+          case 19: {
+            if (tag !== 152) {
+              break;
+            }
+
+            message.automaticRebalancing = reader.bool();
+            continue;
+          }
           case 16: {
             if (tag !== 130) {
               break;
@@ -8662,6 +8681,7 @@ export const Service: MessageFns<Service> = {
       : undefined;
     message.rebalanced = object.rebalanced?.map((e) => RebalancedTasks.fromPartial(e)) || [];
     message.automaticOrder = object.automaticOrder ?? undefined;
+    message.automaticRebalancing = object.automaticRebalancing ?? undefined;
     message.preStart = (object.preStart !== undefined && object.preStart !== null)
       ? PreStartProgress.fromPartial(object.preStart)
       : undefined;

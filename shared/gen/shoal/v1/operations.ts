@@ -25,6 +25,23 @@ export interface Operation {
   startedAtMs: number;
 }
 
+export interface ListImbalancesRequest {
+  /** If true, the list includes the imbalances that are too small for `shoal status`. */
+  includesMinor: boolean;
+}
+
+export interface ListImbalancesResponse {
+  /** The services on the most loaded nodes come first. */
+  imbalances: Imbalance[];
+}
+
+export interface Imbalance {
+  serviceId: string;
+  serviceName: string;
+  /** The imbalance that a move of one of the service's tasks would reduce. */
+  reason: string;
+}
+
 export interface ListServerLossRequest {
   /** Empty for all stacks. */
   stack: string;
@@ -265,6 +282,195 @@ export const Operation: MessageFns<Operation> = {
     message.subjectName = object.subjectName ?? "";
     message.progress = object.progress ?? "";
     message.startedAtMs = object.startedAtMs ?? 0;
+    return message;
+  },
+};
+
+function createBaseListImbalancesRequest(): ListImbalancesRequest {
+  return { includesMinor: false };
+}
+
+export const ListImbalancesRequest: MessageFns<ListImbalancesRequest> = {
+  encode(message: ListImbalancesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.includesMinor !== false) {
+      writer.uint32(8).bool(message.includesMinor);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListImbalancesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListImbalancesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.includesMinor = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListImbalancesRequest>): ListImbalancesRequest {
+    return ListImbalancesRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ListImbalancesRequest>): ListImbalancesRequest {
+    const message = createBaseListImbalancesRequest();
+    message.includesMinor = object.includesMinor ?? false;
+    return message;
+  },
+};
+
+function createBaseListImbalancesResponse(): ListImbalancesResponse {
+  return { imbalances: [] };
+}
+
+export const ListImbalancesResponse: MessageFns<ListImbalancesResponse> = {
+  encode(message: ListImbalancesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.imbalances) {
+      Imbalance.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListImbalancesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListImbalancesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.imbalances.push(Imbalance.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListImbalancesResponse>): ListImbalancesResponse {
+    return ListImbalancesResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ListImbalancesResponse>): ListImbalancesResponse {
+    const message = createBaseListImbalancesResponse();
+    message.imbalances = object.imbalances?.map((e) => Imbalance.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseImbalance(): Imbalance {
+  return { serviceId: "", serviceName: "", reason: "" };
+}
+
+export const Imbalance: MessageFns<Imbalance> = {
+  encode(message: Imbalance, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceId !== "") {
+      writer.uint32(10).string(message.serviceId);
+    }
+    if (message.serviceName !== "") {
+      writer.uint32(18).string(message.serviceName);
+    }
+    if (message.reason !== "") {
+      writer.uint32(26).string(message.reason);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Imbalance {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseImbalance();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.serviceName = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Imbalance>): Imbalance {
+    return Imbalance.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Imbalance>): Imbalance {
+    const message = createBaseImbalance();
+    message.serviceId = object.serviceId ?? "";
+    message.serviceName = object.serviceName ?? "";
+    message.reason = object.reason ?? "";
     return message;
   },
 };

@@ -29,3 +29,9 @@ test('rebalancePolicyOf() parses the policy from labels', (t) => {
   t.deepEqual(rebalancePolicyOf({ [AFTER]: '5m' }), { afterMs: 300_000, budget: 10 });
   t.deepEqual(rebalancePolicyOf({ [AFTER]: '5m', [BUDGET]: '2' }), { afterMs: 300_000, budget: 2 });
 });
+
+test('never is a valid value that sets no policy', (t) => {
+  t.deepEqual(rebalanceErrors({ [AFTER]: 'never' }), []);
+  t.is(rebalancePolicyOf({ [AFTER]: 'never' }), undefined);
+  t.regex(rebalanceErrors({ [AFTER]: '5m', [BUDGET]: 'never' }).join(), /is not valid/);
+});

@@ -2,7 +2,10 @@
 // budget, and then stay in place. The real loops run over the in-memory store with fake hosts, a manual clock and
 // seeded faults.
 import test, { type ExecutionContext } from 'ava';
-import { runRebalancer } from '../../../../manager/scheduling/rebalancer/runner.ts';
+import {
+  type RebalancerDeps,
+  runRebalancer,
+} from '../../../../manager/scheduling/rebalancer/runner.ts';
 import { removeAction, updateAction } from '../../../../manager/store/tables.ts';
 import { Resources, TaskState, UpdateConfig } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { randomInt } from '../../../../shared/random.ts';
@@ -12,8 +15,12 @@ import { SeededRandom } from '../../../support/seeded-random.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
+/** A service with a label moves without an inspection. `test/sim/operations` covers the default policy. */
+const loop = (deps: Omit<RebalancerDeps, 'inspect'>, signal: AbortSignal) =>
+  runRebalancer({ ...deps, inspect: async () => 'cannot be checked' }, signal);
+
 async function running(t: ExecutionContext, replicas: number, labels: Labels, order = '') {
-  const cluster = await SimulatedCluster.start({ nodes: 3, loop: runRebalancer });
+  const cluster = await SimulatedCluster.start({ nodes: 3, loop });
   t.teardown(() => cluster.stopLeading());
   const id = await cluster.create(
     serviceFixture({
@@ -147,7 +154,7 @@ test('a task that fails while waiting to move is not reported as rebalanced', as
 });
 
 test('two services do not stop tasks to claim the same free capacity', async (t) => {
-  const cluster = await SimulatedCluster.start({ nodes: 3, loop: runRebalancer });
+  const cluster = await SimulatedCluster.start({ nodes: 3, loop });
   t.teardown(() => cluster.stopLeading());
   const [small = '', ...large] = cluster.nodes.map((node) => node.id);
   const reservations = Resources.fromPartial({ nanoCpus: 1e9 });
@@ -170,7 +177,7 @@ test('two services do not stop tasks to claim the same free capacity', async (t)
 });
 
 test('start-first evens out the nodes of a zone that has one task more than another', async (t) => {
-  const cluster = await SimulatedCluster.start({ nodes: 3, loop: runRebalancer });
+  const cluster = await SimulatedCluster.start({ nodes: 3, loop });
   t.teardown(() => cluster.stopLeading());
   const [late = '', , other = ''] = cluster.nodes.map((node) => node.id);
   await cluster.changeNode(other, (node) => ({

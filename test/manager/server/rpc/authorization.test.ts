@@ -65,6 +65,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Control/ListReleases': '                           no  no  yes yes',
   'Control/ListOperations': '                         no  no  yes yes',
   'Control/ListServerLoss': '                         no  no  yes yes',
+  'Control/ListImbalances': '                         no  no  yes yes',
   'Control/CheckDeployment': '                        no  no  yes yes',
   'Control/CancelRelease': '                          no  no  yes yes',
   'Control/RemoveReleases': '                         no  no  yes yes',
