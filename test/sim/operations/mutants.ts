@@ -4,6 +4,7 @@ import type { Edit } from '../mutant-list.ts';
 import { loadCode } from './load-code.ts';
 import type { Outcome, Trials } from './outcome.ts';
 import { CI_SEEDS, profileOf, runSeed } from './run.ts';
+import { type BalanceStory, runBalanceHistory, runBalanceStory } from './scripts/balance.ts';
 import { convertAndRollBack } from './scripts/conversions.ts';
 import { killAt, runMoveHistory, VICTIMS } from './scripts/moves.ts';
 import { type PlanScenario, runPlan } from './scripts/plans.ts';
@@ -61,6 +62,15 @@ const usage = (name: UsageStory): Trials => ({
   count: 3,
   run: (seed, code) => runUsageStory(name, seed, code),
 });
+const balance = (name: BalanceStory): Trials => ({
+  count: 2,
+  run: (seed, code) => runBalanceStory(name, seed, code),
+});
+const SEPARATION = balance(
+  'replicas that share a node are separated, unless their tasks must stay',
+);
+const RELIEF = balance('a node that becomes nearly full is relieved by its largest task');
+const BALANCES: Trials = { count: 20, run: (seed, code) => runBalanceHistory(seed, code) };
 const RELEASES: Trials = { count: 30, run: runReleaseHistory };
 
 const BUDGET = 'manager/safety/availability.ts';
@@ -76,6 +86,7 @@ const GATE = 'manager/safety/write-gate.ts';
 const POOL = 'manager/operations/host-pool/runner.ts';
 const RELEASE = 'manager/operations/releases';
 const REPLACE = 'manager/operations/local-volumes/replace';
+const REBALANCER = 'manager/scheduling/rebalancer';
 const DNS = 'manager/model/routes/dns.ts';
 const DNS_PLAN = 'manager/integrations/dns/plan.ts';
 const REPLICATED = 'manager/scheduling/volumes/replicated';
@@ -262,6 +273,16 @@ const ROWS: readonly Row[] = [
   ['a user with a scope claims any name', 'manager/api/control/ingress/routes.ts', 'checkDelegated(view, host);', '', /foreign name/, story('a user with a scope routes names in the zone')],
   ['a recovered cluster changes DNS', DNS, ' && !dns.suspended', '', /foreign name/, story('a cluster with DNS records is recovered')],
   ['a lost node does not name its host names', `${PROBLEMS}/nodes.ts`, ' + staleNames(view, node)', '', /name the host/, story('a node is lost whose address is in DNS by hand')],
+  // Rebalancing
+  ['a task moves without an inspection', `${REBALANCER}/runner.ts`, 'clearances?.isCleared(task)', 'true', /moves by default despite/, SEPARATION],
+  ['a task that cannot be checked moves', `${REBALANCER}/inspect.ts`, 'return `cannot', 'if (false) return `cannot', /despite unknown/, SEPARATION],
+  ['a task that stops first moves by default', `${REBALANCER}/policy.ts`, "updateOrderOf(service, false) === 'stop-first'", 'false', /^availability: a move stops/, SEPARATION],
+  ['a task moves before the stable period has passed', `${REBALANCER}/runner.ts`, 'changedAtMs + policy.afterMs', 'changedAtMs + 60_000', /despite a recent change/, SEPARATION],
+  ['an upgrade moves tasks', `${REBALANCER}/policy.ts`, 'return automaticRebalancing ?', 'return true ?', /an upgrade has restarted/, balance('the tasks of an earlier version stay until a deployment replaces them')],
+  ['a node is relieved as soon as it is full', `${REBALANCER}/runner.ts`, '?? NEVER) + policy.afterMs', '?? NEVER) - policy.afterMs', /before the stable period/, RELIEF],
+  ['a full node is relieved into another one', `${REBALANCER}/goals.ts`, 'fullnessWith(to, bytes) <= ROOMY', 'true', /^moves: they do not end/, balance('all nodes are nearly full')],
+  ['a steady cluster exchanges its tasks', `${REBALANCER}/choose.ts`, 'goal.isSource(from, sizeOn(from))', 'true', /^moves: they do not end/, BALANCES],
+  ['a request ignores the moves in progress', `${REBALANCER}/requests.ts`, 'service.moves !== undefined &&', 'false &&', /moves leave/, balance('all services are rebalanced without waiting for their moves')],
   // The list of problems
   ['a crash loop ends between two crashes', `${PROBLEMS}/failures.ts`, 'endedMs(last)) + proofMs', 'endedMs(last)) + 3_000', /has ended although .* crashes/, story('a service crashes 8 s after each start')],
   ['the first crash is no problem', `${PROBLEMS}/failures.ts`, '(isRepeated || last.lifetimeMs < EARLY_EXIT_MS)', 'isRepeated', /no problem within 5 s although .* crashes|waiting for the problem/, story('a service crashes 8 s after each start')],

@@ -5,6 +5,7 @@ import { CHORES, type ChoreName } from './chores.ts';
 import { Client } from './client.ts';
 import { FAULT_NAMES, type FaultName, Nemesis } from './nemesis.ts';
 import { type Operation, Operator } from './operator.ts';
+import { STABLE_MS } from './oracle/moves.ts';
 import { startCluster } from './oracle/rules.ts';
 import { type Outcome, outcomeOf } from './outcome.ts';
 import { race } from './races.ts';
@@ -81,13 +82,17 @@ export async function runSeed(
     latencyMs: seed % 5 === 0 ? 150 : 10,
   });
   return await outcomeOf(world, async () => {
+    world.usage.draw();
     const isRace = profileOf(seed) === 'races';
     const file = new StackFile(world.random, isRace);
     const operator = new Operator(world, file, [choreOf(seed)]);
     await createWorkload(world, file, isRace);
     const isRecovering = await overlap(world, operator, seed);
     world.journal.note('fault', 'all faults end');
-    if (settles) await settle(world, operator, isRecovering);
+    if (!settles) return;
+    await settle(world, operator, isRecovering);
+    // The default moves begin only after the stable period, which takes longer than the rest of a run.
+    if (seed % 8 === 2) await world.run(STABLE_MS + 120_000);
   });
 }
 

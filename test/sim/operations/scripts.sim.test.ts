@@ -5,6 +5,12 @@ import { PLAN_KINDS } from '../../../shared/maintenance/plan.ts';
 import { failureReport, type Outcome } from './outcome.ts';
 import { CI_SEEDS, runSeed } from './run.ts';
 import {
+  BALANCE_STORY_NAMES,
+  runBalanceHistory,
+  runBalanceStory,
+  runSteadyWeek,
+} from './scripts/balance.ts';
+import {
   convertAndRollBack,
   INTERRUPTIONS,
   interruptConversion,
@@ -95,6 +101,29 @@ for (const name of USAGE_STORY_NAMES) {
     for (const seed of seeds(2)) passes(t, await runUsageStory(name, seed), `seed ${seed}`);
   });
 }
+
+for (const name of BALANCE_STORY_NAMES) {
+  test.serial(`rebalancing: ${name}`, async (t) => {
+    for (const seed of seeds(1)) passes(t, await runBalanceStory(name, seed), `seed ${seed}`);
+  });
+}
+
+test.serial(
+  'rebalancing: the moves end after any history of drains, failures and growth',
+  async (t) => {
+    let moves = 0;
+    for (const seed of seeds(4)) {
+      const outcome = await runBalanceHistory(seed);
+      passes(t, outcome, `seed ${seed}`);
+      moves += outcome.world.journal.counts['default moves'] ?? 0;
+    }
+    t.true(moves > 0, 'tasks have moved');
+  },
+);
+
+test.serial('rebalancing: a steady week has no move', async (t) => {
+  for (const seed of seeds(1)) passes(t, await runSteadyWeek(seed), `seed ${seed}`);
+});
 
 let planSeed = 0;
 for (const kind of PLAN_KINDS) {

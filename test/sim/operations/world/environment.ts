@@ -2,6 +2,7 @@
 
 import type { AuditTrail } from '../../../../manager/api/audit/audit-log.ts';
 import type { Control } from '../../../../manager/api/control/control.ts';
+import type { Autoscaler } from '../../../../manager/autoscaler/autoscaler.ts';
 import type { ExternalReader } from '../../../../manager/autoscaler/sources.ts';
 import type { OpenDns } from '../../../../manager/integrations/dns/provider.ts';
 import type { OpenSink } from '../../../../manager/integrations/events/sink.ts';
@@ -24,6 +25,7 @@ import type {
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { PlanKind } from '../../../../shared/maintenance/plan.ts';
+import type { NodeResponse } from '../../../../shared/volumes/node-report.ts';
 import type { SeededRandom } from '../../random.ts';
 import type * as production from '../code.ts';
 import type { Disk } from './disk.ts';
@@ -52,6 +54,7 @@ export type Leader = Readonly<{
   audit: AuditTrail;
   liveness: LeaderLiveness;
   traffic: TrafficMonitor;
+  autoscaler: Autoscaler;
   /** The names of the leader's loops. */
   loops: readonly string[];
   /** Writes the reports of agents. */
@@ -124,6 +127,7 @@ export interface Environment {
 
   readonly ledger: { acknowledged: Map<string, number>; write(host: Machine, task: Task): void };
   readonly backups: { readonly ports: BackupPorts };
+  readonly usage: { inspect(nodeId: string, path: string): NodeResponse | undefined };
   readonly provider: HostProgram;
   readonly outside: Readonly<{ metrics: ExternalReader; openSink: OpenSink }>;
   readonly zone: { readonly open: OpenDns; addressesOf(host: string): string[] };

@@ -36,6 +36,9 @@ export function startLeader(world: Environment, consensus: Term): Leader {
     account,
     ...depsOf('leader'),
     ...backups.ports,
+    getFromNode: async (node, path, ...rest) =>
+      world.usage.inspect(node.nodeId, path) ??
+      (await backups.ports.getFromNode(node, path, ...rest)),
     audit,
     traffic,
     control: new code.Control({ ...depsOf('control'), roots }),
@@ -69,12 +72,13 @@ export function startLeader(world: Environment, consensus: Term): Leader {
     .leaderLoops(ports)
     .flatMap(({ name }, index) => code.leaderLoops({ ...ports, ...depsOf(name) })[index] ?? []);
   world.watch(superviseLeadership(consensus, loops, clock, log, consensus.signal));
-  const { liveness } = ports;
+  const { liveness, autoscaler } = ports;
   return {
     control: ports.control as Control,
     audit,
     liveness,
     traffic,
+    autoscaler,
     loops: loops.map(({ name }) => name),
     writer: consensus.writerOf('agent'),
   };

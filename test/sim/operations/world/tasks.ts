@@ -65,7 +65,10 @@ export class Tasks {
       const { state, healthy, err } = runner;
       const stored = task.status?.state ?? TaskState.NEW;
       if (state < stored || (state === stored && healthy === task.status?.healthy)) continue;
-      const container = state >= TaskState.READY && state !== TaskState.REJECTED ? {} : undefined;
+      const container =
+        state >= TaskState.READY && state !== TaskState.REJECTED
+          ? { containerId: task.id }
+          : undefined;
       // Like the agent, the model keeps a task's reports in order after a step of the clock.
       const atMs = Math.max(clock.now(), state === stored ? (task.status?.atMs ?? 0) : 0);
       const status = TaskStatus.fromPartial({ state, healthy, err, atMs, container });

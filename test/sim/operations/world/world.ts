@@ -40,6 +40,7 @@ import { Term } from './raft.ts';
 import { ReplicatedCopies } from './replicated.ts';
 import { Storage } from './storage.ts';
 import { Timeline } from './timeline.ts';
+import { Usage } from './usage.ts';
 import { Zone } from './zone.ts';
 
 export type WorldOptions = Readonly<{
@@ -71,6 +72,7 @@ export class World implements Environment {
   readonly backups: Backups = new Backups(this);
   readonly provider: Provider = new Provider(this);
   readonly outside: Outside = new Outside(this);
+  readonly usage: Usage = new Usage(this);
   readonly zone: Zone = new Zone(this);
   readonly replicated: ReplicatedCopies = new ReplicatedCopies(this);
   readonly heartbeatMs: number;
@@ -395,6 +397,7 @@ export class World implements Environment {
         this.replicated.advance();
       }
       this.outside.reportTraffic(this.hosts, periodMs);
+      this.usage.report(this.hosts);
       for (const host of this.hosts)
         for (const task of host.tasks.running) this.ledger.write(host, task);
     });
