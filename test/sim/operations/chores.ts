@@ -76,7 +76,8 @@ export const CHORES = {
       return () => client.update('cache', () => spec([]));
     // Nothing is rebalanced while the host pool packs the tasks.
     const isPacked = world.store.cluster()?.spec?.hostPool?.pack === true;
-    return until(isPacked || new Set(client.nodesOf('cache')).size === 2);
+    const nodeIds = new Set(client.ready('cache').map(({ nodeId }) => nodeId));
+    return until(isPacked || nodeIds.size === 2);
   },
   mesh: ({ store }, client) =>
     store.cluster()?.spec?.mesh
