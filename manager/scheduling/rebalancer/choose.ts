@@ -5,7 +5,7 @@ import type { NodeInfo } from '../scheduler/filter.ts';
 import { filtersOf } from '../scheduler/filters.ts';
 import { Overlay } from '../scheduler/overlay.ts';
 import { type Group, plan } from '../scheduler/plan.ts';
-import { fullnessOf, hasRoom } from '../scheduler/room.ts';
+import { fullnessOf, fullnessStepOf, hasRoom, needOf } from '../scheduler/room.ts';
 import { expectedSizeOf } from '../scheduler/sizes.ts';
 import { FAILURES_TO_AVOID, spreadSubjects } from '../scheduler/spread.ts';
 import type { Goal } from './goals.ts';
@@ -53,6 +53,10 @@ export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOpt
   const subjects = spreadSubjects(next.spec?.placement?.spreadOver ?? []);
   const overlay = new Overlay(cluster);
   const sizeOn = ({ usage }: NodeInfo) => expectedSizeOf(next, usage.sizes);
+  const fitsOn = (seen: NodeInfo) => {
+    const { bytes, usedBytes } = needOf(next, seen.usage.sizes);
+    return hasRoom(seen, bytes, usedBytes);
+  };
   const moves: Move[] = [];
   const search = (maxRefusals: number, sourceOf: SourceOf, imbalanceOf: ImbalanceOf) => {
     const movable = newestLast(tasks.filter((task) => !moves.some((move) => move.task === task)));
@@ -65,7 +69,7 @@ export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOpt
       const [decision] = plan(overlay, [{ ...one, relievedNodeIds: [task.nodeId] }]);
       const to = decision?.kind === 'assign' ? decision.nodeId : undefined;
       const target = places.find(({ node }) => node.id === to);
-      const isAllowed = target && !avoids(target.node) && hasRoom(target, sizeOn(target));
+      const isAllowed = target && !avoids(target.node) && fitsOn(target);
       const found = isAllowed ? imbalanceOf(source, target, places) : undefined;
       if (target === undefined || found === undefined) {
         // Keep this task and all others on its node in place.
@@ -120,8 +124,11 @@ type SourceOf = (places: readonly Place[]) => Place | undefined;
 type ImbalanceOf = (from: Place, to: Place, places: readonly Place[]) => Imbalance | undefined;
 
 function byLoad(a: Place, b: Place): number {
-  const tenths = (place: Place) => Math.floor(10 * fullnessOf(place));
-  return tenths(b) - tenths(a) || b.usage.tasks - a.usage.tasks || (a.node.id < b.node.id ? -1 : 1);
+  return (
+    fullnessStepOf(b) - fullnessStepOf(a) ||
+    b.usage.tasks - a.usage.tasks ||
+    (a.node.id < b.node.id ? -1 : 1)
+  );
 }
 
 function newestLast(tasks: readonly Task[]): Map<string, Task[]> {

@@ -1,6 +1,6 @@
 // When a task moves for the sake of its node, and not for the spread of its own service.
 import type { NodeInfo } from '../scheduler/filter.ts';
-import { capacityOf, fullnessOf } from '../scheduler/room.ts';
+import { capacityOf, fullnessOf, fullnessStepOf } from '../scheduler/room.ts';
 
 /** A node is relieved from this fullness, but only into a node that stays below `ROOMY`. The gap absorbs changes of the estimates. */
 const NEARLY_FULL = 0.9;
@@ -47,7 +47,7 @@ function evenCounts(fewestTasks: number, isUneven: (from: number, to: number) =>
     accepts: (from, to, bytes) =>
       isUneven(from.usage.tasks, to.usage.tasks) &&
       fullnessWith(to, bytes) <= HALF_FULL &&
-      Math.floor(10 * fullnessOf(to)) <= Math.floor(10 * fullnessOf(from)),
+      fullnessStepOf(to) <= fullnessStepOf(from),
     measure: 'tasks',
   };
 }

@@ -13,7 +13,7 @@ import { groupOf } from '../scheduler/group.ts';
 import { Mirror } from '../scheduler/mirror.ts';
 import { Overlay } from '../scheduler/overlay.ts';
 import { plan } from '../scheduler/plan.ts';
-import { fullnessOf } from '../scheduler/room.ts';
+import { fullnessStepOf } from '../scheduler/room.ts';
 import { isOnNode } from '../scheduler/usage.ts';
 import type { Move } from './choose.ts';
 import { holdOf, isPacked, movesFor, type RebalanceView, sourcesOf } from './decide.ts';
@@ -55,7 +55,7 @@ export function imbalancesOf(
     const sources = sourcesOf(view, service, goals);
     if (sources.length === 0 || holdOf(view, service) !== undefined) return [];
     const highest = (values: number[]) => values.reduce((max, value) => Math.max(max, value));
-    const tenths = highest(sources.map((one) => Math.floor(10 * fullnessOf(one))));
+    const tenths = highest(sources.map((one) => fullnessStepOf(one)));
     const tasks = highest(sources.map(({ usage }) => usage.tasks));
     return [{ service, name: spec.name, tenths, tasks }];
   });
