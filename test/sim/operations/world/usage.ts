@@ -2,7 +2,7 @@
 
 import { MIB } from '../../../../shared/docker/units.ts';
 import { TaskSamples } from '../../../../shared/gen/shoal/v1/autoscale.ts';
-import type { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { NodeMemory, type Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { LONG_CONNECTIONS_PATH } from '../../../../shared/model/container/long-connections.ts';
 import { writtenFilesPath } from '../../../../shared/model/container/written-files.ts';
 import type { NodeResponse } from '../../../../shared/volumes/node-report.ts';
@@ -64,7 +64,7 @@ export class Usage {
     const resources = host.description.resources && { ...host.description.resources, memoryBytes };
     host.describe({
       resources,
-      memory: { setAsideBytes: Math.round(setAsideBytes), isLow: false },
+      memory: NodeMemory.fromPartial({ setAsideBytes: Math.round(setAsideBytes) }),
     });
   }
 
