@@ -130,6 +130,8 @@ function readMarker(ssh: ChildProcessWithoutNullStreams, url: string): Promise<G
       );
     let output = '';
     const read = (chunk: Buffer) => {
+      // The marker can arrive after the deadline has ended ssh.
+      if (ssh.killed) return;
       output += chunk.toString('latin1');
       const marker = findMarker(output);
       if (marker === undefined) {

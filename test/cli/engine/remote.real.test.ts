@@ -139,6 +139,20 @@ test.serial('later commands reuse the connection, and replace one that is silent
   t.is(sshd.logins(), before + 1);
 });
 
+test.serial('a shared connection that responds just after its deadline is not used', async (t) => {
+  const directory = join(fixture.home, 'late');
+  mkdirSync(directory);
+  // On a busy machine, the marker can still be in the pipe when the deadline ends ssh.
+  const late = `#!/bin/sh
+    case "$*" in *ProxyCommand=false*) ;; *) exec ${fixture.home}/bin/ssh "$@" ;; esac
+    trap 'kill $!; printf "\\nshoal-relay 1 active/manager\\n"; exit 255' TERM
+    sleep 60 & wait`;
+  writeFileSync(join(directory, 'ssh'), late, { mode: 0o755 });
+  const env = { PATH: `${directory}:${fixture.env.PATH}` };
+  const { done } = start(process.execPath, [CLI, '-H', address(), 'service', 'ls'], env);
+  t.like(await done, { code: 0, stderr: '' });
+});
+
 test.serial('a lost connection fails each open request, and none is repeated', async (t) => {
   const engine = new Engine(address('root', scriptedSocket));
   const pending = [
