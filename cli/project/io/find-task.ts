@@ -1,6 +1,7 @@
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { positiveInteger } from '../../command-line/arguments.ts';
+import { ConnectionLostError } from '../../engine/io/connection.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { findTarget, UnknownTargetError } from '../../task/io/find-target.ts';
 import { parseTaskReference, type Target } from '../../task/task-reference.ts';
@@ -49,6 +50,8 @@ export async function findProjectTarget(
       advice = `In this project, ${serviceNotFound(services, stack, service).message}`;
     }
   } catch (error) {
+    // Without the list of services, it is unknown whether the name exists.
+    if (error instanceof ConnectionLostError) throw error;
     advice = messageOf(error);
   }
   return findTarget(engine, full ?? text).catch((error: unknown) => {

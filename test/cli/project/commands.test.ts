@@ -3,7 +3,9 @@ import { execFile } from 'node:child_process';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import anyTest, { type TestFn } from 'ava';
+import { ConnectionLostError } from '../../../cli/engine/io/connection.ts';
 import { Engine } from '../../../cli/engine/io/engine.ts';
+import { findProjectTarget } from '../../../cli/project/io/find-task.ts';
 import type { Status } from '../../../cli/status/status.ts';
 import { CLI } from '../../support/cli.ts';
 import { EngineHost } from '../../support/engine-host.ts';
@@ -57,6 +59,20 @@ test.serial(
     t.regex(outside.stderr, /pass --stack STACK/);
   },
 );
+
+test.serial('a lost connection is not reported as an unknown name', async (t) => {
+  const { socketPath, folder } = t.context.host;
+  const engine = new Engine(`unix://${socketPath}`);
+  const get = engine.get.bind(engine);
+  engine.get = (path, filters) =>
+    path === '/services' ? Promise.reject(new ConnectionLostError('lost')) : get(path, filters);
+  const directory = process.cwd();
+  process.chdir(join(folder, 'shop'));
+  t.teardown(() => process.chdir(directory));
+  await t.throwsAsync(findProjectTarget(engine, {}, 'web.app'), {
+    instanceOf: ConnectionLostError,
+  });
+});
 
 test.serial('deploy does not mistake the name of a service for that of a new stack', async (t) => {
   const { host } = t.context;
