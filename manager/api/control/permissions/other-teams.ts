@@ -1,6 +1,7 @@
 // Rules for names and labels that the scheduler or the stack commands relate to other objects.
 import { isInScope } from '../../../../shared/access/scope.ts';
 import { STACK_LABEL } from '../../../../shared/labels/names.ts';
+import { CPU_SHARES, cpuSharesOf } from '../../../../shared/model/service/priority-labels.ts';
 import { placementOf } from '../../../model/services/placement-labels.ts';
 import { type Context, ownsService, type Restriction, setting } from './rules.ts';
 
@@ -41,6 +42,15 @@ export function preemption(_: string, { spec }: Context): Restriction[] {
   const { priority = 0, displaces } = placementOf(spec.labels) ?? {};
   if (priority <= 0) return [];
   return [setting('unscoped', `the priority ${priority}, which preempts other tasks`, displaces)];
+}
+
+/** A team can exceed the default weight about as far as a large reservation would. */
+const MAX_OWN_CPU_SHARES = 8 * CPU_SHARES.default;
+
+export function cpuWeight(_: string, { spec }: Context): Restriction[] {
+  const shares = cpuSharesOf(spec.labels) ?? 0;
+  if (shares <= MAX_OWN_CPU_SHARES) return [];
+  return [setting('unscoped', `the CPU weight ${shares}, which is above ${MAX_OWN_CPU_SHARES}`)];
 }
 
 /** Anti-affinity is symmetric: the scheduler also keeps the named service away from this one. */

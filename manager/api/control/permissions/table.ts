@@ -115,6 +115,7 @@ import { aliases, hostname, serviceName } from './network-names.ts';
 import {
   antiAffinity,
   availabilityGroup,
+  cpuWeight,
   objectName,
   placementGroup,
   preemption,
@@ -175,7 +176,7 @@ const SERVICE_LABELS: KeyRules<ServiceSpec> &
   [AVAILABILITY_GROUP_LABEL]: availabilityGroup,
   [BLOCK_MAINTENANCE_LABEL]: () => [setting('hosts', `the label ${BLOCK_MAINTENANCE_LABEL}`)],
   [AUTOMATIC_OOM_SCORE_LABEL]: own,
-  [CPU_SHARES_LABEL]: own,
+  [CPU_SHARES_LABEL]: cpuWeight,
   [DRAIN_DELAY_LABEL]: own,
   [PARTITION_LABEL]: own,
   [PRE_STOP_LABEL]: workload,

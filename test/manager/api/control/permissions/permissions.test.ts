@@ -142,6 +142,7 @@ const RESTRICTED: readonly [string, Parts, RegExp][] = [
   ],
   ['a sysctl of the host', { container: { sysctls: { 'kernel/core_pattern': '|x' } } }, /sysctl/],
   ['a group outside of a stack', { labels: { 'shoal.availability-group': 'db' } }, /group db/],
+  ['a high CPU weight', { labels: { 'resources.cpu-shares': '8193' } }, /CPU weight/],
   ['a priority', { labels: { 'shoal.place-priority': '1' } }, /preempts/],
   [
     "anti-affinity to another team's service",
@@ -361,6 +362,7 @@ test('a scoped operator deploys an ordinary stack', async (t) => {
       'com.docker.stack.image': 'web:1',
       'shoal.place-apart': 'web,jobs',
       'shoal.place-priority': '-5',
+      'resources.cpu-shares': '8192',
       'shoal.availability-group': 'db',
       'shoal.allow-from': 'jobs',
       'traefik.enable': 'true',
