@@ -1,4 +1,5 @@
 import type { NodeLoad } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { meminfoBytes } from '../../host/meminfo.ts';
 
 /** Contents of `/proc/stat` and `/proc/meminfo`. */
 export type LoadTexts = Readonly<{ stat: string; memory: string }>;
@@ -10,8 +11,8 @@ export type LoadTexts = Readonly<{ stat: string; memory: string }>;
 export function loadBetween(before: LoadTexts, now: LoadTexts): NodeLoad | undefined {
   const [from, to] = [ticksOf(before.stat), ticksOf(now.stat)];
   const all = to.all - from.all;
-  const total = kibibytes(now.memory, 'MemTotal');
-  const free = kibibytes(now.memory, 'MemAvailable');
+  const total = meminfoBytes(now.memory, 'MemTotal');
+  const free = meminfoBytes(now.memory, 'MemAvailable');
   if (!(all > 0) || !(total > 0) || Number.isNaN(free)) return undefined;
   return { cpu: share(1 - (to.idle - from.idle) / all), memory: share(1 - free / total) };
 }
@@ -25,10 +26,6 @@ function ticksOf(stat: string): { all: number; idle: number } {
   const ticks = line.split(/\s+/).slice(1, 9).map(Number);
   const [, , , idle = 0, waiting = 0] = ticks;
   return { all: ticks.reduce((sum, each) => sum + each, 0), idle: idle + waiting };
-}
-
-function kibibytes(memory: string, name: string): number {
-  return Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(memory)?.[1]);
 }
 
 const share = (value: number) => Math.min(1, Math.max(0, value));

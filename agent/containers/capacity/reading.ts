@@ -1,5 +1,6 @@
 // Derives the capacity for containers from /proc/meminfo and from the cgroups above the containers.
 import { NANO_CPUS_PER_CPU } from '../../../shared/docker/units.ts';
+import { meminfoBytes } from '../../host/meminfo.ts';
 import { parseSingle } from '../runtime/cgroups/cgroup.ts';
 import { unreclaimableBytes } from '../usage/size.ts';
 
@@ -26,10 +27,11 @@ export type MemoryReading = Readonly<{
 /** Returns the memory of the containers below the cgroup `parent`, or undefined if /proc/meminfo is unusable. */
 export function readMemory(files: KernelFiles, parent: string): MemoryReading | undefined {
   const meminfo = files.proc('meminfo');
-  const bytes = (name: string) =>
-    1024 * Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(meminfo)?.[1]);
-  const totalBytes = bytes('MemTotal');
-  const host = { totalBytes, usedBytes: Math.max(0, totalBytes - bytes('MemAvailable')) };
+  const totalBytes = meminfoBytes(meminfo, 'MemTotal');
+  const host = {
+    totalBytes,
+    usedBytes: Math.max(0, totalBytes - meminfoBytes(meminfo, 'MemAvailable')),
+  };
   if (!(totalBytes > 0) || Number.isNaN(host.usedBytes)) return undefined;
   const file = files.cgroupVersion === 1 ? 'memory.limit_in_bytes' : 'memory.max';
   const limited = chainOf(parent).flatMap((path) => {

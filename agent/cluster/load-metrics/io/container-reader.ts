@@ -1,6 +1,6 @@
 import { closeSync, openSync, readlinkSync, readSync } from 'node:fs';
-import { join } from 'node:path';
 import type { CgroupMounts } from '../../../containers/runtime/cgroups/cgroup.ts';
+import { cgroupFile } from '../../../containers/runtime/cgroups/io/cgroup-files.ts';
 import {
   CONTAINER_FILES,
   type ContainerFile,
@@ -75,8 +75,7 @@ export class ContainerReader implements ResourceReader {
   #path(cgroup: string, name: ContainerFile): string {
     const mounts = this.#mounts;
     const { controller, file } = CONTAINER_FILES[mounts.version][name];
-    const root = mounts.version === 2 ? mounts.root : mounts.roots[controller];
-    return join(root ?? '/nonexistent', cgroup, file);
+    return cgroupFile(mounts, controller, cgroup, file);
   }
 
   #readText(descriptor: number): string {

@@ -1,9 +1,9 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { readStateFile } from '../../../../shared/io/state-file.ts';
 import type { Shape } from '../../../../shared/json/shape.ts';
+import { readTextOrEmpty } from '../../../host/process/io/processes.ts';
 import type { CgroupMounts } from '../../runtime/cgroups/cgroup.ts';
+import { cgroupFile } from '../../runtime/cgroups/io/cgroup-files.ts';
 import { type Counters, countersOf } from '../counters.ts';
 import type { StateFile } from '../recorder.ts';
 import { unreclaimableBytes } from '../size.ts';
@@ -14,22 +14,18 @@ export function readCounters(
   cgroup: string | undefined,
 ): Counters | undefined {
   if (cgroup === undefined) return undefined;
-  return countersOf(mounts.version, (controller, file) => read(mounts, controller, cgroup, file));
+  return countersOf(mounts.version, (controller, file) =>
+    readTextOrEmpty(cgroupFile(mounts, controller, cgroup, file)),
+  );
 }
 
 /** Reads the memory of a cgroup without page cache. */
 export function readSize(mounts: CgroupMounts, cgroup: string | undefined): number | undefined {
   if (cgroup === undefined) return undefined;
-  return unreclaimableBytes(mounts.version, read(mounts, 'memory', cgroup, 'memory.stat'));
-}
-
-function read(mounts: CgroupMounts, controller: string, cgroup: string, file: string): string {
-  const root = mounts.version === 2 ? mounts.root : mounts.roots[controller];
-  try {
-    return root === undefined ? '' : readFileSync(join(root, cgroup, file), 'utf8');
-  } catch {
-    return ''; // The kernel lacks this file, or the cgroup has been removed.
-  }
+  return unreclaimableBytes(
+    mounts.version,
+    readTextOrEmpty(cgroupFile(mounts, 'memory', cgroup, 'memory.stat')),
+  );
 }
 
 export function usageFile<T>(path: string, shape: Shape): StateFile<T> {

@@ -16,6 +16,17 @@ const NET_DEV = 'netDev';
 const REMOVE_MS = 500;
 const REMOVE_DELAY_MS = 10;
 
+/** Returns the path of a cgroup's file. It does not exist if the host lacks the controller. */
+export function cgroupFile(
+  mounts: CgroupMounts,
+  controller: string,
+  cgroup: string,
+  file: string,
+): string {
+  const root = mounts.version === 2 ? mounts.root : mounts.roots[controller];
+  return join(root ?? '/nonexistent', cgroup, file);
+}
+
 export function cgroupMounts(): CgroupMounts {
   return parseCgroupMounts(readFileSync('/proc/self/mountinfo', 'utf8'));
 }
@@ -56,7 +67,7 @@ export class CgroupFiles {
 
   write(path: string, changes: readonly CgroupWrite[]): void {
     for (const { controller, file, value } of changes) {
-      writeFileSync(this.#file(controller, path, file), value);
+      writeFileSync(cgroupFile(this.#mounts, controller, path, file), value);
     }
   }
 
@@ -64,7 +75,7 @@ export class CgroupFiles {
   oomKills(path: string): number {
     const file = this.version === 1 ? 'memory.oom_control' : 'memory.events';
     try {
-      return parseOomKills(readFileSync(this.#file('memory', path, file), 'utf8'));
+      return parseOomKills(readFileSync(cgroupFile(this.#mounts, 'memory', path, file), 'utf8'));
     } catch {
       return 0;
     }
@@ -72,7 +83,7 @@ export class CgroupFiles {
 
   /** Returns all OOM kills of a cgroup with the memory limit `limitBytes`, or undefined if it no longer exists. */
   oomState(path: string, limitBytes: number): OomKill | undefined {
-    const read = (file: string) => readTextOrEmpty(this.#file('memory', path, file));
+    const read = (file: string) => readTextOrEmpty(cgroupFile(this.#mounts, 'memory', path, file));
     return oomStateOf(this.version, limitBytes, read);
   }
 
@@ -83,7 +94,7 @@ export class CgroupFiles {
   async processes(path: string): Promise<number[]> {
     const mounts = this.#mounts;
     const controller = mounts.version === 1 && mounts.roots.memory ? 'memory' : 'cpuacct';
-    return processesBelow(this.#file(controller, path, ''));
+    return processesBelow(cgroupFile(this.#mounts, controller, path, ''));
   }
 
   /**
@@ -119,12 +130,6 @@ export class CgroupFiles {
     return mounts.version === 2 ? [mounts.root] : [...new Set(cgroupV1Roots())];
   }
 
-  #file(controller: string, path: string, file: string): string {
-    const mounts = this.#mounts;
-    const root = mounts.version === 2 ? mounts.root : mounts.roots[controller];
-    return join(root ?? '/nonexistent', path, file);
-  }
-
   #descriptors(path: string, pid: number): ReadonlyMap<string, number> {
     const known = this.#open.get(path);
     if (known !== undefined) {
@@ -141,7 +146,7 @@ export class CgroupFiles {
       }
     };
     for (const { name, controller, file } of STATS_FILES[this.version]) {
-      open(name, this.#file(controller, path, file));
+      open(name, cgroupFile(this.#mounts, controller, path, file));
     }
     if (pid > 0) open(NET_DEV, `/proc/${pid}/net/dev`);
     this.#open.set(path, fds);
