@@ -28,7 +28,10 @@ export function overfullText(
   name: string,
   account: NodeAccountJson | undefined,
 ): string | undefined {
-  if (account === undefined || (account.ExpectedBytes ?? 0) <= capacityOf(account))
+  if (account === undefined) return undefined;
+  const { ExpectedBytes = 0, ReservedBytes, TotalBytes } = account;
+  // Reservations that cover the measured use can fill the whole node, as in the scheduler.
+  if (ExpectedBytes <= (ExpectedBytes === ReservedBytes ? TotalBytes : capacityOf(account)))
     return undefined;
   const { expected, capacity } = accountTexts(account);
   return `the tasks on ${name} are expected to need ${expected} of memory at their peaks, but it has ${capacity} for tasks`;

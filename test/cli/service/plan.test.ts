@@ -126,4 +126,6 @@ test('explain warns about an overfull node that runs the service', (t) => {
   t.deepEqual(text.match(/^Warning.*/gm), [
     'Warning: the tasks on h1 are expected to need 1GiB of memory at their peaks, but it has 768MiB for tasks',
   ]);
+  Account.ReservedBytes = Account.ExpectedBytes;
+  t.notRegex(placementText({ ServiceName: 'web', Nodes, Tasks: [], MoreTasks: 0 }), /Warning/);
 });
