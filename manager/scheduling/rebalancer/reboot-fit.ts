@@ -44,11 +44,14 @@ export function fitCheck(view: ReadView, nowMs: number): (node: Node) => Fit {
   };
 }
 
-/** Returns a warning if the tasks that a drain moves are expected to exhaust the memory of another node. */
-export function drainWarning(view: ReadView, node: Node, nowMs: number): string | undefined {
-  const mirror = loaded(view, nowMs);
-  const groups = groupsOn(view, mirror, node, (_, { slot }) => slot > 0);
-  return warningOf(node, relocate(mirror, othersOf(view, node), groups, mirror));
+/** Returns a function that warns if the tasks that a node's drain moves are expected to exhaust the memory of another node. */
+export function drainCheck(view: ReadView, nowMs: number): (node: Node) => string | undefined {
+  let mirror: Mirror | undefined;
+  return (node) => {
+    mirror ??= loaded(view, nowMs);
+    const groups = groupsOn(view, mirror, node, (_, { slot }) => slot > 0);
+    return warningOf(node, relocate(mirror, othersOf(view, node), groups, mirror));
+  };
 }
 
 function loaded(view: ReadView, nowMs: number): Mirror {

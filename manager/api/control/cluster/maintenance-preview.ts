@@ -12,7 +12,7 @@ import { isDrained } from '../../../model/nodes/node-state.ts';
 import type { MemberStatus } from '../../../raft/client/consensus.ts';
 import { Blockers } from '../../../safety/blockers.ts';
 import { rebootInterruptions, rebootRefusal } from '../../../safety/reboot.ts';
-import { drainWarning, fitCheck } from '../../../scheduling/rebalancer/reboot-fit.ts';
+import { drainCheck, fitCheck } from '../../../scheduling/rebalancer/reboot-fit.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 /** Each node is evaluated as if it were the first, because the placement of the tasks that move is not known yet. */
@@ -47,12 +47,12 @@ export function previewRemoval(
   nodes: readonly Node[],
   nowMs: number,
 ): NodePreview[] {
-  const blockers = new Blockers(view, members);
+  const [blockers, warningOf] = [new Blockers(view, members), drainCheck(view, nowMs)];
   return nodes.map((node) =>
     previewOf(node, {
       obstacle: blockers.of(node, 'removal')?.reason ?? '',
       // A client repeats the request while it waits for a drain.
-      warning: isDrained(node) ? undefined : drainWarning(view, node, nowMs),
+      warning: isDrained(node) ? undefined : warningOf(node),
     }),
   );
 }
