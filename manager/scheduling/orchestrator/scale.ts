@@ -67,11 +67,12 @@ export function scaleReplicated(
 /** Ensures that each eligible node has one task. */
 export function scaleGlobal(draft: ServiceDraft, service: Service, context: ServiceContext): void {
   clearNodes(draft, service, context);
-  for (const node of nodesFor(service, context)) {
-    const slot = draft.slot(0, node.id);
-    if (isOccupied(slot)) continue;
+  const empty = nodesFor(service, context)
+    .map(({ id }) => draft.slot(0, id))
+    .filter((slot) => !isOccupied(slot));
+  const like = empty.length > 0 ? templateOf(draft, service, context) : undefined;
+  for (const slot of empty) {
     const desiredState = mustStopFirst(slot, context) ? TaskState.READY : TaskState.RUNNING;
-    const like = templateOf(draft, service, context);
     draft.create(slot, newTask(context.cluster, service, { slot, desiredState, like }));
   }
 }
