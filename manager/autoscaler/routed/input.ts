@@ -5,6 +5,7 @@ import { LATENCY_BOUNDS_MS } from '../../../shared/model/http/latency.ts';
 import {
   abandonedOf,
   type Counts,
+  EARLY_LEAVE_MS,
   largestClientShare,
   latencyQuantileMs,
   responsesOf,
@@ -24,8 +25,6 @@ import {
 /** A request that takes longer than `targetMs` is a miss. `percentile` is the fraction that must not miss. */
 export type MissRule = Readonly<{ targetMs?: number; percentile: number }>;
 
-/** Without a target time, a client that leaves after this long has not left early. */
-const DEFAULT_PATIENCE_MS = 1_000;
 /** Abandoned requests are attributed to one client if it has this share of them. */
 const ONE_CLIENT_SHARE = 0.7;
 
@@ -65,7 +64,7 @@ function isFromOneClient(counts: Counts, { percentile }: MissRule): boolean {
 
 function summarize(window: TrafficWindow, { targetMs, percentile }: MissRule): RouteWindow {
   const { counts, requestsPerSecond, errorsPerSecond, windowMs } = window;
-  const { latency, late } = withLateAbandoned(counts, targetMs ?? DEFAULT_PATIENCE_MS);
+  const { latency, late } = withLateAbandoned(counts, targetMs ?? EARLY_LEAVE_MS);
   // A proxy records no latency for a request that times out. While most requests fail without one, their mean duration
   // (by Little's law) is used as a lower bound. Otherwise a service in which every request times out would look idle.
   const isFailing = counts.errors >= Math.max(MIN_RESPONSES, counts.requests / 2, 2 * counts.timed);
