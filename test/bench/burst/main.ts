@@ -24,6 +24,7 @@ const { values } = parseArgs({
     only: { type: 'string' },
     parallel: { type: 'string', default: '1' },
     seconds: { type: 'string' },
+    replicas: { type: 'string' },
     hosts: { type: 'string', default: '3' },
     timeline: { type: 'boolean', default: false },
   },
@@ -43,6 +44,7 @@ function scenarioNamed(name: string): Scenario {
 
 const parallel = wholeNumber('parallel', values.parallel, 1);
 const hosts = wholeNumber('hosts', values.hosts, 1);
+const fixed = values.replicas && wholeNumber('replicas', values.replicas, 1);
 const duration = values.seconds && { seconds: wholeNumber('seconds', values.seconds, 25) };
 const scenarios = [...new Set(values.only?.split(',').map(scenarioNamed) ?? SCENARIOS)].map(
   (scenario) => ({ ...scenario, ...duration }),
@@ -61,13 +63,14 @@ function composeFile({ name, steadyRate, backlog }: Scenario): string {
     `image: ${IMAGE}`,
     `command: ${JSON.stringify(command)}`,
     // Otherwise, the service would reach zero only after its cooldown.
-    ...(steadyRate === 0 ? ['deploy: {replicas: 0}'] : []),
+    ...(steadyRate === 0 && !fixed ? ['deploy: {replicas: 0}'] : []),
   ];
   const file = COMPOSE.replace('build: .', server.join('\n    ')).replace(
     'host: shop.example.com',
     `host: ${name}.test, redirect: false`,
   );
-  if (file.includes(IMAGE) && file.includes(`${name}.test`)) return file;
+  if (file.includes(IMAGE) && file.includes(`${name}.test`))
+    return fixed ? file.replace(/min: \d+, max: \d+/, `min: ${fixed}, max: ${fixed}`) : file;
   throw new Error("the README's file has changed: update composeFile()");
 }
 

@@ -99,18 +99,29 @@ export function timelineOf({ scenario, visits, readings }: Run): string[] {
   return lines;
 }
 
-/** Returns the smallest number of tasks that meets the target, if each request goes to the task that is free first. */
+/** Returns the smallest number of tasks that would have met the target, without any delay in the network or the proxies. */
 function neededTasks(visits: readonly Visit[], targetMs: number): number {
   for (let tasks = 1; tasks < visits.length; tasks++) {
-    const freeAtMs = new Array<number>(tasks).fill(0);
-    const fast = visits.filter(({ atMs }, index) => {
-      const doneMs = Math.max(atMs, freeAtMs[index % tasks] ?? 0) + WORK_MS;
-      freeAtMs[index % tasks] = doneMs;
-      return doneMs - atMs <= targetMs;
-    });
+    const fast = latenciesWith(visits, tasks).filter((ms) => ms <= targetMs);
     if (fast.length >= PERCENTILE * visits.length) return tasks;
   }
   return visits.length;
+}
+
+/** Replays the visits. Like HAProxy, each proxy takes turns among the tasks that have the fewest of its own requests. */
+function latenciesWith(visits: readonly Visit[], tasks: number): number[] {
+  const freeAtMs = new Array<number>(tasks).fill(0);
+  const turns = new Map<string, { task: number; endsMs: number[] }[]>();
+  return visits.map(({ atMs, proxy }) => {
+    const turn = turns.get(proxy) ?? freeAtMs.map((_, task) => ({ task, endsMs: [] as number[] }));
+    for (const one of turn) one.endsMs = one.endsMs.filter((endMs) => endMs > atMs);
+    const next = turn.reduce((a, b) => (b.endsMs.length < a.endsMs.length ? b : a));
+    const doneMs = Math.max(atMs, freeAtMs[next.task] ?? 0) + WORK_MS;
+    freeAtMs[next.task] = doneMs;
+    next.endsMs.push(doneMs);
+    turns.set(proxy, [...turn.filter((one) => one !== next), next]);
+    return doneMs - atMs;
+  });
 }
 
 function arrivedIn(visits: readonly Visit[], fromMs: number, toMs: number): Visit[] {

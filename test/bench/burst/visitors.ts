@@ -9,7 +9,7 @@ const RETRY_MS = 1_000;
 /** `rejected` is a response with status 503. `failed` is any other error. */
 export type Outcome = 'served' | 'abandoned' | 'rejected' | 'failed';
 /** The outcome of a visitor's last request. `atMs` is the arrival, relative to the start of the burst. */
-export type Visit = Readonly<{ atMs: number; tookMs: number; outcome: Outcome }>;
+export type Visit = Readonly<{ atMs: number; tookMs: number; outcome: Outcome; proxy: string }>;
 /** The host name of a site, the addresses of its proxies, and the addresses from which visitors connect. */
 export type Site = Readonly<{
   name: string;
@@ -37,7 +37,7 @@ export async function sendVisitors(
 ): Promise<Visit[]> {
   const agent = new Agent({ keepAlive: true, timeout: 4_000 });
   const random = new SeededRandom(2);
-  const anyOf = (all: readonly string[]) => all[Math.floor(random.next() * all.length)];
+  const anyOf = (all: readonly string[]) => all[Math.floor(random.next() * all.length)] ?? '';
   const visit = async (atMs: number): Promise<Visit> => {
     const [host, localAddress] = [anyOf(site.proxies), anyOf(site.clients)];
     for (let attempt = 1; ; attempt++) {
@@ -49,7 +49,7 @@ export async function sendVisitors(
         }).on('error', () => resolve(signal.aborted ? 'abandoned' : 'failed'));
       });
       if (outcome === 'served' || attempt === scenario.attempts)
-        return { atMs, tookMs: sinceBurstMs() - atMs, outcome };
+        return { atMs, tookMs: sinceBurstMs() - atMs, outcome, proxy: host };
       if (outcome !== 'abandoned') await sleep(RETRY_MS);
     }
   };
