@@ -17,6 +17,8 @@ export const NIGHTLY = [
   'test/e2e/containerd.test.ts',
   // autoscale.test.ts, relay.test.ts and test/manager/autoscaler.
   'test/e2e/autoscale-source.test.ts',
+  // The OOM order in relay.test.ts, and the simulations of the autoscaler's room.
+  'test/e2e/capacity.test.ts',
   // test/cli/migrate.
   'test/e2e/migrate.test.ts',
   // provision.test.ts and mesh.test.ts, which use the same site.
