@@ -555,6 +555,25 @@ test('a canary update pauses after its tasks and continues when it is promoted',
   t.is(isNew(), 8);
 });
 
+test('a canary task that waits for a node does not keep the leader busy', async (t) => {
+  const { cluster, id } = await running(t, 2, {}, labelled({ 'shoal.update-canary': '1' }));
+  const placement = { constraints: ['node.labels.gpu==yes'] };
+  await cluster.update(id, (spec) => ({
+    ...spec,
+    task: taskSpecFixture({ container: { image: 'web:2' }, placement }),
+  }));
+  await cluster.run(5_000);
+  const { clock } = cluster.fixture;
+  const after = clock.after.bind(clock);
+  let timers = 0;
+  clock.after = (...args) => {
+    timers += 1;
+    return after(...args);
+  };
+  await cluster.run(5_000);
+  t.true(timers < 20, `${timers} timers`);
+});
+
 test('a failed canary triggers the failure action of the update', async (t) => {
   const labels = labelled({ 'shoal.update-canary': '1' });
   const { cluster, id, stateOf } = await running(t, 4, { failureAction: 'rollback' }, labels);
