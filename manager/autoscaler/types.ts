@@ -74,7 +74,7 @@ export type DecisionInput = Readonly<{
   outlook?: Outlook | undefined;
 }>;
 
-/** What the evaluation of a metric can read. */
+/** The inputs for the evaluation of a metric. */
 export type Question = Readonly<{
   rules: FilledAutoscaleSpec;
   input: DecisionInput;

@@ -1,4 +1,4 @@
-// When a task moves for the sake of its node, and not for the spread of its own service.
+// The rules that move a task because of its node's load, and not for the spread of its service.
 import type { NodeInfo } from '../scheduler/filter.ts';
 import { capacityOf, fullnessOf, fullnessStepOf } from '../scheduler/room.ts';
 

@@ -1,4 +1,4 @@
-// Which services are rebalanced automatically, and how.
+// Selects the services that are rebalanced automatically, and their policies.
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { canRunTwice, updateOrderOf } from '../../../shared/model/http/update-order.ts';

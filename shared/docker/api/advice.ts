@@ -177,7 +177,7 @@ export type ExplanationJson = Readonly<{
   }>[];
   Tasks: readonly Readonly<{ Name: string; State: string; Hostname?: string; Reason: string }>[];
   MoreTasks: number;
-  /** What automatic rebalancing would move, or why it would not. */
+  /** The moves that automatic rebalancing would make, or the reason why it makes none. */
   Rebalancing?: string;
   /** The state or result of the latest update's canary. */
   Canary?: string;

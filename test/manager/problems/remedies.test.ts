@@ -19,7 +19,7 @@ type Scenario = Readonly<{
   produce(host: RemedyHost): Promise<unknown>;
   /** What the remedy tells its reader to do outside Shoal. */
   repair?(host: RemedyHost): unknown;
-  /** What real hosts do after the remedy's commands. */
+  /** Simulates the reaction of real hosts to the remedy's commands. */
   respond?(host: RemedyHost): Promise<unknown>;
   /** The indexes of the remedy's alternatives that end the problem here. The default is the first one. */
   choices?: readonly number[];

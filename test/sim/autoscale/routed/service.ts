@@ -57,7 +57,7 @@ export type Replica = {
   busy: number;
 };
 
-/** What the proxy reports for one second, and what became of the visitors. */
+/** The proxy's report for one second, and the outcomes of the visits. */
 export type Observed = Readonly<{ sample: RouteSample; served: number; lost: number }>;
 
 type Request = Readonly<{

@@ -3,7 +3,7 @@ import type { Activity, Windowed } from '../../../../manager/autoscaler/types.ts
 import type { Signal } from '../../../../manager/model/services/scaling.ts';
 import type { Replica } from './service.ts';
 
-/** What a task uses apart from its requests. */
+/** The resources that a task uses apart from its requests. */
 export type Footprint = Readonly<{
   /** For this long after it becomes ready, a task uses all of its CPU. */
   startupMs?: number;

@@ -23,7 +23,7 @@ export class Usage {
   readonly bytes = new Map<string, number>();
   attachmentOf: (task: Task) => Attachment | undefined = () => undefined;
   readonly #world: Environment;
-  /** What each host has last reported, and to which leader. */
+  /** The last report of each host, and the leader that received it. */
   readonly #reported = new Map<Machine, Readonly<{ to: unknown; what: string; atMs: number }>>();
   #isDrawn = false;
 
