@@ -134,7 +134,20 @@ export class LatencyGoal implements Goal {
     if (isExplorable && (settled.latencyMs * ready) / next <= MARGIN * this.slowMs) {
       counts.push(next);
     }
+    if (settled !== undefined && this.#affordsOneWait(settled)) {
+      const busy = (settled.rate * settled.medianMs) / 1000;
+      // With a single replica, no proxy can avoid a busy one, so its queue grows sooner.
+      counts.push(Math.max(2, next, ceil(busy / OCCUPANCY.queueing)));
+    }
     return Math.min(...counts);
+  }
+
+  /**
+   * Reports whether the target allows a request to wait for one other, and hardly any waits longer. Each proxy balances only
+   * its own requests, so such waits occur at any count, and the percentile then says little about the utilization.
+   */
+  #affordsOneWait({ latencyMs, medianMs }: RouteWindow): boolean {
+    return latencyMs <= Math.min(this.slowMs, 2 * medianMs) && 2 * medianMs <= this.#toleratedMs;
   }
 
   /** Returns a window with enough responses, in which the number of ready tasks did not change. */

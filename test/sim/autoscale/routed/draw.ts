@@ -93,12 +93,16 @@ export function draw(seed: number): Drawn {
     cpu: '70%',
     memory: '100MiB',
   };
+  const proxies = seed % 3 === 0 && { proxies: 3 };
   const scenario: Scenario = {
     settings: { min: String(min), max: String(max), [metric]: target[metric] as string },
     seconds: LOAD.to + QUIET_SECONDS,
     replicas: Math.max(min, before.rate > 0 ? 1 : 0),
     startMs: between(1_000, 20_000),
-    at: (second) => (second < LOAD.from ? before : second < LOAD.to ? load : after),
+    at: (second) => ({
+      ...(second < LOAD.from ? before : second < LOAD.to ? load : after),
+      ...proxies,
+    }),
     footprint: {
       startupMs: chance(0.6) ? between(10_000, 60_000) : 0,
       memoryBytes: between(60, 250) * MIB,

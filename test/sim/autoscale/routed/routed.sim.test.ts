@@ -78,6 +78,7 @@ for (const [name, need] of [
   ['burst from zero, large', 14],
   ['burst from zero, many workers', 3],
   ['burst from zero, rejections', 4],
+  ['burst from zero, three proxies', 6],
   ['burst, patience 2 s', 7],
   ['burst, patience 5 s', 7],
   ['burst, large', 14],
@@ -141,6 +142,19 @@ for (const name of ['too many replicas', 'too many replicas, waiting on I/O'] as
     const settled = summarize(result, 800);
     between(t, settled.max, 3, 5);
     between(t, settled.changes, 0, 1);
+  });
+}
+
+for (const [name, highest] of [
+  ['too many replicas, three proxies', 8],
+  ['too many replicas, twenty proxies', 15],
+] as const) {
+  test(`${name}: the count falls although some requests wait at any count`, (t) => {
+    const result = run(t, name);
+    between(t, summarize(result).slowShare, 0, 0.05);
+    const settled = summarize(result, 600);
+    between(t, settled.max, 6, highest);
+    between(t, settled.changes, 0, 2);
   });
 }
 

@@ -66,6 +66,11 @@ export const SCENARIOS = {
   'burst from zero, large': burst(0, 120, { patienceMs: 2_000 }),
   'burst from zero, many workers': burst(0, 200, { patienceMs: 2_000, workers: 8 }),
   'burst from zero, rejections': burst(0, 30, { patienceMs: 5_000, queueLimit: 1 }),
+  'burst from zero, three proxies': burst(0, 30, {
+    patienceMs: 2_000,
+    proxies: 3,
+    dependencyMs: 3,
+  }),
   'burst, patience 2 s': burst(5, 50, { patienceMs: 2_000 }),
   'burst, patience 5 s': burst(5, 50, { patienceMs: 5_000 }),
   'burst, large': burst(5, 120, { patienceMs: 5_000 }),
@@ -151,6 +156,18 @@ export const SCENARIOS = {
     seconds: 2400,
     replicas: 12,
     at: () => ({ cpuMs: 10, dependencyMs: 60, rate: 250 }),
+  },
+  'too many replicas, three proxies': {
+    settings: LATENCY,
+    seconds: 1800,
+    replicas: 12,
+    at: () => ({ cpuMs: 100, isUniform: true, dependencyMs: 3, rate: 30, proxies: 3 }),
+  },
+  'too many replicas, twenty proxies': {
+    settings: LATENCY,
+    seconds: 1800,
+    replicas: 20,
+    at: () => ({ cpuMs: 100, isUniform: true, dependencyMs: 3, rate: 30, proxies: 20 }),
   },
   'low traffic': {
     settings: LATENCY,

@@ -10,6 +10,8 @@ export type Conditions = Readonly<{
   cpuMs: number;
   /** Whether each request takes exactly `cpuMs`. */
   isUniform?: boolean;
+  /** Number of proxies, each of which balances only its own requests. The default is 1. */
+  proxies?: number;
   /** Workers per replica. The default is 1. */
   workers?: number;
   /** A replica responds with 503 if this many requests wait for a worker. */
@@ -51,6 +53,8 @@ export type Replica = {
   readonly queue: number[];
   /** The requests whose client is still connected. */
   inProgress: number;
+  /** The same for each proxy. */
+  readonly byProxy: number[];
   /** The requests that arrived in the last second. */
   arrived: number;
   /** The mean number of busy workers in the last second. */
@@ -73,6 +77,7 @@ type Outcome = 'answered' | 'failed' | 'rejected' | 'timed-out' | 'abandoned';
 type Ending = Readonly<{
   request: Request;
   replica: Replica | undefined;
+  proxy?: number;
   outcome: Outcome;
   latencyMs: number;
   atMs: number;
@@ -86,7 +91,7 @@ const HOLD_MS = 60_000;
 const MAX_BACKLOG_MS = 120_000;
 
 /**
- * Simulates each request of a service behind a least-connections proxy. A request queues for the database, then for a
+ * Simulates each request of a service behind least-connections proxies. A request queues for the database, then for a
  * worker of its replica, and then waits for the dependency. Arrivals and service times are exponentially distributed.
  */
 export class QueueingService {
@@ -98,7 +103,8 @@ export class QueueingService {
   #databaseFreeAtMs = 0;
   #inProgress = 0;
   #responses = 0;
-  #turn = 0;
+  /** The replica that each proxy has chosen last. */
+  readonly #turns: number[] = [];
 
   constructor(random: Random) {
     this.#random = random;
@@ -118,6 +124,7 @@ export class QueueingService {
         readyAtMs: readyAtMs(replicas.length),
         freeAtMs: [],
         queue: [],
+        byProxy: [],
         ...counters,
       });
     }
@@ -186,7 +193,8 @@ export class QueueingService {
   #arrive(request: Request, nowMs: number, conditions: Conditions): void {
     const { timeoutMs = Infinity, clients = DEFAULT_CLIENTS, errorShare = 0 } = conditions;
     if (this.#inProgress + this.#held.length >= clients) return;
-    const replica = this.#leastBusy(nowMs);
+    const proxy = conditions.proxies ? Math.floor(this.#random.next() * conditions.proxies) : 0;
+    const replica = this.#leastBusy(nowMs, proxy);
     if (replica === undefined) return void this.#held.push(request);
     replica.arrived += 1;
     const tookMs = conditions.isInMaintenance
@@ -205,7 +213,7 @@ export class QueueingService {
             ? 'timed-out'
             : 'abandoned';
     const latencyMs = outcome === 'abandoned' ? request.patienceMs : afterMs;
-    this.#schedule({ request, replica, outcome, latencyMs, atMs: nowMs + afterMs });
+    this.#schedule({ request, replica, proxy, outcome, latencyMs, atMs: nowMs + afterMs });
   }
 
   /** Returns the time until the response, or undefined if the replica rejects the request. */
@@ -243,24 +251,31 @@ export class QueueingService {
   }
 
   /** Replicas with the same number of connections take turns. */
-  #leastBusy(nowMs: number): Replica | undefined {
+  #leastBusy(nowMs: number, proxy: number): Replica | undefined {
     const { replicas } = this;
     let best: Replica | undefined;
     let bestIndex = 0;
+    const load = ({ byProxy }: Replica) => byProxy[proxy] ?? 0;
     for (let offset = 1; offset <= replicas.length; offset++) {
-      const index = (this.#turn + offset) % replicas.length;
+      const index = ((this.#turns[proxy] ?? 0) + offset) % replicas.length;
       const each = replicas[index] as Replica;
-      if (each.readyAtMs > nowMs || each.inProgress >= (best?.inProgress ?? Infinity)) continue;
+      if (each.readyAtMs > nowMs || (best && load(each) >= load(best))) continue;
       best = each;
       bestIndex = index;
     }
-    this.#turn = bestIndex;
+    this.#turns[proxy] = bestIndex;
     return best;
   }
 
+  #count({ replica, proxy = 0 }: Ending, change: 1 | -1): void {
+    this.#inProgress += change;
+    if (replica === undefined) return;
+    replica.inProgress += change;
+    replica.byProxy[proxy] = (replica.byProxy[proxy] ?? 0) + change;
+  }
+
   #schedule(ending: Ending): void {
-    this.#inProgress += 1;
-    if (ending.replica) ending.replica.inProgress += 1;
+    this.#count(ending, 1);
     const tick = Math.floor(ending.atMs / TICK_MS);
     const endings = this.#endingsByTick.get(tick) ?? [];
     endings.push(ending);
@@ -278,13 +293,9 @@ export class QueueingService {
     endings.length = kept;
   }
 
-  #end(
-    { request, replica, outcome, latencyMs, atMs }: Ending,
-    tally: Tally,
-    conditions: Conditions,
-  ): void {
-    this.#inProgress -= 1;
-    if (replica) replica.inProgress -= 1;
+  #end(ending: Ending, tally: Tally, conditions: Conditions): void {
+    const { request, outcome, latencyMs, atMs } = ending;
+    this.#count(ending, -1);
     if (outcome === 'abandoned') {
       const client =
         request.client < 0 ? Math.floor(this.#random.next() * CLIENT_GROUPS) : request.client;
