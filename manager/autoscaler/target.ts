@@ -268,7 +268,7 @@ function steady(
   const missed = reads.find(isBeyondTarget);
   if (missed !== undefined) {
     const load = loadPhrase(missed, replicas);
-    const message = `kept at ${replicas}: ${load}; tasks are added once enough recent requests have missed the target`;
+    const message = `kept at ${replicas}: ${load}; too few recent requests have missed the target to count as an overload`;
     return { reason: 'as-needed', message, load };
   }
   const measured = loadPhrase(best.read, replicas);
