@@ -29,7 +29,13 @@ const FILE = `services:
   worker:
     image: app:1
     # tail keeps its input until a line ends.
-    command: [sh, -c, "while sleep 1; do [ ! -e /tmp/leak ] || head -c 30000000 /dev/zero; done | tail"]
+    command:
+      - sh
+      - -c
+      - |
+        mkfifo /tmp/data
+        while sleep 1; do [ ! -e /tmp/leak ] || head -c 30000000 /dev/zero; done >/tmp/data &
+        exec tail /tmp/data
     deploy: {mode: global}
 volumes: {data: {}}
 `;

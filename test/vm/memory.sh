@@ -31,7 +31,7 @@ check 'a task without data starts' holder web 1 shoal-web:1
 for name in db files web; do check "$name holds its memory" soon holds "$name"; done
 check 'the tasks have their scores' same '0 350 700' "$(score "$(pid db)") $(score "$(pid files)") $(score "$(pid web)")"
 for name in shoald manager containerd; do
-  daemon=$([ $name = shoald ] && systemctl show -p MainPID --value shoald || cat "/run/shoal/$name.pid")
+  daemon=$([ $name = shoald ] && systemctl show -p MainPID --value shoald || cut -d ' ' -f 1 "/run/shoal/$name.pid")
   check "$name has a lower score" test "$(score "$daemon")" -lt 0
 done
 check 'the tasks have their CPU weights' same '150 50 100' "$(weight db) $(weight files) $(weight web)"
