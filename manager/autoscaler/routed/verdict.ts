@@ -10,7 +10,13 @@ import { capacityOf, HEADROOM, learnedFrom } from './replica-limit.ts';
 import { stepFor } from './step.ts';
 import { isSilent } from './symptoms.ts';
 import type { Traffic } from './traffic.ts';
-import { ENOUGH_RESPONSES, LONG_WINDOW_MS, type RouteWindow, SHORT_WINDOW_MS } from './windows.ts';
+import {
+  ENOUGH_RESPONSES,
+  LONG_WINDOW_MS,
+  MIN_RESPONSES,
+  type RouteWindow,
+  SHORT_WINDOW_MS,
+} from './windows.ts';
 
 /** Replicas count as saturated above this fraction of their peak throughput. */
 const SATURATED = 0.85;
@@ -24,9 +30,15 @@ export function verdictOf(traffic: Traffic, state: CapacityState, known: Trial):
   const latest = traffic.evidence(readyAtMs, 0, before);
   if (latest === undefined) return OPEN;
   // After a collapse, the throughput can rise only briefly. The short window has that moment.
-  const servesMore = [windows.short, ...traffic.since(readyAtMs)].some((window) =>
-    hasMoreThroughput(before, traffic.point(window), 'certain'),
-  );
+  const servesMore = [windows.short, ...traffic.since(readyAtMs)].some((window) => {
+    const after = traffic.point(window);
+    // A few responses arrive together by chance in one of the many windows that a trial checks.
+    return hasMoreThroughput(
+      before,
+      after,
+      after.responses < MIN_RESPONSES ? 'repeated' : 'certain',
+    );
+  });
   const isQuicker = isFaster(before, traffic.point(latest), 'certain');
   const hasHelped = servesMore || (latest.lengthMs >= SHORT_WINDOW_MS && isQuicker);
   const trial = { ...known, isConfirmed: known.isConfirmed || servesMore };
