@@ -131,6 +131,7 @@ test.serial('a burst adds only the tasks that have room', async (t) => {
   await expectStatus(t, /shop_web.* misses its target .* no node has room for another task/);
   const web = await cluster.tasks(home, 'shop_web', []);
   t.true(web.length > 3, `${web.length} tasks`);
+  t.notRegex((await cluster.api(home, 'GET', '/problems')).text, /node-out-of-memory/);
   t.deepEqual(
     web.filter(({ Status }) => ['failed', 'pending'].includes(Status.State)),
     [],

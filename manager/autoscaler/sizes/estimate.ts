@@ -5,6 +5,11 @@ const MINUTE_MS = 60_000;
 const DAY_MS = 1_440 * MINUTE_MS;
 /** A size is stored again only if it has changed by both of these. */
 const CHANGE = { factor: 1.2, bytes: 4 * MIB } as const;
+/**
+ * The same for the current use of an autoscaled task. The autoscaler fills nodes with such tasks, so their size must not lag by
+ * more than the 5% that every node sets aside.
+ */
+const GROWTH = { factor: 1.04, bytes: MIB } as const;
 /** A size grows at once, and shrinks at most once in this time. A service is young for its first day. */
 const SHRINK_INTERVAL_MS = { young: MINUTE_MS, old: 60 * MINUTE_MS } as const;
 
@@ -47,7 +52,7 @@ export function nextSize(
   const hasMatured = stored.observedMs < DAY_MS && next.observedMs >= DAY_MS;
   const hasChanged =
     differs(stored.peakBytes, next.peakBytes) || differs(stored.typicalBytes, next.typicalBytes);
-  return hasChanged || hasMatured ? next : undefined;
+  return hasChanged || hasMatured || outgrows(currentBytes, stored.peakBytes) ? next : undefined;
 }
 
 /** Reports whether a report on its own causes a larger size to be stored. */
@@ -56,10 +61,19 @@ export function raises(stored: TaskSize | undefined, report: Evidence['reports']
   return exceeds(report.peakBytes, peakBytes) || exceeds(report.typicalBytes, typicalBytes);
 }
 
+/** Reports whether the current use of a task causes a larger size to be stored. */
+export function outgrows(currentBytes: number, storedBytes: number): boolean {
+  return exceeds(currentBytes, storedBytes, GROWTH);
+}
+
 /** Reports whether `bytes` is so much more than a stored value, or 0 for none, that it is worth a write. */
-export function exceeds(bytes: number, storedBytes: number): boolean {
+function exceeds(
+  bytes: number,
+  storedBytes: number,
+  by: typeof CHANGE | typeof GROWTH = CHANGE,
+): boolean {
   if (storedBytes === 0) return bytes > 0;
-  return bytes > CHANGE.factor * storedBytes && bytes - storedBytes > CHANGE.bytes;
+  return bytes > by.factor * storedBytes && bytes - storedBytes > by.bytes;
 }
 
 function differs(a: number, b: number): boolean {

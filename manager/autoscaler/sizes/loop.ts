@@ -5,7 +5,7 @@ import { blockingNode } from '../../../shared/version-gates/support.ts';
 import type { LeaderDeps, LoopBody, Round, Unit } from '../../model/loop/loop.ts';
 import { scaleDecisionAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
-import { exceeds, nextSize, raises } from './estimate.ts';
+import { nextSize, outgrows, raises } from './estimate.ts';
 
 /** Nodes repeat their reports every five minutes. */
 const ALL_REPORTED_MS = 6 * 60_000;
@@ -45,7 +45,7 @@ export class SizeLoop implements LoopBody {
       const maxBytes = memoryBytesOf(store.get('node', nodeId)?.description);
       for (const { taskId, serviceId, sizeBytes = 0 } of samples?.samples ?? []) {
         const storedBytes = store.get('autoscaling', serviceId)?.size?.peakBytes ?? 0;
-        if (!(sizeBytes <= maxBytes && exceeds(sizeBytes, storedBytes))) continue;
+        if (!(sizeBytes <= maxBytes && outgrows(sizeBytes, storedBytes))) continue;
         const task = store.get('task', taskId);
         if (task?.nodeId === nodeId && task.serviceId === serviceId)
           this.#mark(serviceId, sizeBytes);

@@ -29,6 +29,8 @@ const CASES: readonly Case[] = [
   ['ignores a change of a few MiB', stored(2), { reports: [report(5)] }, DAY, undefined],
   ['stores growth at once', stored(100), { reports: [report(125)], isComplete: false }, 1, 125],
   ['stores the current use of a task', stored(100), { currentBytes: 200 * MIB }, 1, 200],
+  ['stores a small growth of the current use', stored(142), { currentBytes: 150 * MIB }, 1, 150],
+  ['ignores noise in the current use', stored(100), { currentBytes: 103 * MIB }, 1, undefined],
   ['shrinks an old service after an hour', stored(100), { reports: [report(50)] }, HOUR, 50],
   [
     'does not shrink an old service earlier',
