@@ -57,7 +57,8 @@ export async function rebalanceAll(
     if (moved === 0) skipped.add(next.ServiceID);
     left -= moved;
   }
-  if (left === budget) printLine('no task can move to a less loaded node');
+  if (left === budget)
+    printLine(skipped.size > 0 ? 'no task was moved' : 'no task can move to a less loaded node');
 }
 
 async function move(
@@ -97,8 +98,11 @@ async function unmountedDataOf(engine: Engine, task: TaskJson): Promise<string |
   if (!containerId) return 'has no container yet';
   try {
     const report = await engine.get<WrittenFilesJson>(writtenFilesPath(containerId));
-    const declared = (task.Spec.ContainerSpec?.Mounts ?? []).map(({ Target }) => Target ?? '');
-    return unmountedDataText(report, declared);
+    const named = (task.Spec.ContainerSpec?.Mounts ?? []).filter(({ Source }) => Source);
+    return unmountedDataText(
+      report,
+      named.map(({ Target }) => Target ?? ''),
+    );
   } catch (error) {
     if (!(error instanceof EngineError)) throw error;
     return `cannot be checked for files outside its mounts (${error.message})`;

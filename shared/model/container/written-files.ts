@@ -8,18 +8,18 @@ export function writtenFilesPath(containerId: string): string {
 
 /**
  * Describes the data that a task's replacement on another node would lack. Returns undefined only if there is none.
- * `declared` has the targets of the mounts in the task's spec.
+ * `named` has the targets of the task's named volumes. Any other volume is deleted with the task.
  */
 export function unmountedDataText(
   { Directories, Volumes, Complete }: WrittenFilesJson,
-  declared: readonly string[],
+  named: readonly string[],
 ): string | undefined {
   const paths = Directories.map(({ Path }) => Path);
   if (paths.length > 0) {
     const more = paths.length > MAX_NAMED ? ` and ${paths.length - MAX_NAMED} more` : '';
     return `has written files outside its mounts, in ${paths.slice(0, MAX_NAMED).join(', ')}${more}`;
   }
-  const anonymous = Volumes.find((target) => !declared.includes(target));
-  if (anonymous !== undefined) return `has a volume of its image at ${anonymous}`;
+  const anonymous = Volumes.find((target) => !named.includes(target));
+  if (anonymous !== undefined) return `has an anonymous volume at ${anonymous}`;
   return Complete ? undefined : 'has changed too many files to check them';
 }

@@ -34,7 +34,7 @@ for (const [what, given, expected] of [
   ['has a proxy whose traffic is unknown', { open: { Proxied: 1 } }, /long connections/],
   ['has a direct connection', { open: { Direct: 1 }, concurrent: 0 }, /long connections/],
   ['has files', { files: { Directories: [{ Path: '/up', Files: 1 }] } }, /its mounts, in \/up$/],
-  ["has an image's volume", { files: { Volumes: ['/data'] } }, /volume of its image at \/data/],
+  ["has an image's volume", { files: { Volumes: ['/data'] } }, /anonymous volume at \/data/],
   ['has too many files', { files: { Complete: false } }, /too many files/],
   ['runs on an older node', { status: 404 }, /cannot be checked: .* older version/],
 ] as const) {

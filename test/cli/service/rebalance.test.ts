@@ -1,0 +1,56 @@
+// Runs `shoal service rebalance` against an API with one unbalanced service, whose task has a volume at /data.
+
+import { execFile } from 'node:child_process';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { CLI } from '../../support/cli.ts';
+
+/** Returns the command's output, and whether it went on to read the service in order to move its tasks. */
+async function rebalance(t: ExecutionContext, Mounts: readonly object[]) {
+  const task = {
+    Slot: 1,
+    Spec: { ContainerSpec: { Mounts } },
+    Status: { ContainerStatus: { ContainerID: 'c1' } },
+  };
+  const responses: Record<string, unknown> = {
+    imbalances: [{ ServiceID: 's1', ServiceName: 'web', Reason: 'h1 has 2 tasks of web' }],
+    tasks: [task],
+    'written-files': { Directories: [], Volumes: ['/data'], Complete: true },
+  };
+  let isMoved = false;
+  const server = createServer(({ url = '' }, response) => {
+    const name = url.split('?')[0]?.split('/').at(-1) ?? '';
+    isMoved ||= name === 's1';
+    response.writeHead(name in responses ? 200 : 404).end(JSON.stringify(responses[name] ?? {}));
+  });
+  const directory = await mkdtemp(join(tmpdir(), 'shoal-rebalance-'));
+  t.teardown(() => rm(directory, { recursive: true }));
+  const path = join(directory, 'api.sock');
+  await new Promise<void>((resolve) => server.listen(path, resolve));
+  t.teardown(() => void server.close());
+  const args = [CLI, '--host', `unix://${path}`, 'service', 'rebalance'];
+  const output = await new Promise<string>((resolve) => {
+    execFile(process.execPath, args, (_, stdout, stderr) => resolve(stderr + stdout));
+  });
+  return { output, isMoved };
+}
+
+for (const [origin, mounts] of [
+  ['its spec', [{ Type: 'volume', Target: '/data' }]],
+  ['its image', []],
+] as const) {
+  test(`rebalancing all services skips a task with an anonymous volume from ${origin}`, async (t) => {
+    const { output, isMoved } = await rebalance(t, mounts);
+    t.regex(output, /skipping web, because web\.1 has an anonymous volume at \/data\./);
+    t.regex(output, /^no task was moved$/m);
+    t.false(isMoved);
+  });
+}
+
+test('rebalancing all services leaves the decision about a named volume to the manager', async (t) => {
+  const { isMoved } = await rebalance(t, [{ Type: 'volume', Source: 'cache', Target: '/data' }]);
+  t.true(isMoved);
+});
