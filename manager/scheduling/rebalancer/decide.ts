@@ -202,6 +202,10 @@ export function decideRebalance(
     const reason = `the budget of ${policy.budget} moves per hour is used up until ${timeText(untilMs)}`;
     return { kind: 'held', reason, untilMs };
   }
+  const lastMoveAtMs = Math.max(...recent(service, nowMs).map(({ atMs }) => atMs));
+  // A replacement that keeps failing tries several nodes, and the task history retains only the last of them.
+  const [failedOn] = Number.isFinite(lastMoveAtMs) ? failingNodes(view, service, lastMoveAtMs) : [];
+  if (failedOn !== undefined) return failureHold(view, failedOn);
   const maxMoves = Math.max(1, Math.floor(MAX_EVALUATIONS / Math.max(1, cluster.nodeCount)));
   const avoided = failingNodes(view, service);
   const budget = Math.min(left, maxMoves, policy.isDefault ? MAX_DEFAULT_MOVES : left);
@@ -210,8 +214,11 @@ export function decideRebalance(
     moves.length === 0 && avoided.size > 0
       ? movesFor(view, service, 1, { goals, stays, avoided: new Set() })
       : [];
-  if (blockedMove === undefined) return { kind: 'moves', moves };
-  const name = cluster.node(blockedMove.toNodeId)?.description?.hostname ?? blockedMove.toNodeId;
+  return blockedMove ? failureHold(view, blockedMove.toNodeId) : { kind: 'moves', moves };
+}
+
+function failureHold({ cluster }: RebalanceView, nodeId: string): RebalanceDecision {
+  const name = cluster.node(nodeId)?.description?.hostname ?? nodeId;
   return { kind: 'held', reason: `tasks of the service failed on ${name} within the last hour` };
 }
 
@@ -253,15 +260,21 @@ function runningTasks(store: ReadView, { id }: Service): Task[] {
 
 /**
  * Returns the nodes on which the same slot failed twice in the last hour with the current spec. One failure is not
- * enough, because a power loss leaves one failed task in each slot of a node.
+ * enough, because a power loss leaves one failed task in each slot of a node. Tasks that were created before `sinceMs`
+ * do not count.
  */
-function failingNodes({ store, nowMs }: RebalanceView, { id, specVersion }: Service): Set<string> {
+function failingNodes(
+  { store, nowMs }: RebalanceView,
+  { id, specVersion }: Service,
+  sinceMs = 0,
+): Set<string> {
   const failed = new Set<string>();
   const failing = new Set<string>();
   for (const task of replicaTasks(store, id)) {
     const { nodeId, slot, meta, specVersion: version } = task;
     if (conditionOf(new StoredTask(store, task)) !== 'failed' || version !== specVersion) continue;
     if (Math.abs(nowMs - (meta?.updatedAtMs ?? 0)) >= HOUR_MS) continue;
+    if ((meta?.createdAtMs ?? 0) < sinceMs) continue;
     const key = `${nodeId}/${slot}`;
     if (failed.has(key)) failing.add(nodeId);
     failed.add(key);

@@ -10,10 +10,17 @@ import { storeFixture } from '../../../support/store.ts';
 
 const HOUR_MS = 3_600_000;
 
-type Case = Readonly<{ state?: NodeState; failedAgoMs?: number; movedInMs?: number }>;
+type Case = Readonly<{
+  state?: NodeState;
+  failedAgoMs?: number;
+  movedInMs?: number;
+  movedTasks?: number;
+  hasSpareNode?: boolean;
+}>;
 
 /** Evaluates a service with two tasks on the node `full` and none on the node `free`. */
-async function verdictOf({ state = NodeState.READY, failedAgoMs, movedInMs }: Case) {
+async function verdictOf(given: Case) {
+  const { state = NodeState.READY, failedAgoMs, movedInMs, movedTasks = 5, hasSpareNode } = given;
   const service = serviceFixture({
     spec: { mode: { $case: 'replicated', value: { replicas: 2 } } },
   });
@@ -24,14 +31,19 @@ async function verdictOf({ state = NodeState.READY, failedAgoMs, movedInMs }: Ca
     taskOf(service, { slot, nodeId: 'free', status: { state: TaskState.FAILED } }),
   );
   const { store, clock } = await storeFixture({
-    node: [nodeFixture({ id: 'full', status: { state } }), nodeFixture({ id: 'free' })],
+    node: [
+      nodeFixture({ id: 'full', status: { state } }),
+      nodeFixture({ id: 'free' }),
+      ...(hasSpareNode ? [nodeFixture({ id: 'a-spare' })] : []),
+    ],
     service: [service],
     task: [...running, ...failed],
   });
   const nowMs = clock.now() + (failedAgoMs ?? 0);
   const cluster = new Mirror();
   cluster.load(store, nowMs);
-  const rebalanced = movedInMs === undefined ? [] : [{ atMs: nowMs + movedInMs, tasks: 5 }];
+  const rebalanced =
+    movedInMs === undefined ? [] : [{ atMs: nowMs + movedInMs, tasks: movedTasks }];
   const view = { store, cluster, nowMs, newId: () => 'next' };
   const verdict = decideRebalance(view, { ...service, rebalanced }, { afterMs: 5_000, budget: 5 });
   return verdict.kind === 'held' ? verdict.reason : `${verdict.moves.length} moves`;
@@ -40,6 +52,16 @@ async function verdictOf({ state = NodeState.READY, failedAgoMs, movedInMs }: Ca
 for (const [title, given, expected] of [
   ['moves no task of a node that is down', { state: NodeState.DOWN }, /2 tasks are not running/],
   ['reports a node that it avoids', { failedAgoMs: 1_000 }, /failed on host-free/],
+  [
+    'tries no further node after the replacement of a moved task has failed',
+    { failedAgoMs: 1_000, movedInMs: -2_000, movedTasks: 1, hasSpareNode: true },
+    /failed on host-free/,
+  ],
+  [
+    'moves to another node if the failures precede the last move',
+    { failedAgoMs: 2_000, movedInMs: -1_000, movedTasks: 1, hasSpareNode: true },
+    /1 moves/,
+  ],
   ['avoids a node for an hour only', { failedAgoMs: 2 * HOUR_MS }, /1 moves/],
   [
     'counts moves recorded by a clock that is slightly ahead',
