@@ -28,7 +28,8 @@ export function nodeOutOfMemory(facts: Facts, { id, description }: Node): Findin
     const untilMs = sinceMs === undefined ? 0 : facts.adjust(sinceMs) + OOM_KILLS_REPORTED_MS;
     return untilMs > facts.nowMs ? { ...UNCHANGED, recheckAtMs: untilMs } : {};
   }
-  const size = formatBinarySize(memoryBytesOf(description));
+  // The node may have been resized since the kill.
+  const size = formatBinarySize(last.nodeBytes || memoryBytesOf(description));
   const victims = namesText(kills.map(({ name }) => name));
   return {
     cause: `the node's ${size} of memory ran out, and the kernel killed ${killsText(kills)}`,

@@ -150,6 +150,7 @@ export class CapacityMonitor {
       count,
       lastAtMs: Math.round(clock.now()),
       largestUsers: reading ? largestUsers(containers, reading, { config, bytes }) : [],
+      nodeBytes: reading?.totalBytes ?? 0,
     };
     this.#kills.add(kills, clock.monotonicMs());
   }

@@ -155,7 +155,7 @@ const USERS = [
   { name: 'web', bytes: 200 << 20, tasks: 2 },
   { name: '', bytes: 50 << 20 },
 ];
-const killing = (limitBytes: number) =>
+const killing = (limitBytes: number, nodeBytes = 0) =>
   host({
     ...SIZE,
     memory: {
@@ -167,6 +167,7 @@ const killing = (limitBytes: number) =>
           count: 2,
           lastAtMs: HOUR,
           largestUsers: USERS,
+          nodeBytes,
         },
       ],
     },
@@ -249,6 +250,7 @@ const ROWS: readonly (readonly [title: string, objects: Objects, afterMs: number
   ['a drain that does not finish', { ...web({}, RUNNING), node: [host({}, { spec: { availability: NodeAvailability.DRAIN } })] }, HOUR, /^drain-stalled .*still runs 1 task$/],
   ['a node with little memory', { node: [host({ ...SIZE, memory: { isLow: true, largestUsers: USERS } })] }, 2_000, /^memory-low warning: .*700MiB .*users are db \(400MiB\), web \(200MiB in 2 tasks\), the host, Shoal and builds \(50MiB\)$/],
   ['a node that has killed a task below its limit', { ...limited(64 << 20), node: [killing(0)] }, 2_000, /^node-out-of-memory warning: .*2 processes, the last at 01:00 UTC. The kernel chose web. The largest users were db .*$/],
+  ['a node that has grown since a kill', { ...limited(64 << 20), node: [killing(0, 500 << 20)] }, 2_000, /^node-out-of-memory warning: the node's 500MiB of memory ran out/],
   ['a task that has reached its limit', { ...limited(64 << 20), node: [killing(64 << 20)] }, 2_000, /^memory-limit-reached warning: a task on h1 reached its own memory limit of 64MiB.*$/],
   ['a service whose limit was raised after a kill', { ...limited(128 << 20), node: [killing(64 << 20)] }, 2_000, NONE],
   ['a nearly full disk', { node: [host({ diskWarning: 'nearly full' })] }, 2_000, /^disk-nearly-full warning: nearly full$/],

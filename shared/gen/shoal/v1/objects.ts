@@ -1119,6 +1119,8 @@ export interface OomKills {
   lastAtMs: number;
   /** The largest users at the last kill, if the node's memory ran out. */
   largestUsers: MemoryUser[];
+  /** The node's size at the last kill, if the node's memory ran out. */
+  nodeBytes: number;
 }
 
 /** One boot of a node's server. A copy of its disk has the same identity, but starts another incarnation. */
@@ -10474,7 +10476,7 @@ export const MemoryUser: MessageFns<MemoryUser> = {
 };
 
 function createBaseOomKills(): OomKills {
-  return { serviceId: "", name: "", limitBytes: 0, count: 0, lastAtMs: 0, largestUsers: [] };
+  return { serviceId: "", name: "", limitBytes: 0, count: 0, lastAtMs: 0, largestUsers: [], nodeBytes: 0 };
 }
 
 export const OomKills: MessageFns<OomKills> = {
@@ -10496,6 +10498,9 @@ export const OomKills: MessageFns<OomKills> = {
     }
     for (const v of message.largestUsers) {
       MemoryUser.encode(v!, writer.uint32(50).fork()).join();
+    }
+    if (message.nodeBytes !== 0) {
+      writer.uint32(56).int64(message.nodeBytes);
     }
     return writer;
   },
@@ -10561,6 +10566,14 @@ export const OomKills: MessageFns<OomKills> = {
             message.largestUsers.push(MemoryUser.decode(reader, reader.uint32()));
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.nodeBytes = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -10584,6 +10597,7 @@ export const OomKills: MessageFns<OomKills> = {
     message.count = object.count ?? 0;
     message.lastAtMs = object.lastAtMs ?? 0;
     message.largestUsers = object.largestUsers?.map((e) => MemoryUser.fromPartial(e)) || [];
+    message.nodeBytes = object.nodeBytes ?? 0;
     return message;
   },
 };

@@ -183,6 +183,7 @@ test('a kill is reported with the memory that its victim had, for an hour after 
   await host.pass(POLL_MS);
   const [kills] = host.monitor.report.memory?.kills ?? [];
   t.like(kills, { serviceId: 'web-id', name: 'web', limitBytes: 0, count: 1 });
+  t.is(kills?.nodeBytes, host.monitor.reading?.totalBytes);
   t.deepEqual(usersOf(kills), ['db 400', 'web 300']);
   await host.pass(61 * MINUTE_MS);
   t.deepEqual([host.monitor.report.memory?.kills, host.changes], [[], 2]);
