@@ -143,7 +143,7 @@ const TABLE = {
     subject: 'service',
     severity: 'warning',
     condition:
-      'The kernel has killed a process, because its task reached its own memory limit. It ends when the limit changes, or an hour after the last kill.',
+      'The kernel has killed a process, because its task reached its own memory limit. It ends when the limit changes, shoald restarts on the node, or an hour after the last kill.',
     delayMs: 0,
     remedy:
       'raise deploy.resources.limits.memory, or make the program use less memory. Run "shoal service recommend NAME" for a value',
