@@ -222,6 +222,8 @@ export class LeaderLiveness implements Presence {
     if (actions.length === 0) return true;
     for (const { nodeId, status } of changes) {
       const { state, message: reason, downRule: rule } = status;
+      // A change of only the description, such as a new memory report, is not logged.
+      if (store.get('node', nodeId)?.status?.state === state) continue;
       log.info('node state changed', { nodeId, state, reason, ...(rule && { rule }) });
     }
     try {
