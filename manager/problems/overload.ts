@@ -28,7 +28,7 @@ export function overloaded(scaling: Autoscaling | undefined, service: Service): 
   const explain = `"shoal service explain ${name}"`;
   const remedies: Record<OverloadReason, string> = {
     'at-max': `run "shoal service autoscale ${name} --max ${2 * rules.max}"${isInStack ? ', and raise "max" in the Compose file too' : ''}`,
-    'no-room': `add a node with "shoal node add ADDRESS", or read ${explain} for the reason on each node`,
+    'no-room': `add a node with "shoal node add ADDRESS", or read ${explain} for the reason on each node. If the tasks need less memory than expected, raise "min", which adds them regardless`,
     'no-help': `read "shoal service logs --tail 50 ${name}", and ${checksFor(rules.metrics)}`,
     held: `add tasks with "shoal scale ${name}=${rules.max}", and read ${explain}`,
   };
