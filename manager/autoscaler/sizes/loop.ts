@@ -3,6 +3,7 @@ import type { SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
 import { memoryBytesOf } from '../../../shared/model/node/size.ts';
 import { blockingNode } from '../../../shared/version-gates/support.ts';
 import type { LeaderDeps, LoopBody, Round, Unit } from '../../model/loop/loop.ts';
+import type { Account } from '../../scheduling/scheduler/account.ts';
 import { scaleDecisionAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import { nextSize, outgrows, raises } from './estimate.ts';
@@ -16,12 +17,13 @@ const BATCH_SIZE = 1_000;
 /** An evaluation reads the reports of all nodes, so reports that cannot raise a size cause only one in this time. */
 const REVIEW_MS = 60_000;
 
+type Deps = LeaderDeps & Readonly<{ account?: Pick<Account, 'mirror'> }>;
 type Report = ServiceMemory & Readonly<{ atMs: number }>;
 
 /** Stores the size of each service's tasks, so that it outlives their nodes. Without reports, it does nothing. */
 export class SizeLoop implements LoopBody {
   readonly name = 'task-sizes';
-  readonly #deps: LeaderDeps;
+  readonly #deps: Deps;
   /** By service and node. */
   readonly #reports = new Map<string, Map<string, Report>>();
   readonly #reviewedAtMs = new Map<string, number>();
@@ -33,7 +35,7 @@ export class SizeLoop implements LoopBody {
   #nextRoundMs = 0;
   #wake: () => void = () => undefined;
 
-  constructor(deps: LeaderDeps) {
+  constructor(deps: Deps) {
     this.#deps = deps;
   }
 
@@ -51,20 +53,23 @@ export class SizeLoop implements LoopBody {
           this.#mark(serviceId, sizeBytes);
       }
       if (samples?.memory === undefined) continue;
-      const own = new Set(Array.from(store.tasksOfNode(nodeId), ({ serviceId }) => serviceId));
+      const hasTask = this.#serviceCheck(nodeId);
       for (const report of samples.memory.services) {
         const { serviceId, typicalBytes, peakBytes, observedMs } = report;
         const isPossible = Math.min(typicalBytes, observedMs) >= 0 && typicalBytes <= peakBytes;
-        if (!isPossible || !own.has(serviceId) || !store.get('service', serviceId)) continue;
+        if (!isPossible || !hasTask(serviceId) || !store.get('service', serviceId)) continue;
         const reports = this.#reports.get(serviceId) ?? new Map<string, Report>();
         this.#reports.set(serviceId, reports);
         const bounded = {
-          ...report,
+          serviceId,
+          observedMs,
+          isReset: report.isReset,
+          atMs: clock.monotonicMs(),
           typicalBytes: Math.min(typicalBytes, maxBytes),
           peakBytes: Math.min(peakBytes, maxBytes),
         };
-        reports.set(nodeId, { ...bounded, atMs: clock.monotonicMs() });
-        const sinceMs = clock.monotonicMs() - (this.#reviewedAtMs.get(serviceId) ?? -Infinity);
+        reports.set(nodeId, bounded);
+        const sinceMs = bounded.atMs - (this.#reviewedAtMs.get(serviceId) ?? -Infinity);
         if (sinceMs >= REVIEW_MS || raises(store.get('autoscaling', serviceId)?.size, bounded))
           this.#mark(serviceId, 0);
       }
@@ -120,6 +125,19 @@ export class SizeLoop implements LoopBody {
 
   failed(): void {
     for (const [serviceId, currentBytes] of this.#writing) this.#mark(serviceId, currentBytes);
+  }
+
+  /** Returns a function that reports whether a node has a task of a service, which may have exited. */
+  #serviceCheck(nodeId: string): (serviceId: string) => boolean {
+    const { store, account } = this.#deps;
+    // The account has the running tasks, which saves a pass over all of the node's tasks for most reports.
+    const running = account?.mirror?.usage(nodeId).tasksOfService;
+    let all: ReadonlySet<string> | undefined;
+    return (id) => {
+      if (running?.has(id)) return true;
+      all ??= new Set(Array.from(store.tasksOfNode(nodeId), ({ serviceId }) => serviceId));
+      return all.has(id);
+    };
   }
 
   #mark(serviceId: string, currentBytes: number): void {

@@ -24,7 +24,8 @@ export class MutableCounts implements Counts {
   }
 
   keys(): string[] {
-    const keys = new Set([...(this.#base?.keys() ?? []), ...(this.#differences?.keys() ?? [])]);
+    if (this.#base === undefined) return [...(this.#differences?.keys() ?? [])];
+    const keys = new Set([...this.#base.keys(), ...(this.#differences?.keys() ?? [])]);
     return [...keys].filter((key) => this.has(key));
   }
 
