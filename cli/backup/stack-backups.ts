@@ -38,13 +38,23 @@ export function stackBackups(
     ...used.map(({ Name }) => Name),
     ...recorded.map(({ Volume }) => Volume),
   ]);
-  const backups = [...volumes].flatMap((name) =>
-    currentCopies(
-      ofRun.filter(({ volume }) => volume === name),
-      recorded.filter(({ Volume }) => Volume === name),
-    ),
+  const backups = [...volumes].flatMap((name) => {
+    const own = ofRun.filter(({ volume }) => volume === name);
+    const records = recorded.filter(({ Volume }) => Volume === name);
+    // The run can date from before the data got this name.
+    const former = records[0]?.FormerVolumes?.findLast((one) =>
+      ofRun.some(({ volume }) => volume === one),
+    );
+    return own.length === 0 && former !== undefined
+      ? currentCopies(
+          ofRun.filter(({ volume }) => volume === former),
+          [],
+        )
+      : currentCopies(own, records);
+  });
+  const without = [...volumes].filter(
+    (name) => !backups.some(({ volume }) => currentName(locations, volume) === name),
   );
-  const without = [...volumes].filter((name) => !backups.some(({ volume }) => volume === name));
   const kept = without.filter((name) =>
     used.some((row) => row.Name === name && row.Backup?.Omitted),
   );
@@ -56,6 +66,11 @@ export function stackBackups(
       `${when} lacks ${missing.join(', ')}: choose another backup from "shoal backup ls", or restore only the others with "shoal backup restore ${backups.map(({ name }) => name).join(' ')} --replace"`,
     );
   return { backups, kept };
+}
+
+/** Returns the volume that now has the data of a backup's volume. */
+export function currentName(records: readonly VolumeLocationJson[], volume: string): string {
+  return records.find(({ FormerVolumes }) => FormerVolumes?.includes(volume))?.Volume ?? volume;
 }
 
 /** A run also stores the copies that services do not use. Only that of a record has the record's key. */

@@ -8,6 +8,7 @@ import {
 } from '../../shared/backups/names.ts';
 import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { readLocations } from '../../shared/project/stack/volume-locations.ts';
 import { printable } from '../../shared/text/text.ts';
 import { readCoverage } from '../backup/io/coverage.ts';
 import { passphrase } from '../backup/io/passphrase.ts';
@@ -130,9 +131,14 @@ export const ls = command({
         .flatMap((name) => parseImageListName(name) ?? [])
         .map(({ name, clusterId, atMs }) => [backupName(clusterId, atMs), name]),
     );
+    const records =
+      flags.volume === undefined || flags.from !== undefined
+        ? []
+        : await readLocations(engine, { volume: flags.volume });
+    const selected = [flags.volume, ...records.flatMap(({ FormerVolumes = [] }) => FormerVolumes)];
     const found = names
       .flatMap((name) => parseBackupName(name) ?? [])
-      .filter(({ volume }) => flags.volume === undefined || volume === flags.volume)
+      .filter(({ volume }) => flags.volume === undefined || selected.includes(volume))
       .sort(
         (a, b) =>
           a.volume.localeCompare(b.volume) ||

@@ -1,4 +1,5 @@
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
+import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
 import { changeLocation, readLocations } from '../../shared/project/stack/volume-locations.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
@@ -32,7 +33,7 @@ export const use = command({
     const before = await readLocations(engine, {});
     const node =
       name === undefined ? undefined : findNode(await engine.get<NodeJson[]>('/nodes'), name);
-    if (node !== undefined) {
+    if (node !== undefined && !isHostPath(volume)) {
       const { state, error } = await queryVolume(engine, volume, node);
       if (error !== undefined) throw new Error(`cannot query node ${hostnameOf(node)}: ${error}`);
       if (!state?.Present)
@@ -41,7 +42,9 @@ export const use = command({
         warn(outdatedWarning(volume, hostnameOf(node), state.MovedTo));
     }
     const change = { Action: node ? 'use' : 'empty', Node: node?.ID, From: flags.from } as const;
-    for (const { ID, Volume, NodeID, NodeName } of await changeLocation(engine, volume, change)) {
+    const changed = await changeLocation(engine, volume, change);
+    if (changed.length === 0) printLine(`services can use ${volume} again`);
+    for (const { ID, Volume, NodeID, NodeName } of changed) {
       const old = before.find((one) => one.ID === ID && one.NodeID !== NodeID)?.NodeName;
       const now = node
         ? `services use volume ${Volume} on ${NodeName}`

@@ -4569,6 +4569,12 @@ paths:
             type: array
             items:
               type: string
+        - name: layout
+          in: query
+          description: '`from-bind` restores the backup of a bind into a named volume, and `to-bind` does the reverse.'
+          required: false
+          schema:
+            type: string
       requestBody:
         required: true
         content:
@@ -4831,6 +4837,12 @@ paths:
             type: array
             items:
               type: string
+        - name: layout
+          in: query
+          description: '`from-bind` restores the backup of a bind into a named volume, and `to-bind` does the reverse.'
+          required: false
+          schema:
+            type: string
       requestBody:
         required: true
         content:
@@ -8874,6 +8886,11 @@ components:
           type: string
         LeftOn:
           description: The names of the nodes with earlier data that the tasks continued without, oldest last.
+          type: array
+          items:
+            type: string
+        FormerVolumes:
+          description: The names that the data had before `--keep-data`, if any. Their backups can be restored into this volume.
           type: array
           items:
             type: string

@@ -9,20 +9,29 @@ import { formatCompactDuration } from '../../shared/docker/duration.ts';
 import { msToNs } from '../../shared/docker/units.ts';
 import type { BackupSchedule, VolumeLocation } from '../../shared/gen/shoal/v1/objects.ts';
 import { quote } from '../../shared/maintenance/shell.ts';
+import { formerVolumes } from '../../shared/volumes/retired-copies.ts';
+import { identityOf } from '../model/volumes/locations/identity.ts';
 import type { ReadView } from '../store/types.ts';
 
 const DAY_MS = 86_400_000;
 
-/** Returns the last backup of a local volume's data in the schedule's target. */
+/** Returns the last backup of a local volume's data in the schedule's target, also from before a rename. */
 export function lastBackupOf(view: ReadView, location: VolumeLocation): NamedBackup | undefined {
   const { spec, backupStatus } = view.cluster() ?? {};
   if (!spec?.backupSchedule?.target) return undefined;
   const isOfLocation = ({ volume, dataKey, nodeKey }: NamedBackup) =>
     volume === location.volume &&
     (dataKey === '' ? nodeKey === nodeKeyOf(location.nodeId) : dataKey === dataKeyOf(location));
+  const former = formerVolumes(identityOf(view, location.volume));
+  const isOfFormer = ({ volume, dataKey, nodeKey }: NamedBackup) =>
+    former.some(
+      (copy) =>
+        copy.source === volume &&
+        (dataKey === '' ? copy.nodeIds.map(nodeKeyOf).includes(nodeKey) : dataKey === copy.dataKey),
+    );
   return (backupStatus?.lastOfVolumes ?? [])
     .flatMap((name) => parseBackupName(name) ?? [])
-    .filter(isOfLocation)
+    .filter((one) => isOfLocation(one) || isOfFormer(one))
     .sort((a, b) => b.atMs - a.atMs)[0];
 }
 

@@ -1,4 +1,4 @@
-// The rule about local volumes whose node is lost.
+// The rule about tasks that wait for their data.
 import { humanDuration } from '../../shared/docker/duration.ts';
 import {
   type Node,
@@ -7,11 +7,15 @@ import {
   type Service,
   type Task,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { isOnNode } from '../../shared/model/service/task-state.ts';
 import { displayName } from '../model/find.ts';
 import { meets } from '../model/nodes/node-state.ts';
+import { hostnameOf } from '../model/volumes/claims.ts';
 import { placedLocations } from '../model/volumes/locations/placed.ts';
 import { isActive, setOfTask, type VolumeSet } from '../model/volumes/locations/volume-set.ts';
+import { isHeldForCarry } from '../safety/carried-data.ts';
 import { lossText, lostLocations } from '../safety/home.ts';
+import { retiredMounts } from '../safety/retired-data.ts';
 import type { ReadView } from '../store/types.ts';
 import { lastBackupOf } from './backup-advice.ts';
 import type { Facts, Finding } from './finding.ts';
@@ -19,9 +23,11 @@ import type { Facts, Finding } from './finding.ts';
 /** A change of the node that the remedy names does not evaluate the service. */
 const RECHECK_MS = 30_000;
 
-/** Detects a task that waits for the lost node of its local volume. */
+/** Detects a task that waits for the lost node of its local volume, or at a retired copy. */
 export function dataUnavailable(facts: Facts, service: Service, tasks: readonly Task[]): Finding {
   const { view, nowMs } = facts;
+  const retired = tasks.some(isUnassigned) ? retiredFinding(view, service) : undefined;
+  if (retired !== undefined) return retired;
   for (const task of tasks) {
     const set = isActive(task) && task.nodeId === '' ? setOfTask(view, service, task) : undefined;
     const [lost] = set ? lostLocations(view, set) : [];
@@ -37,6 +43,22 @@ export function dataUnavailable(facts: Facts, service: Service, tasks: readonly 
     };
   }
   return {};
+}
+
+function isUnassigned(task: Task): boolean {
+  return isActive(task) && !isOnNode(task);
+}
+
+/** A release that is about to change the service needs no remedy. */
+function retiredFinding(view: ReadView, service: Service): Finding | undefined {
+  const [mount] = retiredMounts(view, service.spec);
+  if (mount === undefined || isHeldForCarry(view, service)) return undefined;
+  const { identity, copy } = mount;
+  const node = hostnameOf(view, copy.nodeIds[0] ?? '');
+  return {
+    cause: `the service mounts ${copy.source}, which lacks later writes, because its data was copied to ${identity.name}`,
+    remedy: `deploy the service with ${identity.name} to use the current data, or run "shoal volume use ${copy.source} ${node}" to return to the earlier data`,
+  };
 }
 
 /** Returns how to continue without the lost node. A backup's age is that at the loss, so the text does not change. */

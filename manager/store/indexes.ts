@@ -73,7 +73,8 @@ export const INDEXES: {
     service: ({ services }) => services,
     node: ({ nodeId, move, left }) =>
       [nodeId, move?.toNodeId ?? '', ...left.map((one) => one.nodeId)].filter(Boolean),
-    state: ({ move, cleanups }) => [
+    state: ({ move, cleanups, identity }) => [
+      ...(identity?.retired.length ? ['transferred'] : []),
       ...(move ? ['moving'] : []),
       ...(cleanups.length > 0 ? ['cleanup'] : []),
     ],

@@ -159,7 +159,8 @@ const TABLE = {
   'data-unavailable': {
     subject: 'service',
     severity: 'critical',
-    condition: 'A task waits for the lost node that has its local volume.',
+    condition:
+      'A task waits for the lost node that has its local volume, or mounts a copy that `--keep-data` has retired.',
     delayMs: 0,
     remedy:
       'start the node again, or restore the newest backup on another node with "shoal backup restore BACKUP --replace --node NODE"',

@@ -86,6 +86,7 @@ export const FIELDS = {
   'awaits-volumes': { text: 'string' },
   /** The task would write to data that a release carries over to another volume. */
   'held-for-carry': { isCarried: 'boolean' },
+  'data-retired': { source: 'string', current: 'string', node: 'string' },
   'held-for-replacement': { volume: 'string', problem: 'string?' },
   'held-for-recovery': { hold: 'string?' },
   'rule-unmet': { rule: RULES, nodes: 'number', subject: 'string?' },

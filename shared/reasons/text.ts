@@ -87,6 +87,8 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
     isCarried
       ? 'waiting for the update, because the data was carried over to another volume'
       : 'waiting while the data is carried over to another volume',
+  'data-retired': ({ source, current, node }) =>
+    `${source} lacks later writes, because its data was copied to ${current}: deploy the service with ${current}, or return to the earlier data with "shoal volume use ${source} ${node}"`,
   'held-for-replacement': ({ volume, problem }) =>
     `waiting while the content of volume ${volume} is replaced${problem ? `: ${problem}` : ''}`,
   'held-for-recovery': ({ hold }) =>

@@ -703,6 +703,22 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  'data-identity': {
+    title: 'the records of retired copies and of the volumes of replicas',
+    usage: 'Automatic. Until all managers support it, `--keep-data` does not retire the original.',
+    since: '0.6.0',
+    // An older manager removes the records, which name no volume for it.
+    detect: {},
+    requiredInLog: false,
+  },
+  'bind-restores': {
+    title: 'restores between a bind and a named volume',
+    usage: '`shoal backup restore`, if only one of the backup and the volume belongs to a bind.',
+    since: '0.6.0',
+    detect: {},
+    requiredInLog: false,
+    requiresAllNodes: true,
+  },
   'task-sizes': {
     title: 'scheduling by measured memory use',
     usage: 'Automatic. Until all managers support it, only reservations count.',

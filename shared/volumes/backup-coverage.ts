@@ -6,12 +6,13 @@ import { exclusionsOf, selectedVolumes, stacksOf } from '../backups/volume-selec
 import type { Omission, VolumeRowJson, VolumeUserJson } from '../docker/api/volume-overview.ts';
 import type { Service, VolumeBackupSettings, VolumeLocation } from '../gen/shoal/v1/objects.ts';
 import { STACK_LABEL, VOLUME_BACKUP_LABEL } from '../labels/names.ts';
-import { isDataPath, isSystemPath } from '../model/volume/bind-paths.ts';
+import { isDataPath, isHostPath, isSystemPath } from '../model/volume/bind-paths.ts';
 import { clusterMounts, sourceOfGroup } from '../model/volume/cluster-mounts.ts';
 import { useOf, usesOfVolume } from '../model/volume/service-volumes.ts';
 import { nameBeforeSetAside } from '../model/volume/volume-name.ts';
 import type { NodeReport } from './node-report.ts';
 import type { VolumeObjects } from './overview.ts';
+import { isSuperseded } from './retired-copies.ts';
 
 export type CoverageFacts = VolumeObjects &
   Readonly<{
@@ -31,7 +32,7 @@ export function withCoverage(
   rows: readonly VolumeRowJson[],
   facts: CoverageFacts,
 ): VolumeRowJson[] {
-  const named = selectedVolumes(facts.settings?.selected ?? []);
+  const named = selectedByName(facts.settings?.selected ?? [], facts.locations);
   const copies = Map.groupBy(rows, ({ Name }) => Name);
   const records = Map.groupBy(facts.locations, ({ volume }) => volume);
   const parsed = facts.lastBackups.flatMap((name) => parseBackupName(name) ?? []);
@@ -70,6 +71,22 @@ export function withCoverage(
     };
     return { ...row, Users, Backup };
   });
+}
+
+/** Returns the volumes that a schedule names, by their current names. The selection follows data that was renamed. */
+export function selectedByName(entries: readonly string[], locations: readonly VolumeLocation[]) {
+  const currentNames = new Map(
+    locations.flatMap(({ identity }) =>
+      identity && !isHostPath(identity.name)
+        ? identity.retired
+            .filter(isSuperseded)
+            .map(({ source }) => [source, identity.name] as const)
+        : [],
+    ),
+  );
+  return new Map(
+    [...selectedVolumes(entries)].map(([name, mode]) => [currentNames.get(name) ?? name, mode]),
+  );
 }
 
 /** Reports whether a schedule neither backs up nor excludes a volume that holds data. */

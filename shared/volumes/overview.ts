@@ -12,6 +12,7 @@ import {
 } from '../gen/shoal/v1/objects.ts';
 import { volumeHealth } from './health.ts';
 import type { HostVolume, MountedVolume, NodeReport } from './node-report.ts';
+import { isSuperseded } from './retired-copies.ts';
 
 export type VolumeObjects = Readonly<{
   volumes: readonly Volume[];
@@ -37,13 +38,20 @@ export function volumeOverview(
     reports.flatMap(({ report }) => report?.mounted ?? []).map((one) => [one.id, one]),
   );
   const records = Map.groupBy(locations, ({ volume }) => volume);
+  const retired = new Set(
+    locations
+      .flatMap(({ identity }) => identity?.retired.filter(isSuperseded) ?? [])
+      .flatMap(({ source, nodeIds }) => nodeIds.map((id) => `${source} ${id}`)),
+  );
   const silent = new Set(reports.filter(({ report }) => !report).map(({ nodeId }) => nodeId));
   const rows = [
     ...volumes.map((volume) =>
       clusterRow(volume, claimsOf.get(volume.id) ?? [], byId, usage.get(volume.id)),
     ),
-    ...reports.flatMap((report) => hostRows(report, records)),
-    ...locations.filter(({ nodeId }) => silent.has(nodeId)).map(unreachableRow),
+    ...reports.flatMap((report) => hostRows(report, records, retired)),
+    ...locations
+      .filter(({ volume, nodeId }) => silent.has(nodeId) && !retired.has(`${volume} ${nodeId}`))
+      .map(unreachableRow),
   ];
   const key = ({ Name, Nodes }: VolumeRowJson) => `${Name} ${Nodes[0]?.Hostname}`;
   const NodeWarnings = reports.flatMap(({ nodeId, hostname, report, problem }) =>
@@ -93,6 +101,7 @@ function clusterRow(
 function hostRows(
   { nodeId, hostname, report }: NodeReport,
   records: ReadonlyMap<string, readonly VolumeLocation[]>,
+  retired: ReadonlySet<string>,
 ): VolumeRowJson[] {
   return (report?.own ?? []).map(
     ({ name, driver, labels, usedBytes, problem, isOutdated, isExternal, isUnwritten }) => ({
@@ -101,7 +110,11 @@ function hostRows(
       Driver: driver,
       Labels: labels,
       Nodes: [{ ID: nodeId, Hostname: hostname, Role: 'local' }],
-      ...copyField(copyState(nodeId, isOutdated, records.get(name) ?? [])),
+      ...copyField(
+        retired.has(`${name} ${nodeId}`)
+          ? 'outdated'
+          : copyState(nodeId, isOutdated, records.get(name) ?? []),
+      ),
       ...(isUnwritten && { Unwritten: true }),
       ...(usedBytes !== undefined && { UsedBytes: usedBytes }),
       Health: problem === '' ? 'healthy' : 'degraded',

@@ -217,6 +217,7 @@ export class EngineHost {
   joinedNetworks: Network[] = [];
   clusterVolumePresence: ClusterVolumePresence = 'possible';
   volumeNameLookups = 0;
+  volumeUsersError: Error | undefined;
   apparmor: ApparmorStatus = { isAvailable: false, warnings: [] };
   readonly events = new LocalEventBus(systemClock);
   readonly networks = fakeHostNetworks((change) => this.events.publish(networkEvent(change)));
@@ -693,10 +694,11 @@ export class EngineHost {
         this.volumeNameLookups += 1;
         return names.filter((name) => this.store.byName('volume', name));
       },
-      servicesOfVolume: async (name) =>
-        usesOfVolume({ services: this.store.all('service'), locations: [] }, name).map(
-          ({ service }) => service,
-        ),
+      servicesOfVolume: async (name) => {
+        if (this.volumeUsersError) throw this.volumeUsersError;
+        const uses = usesOfVolume({ services: this.store.all('service'), locations: [] }, name);
+        return { services: uses.map(({ service }) => service), isNeeded: uses.length > 0 };
+      },
       findImage: async (name) => this.elsewhere.get(name),
       backup: async function* () {
         yield Uint8Array.of(1, 2, 3);

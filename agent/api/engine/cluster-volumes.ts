@@ -48,7 +48,8 @@ export function readClusterVolumes(deps: ClusterVolumeDeps, call: Call) {
 /** Returns the records of local volumes, or undefined if this host is not a manager. */
 export function readVolumeLocations(deps: ClusterVolumeDeps, call: Call) {
   return read(deps, call, async (control, signal) => {
-    const { locations } = await control.listVolumeLocations({ volume: '', nodeId: '' }, signal);
+    const request = { volume: '', nodeId: '', withIdentities: true };
+    const { locations } = await control.listVolumeLocations(request, signal);
     return locations.flatMap(({ location }) => location ?? []);
   });
 }

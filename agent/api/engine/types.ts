@@ -33,7 +33,7 @@ import type {
   UpdateRequest,
   WatchChunk,
 } from '../../../shared/gen/shoal/v1/control.ts';
-import type { Host } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { Host, VolumeUsers } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type {
   ChangeVolumeLocationRequest,
   ChangeVolumeLocationResponse,
@@ -200,7 +200,7 @@ export interface Membership {
   /** Returns those of the names that belong to cluster volumes. Works on workers too. Throws if no manager responds. */
   clusterVolumeNames(names: readonly string[]): Promise<readonly string[]>;
   /** Returns the services whose specs use this host's copy of a local volume. Throws if no manager responds. */
-  servicesOfVolume(name: string): Promise<readonly string[]>;
+  servicesOfVolume(name: string): Promise<VolumeUsers>;
   /**
    * Streams a backup of the cluster as encoded BackupMessages. Throws ShoalError `unavailable` if this host is not a
    * manager.

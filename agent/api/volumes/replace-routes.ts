@@ -3,7 +3,7 @@ import { parseJson } from '../../../shared/json/fields.ts';
 import { COPY_PATHS } from '../../../shared/volumes/copy-protocol.ts';
 import type { LocalVolumes } from '../../containers/volume/io/local-volumes.ts';
 import { StagedDirectory } from '../../containers/volume/io/staged-directory.ts';
-import type { VolumeArchives } from '../../containers/volume/io/volume-archives.ts';
+import { layoutOf, type VolumeArchives } from '../../containers/volume/io/volume-archives.ts';
 import type { VolumeCopies } from '../../containers/volume/io/volume-copies.ts';
 import { checkVolumeName } from '../../containers/volume/names.ts';
 import { decompressed } from '../../image/io/decompress.ts';
@@ -43,7 +43,12 @@ async function fill({ copies, archives, volumes }: Deps, call: Call): Promise<Re
   let warnings: string[] = [];
   const transfer = async (stage: string, signal: AbortSignal) => {
     if (labels !== null)
-      warnings = await archives.unpackInto(stage, decompressed(call.body()), signal);
+      warnings = await archives.unpackInto(
+        stage,
+        decompressed(call.body()),
+        signal,
+        layoutOf(call.query),
+      );
     // The backup can be that of another stack's volume, so the present labels stay.
     const present = await volumes.recorded(key.name);
     return present?.labels ?? textMap.decode(parseJson(labels ?? '{}'), 'labels');
@@ -64,6 +69,7 @@ async function fillReplicated({ archives, claimedPath }: Deps, call: Call): Prom
       await staged.begin(signal),
       decompressed(call.body()),
       signal,
+      layoutOf(query),
     );
   await staged.place('-unused', signal);
   return json(warnings);

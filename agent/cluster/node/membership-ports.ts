@@ -1,6 +1,6 @@
 import type { Clock } from '../../../shared/clock.ts';
 import type { BackupMessage, ClusterInfo } from '../../../shared/gen/shoal/v1/control.ts';
-import type { Host } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { Host, VolumeUsers } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type {
   Network,
   NodeAvailability,
@@ -68,7 +68,7 @@ export interface Member {
   /** Returns those of the names that belong to cluster volumes. */
   clusterVolumeNames(names: readonly string[]): Promise<readonly string[]>;
   /** Returns the services whose specs use this node's copy of a local volume. */
-  servicesOfVolume(name: string): Promise<readonly string[]>;
+  servicesOfVolume(name: string): Promise<VolumeUsers>;
   /** Returns the usage that the driver of a mounted cluster volume reports, if any. */
   volumeUsage(volumeId: string): Promise<VolumeSpace | undefined>;
   /** Searches all nodes for an image with this name. This works only on a manager. */

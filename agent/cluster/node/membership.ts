@@ -2,6 +2,7 @@ import { within } from '../../../shared/async/within.ts';
 import { sleep } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { BackupMessage, type ClusterInfo } from '../../../shared/gen/shoal/v1/control.ts';
+import type { VolumeUsers } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Network, NodeAvailability } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
   certExpiryMs,
@@ -399,8 +400,10 @@ export class NodeMembership implements Membership {
     return this.#member?.clusterVolumePresence() ?? 'none';
   }
 
-  async servicesOfVolume(name: string): Promise<readonly string[]> {
-    return (await this.#member?.servicesOfVolume(name)) ?? [];
+  async servicesOfVolume(name: string): Promise<VolumeUsers> {
+    if (this.#member !== undefined) return await this.#member.servicesOfVolume(name);
+    if (this.#state === 'inactive') return { services: [], isNeeded: false };
+    throw new ShoalError('unavailable', `the state of this node is "${this.#state}"`);
   }
 
   async clusterVolumeNames(names: readonly string[]): Promise<readonly string[]> {

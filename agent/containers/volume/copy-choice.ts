@@ -24,7 +24,7 @@ export const CONVERTED = 'a replicated volume';
 
 /** Decides which data a task gets. The result is the same if a crash interrupted an earlier attempt. */
 export function chooseCopy(
-  { name, copyId, start }: Pick<LocalVolumeUse, 'name' | 'copyId' | 'start'>,
+  { name, copyId, start, mustExist }: Omit<LocalVolumeUse, 'leftOn'>,
   { present, setAside, staged }: FoundCopies,
 ): CopyChoice {
   const refuse = (why: string): CopyChoice => ({
@@ -48,6 +48,10 @@ export function chooseCopy(
     return refuse(`the copy of volume ${name} on this node is incomplete`);
   if (start === CopyStart.REUSE)
     return { kind: present?.movedTo === undefined ? 'present' : 'new' };
+  if (present === undefined && mustExist) {
+    const why = `volume ${name} had data, but was removed from this node: restore it with "shoal backup restore BACKUP --replace", or start without the data with "shoal volume empty ${name}"`;
+    return { kind: 'refuse', why };
+  }
   const other = refuse(`volume ${name} on this node is not the copy that the service last used`);
   return unlessRetired(present, present?.copyId === undefined ? { kind: 'present' } : other);
 }

@@ -22,7 +22,7 @@ import { explainOldVersion, replaceContent } from '../../volume/io/replace.ts';
 import { pathAt } from '../../volume/io/volume-file.ts';
 import { findNode } from '../../volume/volume-move.ts';
 import { timeText } from '../recovery/point-in-time.ts';
-import { stackBackups } from '../stack-backups.ts';
+import { currentName, stackBackups } from '../stack-backups.ts';
 import type { BackupSource } from './backup-source.ts';
 import { readCoverage } from './coverage.ts';
 import { restoreVolumeBackup } from './restore.ts';
@@ -44,10 +44,16 @@ export async function restoreInPlace(
 ): Promise<void> {
   const { stack, volume, node, own } = options;
   const [first] = given;
+  const records =
+    stack === undefined && volume === undefined ? await readLocations(engine, {}) : [];
   const planned =
     stack !== undefined && first !== undefined
       ? await planStack(engine, first, stack, options)
-      : given.map((backup) => ({ backup, Volume: volume ?? backup.volume, Node: node }));
+      : given.map((backup) => ({
+          backup,
+          Volume: volume ?? currentName(records, backup.volume),
+          Node: node,
+        }));
   const describe = (one: Readonly<{ Volume: string }>) => {
     const { atMs = 0 } = planned.find(({ Volume }) => Volume === one.Volume)?.backup ?? {};
     return `has the content of ${timeText(atMs)}`;
@@ -102,9 +108,10 @@ async function planStack(
   for (const { Stack, NameInFile } of HostPaths)
     if (Stack === stack) warn(`host path ${NameInFile} is not backed up, so it keeps its content`);
   return backups.map((backup) => {
-    const isReplicated = rows.some(({ Name, ID }) => Name === backup.volume && ID !== '');
-    const isLost = !isReplicated && holderOf(backup, locations, nodes) === undefined;
-    return { backup, Volume: backup.volume, Node: isLost ? node : undefined };
+    const Volume = currentName(locations, backup.volume);
+    const isReplicated = rows.some(({ Name, ID }) => Name === Volume && ID !== '');
+    const isLost = !isReplicated && !holderOf({ ...backup, volume: Volume }, locations, nodes);
+    return { backup, Volume, Node: isLost ? node : undefined };
   });
 }
 
@@ -148,7 +155,13 @@ async function upload(
   if (holder === undefined)
     throw new Error(`no node that is up has volume ${Volume}: choose one with --node`);
   const FromVolume = stagedName(Volume, newId(systemRandom));
-  const to = { volume: FromVolume, node: holder.ID, mustExist: false, keepsRecords: true };
+  const to = {
+    volume: FromVolume,
+    node: holder.ID,
+    mustExist: false,
+    keepsRecords: true,
+    replaces: Volume,
+  };
   await restoreVolumeBackup(engine, { ...own, ...backup }, to, showBytes('read'));
   clearProgress();
   return { Volume, Node: holder.ID, FromVolume };

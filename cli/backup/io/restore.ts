@@ -5,6 +5,9 @@ import { gzippedArchive } from '../../../shared/backups/io/archive-compression.t
 import { openStoredVolume } from '../../../shared/backups/io/volume-backup.ts';
 import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
 import { writeStreamToFile } from '../../../shared/io/write-stream.ts';
+import { type LayoutChange, layoutChange } from '../../../shared/model/volume/derived-volumes.ts';
+import { clusterFeatures } from '../../../shared/project/plan/check-steps.ts';
+import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { createFileAtomically } from '../../files/io/atomic-file.ts';
 import { recordCopy } from '../../volume/io/locations.ts';
@@ -20,6 +23,8 @@ export type VolumeDestination =
       mustExist: boolean;
       /** Set if the managers' record of the volume already names the node. */
       keepsRecords?: boolean;
+      /** The volume whose content this temporary one is going to replace. */
+      replaces?: string;
     }>;
 
 /** Restores the backup of a volume, and returns a message for the user. */
@@ -45,7 +50,7 @@ export async function restoreVolumeBackup(
       });
       return `wrote volume ${from.volume} ${origin} to ${to.file}`;
     }
-    const path = await archivePath(engine, to, labels);
+    const path = await archivePath(engine, to, labels, await layoutFor(engine, from.volume, to));
     await upload(engine, path, counted);
     if (!path.startsWith('/cluster/') && !to.keepsRecords)
       await recordCopy(engine, to.volume, to.node);
@@ -75,14 +80,39 @@ export async function upload(
   });
 }
 
+/** Returns how the files move so that services find them. A volume that no service has used gets the backup as it is. */
+async function layoutFor(
+  engine: Engine,
+  from: string,
+  { volume, replaces }: Exclude<VolumeDestination, { file: string }>,
+): Promise<LayoutChange | undefined> {
+  const layout = layoutChange(from, replaces ?? volume);
+  if (layout === undefined) return undefined;
+  const isOfService = async () => {
+    // A worker, or a host that is in no cluster, has no records.
+    const records = await readLocations(engine, { volume }).catch((error: unknown) => {
+      if (error instanceof EngineError && error.status === 503) return [];
+      throw error;
+    });
+    return records.length > 0;
+  };
+  if (replaces === undefined && !(await isOfService())) return undefined;
+  if ((await clusterFeatures(engine)).has('bind-restores')) return layout;
+  throw new Error(
+    'a restore between a bind and a named volume requires Shoal 0.6.0: upgrade all nodes',
+  );
+}
+
 async function archivePath(
   engine: Engine,
   { volume, node, mustExist }: Exclude<VolumeDestination, { file: string }>,
   labels: Readonly<Record<string, string>>,
+  layout: LayoutChange | undefined,
 ): Promise<string> {
   const query = new URLSearchParams(
     Object.entries(labels).map(([key, value]): [string, string] => ['label', `${key}=${value}`]),
   );
+  if (layout !== undefined) query.set('layout', layout);
   if (node !== undefined) return `/nodes/${encodeURIComponent(node)}${volumePath(volume)}?${query}`;
   const found = await engine
     .get<VolumeJson>(`/volumes/${encodeURIComponent(volume)}`)

@@ -26,7 +26,9 @@ export function lostCluster(objects: readonly StoreObject[]): LostCluster {
     services: kinds.flatMap((one) => (one.$case === 'service' ? [one.value] : [])),
     tasks: kinds.flatMap((one) => (one.$case === 'task' ? [one.value] : [])),
     volumes: kinds.flatMap((one) => (one.$case === 'volume' ? [one.value] : [])),
-    locations: kinds.flatMap((one) => (one.$case === 'location' ? [one.value] : [])),
+    locations: kinds.flatMap((one) =>
+      one.$case === 'location' && !one.value.identity ? [one.value] : [],
+    ),
   };
 }
 

@@ -52,7 +52,12 @@ const ON_THIS_HOST: Readonly<Record<string, Operation>> = {
     id: 'VolumeImport',
     summary: 'Restore a tar archive into a new or empty volume',
     description: 'The archive can be compressed. If the request fails, nothing changes.',
-    query: { 'label?': array(string(), 'Labels for a new volume, as `KEY=VALUE`.') },
+    query: {
+      'label?': array(string(), 'Labels for a new volume, as `KEY=VALUE`.'),
+      'layout?': string(
+        '`from-bind` restores the backup of a bind into a named volume, and `to-bind` does the reverse.',
+      ),
+    },
     body: { type: TAR },
     responses: RESTORED,
   },

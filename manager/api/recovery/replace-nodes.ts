@@ -111,7 +111,22 @@ export function recordActions(
   location: VolumeLocation | undefined,
   pairs: readonly NodeReplacement[],
 ): StoreAction[] {
-  const nodeId = pairs.find(({ lostId }) => lostId === location?.nodeId)?.newId;
+  const newIdOf = (id?: string) => pairs.find(({ lostId }) => lostId === id)?.newId;
+  if (location?.identity !== undefined) {
+    const { holders, retired } = location.identity;
+    const identity = {
+      ...location.identity,
+      holders: holders.map((one) => ({ ...one, nodeId: newIdOf(one.nodeId) ?? one.nodeId })),
+      retired: retired.map((one) => ({
+        ...one,
+        nodeIds: one.nodeIds.map((id) => newIdOf(id) ?? id),
+      })),
+    };
+    return sameValue(identity, location.identity)
+      ? []
+      : locationActions([{ ...location, identity }]);
+  }
+  const nodeId = newIdOf(location?.nodeId);
   if (location === undefined || nodeId === undefined) return [];
   const ended = { left: [], cleanups: [], move: undefined, moveError: '', isArriving: false };
   const nodeName = hostnameOf(view, nodeId);

@@ -1,13 +1,9 @@
-import {
-  labeledConsistency,
-  selectedVolumes,
-  stacksOf,
-} from '../../../shared/backups/volume-selection.ts';
+import { labeledConsistency, stacksOf } from '../../../shared/backups/volume-selection.ts';
 import type { VolumeRowJson } from '../../../shared/docker/api/volume-overview.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { VolumeBackupSettings } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
-import { withCoverage } from '../../../shared/volumes/backup-coverage.ts';
+import { selectedByName, withCoverage } from '../../../shared/volumes/backup-coverage.ts';
 import { collectReports } from '../../../shared/volumes/node-report.ts';
 import { claimingNodes, volumeOverview } from '../../../shared/volumes/overview.ts';
 import { volumeObjects } from '../../model/volumes/volume-objects.ts';
@@ -31,7 +27,7 @@ export async function surveyVolumes(
   settings: VolumeBackupSettings,
   signal: AbortSignal,
 ): Promise<VolumeSurvey> {
-  const named = selectedVolumes(settings.selected);
+  const named = selectedByName(settings.selected, [...store.all('location')]);
   const objects = volumeObjects(store);
   const clusterNames = new Set(objects.volumes.map(({ spec }) => spec?.name));
   const needsHosts =

@@ -1,12 +1,18 @@
-import type { CopyCleanup, VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
+import type {
+  CopyCleanup,
+  DataIdentity,
+  VolumeLocation,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { supports } from '../../../shared/version-gates/support.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
 import { locationActions, withLeft } from '../../model/volumes/locations/records.ts';
 import { activeTasks, isActive, mounters } from '../../model/volumes/locations/volume-set.ts';
+import { mountsSource } from '../../safety/retired-data.ts';
 import { removeAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { VolumeFacts } from './copier.ts';
@@ -48,6 +54,7 @@ export async function forgetIfRemoved(
   signal: AbortSignal,
 ): Promise<void> {
   const { id, meta, volume, nodeId, cleanups, left, move } = location;
+  if (location.identity !== undefined && isReferenced(store, location.identity)) return;
   if (move || cleanups.length + left.length > 0 || mounters(store, location).length > 0) return;
   if (nodeId !== '') {
     const node = store.get('node', nodeId);
@@ -60,6 +67,15 @@ export async function forgetIfRemoved(
     if (facts.isPresent) return;
   }
   await writer.write([removeAction('location', id, meta?.version)], signal);
+}
+
+/** Reports whether data still has a copy or a user. Only a service shows that a host path is still of interest. */
+function isReferenced(view: ReadView, { name, retired }: DataIdentity): boolean {
+  if (view.countByKey('location', 'volume', name) > 0 || view.byName('volume', name)) return true;
+  const sources = [name, ...(isHostPath(name) ? retired.map(({ source }) => source) : [])];
+  return [...view.all('service')].some(({ spec }) =>
+    sources.some((one) => mountsSource(spec, one)),
+  );
 }
 
 async function perform(

@@ -4,6 +4,7 @@ import {
   type Task,
   type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
 import {
   type LeaderDeps,
   type LoopBody,
@@ -11,6 +12,7 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../../model/loop/loop.ts';
+import { identitiesAfterStart, recordsIdentities } from '../../model/volumes/locations/identity.ts';
 import { isLeaving, placedLocations } from '../../model/volumes/locations/placed.ts';
 import { locationActions, recordRunning } from '../../model/volumes/locations/records.ts';
 import {
@@ -33,7 +35,8 @@ const ROUND_TASKS = 500;
 
 /**
  * Runs the leader loop that keeps the records in line with the tasks. It records the volumes of tasks that were assigned
- * without records, as before an upgrade, and marks a copy as used once a task has started with it.
+ * without records, as before an upgrade, and marks a copy as used once a task has started with it. It also keeps the
+ * identity of each written volume.
  */
 export function runRecorder(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
   return runLeaderLoop(deps, new Recorder(deps.store), signal);
@@ -46,6 +49,7 @@ class Recorder implements LoopBody {
   readonly #dirty = new Set<string>();
   #inProgress: string[] = [];
   #isEnabled = false;
+  #hasIdentities = false;
 
   constructor(view: ReadView) {
     this.#view = view;
@@ -58,7 +62,7 @@ class Recorder implements LoopBody {
   onCommit({ changes }: ChangeBatch): boolean {
     const scaledDown = new Set<string>();
     for (const { table, object, action } of changes) {
-      if (table === 'node' && !this.#isEnabled) this.#checkGate();
+      if (table === 'node' && !this.#hasIdentities) this.#checkGate();
       if (!this.#isEnabled || action === 'remove') continue;
       if (table === 'task') this.#track(object);
       else if (table === 'service' && hasPlainVolumes(object.spec?.task)) this.#trackAll(object.id);
@@ -78,10 +82,12 @@ class Recorder implements LoopBody {
     for (const id of this.#dirty) {
       if (this.#inProgress.length === ROUND_TASKS) break;
       const task = this.#view.get('task', id);
-      const { locations = [], update = [] } = task === undefined ? {} : this.#changesFor(task);
+      const { locations: copies = [], update = [] } = task ? this.#changesFor(task) : {};
+      const locations = [...copies, ...(task ? this.#identitiesOf(task) : [])];
+      const names = locations.map(({ volume, identity }) => identity?.name ?? volume);
       // A transaction can write a record only once.
-      if (locations.some(({ volume }) => written.has(volume))) continue;
-      for (const { volume } of locations) written.add(volume);
+      if (names.some((name) => written.has(name))) continue;
+      for (const name of names) written.add(name);
       this.#dirty.delete(id);
       this.#inProgress.push(id);
       if (locations.length > 0) units.push([...locationActions(locations), ...update]);
@@ -107,9 +113,20 @@ class Recorder implements LoopBody {
     return { locations: running.locations, update: [updateAction('task', running.task)] };
   }
 
+  #identitiesOf(task: Task): VolumeLocation[] {
+    const service = this.#view.get('service', task.serviceId);
+    // A task can complete between two rounds. One that was replaced must not displace its successor.
+    const isCurrent = isWanted(task.desiredState) && hasStarted(task);
+    return this.#hasIdentities && service && isCurrent
+      ? identitiesAfterStart(this.#view, service, task)
+      : [];
+  }
+
   #checkGate(): void {
-    this.#isEnabled = recordsLocations(this.#view);
-    if (!this.#isEnabled) return;
+    const wasEnabled = this.#isEnabled;
+    this.#isEnabled ||= recordsLocations(this.#view);
+    this.#hasIdentities = this.#isEnabled && recordsIdentities(this.#view);
+    if (!this.#isEnabled || (wasEnabled && !this.#hasIdentities)) return;
     for (const { id, spec } of this.#view.all('service')) {
       if (hasPlainVolumes(spec?.task)) this.#trackAll(id);
     }

@@ -52,6 +52,7 @@ export async function runLocalVolumes(
     if (change.table === 'location') {
       const { object, previous } = change;
       recorded.notify();
+      if (object.identity !== undefined) return;
       if (object.cleanups.length > 0) cleanups.request(object.id);
       const isRequest = object.move?.isRequested === true && object.move.id !== previous?.move?.id;
       moves.request(object.id, isRequest ? 'now' : 'soon');
@@ -159,7 +160,11 @@ async function forgetRemoved(
   while (!signal.aborted) {
     if (store.count('location') === 0) await recorded.wait(signal);
     await sleepOrAbort(clock, FORGET_INTERVAL_MS, signal);
-    for (const location of [...store.all('location')]) {
+    // An identity is forgotten after its copies.
+    const all = [...store.all('location')].sort(
+      (a, b) => Number(!b.identity) - Number(!a.identity),
+    );
+    for (const location of all) {
       if (signal.aborted) return;
       await forgetIfRemoved(deps, location, signal).catch((error: unknown) => {
         log.debug('failed to check a volume', { volume: location.id, error: messageOf(error) });

@@ -10,6 +10,8 @@ import {
 import type { CreateReleaseRequest } from '../../../shared/gen/shoal/v1/releases.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { PLACE_VOLUME_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
+import { isOneOff } from '../../../shared/model/service/one-off.ts';
+import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { isHostPath, isWithin } from '../../../shared/model/volume/bind-paths.ts';
 import { isWholeVolume } from '../../../shared/project/changes/carries.ts';
 import type { Facts } from '../../../shared/project/changes/facts.ts';
@@ -18,12 +20,16 @@ import { findingText } from '../../../shared/project/changes/text.ts';
 import { absolutePath } from '../../../shared/project/compose/paths.ts';
 import { isAvailabilityRefusal } from '../../../shared/reasons/read.ts';
 import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';
+import { isSuperseded } from '../../../shared/volumes/retired-copies.ts';
 import { isDown, meets } from '../../model/nodes/node-state.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
+import { identityOf } from '../../model/volumes/locations/identity.ts';
 import { slotCount } from '../../model/volumes/locations/slot-volumes.ts';
 import { isActive } from '../../model/volumes/locations/volume-set.ts';
+import { replacementObstacle } from '../../model/volumes/replacements.ts';
 import { grantStop } from '../../safety/grant.ts';
+import { waitsAt } from '../../safety/retired-data.ts';
 import { type Data, dataOf, overlap, sourcesOf } from '../../safety/written-data.ts';
 import { requireAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -98,7 +104,10 @@ export function planCarries(
         refusalOf(taker, `its data at ${replacement.path} cannot be copied: ${problem}`),
       );
     for (const carry of typeof own === 'string' || problem ? [] : own) {
-      const setsAside = rules.allowsDestructive || isOutdated(store, rules.history, carry.to);
+      const setsAside =
+        rules.allowsDestructive ||
+        isRetired(store, carry) ||
+        isOutdated(store, rules.history, carry.to);
       add(carries, { ...carry, setsAside });
     }
   }
@@ -195,6 +204,8 @@ function siteProblem(view: ReadView, site: Site, { live, spec }: Entry, path: st
   if (node === undefined || isDown(node)) return `${name} has it, and is down. Wait for that node`;
   if (!supports(node.description?.features, 'data-carries'))
     return unsupportedMessage(node, 'data-carries');
+  const replacing = replacementObstacle(view, [{ volume: source }]);
+  if (replacing !== undefined) return `${replacing}. Try again when that has ended`;
   if (isMoving) return `volume ${source} is being moved. Try again when the move has ended`;
   const limit = view.cluster()?.spec?.taskHistoryLimit;
   if (source === '' && (limit === 0 || limit === 1))
@@ -231,7 +242,8 @@ function conflictOf(
       own.some((one) => owners.length > 0 && one.to?.source === to?.source && one.nodeId !== nodeId)
     )
       return 'several nodes have their own copy, and only one would remain. Change the volume and the number of replicas in separate deployments';
-    const user = others.find((spec) => mountOf(spec, to?.source ?? '') !== undefined);
+    const target = to?.source ?? '';
+    const user = others.find((spec) => mountOf(spec, target) && !waitsAt(view, { spec }, target));
     if (user !== undefined) return `${user.name} already mounts ${placeText(to)}. Use another name`;
     const foreign = others.find(
       (spec) => spec.labels[STACK_LABEL] !== stack && writesTo(spec, from),
@@ -240,6 +252,8 @@ function conflictOf(
       return `${foreign.name}, which is not part of the stack, writes to it. Remove that service or its mount first`;
   }
   const stopped = new Set([...earlier, ...own].flatMap((one) => [...one.writers, ...one.sharers]));
+  const oneOff = oneOffObstacle(view, [...earlier, ...own]);
+  if (oneOff !== undefined) return oneOff;
   const tasks = entries
     .flatMap(({ name, live }) => (live && stopped.has(name) ? replicaTasks(view, live.id) : []))
     .filter(isActive);
@@ -247,6 +261,24 @@ function conflictOf(
   return refusal && isAvailabilityRefusal(refusal)
     ? `all tasks of ${[...stopped].join(', ')} have to stop together, which leaves too few ready replicas. To accept that, add --allow-downtime`
     : undefined;
+}
+
+/** Returns why the writers cannot stop now. Nothing would start a one-off task again, so no carry stops one. */
+export function oneOffObstacle(view: ReadView, carries: readonly DataCarry[]): string | undefined {
+  const names = new Set(carries.flatMap(({ writers, sharers }) => [...writers, ...sharers]));
+  const task = [...names]
+    .flatMap((name) => [...view.tasksOfService(view.byName('service', name)?.id ?? '')])
+    .find((one) => isOneOff(one) && isOnNode(one) && isActive(one));
+  return (
+    task &&
+    `"shoal run" has a task of ${task.serviceName} running. Wait until it has exited, or interrupt it`
+  );
+}
+
+/** Reports whether the target of a carry is an original of its source, so that it has no data of its own. */
+function isRetired(view: ReadView, { from, to }: DataCarry): boolean {
+  const retired = identityOf(view, from?.source ?? '')?.retired ?? [];
+  return retired.some((copy) => copy.source === to?.source && isSuperseded(copy));
 }
 
 /** Adds a carry, or merges it with the one that makes the same copy. */

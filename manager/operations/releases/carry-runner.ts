@@ -10,6 +10,7 @@ import {
   type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
+import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isOnNode, isWanted } from '../../../shared/model/service/task-state.ts';
 import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
@@ -26,7 +27,7 @@ import { claimExemption } from '../../safety/stop.ts';
 import { taskStopAction } from '../../store/desired-state.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
-import { carryText, REQUIRE_CARRIES, setAsideText } from './carries.ts';
+import { carryText, oneOffObstacle, REQUIRE_CARRIES, setAsideText } from './carries.ts';
 import { isOccupied, performStep } from './carry-client.ts';
 import { sitesOf } from './carry-sites.ts';
 import type { EffectDeps } from './effects.ts';
@@ -129,6 +130,7 @@ export class CarryRunner {
 
   async #finish(release: Release, carries: readonly DataCarry[], signal: AbortSignal) {
     const { store } = this.#deps;
+    await this.#awaitOneOffTasks(release, carries, signal);
     // Rewriting the pending tasks fails an assignment that the scheduler has decided before the hold.
     await this.#write(release, signal, (now) => [
       ...inPhase(now, carries, CarryPhase.STOPPING),
@@ -143,6 +145,18 @@ export class CarryRunner {
       for (const carry of carries) checkSites(store, now, carry);
       return [...inPhase(now, carries, CarryPhase.DONE), ...recordActions(store, carries)];
     });
+  }
+
+  /** Waits for the one-off tasks that were started during the first pass. The services keep running meanwhile. */
+  async #awaitOneOffTasks(release: Release, carries: readonly DataCarry[], signal: AbortSignal) {
+    const { store, clock } = this.#deps;
+    const untilMs = clock.monotonicMs() + release.timeoutMs;
+    for (;;) {
+      const obstacle = oneOffObstacle(store, carries);
+      if (obstacle === undefined) return;
+      if (clock.monotonicMs() > untilMs) throw new Error(obstacle);
+      await sleep(clock, RETRY_MS, signal);
+    }
   }
 
   /** Stops the tasks that write to the sources, and waits until their nodes have reported their exits. */
@@ -238,12 +252,12 @@ function stoppedServices(view: ReadView, carries: readonly DataCarry[]): Service
   return [...names].flatMap((name) => view.byName('service', name) ?? []);
 }
 
-/** The task of a job that keeps its data runs to its end, because nothing would start it again. */
+/** A one-off task, or that of a job that keeps its data, runs to its end, because nothing would start it again. */
 function stopActions(view: ReadView, carries: readonly DataCarry[]): StoreAction[] {
   return stoppedServices(view, carries).flatMap((service) => {
     const isWriter = carries.some(({ writers }) => writers.includes(nameOf(service)));
     const tasks = [...view.tasksOfService(service.id)]
-      .filter((task) => isOnNode(task) && isWanted(task.desiredState))
+      .filter((task) => isOnNode(task) && isWanted(task.desiredState) && !isOneOff(task))
       .filter(({ jobIteration }) => isWriter || jobIteration === undefined);
     const facts = { view, service, tasks: () => replicaTasks(view, service.id) };
     const approval = claimExemption(facts, 'data-carry', tasks);

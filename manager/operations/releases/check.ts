@@ -24,6 +24,7 @@ import {
   readableEntries,
   sourcesInQuestion,
 } from './plan-facts.ts';
+import { withoutRetiredData } from './retirement.ts';
 import { localSources, type SourceDeps, storageStates } from './sources.ts';
 
 /**
@@ -72,7 +73,8 @@ export async function checkDeployment(
   );
   const leftOver = leftOverAmong(readable, watched);
   const sources = sourcesInQuestion(readable, { leftOver }).filter((one) => known.has(one));
-  const storage = await storageStates(deps, sources, signal);
+  const states = await storageStates(deps, sources, signal);
+  const storage = withoutRetiredData(store, entries, states);
   // Other refusals come first, so that no node is asked about a volume that the caller cannot mount.
   if (request.keepData && refusals.length === 0 && allowed.length === entries.length) {
     const carried = requestedCarries(store, readable, { storage, leftOver }, request);

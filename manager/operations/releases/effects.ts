@@ -24,6 +24,7 @@ import { incompleteDataWarnings } from './initializing.ts';
 import { mergedSpec } from './merge.ts';
 import { keepsSteps } from './pending-steps.ts';
 import { Recorder, releaseId } from './record.ts';
+import { identityActions, withCarriedMounts } from './retirement.ts';
 import { planUndo } from './rollback.ts';
 import type { FoundSources } from './sources.ts';
 import type { Failure } from './step.ts';
@@ -71,28 +72,33 @@ export async function applyEntry(
   ];
   const progress = updateAction('release', { ...release, services, warnings });
   const actions = withMigrationMarks(store, { ...release, services }, draft.actions);
+  const identities = identityActions(store, release, entry, deps.clock.now());
+  const writes = [...withCarryMark(release, entry, actions), ...identities];
   const subject = { action: entry.action, kind: 'service', name: entry.name, id: serviceId };
   await audit.follow(
     caller,
     () => subject,
-    () => recorder.write(writer, [], [...withCarryMark(release, entry, actions), progress]),
+    () => recorder.write(writer, [], [...writes, progress]),
   );
   return undefined;
 }
 
-/** Adds `carriedSpecVersion` to the update of a service whose data was carried over, so that its earlier spec never runs again. */
+/** Adds `carriedSpecVersion` to the update of a service whose data was carried over, so that its earlier mounts are never used again. */
 function withCarryMark(
-  { carries }: Release,
+  release: Release,
   { name, serviceId }: ReleaseService,
   actions: readonly StoreAction[],
 ): readonly StoreAction[] {
-  if (!carries.some(({ writers }) => writers.includes(name))) return actions;
+  const isWriter = release.carries.some(({ writers }) => writers.includes(name));
+  if (!isWriter && !release.carries.some(({ takers }) => takers.includes(name))) return actions;
   const marked = actions.map((one) => {
     const object = one.action?.$case === 'update' ? one.action.value.kind : undefined;
     if (object?.$case !== 'service' || object.value.id !== serviceId) return one;
+    const { spec, previousSpec, specVersion } = object.value;
     return updateAction('service', {
       ...object.value,
-      carriedSpecVersion: object.value.specVersion,
+      previousSpec: withCarriedMounts(release, previousSpec, spec),
+      ...(isWriter && { carriedSpecVersion: specVersion }),
     });
   });
   return [REQUIRE_CARRIES, ...marked];

@@ -35,6 +35,7 @@ import { checkPermission, subjectOf } from '../../api/control/permissions/method
 import type { NodeListeners } from '../../api/control/permissions/rules.ts';
 import { invalid, precondition } from '../../model/errors.ts';
 import { isRunning, kindOf, stateOf } from '../../model/services/releases.ts';
+import { recordsIdentities } from '../../model/volumes/locations/identity.ts';
 import { createAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { REQUIRE_CARRIES, requestedCarries } from './carries.ts';
@@ -65,6 +66,7 @@ import {
 } from './plan-facts.ts';
 import { Recorder } from './record.ts';
 import { collect, historyRemoval } from './retention.ts';
+import { withoutRetiredData } from './retirement.ts';
 import { planRollback, type RollbackRequest } from './rollback.ts';
 import {
   type FoundSources,
@@ -244,7 +246,8 @@ export class Releases {
       .filter(({ entry }) => readable.some(({ name }) => name === entry.name))
       .map(({ entry, error }) => refusalText(entry, error.message));
     if (request.allowDestructive === undefined) return { release, refusals, facts: undefined };
-    const storage = await storageStates(this.#deps, sourcesInQuestion(readable), signal);
+    const states = await storageStates(this.#deps, sourcesInQuestion(readable), signal);
+    const storage = withoutRetiredData(store, entries, states);
     const earlier = beforeOutsideChanges(store, historyOf(store, request.stack));
     const isOwner = entries.every(({ spec, live }) => canChange(this.#caller, spec ?? live?.spec));
     if (request.keepData && isOwner) {
@@ -301,7 +304,7 @@ async function create(
   deps: ControlDeps,
   actor: Actor,
   request: CreateReleaseRequest,
-  { found, storage }: NodeReports,
+  { found, storage: states }: NodeReports,
 ): Promise<Outcome> {
   const { stack, note, allowDowntime, keepData, plan: wanted } = request;
   const { store, writer, clock, random } = deps;
@@ -333,6 +336,7 @@ async function create(
         keepData,
       });
   const known = deployment ? factsOfDeployment(planned.entries, deployment) : {};
+  const storage = states && withoutRetiredData(store, planned.entries, states);
   if (keepData && !storage) return { inQuestion: sourcesInQuestion(planned.entries, known) };
   const carried =
     keepData && storage
@@ -375,8 +379,9 @@ async function create(
   }
   const baseline = newest === undefined ? baselineOf(plan) : undefined;
   const fields = { author: authorOf(caller), note, timeoutMs, expiresAtMs, allowDowntime };
+  const isReviewed = request.allowDestructive !== undefined && recordsIdentities(store);
   const number = (newest?.number ?? (baseline ? 1 : 0)) + 1;
-  const release = recorder.release(plan, { ...fields, number });
+  const release = recorder.release(plan, { ...fields, number, ...(isReviewed && { isReviewed }) });
   const actions = [createAction('release', release)];
   if (release.carries.length > 0) actions.unshift(REQUIRE_CARRIES);
   if (baseline) {

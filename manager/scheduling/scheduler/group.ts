@@ -14,6 +14,7 @@ import { isActive as isScalingActive, scalingOf } from '../../model/services/sca
 import { isUpdating } from '../../model/services/service-policy.ts';
 import { hostnameOf, needsPlugin } from '../../model/volumes/claims.ts';
 import { drillObstacle, drillTask, isDrill } from '../../model/volumes/drill.ts';
+import { idleCopiesFor } from '../../model/volumes/locations/identity.ts';
 import {
   hasOneSlot,
   placementGroupOf,
@@ -28,6 +29,7 @@ import {
 import { carryHoldOf } from '../../safety/carried-data.ts';
 import { type Home, homeOf } from '../../safety/home.ts';
 import { replacementHoldOf } from '../../safety/replaced-data.ts';
+import { retiredHoldOf } from '../../safety/retired-data.ts';
 import { labelFilterKey } from '../../store/indexes.ts';
 import type { ReadView } from '../../store/types.ts';
 import { affinityRulesOf } from './affinity.ts';
@@ -137,7 +139,9 @@ export function separateGroupOf(
       tasks
         .values()
         .map((task) => replacementHoldOf(store, task))
-        .find(Boolean),
+        .find(Boolean) ??
+      retiredHoldOf(store, tasks),
+    idleCopies: service && idleCopiesFor(store, service, tasks),
     heldAtVolume: new Set(tasks.filter((task) => isHeld(store, task)).map(({ id }) => id)),
     relievedNodeIds: relievedNodes(store, tasks),
     outgoing: service && outgoingTasks(store, service),

@@ -51,6 +51,8 @@ export type Group = Readonly<{
   volumeMove?: VolumeMove | undefined;
   /** Set if the tasks would write to data that is carried over to another volume. */
   dataHold?: Reason | undefined;
+  /** For the tasks of new slots, the nodes with a copy of their volumes that no replica uses, by task id. */
+  idleCopies?: ReadonlyMap<string, string> | undefined;
   /** The cluster volumes and their claims. Set only if the tasks mount a cluster volume. */
   storage?: StorageView | undefined;
   /** The volumes that earlier placements have taken. By default, the planner tracks them until the round ends. */
@@ -321,8 +323,9 @@ export class Planner {
     const rule = group.rules?.volume ?? 'prefer';
     if (rule === 'ignore') return group.tasks;
     return group.tasks.filter((task) => {
-      if (task.volumeNodeId === undefined) return true;
-      if (task.volumeNodeId === group.volumeMove?.fromNodeId) {
+      const nodeId = task.volumeNodeId ?? group.idleCopies?.get(task.id);
+      if (nodeId === undefined) return true;
+      if (nodeId === group.volumeMove?.fromNodeId) {
         const { volume, toNodeId } = group.volumeMove;
         const to = cluster.node(toNodeId)?.description?.hostname ?? toNodeId;
         decisions.push({
@@ -333,10 +336,10 @@ export class Planner {
         });
         return false;
       }
-      const node = cluster.node(task.volumeNodeId);
+      const node = cluster.node(nodeId);
       const seen = node && { node, usage: cluster.usage(node.id) };
       const failed = seen && filters.find((filter) => !filter.passes(seen));
-      const isFailing = cluster.failures(task.volumeNodeId, group.key) >= FAILURES_TO_AVOID;
+      const isFailing = cluster.failures(nodeId, group.key) >= FAILURES_TO_AVOID;
       if (seen && failed === undefined && (rule === 'require' || !isFailing)) {
         decisions.push(this.#assign(group, task, seen.node));
         for (const filter of filters) filter.placed?.(seen.node);
@@ -347,7 +350,7 @@ export class Planner {
         seen && filters.every((filter) => filter.changes || filter.passes(seen));
       const isHeld = !isFailing && lacksCapacity && group.heldAtVolume?.has(task.id);
       if (rule !== 'require' && !isHeld) return true;
-      const name = node?.description?.hostname ?? task.volumeNodeId;
+      const name = node?.description?.hostname ?? nodeId;
       const cause = (seen && failed?.detail(seen)) ?? other('which was removed');
       const home = `the volumes of this slot are on ${name}`;
       const refusal = refusalFor({ code: 'home-unsuitable', home, cause });

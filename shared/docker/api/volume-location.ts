@@ -17,6 +17,8 @@ export type VolumeLocationJson = Readonly<{
   Waiting: string;
   /** The names of the nodes with earlier data that the tasks continued without, oldest last. */
   LeftOn: readonly string[];
+  /** The names that the data had before `--keep-data`, if any. Their backups can be restored into this volume. */
+  FormerVolumes?: readonly string[];
   /** Present while the volume is moving or has to move. */
   Move?: Readonly<{
     /** The `CopyID` that the volume has after the move. Empty until the move has begun. */

@@ -4,7 +4,7 @@ export const VOLUME_HEALTHS = ['healthy', 'degraded', 'waiting', 'creating', 're
 export type VolumeHealth = (typeof VOLUME_HEALTHS)[number];
 
 /**
- * Whether services use a node's copy of a local volume. `outdated` was replaced by a move, `left behind` has the data from
+ * Whether services use a node's copy of a local volume. `outdated` was replaced by a move or by `--keep-data`, `left behind` has the data from
  * before a failover, and `not current` is any other volume whose name has a record on another node.
  */
 export type CopyState = 'current' | 'outdated' | 'left behind' | 'not current';

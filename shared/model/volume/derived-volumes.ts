@@ -30,3 +30,12 @@ export function derivedVolumeKey(prefix: string, path: string): string {
   // The hash distinguishes paths that differ only in characters that a volume name cannot have.
   return [prefix, ...words, shortHash(path)].join('-');
 }
+
+/** How the files of a backup move during a restore. The volume of a bind has them in a directory, and other volumes at the top. */
+export type LayoutChange = 'from-bind' | 'to-bind';
+
+/** Returns the change that a backup of the volume `from` needs to become the content of the volume `to`. */
+export function layoutChange(from: string, to: string): LayoutChange | undefined {
+  if (isBindVolumeName(from) === isBindVolumeName(to)) return undefined;
+  return isBindVolumeName(from) ? 'from-bind' : 'to-bind';
+}

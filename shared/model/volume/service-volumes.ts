@@ -7,7 +7,12 @@ import type {
   VolumeLocation,
 } from '../../gen/shoal/v1/objects.ts';
 import { asObject, parseJson } from '../../json/fields.ts';
-import { BINDS_LABEL, IMAGE_VOLUME_LABEL, STACK_LABEL } from '../../labels/names.ts';
+import {
+  BINDS_LABEL,
+  IMAGE_VOLUME_LABEL,
+  PLACE_VOLUME_LABEL,
+  STACK_LABEL,
+} from '../../labels/names.ts';
 import { meetsConstraints, parseConstraints } from '../service/constraint.ts';
 import { replicasOf } from '../service/replicas.ts';
 import { isClusterMount } from './cluster-mounts.ts';
@@ -42,13 +47,22 @@ export function usesOfVolume(
   node?: Node,
 ): VolumeUse[] {
   const uses: VolumeUse[] = [];
-  for (const service of services) {
+  const all = [...services];
+  const ofVolume = locations.filter((one) => one.volume === volume);
+  const isOrphaned = (record: VolumeLocation) =>
+    record.nodeId !== '' && !all.some(({ spec }) => record.services.includes(spec?.name ?? ''));
+  for (const service of all) {
     const { spec } = service;
     const mount = spec?.task?.container?.mounts.find((one) => selects(service, one, volume, node));
     if (spec === undefined || mount === undefined) continue;
-    const records = locations.filter(
-      (one) => one.volume === volume && one.services.includes(spec.name),
-    );
+    const own = ofVolume.filter((one) => one.services.includes(spec.name));
+    // A renamed service takes over the only record of a removed one when its first task is scheduled.
+    const inherits =
+      own.length === 0 &&
+      ofVolume.length === 1 &&
+      replicasOf(spec) === 1 &&
+      spec.labels[PLACE_VOLUME_LABEL] === 'follow';
+    const records = inherits ? ofVolume.filter(isOrphaned) : own;
     if (node === undefined || usesCopyOn(node, spec, records))
       uses.push(useOf(spec, mount, volume));
   }

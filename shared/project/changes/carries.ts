@@ -71,7 +71,7 @@ function obstacleTo(
   finding: Replacement,
   all: readonly Replacement[],
   { before, after }: Transition,
-  { leftOver = [] }: Facts,
+  { leftOver = [], storage }: Facts,
 ): CarryObstacle | undefined {
   const { service, path, to } = finding;
   const from = sourceOf(finding);
@@ -86,8 +86,9 @@ function obstacleTo(
   if (`${from.name}${to.name}`.includes('{{')) return 'node-template';
   const target = { ...next, storage: { ...to, subpath: to.kind === 'volume' ? '' : to.subpath } };
   const isInSource = from.kind === 'host-path' && isWithin(from.name, to.name);
-  if (isInSource || before.flatMap(placesOf).some((place) => contains(target, place)))
-    return 'in-use';
+  // The services that mount a target without data can be waiting at a retired copy. The managers check that.
+  const users = storage?.get(to.name) === 'unwritten' ? [] : before.flatMap(placesOf);
+  if (isInSource || users.some((place) => contains(target, place))) return 'in-use';
   if (all.some((other) => other.to.name === to.name && mappingOf(other) !== mappingOf(finding)))
     return 'merge';
   return leftOver.includes(formerOf(finding)) ? 'left-over' : undefined;

@@ -16,7 +16,7 @@ const volume = (name: string, second: number) =>
 function select(given: string, names: readonly string[]) {
   const locations = [
     { Volume: 'db', Services: ['shop_db'] },
-    { Volume: 'uploads', Services: ['shop_web'] },
+    { Volume: 'uploads', Services: ['shop_web'], FormerVolumes: ['files'] },
     { Volume: 'other', Services: ['blog_web'] },
   ].map((one) => ({
     ...one,
@@ -54,4 +54,9 @@ test('the backup of a copy that no service uses is never selected', (t) => {
   t.deepEqual(select(state(DAY_S), [...run(DAY_S), stale]), run(DAY_S).slice(1, 3));
   const withoutCurrent = [state(DAY_S), stale, volume('uploads', DAY_S)];
   t.throws(() => select(state(DAY_S), withoutCurrent), { message: /lacks db:/ });
+});
+
+test('a run from before a rename has the volume under its former name', (t) => {
+  const names = [state(DAY_S), volume('db', DAY_S), volume('files', DAY_S)];
+  t.deepEqual(select(state(DAY_S), names), names.slice(1));
 });

@@ -14,7 +14,13 @@ const MANAGER = { role: NodeRole.MANAGER };
 const CURRENT = { features: [...FEATURES], shoalVersion: '0.2.0' };
 
 test('every name that was ever announced is still announced', (t) => {
-  const unreleased: readonly string[] = ['working-versions', 'task-sizes', 'default-rebalancing'];
+  const unreleased: readonly string[] = [
+    'working-versions',
+    'data-identity',
+    'bind-restores',
+    'task-sizes',
+    'default-rebalancing',
+  ];
   t.deepEqual([...FEATURES].sort(), [...FEATURES_OF_B0DAE96C, ...unreleased].sort());
 });
 

@@ -2,6 +2,7 @@
 import test from 'ava';
 import { listVolumeLocations } from '../../../manager/api/control/volumes/volume-locations.ts';
 import { dataLeftBehind } from '../../../manager/problems/data.ts';
+import { isNeededCopy } from '../../../manager/safety/needed-copies.ts';
 import { updateAction } from '../../../manager/store/tables.ts';
 import { type Service, type ServiceSpec, TaskSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { locationEvent } from '../../../shared/model/cluster/swarm-events.ts';
@@ -209,13 +210,13 @@ test('a drain stops a task in place if its constraints allow no other node', asy
   t.deepEqual(client.nodesOf('db'), ['n0']);
 });
 
-test('ignore, and a volume that several replicas mount, have no record', async (t) => {
+test('ignore, and a volume that several replicas mount, have no current copy', async (t) => {
   const { world, client } = await withDatabase({ labels: policy('ignore') });
   world.ledger.untracked.add('data').add('cache');
   await addService(client, 'many', { data: ['cache'], replicas: 3 });
   await client.drain('n1', 0);
   await world.run(5_000);
-  t.is(world.store.count('location'), 0);
+  t.deepEqual(listVolumeLocations(world.store, { volume: '', nodeId: '' }), []);
   t.false([...client.nodesOf('db'), ...client.nodesOf('many')].includes('n1'));
 });
 
@@ -397,3 +398,72 @@ for (const [own, shared] of [
     t.deepEqual([client.nodesOf('web'), record(world, 'cache')?.nodeId], [[shared], shared]);
   });
 }
+
+const scale = (client: Client, replicas: number) =>
+  client.update('db', (spec) => withReplicas(spec, replicas));
+
+for (const replicas of [1, 2]) {
+  test(`after a scale to zero, ${replicas} new replicas return to the copies of the earlier ones`, async (t) => {
+    const { world, client } = await start();
+    world.ledger.untracked.add('data');
+    const task = { placement: { constraints: ['node.id!=n0'] } };
+    const before = await client.start(
+      serviceSpec('db', 'db:1', { data: ['data'], replicas: 2, task }),
+    );
+    await world.run(1_000);
+    await scale(client, 0);
+    await world.until('no tasks', () => client.tasks('db').length === 0);
+    t.deepEqual(
+      NODES.filter((id) => isNeededCopy(world.store, 'data', id)),
+      before.toSorted(),
+    );
+    await client.update('db', withTask({}));
+    for (const id of before) await client.start(serviceSpec(`on-${id}`, 'web:1', { task: on(id) }));
+    await scale(client, replicas);
+    await world.until('the replicas', () => client.ready('db').length === replicas);
+    t.deepEqual(client.nodesOf('db'), before.slice(0, replicas));
+  });
+}
+
+test('a service waits if its volume was removed, until the operator starts it empty', async (t) => {
+  const { world, client } = await start();
+  world.ledger.untracked.add('data');
+  const spec = serviceSpec('db', 'db:1', { data: ['data'], labels: policy('follow') });
+  const [nodeId = ''] = await client.start(spec);
+  const removeVolume = async () => {
+    await world.until('no tasks', () => client.nodesOf('db').length === 0);
+    world.host(nodeId).disk.volumes.delete('data');
+  };
+  await world.run(1_000);
+  await scale(client, 0);
+  await removeVolume();
+  await scale(client, 1);
+  await world.run(10_000);
+  t.deepEqual(client.nodesOf('db'), []);
+
+  await client.replaceVolumes({ id: 'replacement1', volumes: [{ volume: 'data' }] });
+  await world.until('the task', () => client.ready('db').length === 1, 120_000);
+
+  await client.remove('service', database(client).id);
+  await removeVolume();
+  t.deepEqual(await client.start(spec), [nodeId], 'a new service has no data to lose');
+});
+
+test('a replacement keeps the data that a failover has left, and the content for a revert', async (t) => {
+  const { world, client } = await start();
+  world.ledger.untracked.add('data');
+  const [first = ''] = await client.start(serviceSpec('db', 'db:1', { data: ['data'] }));
+  await world.run(1_000);
+  world.host(first).die();
+  await world.until('the failover', () => client.nodesOf('db').some((id) => id !== first));
+  world.host(first).repair();
+  await world.run(10_000);
+  await client.replaceVolumes({ id: 'replacement1', volumes: [{ volume: 'data' }] });
+  const replacement = () => world.store.cluster()?.volumeReplacements[0];
+  await world.until('the end', () => replacement()?.phase === 'done');
+  const { setAside = '', nodeId = '' } = replacement()?.volumes[0] ?? {};
+  t.truthy(dataLeftBehind(world.store, database(client)).cause);
+  t.true(isNeededCopy(world.store, 'data', first));
+  t.true(isNeededCopy(world.store, setAside, nodeId));
+  t.false(isNeededCopy(world.store, setAside, first));
+});

@@ -298,7 +298,7 @@ const ROWS: readonly Row[] = [
   ['a slow first start is a problem', `${PROBLEMS}/replicas.ts`, ' + PLANNED_START_MS', '', /a healthy cluster has service-incomplete/, story('a healthy cluster is updated, scaled, drained, rebooted, upgraded and backed up')],
   ['a planned reboot is a problem', `${PROBLEMS}/finding.ts`, "'stopping', 'rebooting', ", '', /a healthy cluster has/, story('a healthy cluster is updated, scaled, drained, rebooted, upgraded and backed up')],
   // The steps of a release
-  ['a change and its mark are separate writes', `${RELEASE}/effects.ts`, 'recorder.write(writer, [], [...withCarryMark(release, entry, actions), progress])', 'writer.write(withCarryMark(release, entry, actions)).then(() => recorder.write(writer, [], [progress]))', /ran the migration twice|wrong specs/, RELEASE_FAULTS, 39],
+  ['a change and its mark are separate writes', `${RELEASE}/effects.ts`, 'recorder.write(writer, [], [...writes, progress])', 'writer.write(writes).then(() => recorder.write(writer, [], [progress]))', /ran the migration twice|wrong specs/, RELEASE_FAULTS, 39],
   ['a failure and its undo are separate writes', `${RELEASE}/effects.ts`, "await recorder.write(writer, files.actions, [failed, createAction('release', undo)]);", "await writer.write([failed]); await recorder.write(writer, files.actions, [createAction('release', undo)]);", /the stack is broken/, RELEASE_FAULTS, 51],
   ['dependencies are ignored', `${RELEASE}/step.ts`, 'satisfied(next, needs, NONE)', 'next', /before the migration/, RELEASE_FAULTS],
   ['removals are not deferred', `${RELEASE}/deployment.ts`, 'atomic ? withDeferredRemovals(wanted) : wanted', 'wanted', /removed a service before/, RELEASE_FAULTS],

@@ -205,7 +205,7 @@ export class Operator {
       const { random, store } = this.#world;
       const volumes = this.#aim
         ? (this.#aim.localVolumes?.uses ?? []).map(({ name }) => name)
-        : [...store.sorted('location')].map((one) => one.volume);
+        : [...store.sorted('location', ({ identity }) => !identity)].map((one) => one.volume);
       if (volumes.length === 0) return this.#aim && this.operations.drain();
       const volume = random.pick(volumes);
       // An aimed move avoids the nodes at which it would only wait.

@@ -48,7 +48,7 @@ async function recover(
       if (world.host(one.newId).isDestroyed) one.newId = world.addHost().id;
     return client.changeRecovery({ action: 'replace-nodes', replacements });
   });
-  for (const { id, volume } of [...world.store.sorted('location')]) {
+  for (const { id, volume } of [...world.store.sorted('location', ({ identity }) => !identity)]) {
     await step(async () => {
       const node = world.store.get('node', world.store.get('location', id)?.nodeId ?? '');
       if (node === undefined || world.host(node.id).isDestroyed) return;

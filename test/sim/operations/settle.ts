@@ -134,7 +134,7 @@ class Repairs {
           })),
         ];
     }
-    for (const { volume, nodeId } of store.sorted('location')) {
+    for (const { volume, nodeId } of store.sorted('location', ({ identity }) => !identity)) {
       if (nodeId === '' || store.get('node', nodeId) !== undefined) continue;
       const target = members.find(
         ({ id, isConnected }) => isConnected && !isDrained(store.get('node', id)),

@@ -23,6 +23,7 @@ export function volumeLocationJson(status: LocationStatus): VolumeLocationJson {
     Policy: status.policy,
     Waiting: status.waiting,
     LeftOn: location.left.map(({ nodeName }) => nodeName),
+    ...(status.formerVolumes.length > 0 && { FormerVolumes: status.formerVolumes }),
     ...(status.isLeaving && {
       Move: {
         ID: move?.id ?? '',

@@ -1,7 +1,8 @@
 import { isSameImageName, withoutDigest } from '../../../../shared/docker/reference.ts';
-import { ShoalError } from '../../../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { UnresponsivePathError } from '../../../../shared/io/run-on-path.ts';
 import { imageUsers } from '../../../containers/common/image-users.ts';
+import type { Volume } from '../../../containers/volume/types.ts';
 import { imageSizes } from '../../../image/sizes.ts';
 import type { Image } from '../../../image/types.ts';
 import { isPredefined } from '../../../network/bridge/definitions.ts';
@@ -22,6 +23,7 @@ type Deps = Pick<
   | 'images'
   | 'lifecycle'
   | 'log'
+  | 'membership'
   | 'networks'
   | 'runtime'
   | 'standalone'
@@ -135,6 +137,7 @@ async function pruneVolumes(deps: Deps, call: Call): Promise<Reply> {
   const all = call.api < 42 || booleanIn(filters, 'all') === true;
   const removed: string[] = [];
   let reclaimedBytes = 0;
+  const isNeeded = clusterNeeds(deps);
   for (const volume of await volumes.list()) {
     const { name, driver, labels, options, createdAtMs, anonymous } = volume;
     // Skip a damaged volume, because its labels and driver are unknown.
@@ -143,6 +146,7 @@ async function pruneVolumes(deps: Deps, call: Call): Promise<Reply> {
     if (driver !== 'local' || Object.keys(options).length > 0) continue;
     if (!(all || anonymous) || !isWanted(labels, createdAtMs)) continue;
     if (volumeUsers(await runtime.list(), deps, name).length > 0) continue;
+    if (await isNeeded(volume)) continue;
     await unlessUsed(deps, name, async () => {
       const bytes = await volumes.sizeBytes(name);
       // Look up the volume's containers again, because measuring a large volume is slow and a container may have
@@ -154,6 +158,29 @@ async function pruneVolumes(deps: Deps, call: Call): Promise<Reply> {
     });
   }
   return pruneReply(deps, 'volume', 'VolumesDeleted', removed, reclaimedBytes);
+}
+
+/**
+ * Returns a function that reports whether the cluster needs a volume that no container mounts, as for a service that is
+ * scaled to zero. If no manager responds, every named volume counts as needed.
+ */
+function clusterNeeds({ membership, log }: Deps): (volume: Volume) => Promise<boolean> {
+  let isCutOff = false;
+  return async ({ name, anonymous, copyId, setAsideFrom }) => {
+    const isMarked = copyId !== undefined || setAsideFrom !== undefined;
+    if (anonymous && !isMarked) return false;
+    if (isCutOff) return true;
+    try {
+      const { services, isNeeded = isMarked } = await membership.servicesOfVolume(name);
+      return services.length > 0 || isNeeded;
+    } catch (error) {
+      isCutOff = true;
+      log.warn('prune keeps all named volumes, because no manager reports their services', {
+        error: messageOf(error),
+      });
+      return true;
+    }
+  };
 }
 
 /**

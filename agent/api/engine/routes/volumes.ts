@@ -8,6 +8,7 @@ import { REPLICATED_DRIVER } from '../../../../shared/model/volume/cluster-mount
 import { framedArchive } from '../../../../shared/volumes/backup-stream.ts';
 import type { Container } from '../../../containers/runtime/types.ts';
 import { BackupReceiver, type ReceiverLimits } from '../../../containers/volume/backup-receiver.ts';
+import { layoutOf } from '../../../containers/volume/io/volume-archives.ts';
 import { decompressed } from '../../../image/io/decompress.ts';
 import { type Call, empty, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
@@ -183,7 +184,14 @@ async function restore(deps: Deps, call: Call): Promise<Reply> {
   );
   for (const warning of await checkLocalVolumes(deps, [{ name }])) deps.log.warn(warning);
   const tar = decompressed(call.body());
-  const Warnings = await deps.volumeArchives.restore(name, tar, users, call.signal, labels);
+  const Warnings = await deps.volumeArchives.restore(
+    name,
+    tar,
+    users,
+    call.signal,
+    labels,
+    layoutOf(call.query),
+  );
   deps.events.publish({
     type: 'volume',
     action: 'restore',
@@ -254,7 +262,7 @@ async function isClusterDriver(deps: Deps, call: Call, driver: string): Promise<
 
 /** Throws if the spec of a service uses this host's copy of a volume, which can be so without any container. */
 async function checkNoService({ membership }: Deps, name: string): Promise<void> {
-  const services = await membership.servicesOfVolume(name).catch((error: unknown) => {
+  const { services } = await membership.servicesOfVolume(name).catch((error: unknown) => {
     const message = `cannot check whether a service uses volume ${name}: ${messageOf(error)}. To remove it without this check, run "docker volume rm ${name}" on its node`;
     throw new HttpError(503, message);
   });

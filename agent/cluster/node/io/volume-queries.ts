@@ -1,5 +1,5 @@
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
-import { DispatcherService } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
+import { DispatcherService, type VolumeUsers } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import {
   clusterCredentials,
@@ -27,25 +27,25 @@ export async function clusterVolumeNames(
   return matched ?? [];
 }
 
-/** Returns the services whose specs use this node's copy of a local volume. Throws if no manager can report them. */
+/** Returns the users of this node's copy of a local volume. Throws if no manager can report them. */
 export async function servicesOfVolume(
   managers: readonly string[],
   identity: IdentitySource,
   volume: string,
-): Promise<readonly string[]> {
-  const services = await askInTurn(managers, identity, async (channel) => {
-    return (await unary(channel, DispatcherService.listVolumeUsers, { volume }, OPTIONS)).services;
-  });
-  if (services !== undefined) return services;
+): Promise<VolumeUsers> {
+  const users = await askInTurn(managers, identity, (channel) =>
+    unary(channel, DispatcherService.listVolumeUsers, { volume }, OPTIONS),
+  );
+  if (users !== undefined) return users;
   throw new ShoalError('unimplemented', 'the managers run a version of Shoal before 0.4.0');
 }
 
 /** Returns the response of the first manager that has one, or undefined if all that respond predate the call. */
-async function askInTurn(
+async function askInTurn<T>(
   managers: readonly string[],
   identity: IdentitySource,
-  ask: (channel: Channel) => Promise<readonly string[]>,
-): Promise<readonly string[] | undefined> {
+  ask: (channel: Channel) => Promise<T>,
+): Promise<T | undefined> {
   const failures: unknown[] = [];
   let hasOlderManager = false;
   for (const target of managers) {

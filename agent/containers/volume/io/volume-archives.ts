@@ -2,7 +2,10 @@ import { lstat, mkdir, readdir, rename, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
+import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
+import type { LayoutChange } from '../../../../shared/model/volume/derived-volumes.ts';
 import { ReasonError } from '../../../../shared/reasons/error.ts';
+import { CONTENT_PATH } from '../../../../shared/shipped/archive.ts';
 import { removeTree } from '../../../host/disk/io/remove-tree.ts';
 import { syncTree } from '../../../host/disk/io/tree-sync.ts';
 import type { FileTool, OnWarning } from '../../../host/file-tool/io/file-tool.ts';
@@ -99,6 +102,7 @@ export class VolumeArchives {
     users: () => Promise<readonly string[]>,
     signal: AbortSignal,
     labels: Volume['labels'] = {},
+    layout?: LayoutChange,
   ): Promise<string[]> {
     checkVolumeName(name);
     const { volumes, directory } = this.#deps;
@@ -108,7 +112,7 @@ export class VolumeArchives {
     const dir = join(directory, `${UNFINISHED}${name}`);
     try {
       const before = await this.#free(name, users);
-      const warnings = await this.#unpack(dir, tar, signal);
+      const warnings = await this.#unpack(dir, tar, signal, layout);
       await this.#free(name, users);
       const { mountpoint } = before ?? (await volumes.ensure(name, { labels }));
       try {
@@ -173,10 +177,11 @@ export class VolumeArchives {
     stage: string,
     tar: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
+    layout?: LayoutChange,
   ): Promise<string[]> {
     const [unpacked, data] = [join(stage, 'unpacked'), join(stage, 'volume/_data')];
     await removeTree(data);
-    const warnings = await this.#unpack(unpacked, tar, signal);
+    const warnings = await this.#unpack(unpacked, tar, signal, layout);
     await rename(join(unpacked, TOP), data);
     await Promise.all([unpacked, dirname(data)].map(syncDirectory));
     return warnings;
@@ -186,6 +191,7 @@ export class VolumeArchives {
     dir: string,
     tar: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
+    layout: LayoutChange | undefined,
   ): Promise<string[]> {
     const warnings: string[] = [];
     await removeTree(dir);
@@ -200,6 +206,7 @@ export class VolumeArchives {
         `invalid volume archive: all files must be under "${TOP}/"`,
       );
     }
+    if (layout !== undefined) await changeLayout(dir, layout);
     await syncTree(dir);
     return warnings;
   }
@@ -232,6 +239,32 @@ export class VolumeArchives {
     }
     return volume;
   }
+}
+
+/** Returns the change of layout that a request asks for. Throws `invalid-argument` for an unknown one. */
+export function layoutOf(query: URLSearchParams): LayoutChange | undefined {
+  const layout = query.get('layout') ?? undefined;
+  if (layout === undefined || layout === 'from-bind' || layout === 'to-bind') return layout;
+  throw new ShoalError('invalid-argument', 'layout must be from-bind or to-bind');
+}
+
+/** Moves the files of an unpacked archive into or out of the directory in which the volume of a bind has them. */
+async function changeLayout(dir: string, layout: LayoutChange): Promise<void> {
+  const [top, original] = [join(dir, TOP), join(dir, 'original')];
+  await rename(top, original);
+  if (layout === 'to-bind') {
+    await mkdir(top, { mode: 0o755 });
+    return rename(original, join(top, CONTENT_PATH));
+  }
+  const content = join(original, CONTENT_PATH);
+  if (!(await lstat(content).catch(ifNotFound(undefined)))?.isDirectory()) {
+    throw new ShoalError(
+      'invalid-argument',
+      'the backup of this bind has no directory, so it cannot become the content of a volume: restore it into a new volume, without --replace',
+    );
+  }
+  await rename(content, top);
+  await removeTree(original);
 }
 
 /** A `catch` handler that converts `not-found` to undefined. */

@@ -66,7 +66,7 @@ export class VolumeCopies {
 
   /** Makes the copy that a task expects the volume with its name, and returns the volume. */
   use(
-    use: Pick<LocalVolumeUse, 'name' | 'copyId' | 'start'>,
+    use: Omit<LocalVolumeUse, 'leftOn'>,
     wanted: Parameters<Volumes['ensure']>[1],
   ): Promise<Volume> {
     const { volumes } = this.#deps;

@@ -13,6 +13,7 @@ import {
   VolumeReplacement,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../../../shared/model/service/task-state.ts';
+import { layoutChange } from '../../../../shared/model/volume/derived-volumes.ts';
 import { isCancellablePhase } from '../../../../shared/model/volume/replacement.ts';
 import { isVolumeName, setAsideName } from '../../../../shared/model/volume/volume-name.ts';
 import type { Random } from '../../../../shared/random.ts';
@@ -86,8 +87,7 @@ function started(
     throw invalid(`a replacement must have 1 to ${MAX_VOLUMES} volumes`);
   if (view.cluster()?.recovery?.isFinished === false)
     throw precondition('a recovery is in progress: finish it with "shoal backup recover" first');
-  if (runningReleases(view).some(({ carries }) => carries.length > 0))
-    throw precondition('a deployment with --keep-data is copying volumes: wait until it has ended');
+  for (const { volume, fromVolume } of contents) checkNotCarried(view, [volume, fromVolume]);
   if (openReplacements(view).length >= MAX_OPEN)
     throw precondition(`${MAX_OPEN} replacements are in progress: wait until one has ended`);
   const volumes = contents.map((content) => replacedVolume(view, content, nowMs, random));
@@ -117,6 +117,18 @@ function started(
     warnings,
     startedAtMs: nowMs,
   });
+}
+
+function checkNotCarried(view: ReadView, volumes: readonly string[]): void {
+  for (const { stack, carries } of runningReleases(view)) {
+    const carried = carries
+      .flatMap(({ from, to }) => [from?.source, to?.source])
+      .find((source) => source && volumes.includes(source));
+    if (carried !== undefined)
+      throw precondition(
+        `a deployment of stack ${stack} with --keep-data is copying volume ${carried}: wait until it has ended, or run "shoal stack cancel ${stack}"`,
+      );
+  }
 }
 
 function replacedVolume(
@@ -185,6 +197,8 @@ function checkContent(view: ReadView, { volume, backup, fromVolume }: VolumeCont
   if (backup === '') return;
   if (backup.includes('/') || !parseBackupName(backup)?.volume)
     throw invalid(`${JSON.stringify(backup)} is not the name of a volume's backup`);
+  if (layoutChange(parseBackupName(backup)?.volume ?? '', volume))
+    checkFeature(view, 'bind-restores');
   if (!view.cluster()?.spec?.backupSchedule?.target)
     throw precondition('no backups are scheduled: name the target with --from');
 }

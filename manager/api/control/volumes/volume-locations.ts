@@ -13,13 +13,16 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../../shared/ids.ts';
+import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
 import { reasonText } from '../../../../shared/reasons/text.ts';
+import { formerVolumes } from '../../../../shared/volumes/retired-copies.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
 import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
 import { checkFeature } from '../../../model/version-gates.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
+import { identityOf, identityRecord } from '../../../model/volumes/locations/identity.ts';
 import { needOf, sourceObstacle } from '../../../model/volumes/locations/need.ts';
 import { placedLocations } from '../../../model/volumes/locations/placed.ts';
 import {
@@ -38,6 +41,7 @@ import {
 import { replacementObstacle } from '../../../model/volumes/replacements.ts';
 import { grantStop } from '../../../safety/grant.ts';
 import { lossReason } from '../../../safety/home.ts';
+import { reinstated } from '../../../safety/retired-data.ts';
 import { removeAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
@@ -46,10 +50,11 @@ type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;
 
 export function listVolumeLocations(
   view: ReadView,
-  { volume, nodeId }: ListVolumeLocationsRequest,
+  { volume, nodeId, withIdentities }: ListVolumeLocationsRequest,
 ): LocationStatus[] {
   const found = volume === '' ? view.all('location') : view.byKey('location', 'volume', volume);
   return [...found]
+    .filter(({ identity }) => withIdentities || identity === undefined)
     .filter((location) => nodeId === '' || location.nodeId === nodeId)
     .sort((a, b) => (a.id < b.id ? -1 : 1))
     .map((location) => statusOf(view, location));
@@ -65,12 +70,21 @@ export async function changeVolumeLocation(
   checkFeature(store, 'volume-copies');
   let ids: string[] = [];
   await contendedWrite(deps, signal, async () => {
-    const { locations: changed, others = [] } = changesOf(store, request, newId(random));
+    const isChoice = request.action === 'use' || request.action === 'empty';
+    const identities = (isChoice ? reinstated(store, request.volume) : []).map((one) =>
+      identityRecord(store, one),
+    );
+    const isRetired = identities.length > 0;
+    const { locations: changed, others = [] }: Changes =
+      isRetired && isHostPath(request.volume)
+        ? { locations: [] }
+        : changesOf(store, request, newId(random), isRetired);
     const locations = changed.map((one) =>
       withAbandoned(store, one, givenUp(store.get('location', one.id), one), clock.now()),
     );
     ids = locations.map(({ id }) => id);
-    if (ids.length > 0) await deps.writer.write([...locationActions(locations), ...others], signal);
+    const records = locationActions([...locations, ...identities]);
+    if (records.length > 0) await deps.writer.write([...records, ...others], signal);
   });
   return ids.flatMap((id) => store.get('location', id) ?? []).map((one) => statusOf(store, one));
 }
@@ -84,9 +98,15 @@ function givenUp(before: VolumeLocation | undefined, after: VolumeLocation): str
 
 type Changes = Readonly<{ locations: readonly VolumeLocation[]; others?: readonly StoreAction[] }>;
 
-function changesOf(view: ReadView, request: ChangeVolumeLocationRequest, id: string): Changes {
+function changesOf(
+  view: ReadView,
+  request: ChangeVolumeLocationRequest,
+  id: string,
+  isRetired: boolean,
+): Changes {
   const { action, volume } = request;
   if (volume === '') throw invalid('a volume name is required');
+  if (isHostPath(volume)) throw precondition(`the host path ${volume} is not a retired copy`);
   const location = chosen(view, request);
   const affected = location ? setOfLocation(view, location).locations : [request];
   const obstacle = action === 'cancel' ? undefined : replacementObstacle(view, affected);
@@ -101,11 +121,12 @@ function changesOf(view: ReadView, request: ChangeVolumeLocationRequest, id: str
       activeTasks(set).some(({ nodeId }) => nodeId === stored.nodeId);
     return action === 'restored' && isInUse ? { locations: [] } : used(view, set, stored, node, id);
   }
+  if (location === undefined && isRetired) return { locations: [] };
   if (location === undefined) throw precondition(`no service has used a local volume ${volume}`);
   const set = setOfLocation(view, location);
   switch (action) {
     case 'empty': {
-      if (location.nodeId !== '' && !isDown(view.get('node', location.nodeId))) {
+      if (!isRetired && location.nodeId !== '' && !isDown(view.get('node', location.nodeId))) {
         throw precondition(
           `volume ${volume} is on ${location.nodeName}, which is up: to set its content aside and start empty, run "shoal volume empty ${volume}"`,
         );
@@ -260,6 +281,7 @@ function statusOf(view: ReadView, location: VolumeLocation): LocationStatus {
     policy: set.policy,
     waiting: set.members.length === 0 ? '' : (lossReason(view, set) ?? ''),
     isLeaving,
+    formerVolumes: formerVolumes(identityOf(view, location.volume)).map(({ source }) => source),
     toNodeName: toNodeId ? hostnameOf(view, toNodeId) : '',
   };
 }

@@ -10,6 +10,7 @@ import { blockingNode } from '../../../../shared/version-gates/support.ts';
 import { createAction, requireAction, updateAction } from '../../../store/tables.ts';
 import { isDown } from '../../nodes/node-state.ts';
 import { hostnameOf } from '../claims.ts';
+import { expectsData } from './identity.ts';
 import { placedLocations } from './placed.ts';
 import { slotVolumes } from './slot-volumes.ts';
 import { type LocationView, nameOf, newLocation, type VolumeSet } from './volume-set.ts';
@@ -196,7 +197,12 @@ function withUses(
       own.id,
       own.services.includes(name) ? own : { ...own, services: [...others, name] },
     );
+    const mustExist =
+      own.start === CopyStart.KEEP &&
+      set.policy !== 'prefer' &&
+      set.members.some((member) => expectsData(view, member, volume));
     return {
+      ...(mustExist && { mustExist }),
       name: volume,
       copyId: own.copyId,
       start: own.start,

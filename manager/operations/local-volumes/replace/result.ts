@@ -64,7 +64,9 @@ function recordActions(
     onNode[0] ??
     (isOnlyCopy ? firstRecord(view, target) : undefined);
   if (own === undefined) return [];
-  const given = [own.nodeId, ...own.left.map((one) => one.nodeId)];
+  // A restore is no choice between the copies, so data that a failover has left stays listed while its node exists.
+  const left = own.left.filter((one) => one.nodeId !== nodeId && view.get('node', one.nodeId));
+  const given = [own, ...own.left.filter((one) => !left.includes(one))].map((one) => one.nodeId);
   const moved = relocated(view, withAbandoned(view, own, given, nowMs), {
     nodeId,
     copyId,
@@ -72,10 +74,8 @@ function recordActions(
   });
   // A drain keeps waiting for the move that the replacement has delayed.
   const move = own.nodeId === nodeId && !own.move?.toNodeId ? own.move : undefined;
-  // The operator has chosen the content, so no other copy is reported as left.
-  const cleanups = moved.cleanups.filter(({ kind }) => kind !== 'check');
   return [
-    ...locationActions([{ ...moved, left: [], cleanups, move }]),
+    ...locationActions([{ ...moved, left, move }]),
     ...onNode.flatMap(({ id, meta }) =>
       id === own.id ? [] : removeAction('location', id, meta?.version),
     ),

@@ -18,6 +18,7 @@ import { copySources, imageSources } from '../../../nodes/dispatcher/image-sourc
 import { probeOverlay, reachesNode } from '../../../nodes/dispatcher/io/reach-node.ts';
 import { standbyTasks } from '../../../nodes/dispatcher/standby-tasks.ts';
 import type { Consensus } from '../../../raft/client/consensus.ts';
+import { isNeededCopy } from '../../../safety/needed-copies.ts';
 import { renewLeases, reportVolume } from '../../../scheduling/volumes/node-calls.ts';
 import { proposeReplication } from '../../../scheduling/volumes/replicated/proposals.ts';
 import type { WatchableStore, Writer } from '../../../store/types.ts';
@@ -102,7 +103,8 @@ export function dispatcherHandlers(methods: Methods, deps: DispatcherHandlerDeps
           locations: store.byKey('location', 'volume', volume),
         };
         const uses = usesOfVolume(facts, volume, store.get('node', nodeId));
-        return { services: uses.map(({ service }) => service) };
+        const isNeeded = uses.length > 0 || isNeededCopy(store, volume, nodeId);
+        return { services: uses.map(({ service }) => service), isNeeded };
       }),
     ),
     locateImage: handleUnary(

@@ -123,6 +123,8 @@ export interface VolumeUsersRequest {
 
 export interface VolumeUsers {
   services: string[];
+  /** True if a prune must keep the node's copy. Managers before 0.6.0 omit it. */
+  isNeeded?: boolean | undefined;
 }
 
 export interface InboundCheck {
@@ -1557,13 +1559,16 @@ export const VolumeUsersRequest: MessageFns<VolumeUsersRequest> = {
 };
 
 function createBaseVolumeUsers(): VolumeUsers {
-  return { services: [] };
+  return { services: [], isNeeded: undefined };
 }
 
 export const VolumeUsers: MessageFns<VolumeUsers> = {
   encode(message: VolumeUsers, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.services) {
       writer.uint32(10).string(v!);
+    }
+    if (message.isNeeded !== undefined) {
+      writer.uint32(16).bool(message.isNeeded);
     }
     return writer;
   },
@@ -1589,6 +1594,14 @@ export const VolumeUsers: MessageFns<VolumeUsers> = {
             message.services.push(reader.string());
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isNeeded = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1607,6 +1620,7 @@ export const VolumeUsers: MessageFns<VolumeUsers> = {
   fromPartial(object: DeepPartial<VolumeUsers>): VolumeUsers {
     const message = createBaseVolumeUsers();
     message.services = object.services?.map((e) => e) || [];
+    message.isNeeded = object.isNeeded ?? undefined;
     return message;
   },
 };

@@ -9,6 +9,8 @@ export interface ListVolumeLocationsRequest {
   /** A volume's name, and a node's id. An empty filter matches every record. */
   volume: string;
   nodeId: string;
+  /** If true, a list without filters includes the records of identities. */
+  withIdentities?: boolean | undefined;
 }
 
 export interface ListVolumeLocationsResponse {
@@ -29,6 +31,8 @@ export interface LocationStatus {
   isLeaving: boolean;
   /** The name of the move's destination. */
   toNodeName: string;
+  /** The earlier names of the volume, whose series of backups it continues. */
+  formerVolumes: string[];
 }
 
 export interface ChangeVolumeLocationRequest {
@@ -93,7 +97,7 @@ export interface ListBackupsResponse {
 }
 
 function createBaseListVolumeLocationsRequest(): ListVolumeLocationsRequest {
-  return { volume: "", nodeId: "" };
+  return { volume: "", nodeId: "", withIdentities: undefined };
 }
 
 export const ListVolumeLocationsRequest: MessageFns<ListVolumeLocationsRequest> = {
@@ -103,6 +107,9 @@ export const ListVolumeLocationsRequest: MessageFns<ListVolumeLocationsRequest> 
     }
     if (message.nodeId !== "") {
       writer.uint32(18).string(message.nodeId);
+    }
+    if (message.withIdentities !== undefined) {
+      writer.uint32(24).bool(message.withIdentities);
     }
     return writer;
   },
@@ -136,6 +143,14 @@ export const ListVolumeLocationsRequest: MessageFns<ListVolumeLocationsRequest> 
             message.nodeId = reader.string();
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.withIdentities = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -155,6 +170,7 @@ export const ListVolumeLocationsRequest: MessageFns<ListVolumeLocationsRequest> 
     const message = createBaseListVolumeLocationsRequest();
     message.volume = object.volume ?? "";
     message.nodeId = object.nodeId ?? "";
+    message.withIdentities = object.withIdentities ?? undefined;
     return message;
   },
 };
@@ -215,7 +231,15 @@ export const ListVolumeLocationsResponse: MessageFns<ListVolumeLocationsResponse
 };
 
 function createBaseLocationStatus(): LocationStatus {
-  return { location: undefined, services: [], policy: "", waiting: "", isLeaving: false, toNodeName: "" };
+  return {
+    location: undefined,
+    services: [],
+    policy: "",
+    waiting: "",
+    isLeaving: false,
+    toNodeName: "",
+    formerVolumes: [],
+  };
 }
 
 export const LocationStatus: MessageFns<LocationStatus> = {
@@ -237,6 +261,9 @@ export const LocationStatus: MessageFns<LocationStatus> = {
     }
     if (message.toNodeName !== "") {
       writer.uint32(50).string(message.toNodeName);
+    }
+    for (const v of message.formerVolumes) {
+      writer.uint32(58).string(v!);
     }
     return writer;
   },
@@ -302,6 +329,14 @@ export const LocationStatus: MessageFns<LocationStatus> = {
             message.toNodeName = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.formerVolumes.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -327,6 +362,7 @@ export const LocationStatus: MessageFns<LocationStatus> = {
     message.waiting = object.waiting ?? "";
     message.isLeaving = object.isLeaving ?? false;
     message.toNodeName = object.toNodeName ?? "";
+    message.formerVolumes = object.formerVolumes?.map((e) => e) || [];
     return message;
   },
 };

@@ -59,7 +59,7 @@ export namespace TaskState {
   export type ORPHANED = typeof TaskState.ORPHANED;
 }
 
-/** What a node does if it has no copy with the expected id. In each case, it creates a missing volume. */
+/** What a node does if it has no copy with the expected id. It creates a missing volume, unless `must_exist` is set. */
 export const CopyStart = {
   /**
    * KEEP - A task has used the copy. A volume without an id gets the id. A volume with another id, or a retired copy, fails
@@ -348,6 +348,8 @@ export interface LocalVolumeUse {
   start: CopyStart;
   /** If the volume's earlier data was left on a node that is down, the name of that node. Agents ignore it. */
   leftOn: string;
+  /** If true, the service has data in the volume, and a missing volume fails the task. */
+  mustExist?: boolean | undefined;
 }
 
 export interface TaskVolumes {
@@ -1412,7 +1414,46 @@ export interface VolumeLocation {
   /** The copies with data of their own that services no longer use, oldest first. Retention keeps the last backup of each. */
   abandoned: AbandonedCopy[];
   /** True if the volume was converted from a replicated one, whose series of backups it continues. */
-  wasReplicated?: boolean | undefined;
+  wasReplicated?:
+    | boolean
+    | undefined;
+  /** Set in the one record of the data itself, whose other fields are empty. The other records describe its copies on nodes. */
+  identity?: DataIdentity | undefined;
+}
+
+/** What stays the same when data changes its name, its node, its driver or its number of replicas. */
+export interface DataIdentity {
+  /** The volume or the absolute host path that has the current data. */
+  name: string;
+  /** The stack that owns the data. Empty if its service belongs to none. */
+  stack: string;
+  /** The originals from which the data was copied, oldest first. */
+  retired: RetiredCopy[];
+  /** The nodes on which tasks have started with the volume. For each service, the node of its first slot comes first. */
+  holders: DataHolder[];
+}
+
+export interface RetiredCopy {
+  /** The name of a volume, or an absolute path. */
+  source: string;
+  subpath: string;
+  nodeIds: string[];
+  /** The services that have changed to the current copy, or were to. */
+  services: string[];
+  /** True if other services continue to use the source. It is then retired only for `services`. */
+  isShared: boolean;
+  /** True if all data of the source was copied, and not only a directory. */
+  isWhole: boolean;
+  /** True if the current copy has the same directory tree, so that it continues the source's series of backups. */
+  hasSameFiles: boolean;
+  /** The key in the names of the source's backups. Empty if they have none. */
+  dataKey: string;
+  retiredAtMs: number;
+}
+
+export interface DataHolder {
+  serviceId: string;
+  nodeId: string;
 }
 
 export interface AbandonedCopy {
@@ -2056,7 +2097,11 @@ export interface Release {
   /** True for a deployment that edits the stored files, as the dashboard does. The users' own files lack such an edit. */
   isEdit: boolean;
   /** The env files that have supplied the variables. An edit and a rollback inherit them. Absent if they are unknown. */
-  envFiles: EnvFileNames | undefined;
+  envFiles:
+    | EnvFileNames
+    | undefined;
+  /** True if the request has either passed the check for changes that hide data, or allowed them. */
+  isReviewed?: boolean | undefined;
 }
 
 export interface EnvFileNames {
@@ -3449,7 +3494,7 @@ export const LocalVolumeUses: MessageFns<LocalVolumeUses> = {
 };
 
 function createBaseLocalVolumeUse(): LocalVolumeUse {
-  return { name: "", copyId: "", start: 0, leftOn: "" };
+  return { name: "", copyId: "", start: 0, leftOn: "", mustExist: undefined };
 }
 
 export const LocalVolumeUse: MessageFns<LocalVolumeUse> = {
@@ -3465,6 +3510,9 @@ export const LocalVolumeUse: MessageFns<LocalVolumeUse> = {
     }
     if (message.leftOn !== "") {
       writer.uint32(34).string(message.leftOn);
+    }
+    if (message.mustExist !== undefined) {
+      writer.uint32(40).bool(message.mustExist);
     }
     return writer;
   },
@@ -3514,6 +3562,14 @@ export const LocalVolumeUse: MessageFns<LocalVolumeUse> = {
             message.leftOn = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.mustExist = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3535,6 +3591,7 @@ export const LocalVolumeUse: MessageFns<LocalVolumeUse> = {
     message.copyId = object.copyId ?? "";
     message.start = object.start ?? 0;
     message.leftOn = object.leftOn ?? "";
+    message.mustExist = object.mustExist ?? undefined;
     return message;
   },
 };
@@ -13291,6 +13348,7 @@ function createBaseVolumeLocation(): VolumeLocation {
     moveError: "",
     abandoned: [],
     wasReplicated: undefined,
+    identity: undefined,
   };
 }
 
@@ -13340,6 +13398,9 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
     }
     if (message.wasReplicated !== undefined) {
       writer.uint32(120).bool(message.wasReplicated);
+    }
+    if (message.identity !== undefined) {
+      DataIdentity.encode(message.identity, writer.uint32(130).fork()).join();
     }
     return writer;
   },
@@ -13477,6 +13538,14 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
             message.wasReplicated = reader.bool();
             continue;
           }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.identity = DataIdentity.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13511,6 +13580,328 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
     message.moveError = object.moveError ?? "";
     message.abandoned = object.abandoned?.map((e) => AbandonedCopy.fromPartial(e)) || [];
     message.wasReplicated = object.wasReplicated ?? undefined;
+    message.identity = (object.identity !== undefined && object.identity !== null)
+      ? DataIdentity.fromPartial(object.identity)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseDataIdentity(): DataIdentity {
+  return { name: "", stack: "", retired: [], holders: [] };
+}
+
+export const DataIdentity: MessageFns<DataIdentity> = {
+  encode(message: DataIdentity, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.stack !== "") {
+      writer.uint32(18).string(message.stack);
+    }
+    for (const v of message.retired) {
+      RetiredCopy.encode(v!, writer.uint32(26).fork()).join();
+    }
+    for (const v of message.holders) {
+      DataHolder.encode(v!, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DataIdentity {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDataIdentity();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.retired.push(RetiredCopy.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.holders.push(DataHolder.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DataIdentity>): DataIdentity {
+    return DataIdentity.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DataIdentity>): DataIdentity {
+    const message = createBaseDataIdentity();
+    message.name = object.name ?? "";
+    message.stack = object.stack ?? "";
+    message.retired = object.retired?.map((e) => RetiredCopy.fromPartial(e)) || [];
+    message.holders = object.holders?.map((e) => DataHolder.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseRetiredCopy(): RetiredCopy {
+  return {
+    source: "",
+    subpath: "",
+    nodeIds: [],
+    services: [],
+    isShared: false,
+    isWhole: false,
+    hasSameFiles: false,
+    dataKey: "",
+    retiredAtMs: 0,
+  };
+}
+
+export const RetiredCopy: MessageFns<RetiredCopy> = {
+  encode(message: RetiredCopy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.source !== "") {
+      writer.uint32(10).string(message.source);
+    }
+    if (message.subpath !== "") {
+      writer.uint32(18).string(message.subpath);
+    }
+    for (const v of message.nodeIds) {
+      writer.uint32(26).string(v!);
+    }
+    for (const v of message.services) {
+      writer.uint32(34).string(v!);
+    }
+    if (message.isShared !== false) {
+      writer.uint32(40).bool(message.isShared);
+    }
+    if (message.isWhole !== false) {
+      writer.uint32(48).bool(message.isWhole);
+    }
+    if (message.hasSameFiles !== false) {
+      writer.uint32(56).bool(message.hasSameFiles);
+    }
+    if (message.dataKey !== "") {
+      writer.uint32(66).string(message.dataKey);
+    }
+    if (message.retiredAtMs !== 0) {
+      writer.uint32(72).int64(message.retiredAtMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RetiredCopy {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRetiredCopy();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.source = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.subpath = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.nodeIds.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.services.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isShared = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.isWhole = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.hasSameFiles = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.dataKey = reader.string();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.retiredAtMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RetiredCopy>): RetiredCopy {
+    return RetiredCopy.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RetiredCopy>): RetiredCopy {
+    const message = createBaseRetiredCopy();
+    message.source = object.source ?? "";
+    message.subpath = object.subpath ?? "";
+    message.nodeIds = object.nodeIds?.map((e) => e) || [];
+    message.services = object.services?.map((e) => e) || [];
+    message.isShared = object.isShared ?? false;
+    message.isWhole = object.isWhole ?? false;
+    message.hasSameFiles = object.hasSameFiles ?? false;
+    message.dataKey = object.dataKey ?? "";
+    message.retiredAtMs = object.retiredAtMs ?? 0;
+    return message;
+  },
+};
+
+function createBaseDataHolder(): DataHolder {
+  return { serviceId: "", nodeId: "" };
+}
+
+export const DataHolder: MessageFns<DataHolder> = {
+  encode(message: DataHolder, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceId !== "") {
+      writer.uint32(10).string(message.serviceId);
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(18).string(message.nodeId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DataHolder {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDataHolder();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DataHolder>): DataHolder {
+    return DataHolder.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DataHolder>): DataHolder {
+    const message = createBaseDataHolder();
+    message.serviceId = object.serviceId ?? "";
+    message.nodeId = object.nodeId ?? "";
     return message;
   },
 };
@@ -18141,6 +18532,7 @@ function createBaseRelease(): Release {
     ownVolumes: [],
     isEdit: false,
     envFiles: undefined,
+    isReviewed: undefined,
   };
 }
 
@@ -18220,6 +18612,9 @@ export const Release: MessageFns<Release> = {
     }
     if (message.envFiles !== undefined) {
       EnvFileNames.encode(message.envFiles, writer.uint32(194).fork()).join();
+    }
+    if (message.isReviewed !== undefined) {
+      writer.uint32(248).bool(message.isReviewed);
     }
     return writer;
   },
@@ -18437,6 +18832,14 @@ export const Release: MessageFns<Release> = {
             message.envFiles = EnvFileNames.decode(reader, reader.uint32());
             continue;
           }
+          case 31: {
+            if (tag !== 248) {
+              break;
+            }
+
+            message.isReviewed = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -18483,6 +18886,7 @@ export const Release: MessageFns<Release> = {
     message.envFiles = (object.envFiles !== undefined && object.envFiles !== null)
       ? EnvFileNames.fromPartial(object.envFiles)
       : undefined;
+    message.isReviewed = object.isReviewed ?? undefined;
     return message;
   },
 };

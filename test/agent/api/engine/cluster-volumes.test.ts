@@ -234,7 +234,7 @@ test("a removal with `unused` names the service that mounts the volume, and Dock
 test('a removal with `unused` checks the services even if the volume cannot be read', async (t) => {
   const routes = volumeRoutes(
     partialFake<Parameters<typeof volumeRoutes>[0]>({
-      membership: partialFake({ servicesOfVolume: async () => ['db'] }),
+      membership: partialFake({ servicesOfVolume: async () => ({ services: ['db'] }) }),
       volumes: partialFake({ get: () => Promise.reject(new Error('too many open files')) }),
     }),
   );

@@ -176,3 +176,23 @@ test('pruning an empty build cache reclaims nothing, and a second until filter i
   const path = filtered('/containers/prune', { until: ['1h', '2h'] });
   t.is((await httpJson(host.socketPath, 'POST', path)).status, 400);
 });
+
+test('volume prune keeps the volume of a service without tasks', async (t) => {
+  const { host } = t.context;
+  for (const Name of ['rows', 'free']) await ask(host, 'POST', '/volumes/create', { Name });
+  const Mounts = [{ Type: 'volume', Source: 'rows', Target: '/rows' }];
+  await ask(host, 'POST', '/services/create', {
+    Name: 'db',
+    Mode: { Replicated: { Replicas: 0 } },
+    TaskTemplate: { ContainerSpec: { Image: 'db', Mounts } },
+  });
+  t.deepEqual((await ask(host, 'POST', '/v1.41/volumes/prune')).VolumesDeleted, ['free']);
+});
+
+test('volume prune keeps all named volumes while no manager responds', async (t) => {
+  const { host } = t.context;
+  await ask(host, 'POST', '/volumes/create', { Name: 'rows' });
+  const { Name } = await ask(host, 'POST', '/volumes/create', {});
+  host.volumeUsersError = new Error('no manager is known');
+  t.deepEqual((await ask(host, 'POST', '/v1.41/volumes/prune')).VolumesDeleted, [Name]);
+});

@@ -80,6 +80,25 @@ test('a volume backup and restore preserves owners, modes, links and sparse file
   t.deepEqual((await readdir(directory)).sort(), ['new', 'old']);
 });
 
+test('a restore moves the files into and out of the directory of a bind', async (t) => {
+  const { volumes, archives } = await volumesIn(t);
+  const restore = async (from: string, to: string, layout: 'from-bind' | 'to-bind') => {
+    const tar = await buffer(archives.pack(await archives.pathOf(from), never, t.fail));
+    await archives.restore(to, streamOf(tar), nobody, never, {}, layout);
+    return await archives.pathOf(to);
+  };
+  const { mountpoint } = await volumes.ensure('named');
+  await writeFile(join(mountpoint, 'photo'), 'pixels');
+  await chown(mountpoint, 999, 998);
+  const bind = await restore('named', 'bind', 'to-bind');
+  t.is(await readFile(join(bind, 'content/photo'), 'utf8'), 'pixels');
+  await writeFile(join(bind, 'shipped.json'), '{}');
+  const again = await restore('bind', 'again', 'from-bind');
+  t.deepEqual(await readdir(again), ['photo']);
+  t.like(await stat(again), { uid: 999, gid: 998 });
+  await t.throwsAsync(restore('named', 'other', 'from-bind'), { message: /has no directory/ });
+});
+
 test('a volume backup and restore preserves extended attributes', async (t) => {
   const { archives, directory } = await volumesIn(t);
   const pax = { 'SCHILY.xattr.user.origin': 'here' };

@@ -27,7 +27,11 @@ test('a service that scales down to one replica gets the record of its remaining
   const { store, writer } = fixture;
   const stop = new AbortController();
   const ended = runRecorder({ ...fixture, log: silentLog }, stop.signal);
-  const records = () => [...store.all('location')].map(({ nodeId, left }) => [nodeId, left]);
+  const records = () =>
+    [...store.sorted('location', ({ identity }) => !identity)].map(({ nodeId, left }) => [
+      nodeId,
+      left,
+    ]);
   await fixture.clock.advance(1_000);
   t.deepEqual(records(), []);
 
@@ -79,7 +83,10 @@ async function ownersAfterMounting(nodesWithCopy: readonly string[]): Promise<ob
   stop.abort();
   await ended;
   return Object.fromEntries(
-    [...fixture.store.all('location')].map(({ id, services }) => [id, services]),
+    [...fixture.store.sorted('location', ({ identity }) => !identity)].map(({ id, services }) => [
+      id,
+      services,
+    ]),
   );
 }
 

@@ -1,9 +1,12 @@
 // Tests `--keep-data`. Every running task writes after each commit, and must find the previous write of its slot.
 import { Readable } from 'node:stream';
 import anyTest, { type TestFn } from 'ava';
+import { identityOf } from '../../../../manager/model/volumes/locations/identity.ts';
+import { isNeededCopy } from '../../../../manager/safety/needed-copies.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
 import { sleep } from '../../../../shared/clock.ts';
 import { CarryPhase, type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { ChangeOneOffTaskRequest } from '../../../../shared/gen/shoal/v1/one_off.ts';
 import { CheckDeploymentRequest } from '../../../../shared/gen/shoal/v1/releases.ts';
 import { PLACE_VOLUME_LABEL, STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { framedArchive } from '../../../../shared/volumes/backup-stream.ts';
@@ -42,6 +45,11 @@ class Files {
     world.store.onCommit(() => {
       for (const task of cluster.hosts.flatMap(({ tasks }) => tasks.running)) this.#write(task);
     });
+  }
+
+  /** Gives up the acknowledged writes, as an operator does who chooses an earlier copy. */
+  returnTo(nodeId: string, source: string): void {
+    this.#acknowledged.set(1, this.writes.get(`${nodeId} ${source}`) ?? 0);
   }
 
   #write({ spec: task, slot, nodeId, serviceName }: Task): void {
@@ -302,4 +310,178 @@ test('a release names the node that went down during its copy', async (t) => {
   const request = { stack: STACK, number: 0, withSpecs: false, withSource: false };
   const [release] = (await world.api().list(request)).releases;
   t.regex(release?.waiting[0]?.notice ?? '', /has the data, and is down/);
+});
+
+const STOP_FIRST = { update: { parallelism: 1, order: 'stop-first', monitorNs: 100e6 } };
+const RENAMES = [
+  ['old', 'new'],
+  ['/srv/old', 'new'],
+  ['old', '/srv/new'],
+  ['/srv/old', '/srv/new'],
+] as const;
+const problemOf = (world: StackFixture) =>
+  [...world.store.all('alert')].find(({ kind }) => kind === 'data-unavailable');
+
+for (const [from, to] of RENAMES) {
+  test(`a service rollback after the carry from ${from} to ${to} keeps the current data`, async (t) => {
+    const { world } = t.context;
+    await world.deploy([writer('db', from)]);
+    await world.deploy([writer('db', to, {}, 'db:2')], KEEP);
+    await world.edit('db', (live) => live, { rollback: 'previous' });
+    await world.cluster.run(5_000);
+    t.deepEqual([world.images().db, sourcesOf(world)], ['db', [to]]);
+  });
+
+  test(`a direct update back from ${to} to ${from} waits until the operator has chosen`, async (t) => {
+    const { world, files } = t.context;
+    await world.deploy([writer('db', from)]);
+    await world.deploy([writer('db', to, STOP_FIRST)], KEEP);
+    const nodeId = world.ready('db')[0]?.nodeId ?? '';
+    const update = (source: string) =>
+      world.edit('db', (live) => ({ ...live, task: writer('db', source).task }));
+    await update(from);
+    await world.cluster.run(10_000);
+    t.deepEqual(sourcesOf(world), []);
+    t.regex(problemOf(world)?.details?.remedy ?? '', new RegExp(`shoal volume use ${from} `));
+    t.is(isNeededCopy(world.store, to, nodeId), true);
+
+    await update(to);
+    await world.cluster.run(10_000);
+    t.deepEqual([sourcesOf(world), problemOf(world)], [[to], undefined]);
+
+    await update(from);
+    await world.cluster.run(10_000);
+    files.returnTo(nodeId, from);
+    await world.client.changeLocation('use', from, nodeId);
+    await untilReady(world);
+    t.deepEqual(sourcesOf(world), [from]);
+  });
+}
+
+test('an automatic rollback returns to the earlier image with the current data', async (t) => {
+  const { world } = t.context;
+  const update = { parallelism: 1, monitorNs: 1e9, failureAction: 'rollback' };
+  await world.deploy([writer('db', 'old', { update })]);
+  t.like(await world.deploy([writer('db', 'new', { update }, 'bad')], KEEP), { state: 'failed' });
+  await untilReady(world);
+  t.deepEqual([world.images().db, sourcesOf(world)], ['db', ['new']]);
+});
+
+test('only a release whose plan was checked returns to the original', async (t) => {
+  const { world, files } = t.context;
+  await world.deploy([writer('db', 'old')]);
+  await world.deploy([writer('db', 'new')], KEEP);
+  const nodeId = world.ready('db')[0]?.nodeId ?? '';
+  await world.deploy([writer('db', 'old', STOP_FIRST)], { timeoutMs: 5_000 });
+  t.deepEqual(sourcesOf(world), []);
+  await world.deploy([writer('db', 'new')], { allowDestructive: false });
+  const stop = world.store.onCommit(() => {
+    if (world.client.tasks('shop_db').every(({ status }) => status?.state !== TaskState.RUNNING))
+      files.returnTo(nodeId, 'old');
+  });
+  await world.deploy([writer('db', 'old', STOP_FIRST)], { allowDestructive: true });
+  stop();
+  t.deepEqual(sourcesOf(world), ['old']);
+});
+
+test('data that was renamed twice keeps both originals retired', async (t) => {
+  const { world } = t.context;
+  await world.deploy([writer('db', 'old')]);
+  await world.deploy([writer('db', 'other')], KEEP);
+  await world.deploy([writer('db', 'new')], KEEP);
+  const { locations } = await world.client.call((control) =>
+    control.listVolumeLocations({ volume: 'new', nodeId: '' }),
+  );
+  t.deepEqual(locations[0]?.formerVolumes, ['old', 'other']);
+  t.deepEqual(
+    [identityOf(world.store, 'new')?.stack, identityOf(world.store, 'other')],
+    [STACK, undefined],
+  );
+  await world.client.create('service', writer('late', 'old'));
+  await world.cluster.run(5_000);
+  t.deepEqual(sourcesOf(world, 'late'), []);
+});
+
+const GROUP = { labels: { 'shoal.place-group': 'app' } };
+const AFTER_WEB = [{ service: 'shop_worker', on: 'shop_web', until: 'healthy' }];
+const sharing = (source: string, image = 'web') => [
+  writer('web', source, GROUP, image),
+  writer('worker', source, GROUP),
+];
+const WAYS_OUT: Record<string, [string, (world: StackFixture) => Promise<unknown>]> = {
+  'the corrected file': [
+    'new',
+    (world) => world.submit(sharing('new'), { allowDestructive: false }),
+  ],
+  'the corrected file with --keep-data': ['new', (world) => world.submit(sharing('new'), KEEP)],
+  'a rollback with --keep-data': ['old', (world) => world.client.rollBack({ to: 1, ...KEEP })],
+};
+
+for (const [name, [source, leave]] of Object.entries(WAYS_OUT)) {
+  test(`a failed release leaves no user of a volume on the original, and ${name} ends that`, async (t) => {
+    const { world } = t.context;
+    await world.deploy(sharing('old'));
+    t.like(await world.deploy(sharing('new', 'bad'), { needs: AFTER_WEB, ...KEEP }), {
+      state: 'failed',
+    });
+    await world.cluster.run(5_000);
+    t.deepEqual([sourcesOf(world, 'worker'), problemOf(world)?.subjectName], [[], 'shop_worker']);
+    const changes = sharing('new').map((next) => ({
+      action: 'update',
+      name: next.name,
+      spec: next,
+    }));
+    const request = CheckDeploymentRequest.fromPartial({
+      stack: STACK,
+      deployment: { changes },
+      allowDestructive: false,
+    });
+    t.is((await world.api().check(request)).facts?.storage.old, 'unwritten');
+    await leave(world);
+    t.like(await world.untilEnded(), { state: 'deployed' });
+    await untilReady(world, 'worker');
+    t.deepEqual([sourcesOf(world, 'web'), sourcesOf(world, 'worker')], [[source], [source]]);
+  });
+}
+
+test('an undo carries the data back to a user that the failed release has not changed', async (t) => {
+  const { world } = t.context;
+  await world.deploy(sharing('old'));
+  await world.deploy(sharing('new', 'bad'), { needs: AFTER_WEB, atomic: true, ...KEEP });
+  await untilReady(world, 'worker');
+  t.deepEqual([sourcesOf(world, 'web'), sourcesOf(world, 'worker')], [['old'], ['old']]);
+});
+
+test('a carry blocks only the replacement of its own volumes', async (t) => {
+  const { world } = t.context;
+  await world.deploy([writer('db', 'old')]);
+  const node = world.ready('db')[0]?.nodeId ?? '';
+  await world.submit([writer('db', 'new')], KEEP);
+  const empty = (volume: string) =>
+    world.client.replaceVolumes({ id: `replace${volume}0`, volumes: [{ volume, node }] });
+  await t.throwsAsync(empty('old'), {
+    message: /stack shop with --keep-data is copying volume old/,
+  });
+  await t.notThrowsAsync(empty('other'));
+});
+
+test('a carry never stops a one-off task', async (t) => {
+  const { world } = t.context;
+  const { behaviorOf } = world.cluster;
+  world.cluster.behaviorOf = (task) => ({ ...behaviorOf(task), end: undefined });
+  await world.deploy([writer('db', 'old')]);
+  const taskId = 'a'.repeat(25);
+  const change = (action: string) => {
+    const spec = { service: 'shop_db', command: ['psql'] };
+    const request = ChangeOneOffTaskRequest.fromPartial({ action, taskId, spec });
+    return world.client.call((control) => control.changeOneOffTask(request));
+  };
+  await change('create');
+  await world.cluster.run(1_000);
+  await t.throwsAsync(world.submit([writer('db', 'new')], KEEP), {
+    message: /"shoal run" has a task/,
+  });
+  await change('remove');
+  await world.cluster.run(2_000);
+  t.like(await world.deploy([writer('db', 'new')], KEEP), { state: 'deployed' });
 });

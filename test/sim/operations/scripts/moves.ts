@@ -149,7 +149,7 @@ async function settle(
   }
   if (new Set(GROUP.flatMap((name) => client.nodesOf(name))).size > 1)
     world.fail('moves', 'the group is split');
-  for (const { volume, nodeId } of store.all('location')) {
+  for (const { volume, nodeId } of store.sorted('location', ({ identity }) => !identity)) {
     for (const id of NODES) {
       const copy = world.host(id).disk.volumes.get(volume);
       if (id !== nodeId && copy?.movedTo === '' && !world.ledger.isAbandoned(volume, copy.id))

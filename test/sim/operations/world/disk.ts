@@ -34,10 +34,11 @@ export class Disk {
   }
 
   /** Provides the copy that a task names. Returns false if the host has another copy that it must not replace. */
-  prepare({ name, copyId: id, start }: LocalVolumeUse): boolean {
+  prepare({ name, copyId: id, start, mustExist }: LocalVolumeUse): boolean {
     this.activate(name, id);
     const copy = this.volumes.get(name);
     if (copy?.id === id) return copy.movedTo === '';
+    if (copy === undefined && mustExist) return false;
     const isOutdated = copy !== undefined && copy.movedTo !== '';
     if (!copy || start === CopyStart.EMPTY || (start === CopyStart.REUSE && isOutdated)) {
       this.#replace(name, { id, lastWrite: 0, movedTo: '' });

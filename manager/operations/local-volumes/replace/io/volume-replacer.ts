@@ -6,6 +6,7 @@ import type { ReplacedVolume } from '../../../../../shared/gen/shoal/v1/objects.
 import { texts } from '../../../../../shared/json/codec.ts';
 import { asString, jsonFields, parseJson } from '../../../../../shared/json/fields.ts';
 import { VOLUME_REPLICATE_LABEL } from '../../../../../shared/labels/names.ts';
+import { layoutChange } from '../../../../../shared/model/volume/derived-volumes.ts';
 import { carryProblem } from '../../../../../shared/volumes/backup-stream.ts';
 import {
   CARRY_PATHS,
@@ -96,7 +97,8 @@ export function openVolumeReplacer(deps: Deps): VolumeReplacer {
           }
         };
         const into = target.spec ? { into: target.stagedId } : { labels: JSON.stringify(labels) };
-        return await fill(target, { copyId, ...into }, signal, body);
+        const layout = layoutChange(parseBackupName(target.backup)?.volume ?? '', target.volume);
+        return await fill(target, { copyId, ...into, ...(layout && { layout }) }, signal, body);
       } catch (error) {
         // A damaged backup also breaks the connection to the node.
         throw failure ?? error;

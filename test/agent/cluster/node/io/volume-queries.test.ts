@@ -34,7 +34,7 @@ async function startManager(t: ExecutionContext, services?: string[]): Promise<s
 
 test('servicesOfVolume() skips older managers, and fails if there is no other', async (t) => {
   const [older, current] = [await startManager(t), await startManager(t, ['db'])];
-  t.deepEqual(await servicesOfVolume([older, older, current], identity, 'rows'), ['db']);
+  t.like(await servicesOfVolume([older, older, current], identity, 'rows'), { services: ['db'] });
   await t.throwsAsync(servicesOfVolume([older], identity, 'rows'), { message: /before 0\.4\.0/ });
 });
 

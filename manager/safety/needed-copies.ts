@@ -1,0 +1,59 @@
+// Decides which local volumes a node must not prune, although no container mounts them.
+
+import { isOpenPhase } from '../../shared/model/volume/replacement.ts';
+import { runningReleases } from '../model/services/releases.ts';
+import { identityOf } from '../model/volumes/locations/identity.ts';
+import type { ReadView } from '../store/types.ts';
+import { mountsSource, retiredMounts } from './retired-data.ts';
+
+/** Reports whether a node's volume has data that a service, an unfinished transfer or `shoal volume revert` needs. */
+export function isNeededCopy(view: ReadView, volume: string, nodeId: string): boolean {
+  const isLeft = view
+    .byKey('location', 'volume', volume)
+    .some(
+      ({ left, services }) =>
+        left.some((one) => one.nodeId === nodeId) &&
+        services.some((name) => view.byName('service', name)),
+    );
+  const isCarried = runningReleases(view)
+    .flatMap(({ carries }) => carries)
+    .some((one) => one.nodeId === nodeId && [one.from?.source, one.to?.source].includes(volume));
+  return (
+    isLeft ||
+    isCarried ||
+    isOfService(view, volume, nodeId) ||
+    isOfReplacement(view, volume, nodeId)
+  );
+}
+
+/** Reports whether the copy is that of a replica, or the current one of a service that waits at a retired copy. */
+function isOfService(view: ReadView, volume: string, nodeId: string): boolean {
+  const identity = identityOf(view, volume);
+  if (identity === undefined) return false;
+  const isHeld = identity.holders.some(
+    (one) =>
+      one.nodeId === nodeId && mountsSource(view.get('service', one.serviceId)?.spec, volume),
+  );
+  if (isHeld || identity.retired.length === 0) return isHeld;
+  return [...view.all('service')].some(({ spec }) =>
+    retiredMounts(view, spec).some((mount) => mount.identity.name === volume),
+  );
+}
+
+function isOfReplacement(view: ReadView, volume: string, nodeId: string): boolean {
+  const replaced = (view.cluster()?.volumeReplacements ?? [])
+    .filter(({ phase }) => phase !== 'failed')
+    .flatMap(({ phase, volumes }) => volumes.map((one) => ({ ...one, isOpen: isOpenPhase(phase) })))
+    .filter((one) => one.nodeId === nodeId);
+  if (
+    replaced.some(
+      (one) => one.isOpen && [one.volume, one.fromVolume, one.setAside].includes(volume),
+    )
+  )
+    return true;
+  // A revert returns to the content from before the last replacement.
+  const last = new Map(
+    replaced.flatMap((one) => (one.isOpen ? [] : [[one.volume, one.setAside] as const])),
+  );
+  return [...last.values()].includes(volume);
+}
