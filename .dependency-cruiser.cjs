@@ -118,6 +118,13 @@ module.exports = {
       to: { path: '^manager/store/stop-gate\\.ts$' },
     },
     {
+      // The store's writer rejects a second writer of some data unless safety/start.ts has approved it.
+      name: 'only-safety-approves-starts',
+      severity: 'error',
+      from: { path: '^manager/', pathNot: '^manager/(safety/start|store/writer)\\.ts$' },
+      to: { path: '^manager/store/start-gate\\.ts$' },
+    },
+    {
       // An operation records a permission, and the orchestrator then stops the tasks.
       name: 'operations-do-not-edit-tasks',
       severity: 'error',

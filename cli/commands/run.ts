@@ -9,6 +9,7 @@ import { hasClearedEntrypoint } from '../project/io/cleared-entrypoint.ts';
 import { resolveService } from '../project/io/project.ts';
 import { PROJECT_FLAGS } from '../project/project-flags.ts';
 import { stopOneOffTask } from '../task/io/one-off-task.ts';
+import { isReplicaCommand } from '../task/io/replica-command.ts';
 import { runOneOff } from '../task/io/run-one-off.ts';
 import { commandOf, updateWarning, variablesOf } from '../task/one-off-request.ts';
 import { requireTerminal } from '../terminal/io/terminal.ts';
@@ -38,6 +39,9 @@ export const run = command({
       value: 'DURATION',
       about: 'Maximum time to wait for the command to start (default: 15m)',
     },
+    'allow-shared-volumes': {
+      about: "Run the service's server although a replica writes to the same volumes",
+    },
     stop: { value: 'TASK', about: 'Stop the one-off task with this ID, instead of running one' },
     ...PROJECT_FLAGS,
   },
@@ -65,8 +69,12 @@ export const run = command({
     if (warning !== undefined) warn(warning);
     const mayBeCleared = flags.entrypoint === undefined && words.length > 0;
     const isCleared = mayBeCleared && (await hasClearedEntrypoint(service, flags));
+    const line = commandOf(isCleared ? '' : flags.entrypoint, words);
+    const isAllowed = flags['allow-shared-volumes'] === true;
+    const isOfReplica = !isAllowed && (await isReplicaCommand(engine, service, line));
     const request = {
-      ...commandOf(isCleared ? '' : flags.entrypoint, words),
+      ...line,
+      query: { allowSharedVolumes: String(isAllowed), replicaCommand: String(isOfReplica) },
       Env: variablesOf([...ofFiles.flat(), ...(flags.env ?? [])], process.env),
       Dir: flags.workdir,
       User: flags.user,

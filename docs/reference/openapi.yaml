@@ -322,6 +322,18 @@ paths:
           required: true
           schema:
             type: string
+        - name: allowSharedVolumes
+          in: query
+          description: Lets the task start a second server on the service's data.
+          required: false
+          schema:
+            type: boolean
+        - name: replicaCommand
+          in: query
+          description: Declares that the command is the default command of the service's image.
+          required: false
+          schema:
+            type: boolean
       requestBody:
         required: true
         content:

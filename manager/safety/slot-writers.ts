@@ -1,6 +1,7 @@
 // Asks the gate for writing whether a task can start while an earlier task of its slot writes the same data.
 
 import type { ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
+import { CRON_CONCURRENCY_LABEL } from '../../shared/labels/names.ts';
 import { routesOf } from '../../shared/model/http/routes.ts';
 import type { UpdateOrder } from '../../shared/model/http/update-order.ts';
 import { isDeployedByShoal } from '../../shared/model/service/lifecycle.ts';
@@ -24,7 +25,17 @@ type Overlap = Readonly<{
 
 /** Reports whether `next` can start while `old` runs. */
 export function canWriteBeside(view: View, order: UpdateOrder, next: Writer, old: Writer): boolean {
-  return overlapsOf(view, order, next, old).every(({ permission }) => permission !== undefined);
+  return refusedWrite(view, order, next, old) === undefined;
+}
+
+/** Returns a write of `next` that has to wait until `old` has exited. */
+export function refusedWrite(
+  view: View,
+  order: UpdateOrder,
+  next: Writer,
+  old: Writer,
+): Write | undefined {
+  return overlapsOf(view, order, next, old).find(({ permission }) => !permission)?.write;
 }
 
 /** Reports whether the order start-first is honored when a task with `spec` replaces `old`. */
@@ -43,28 +54,43 @@ function overlapsOf(view: View, order: UpdateOrder, next: Writer, old: Writer): 
   return (written.length === 0 ? [] : writesOfTask(next)).flatMap((write) =>
     written
       .filter(({ data }) => intersects(data, write.data))
-      .map((other) => overlapOf(view, order, write, other)),
+      .map((other) => overlapOf(view, order, write, other, next.jobIteration !== old.jobIteration)),
   );
 }
 
-function overlapOf(view: View, order: UpdateOrder, write: Write, other: Write): Overlap {
-  const { mount, source, labels } = write;
-  const volume = isClusterMount(mount) ? view.byName('volume', source) : undefined;
-  const isSharedVolume = volume !== undefined && sharingOf(volume) === 'all';
+function overlapOf(
+  view: View,
+  order: UpdateOrder,
+  write: Write,
+  other: Write,
+  isOtherRun: boolean,
+): Overlap {
+  const { labels } = write;
+  const { isMarkedShared, isSingleWriterVolume } = sharingOfWrite(view, write);
   const allowsTwoWriters =
-    (volume === undefined || isSharedVolume) &&
-    [write, other].every((one) => volumeKindOf(one.mount) !== 'image');
+    !isSingleWriterVolume && [write, other].every((one) => volumeKindOf(one.mount) !== 'image');
   const permission = permissionFor('slot', {
     order,
     allowsTwoWriters,
+    isMarkedShared,
+    hasRoute: routesOf(labels).length > 0,
+    isOfDockerClient: !isDeployedByShoal(labels) && !isDeployedByShoal(other.labels),
+    isOverlappingRun: isOtherRun && labels[CRON_CONCURRENCY_LABEL]?.trim() === 'allow',
+  });
+  return { write, allowsTwoWriters, permission };
+}
+
+/** Returns what the mark `x-shared` and the access mode of a cluster volume allow. */
+export function sharingOfWrite(view: View, { mount, source, labels }: Write) {
+  const volume = isClusterMount(mount) ? view.byName('volume', source) : undefined;
+  const isSharedVolume = volume !== undefined && sharingOf(volume) === 'all';
+  return {
+    isSingleWriterVolume: volume !== undefined && !isSharedVolume,
     // The sharing mode of a volume of `x-replicate` is not the user's choice.
     isMarkedShared:
       (isSharedVolume && !isAutoReplicated(volume.spec?.labels)) ||
       isSharedMount(labels, mount.target),
-    hasRoute: routesOf(labels).length > 0,
-    isOfDockerClient: !isDeployedByShoal(labels) && !isDeployedByShoal(other.labels),
-  });
-  return { write, allowsTwoWriters, permission };
+  };
 }
 
 function writerOf(spec: ServiceSpec | undefined, slot: number): Writer {

@@ -13,8 +13,36 @@ type Situations = Readonly<{
     hasRoute: boolean;
     /** Whether neither task comes from a deployment of Shoal. */
     isOfDockerClient: boolean;
+    /** Whether the tasks belong to two runs of a scheduled job whose runs are allowed to overlap. */
+    isOverlappingRun: boolean;
   }>;
-  /** Another replica or service of the same stack writes the data. */
+  /** A spec lets several replicas of a service write the data. */
+  replicas: Readonly<{
+    isMarkedShared: boolean;
+    /** Whether each replica has its own node and copy, or the volume's access mode admits only one writer. */
+    isKeptApart: boolean;
+    isAlreadyShared: boolean;
+    isDeployment: boolean;
+    /** Whether the service has not written the data before. */
+    isNewData: boolean;
+    isDatabase: boolean;
+    /** Whether a request has changed the setting `Autoscale`, which Docker's clients do not have. */
+    startsAutoscaling: boolean;
+  }>;
+  /** A `pre_start` step or a one-off task mounts data that a server writes. */
+  step: Readonly<{
+    /** Also true for a one-off task with `--allow-shared-volumes`. */
+    isMarkedShared: boolean;
+    /** Whether the command starts the server of a well-known database. */
+    isDatabase: boolean;
+    /** Whether the command starts the same process as the replicas. */
+    isReplicaCommand: boolean;
+    /** Whether the spec already lets several replicas write the data. */
+    hasSeveralWriters: boolean;
+    /** Whether a file gives a step its own options or variables, which usually select another mode of the program. */
+    isDeclaredVariant: boolean;
+  }>;
+  /** Another service of the same stack writes the data. */
   stack: Readonly<{
     /** Whether the other writer is meant to keep the data. A writer that is removed or gives the data away is not. */
     isDeclared: boolean;
@@ -68,6 +96,23 @@ const PERMISSIONS: { readonly [S in Situation]: readonly Row<S>[] } = {
       warns: true,
       applies: (it) => it.allowsTwoWriters && it.order === 'start-first' && it.hasRoute,
     },
+    { name: 'overlapping-runs', applies: (it) => it.isOverlappingRun },
+  ],
+  replicas: [
+    { name: 'marked-shared', applies: (it) => it.isMarkedShared },
+    { name: 'kept-apart', applies: (it) => it.isKeptApart },
+    { name: 'already-shared', applies: (it) => it.isAlreadyShared },
+    // The plan of a deployment shows the second writer before anything changes.
+    { name: 'deployed', applies: (it) => it.isDeployment },
+    { name: 'shared-from-the-start', applies: (it) => it.isNewData && !it.isDatabase },
+    // As in Swarm, an operator can choose any count. The autoscaler would add the writer later, when nobody is watching.
+    { name: 'requested', warns: true, applies: (it) => !(it.isDatabase && it.startsAutoscaling) },
+  ],
+  step: [
+    { name: 'marked-shared', applies: (it) => it.isMarkedShared },
+    { name: 'other-command', applies: (it) => !it.isDatabase && !it.isReplicaCommand },
+    { name: 'like-another-replica', applies: (it) => !it.isDatabase && it.hasSeveralWriters },
+    { name: 'declared-variant', applies: (it) => !it.isDatabase && it.isDeclaredVariant },
   ],
   stack: [{ name: 'declared-together', applies: (it) => it.isDeclared }],
   otherStack: [

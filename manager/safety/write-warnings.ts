@@ -5,6 +5,7 @@ import { isDeployedByShoal } from '../../shared/model/service/lifecycle.ts';
 import type { Reason } from '../../shared/reasons/codes.ts';
 import type { ReadView } from '../store/types.ts';
 import { foreignWrites } from './foreign-writers.ts';
+import { replicaOverlaps, type SpecChange } from './replica-writers.ts';
 import { startFirstOverlaps } from './slot-writers.ts';
 
 /** Returns a warning if a spec asks for start-first, and its tasks then stop first or write the same data at once. */
@@ -27,13 +28,23 @@ export function orderWarnings(view: ReadView, spec: ServiceSpec, before?: Servic
 }
 
 /** Returns the warnings about a service that was created or updated outside of a release, as Docker's clients do. */
-export function serviceWarnings(view: ReadView, spec: ServiceSpec, before?: ServiceSpec): Reason[] {
+export function serviceWarnings(
+  view: ReadView,
+  spec: ServiceSpec,
+  before?: ServiceSpec,
+  cause: SpecChange['cause'] = 'request',
+): Reason[] {
   const stack = spec.labels[STACK_LABEL];
   const change = { before: before ? [before] : [], after: [spec], isAllowed: false };
   const foreign =
     stack === undefined ? [] : foreignWrites(view, { ...change, stack, isOfDockerClient: true });
   return [
     ...orderWarnings(view, spec, before),
+    ...replicaOverlaps(view, { before, after: spec, cause })
+      .filter(({ permission }) => permission?.warns)
+      .map(
+        ({ write }): Reason => ({ code: 'several-writers', service: spec.name, data: write.data }),
+      ),
     ...foreign
       .filter(({ permission }) => permission?.warns)
       .map(({ volume }): Reason => ({ code: 'foreign-volume', volume })),

@@ -10,13 +10,14 @@ import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
+import { isWritable } from '../../shared/model/volume/shared-mounts.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { isRecreation } from '../model/services/releases.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { slotCount } from '../model/volumes/locations/slot-volumes.ts';
 import type { ReadView } from '../store/types.ts';
 import { permissionFor } from './write-gate.ts';
-import { type Data, dataOf, isWritable, overlap, uncovered, writesOfTask } from './written-data.ts';
+import { type Data, dataOf, overlap, uncovered, writesOfTask } from './written-data.ts';
 
 /** The spec of a service now and after a release. A spec is undefined while the service does not exist. */
 export type Transition = Readonly<{

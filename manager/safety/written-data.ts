@@ -1,8 +1,8 @@
 // The volumes and host directories that a spec or a task writes to.
 import { type Mount, Service, ServiceSpec, type Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isDataPath, isWithin } from '../../shared/model/volume/bind-paths.ts';
-import { groupOfSource } from '../../shared/model/volume/cluster-mounts.ts';
 import { expandedName } from '../../shared/model/volume/expanded-name.ts';
+import { isWritable } from '../../shared/model/volume/shared-mounts.ts';
 import { slotCount } from '../model/volumes/locations/slot-volumes.ts';
 
 /** A volume or a directory of a host, as `volume NAME[/SUBPATH]` or `path /DIRECTORY`. */
@@ -91,10 +91,6 @@ function writesOfMount(spec: ServiceSpec, mount: Mount, slots?: number[]): Write
 function slotsOf(spec: ServiceSpec): number[] {
   const length = slotCount(spec);
   return length === undefined ? [0] : Array.from({ length }, (_, index) => index + 1);
-}
-
-export function isWritable({ type, source, readOnly }: Mount): boolean {
-  return !readOnly && type !== 'tmpfs' && source !== '' && groupOfSource(source) === undefined;
 }
 
 const withoutDots = (path: string) =>

@@ -213,7 +213,8 @@ export interface WatchableStore extends ReadView {
  * index once it is committed and applied locally. It throws:
  * - NotLeaderError, or ShoalError `out-of-sequence`, `already-exists` or `not-found`, if nothing was written.
  * - `resource-exhausted` if the transaction is too large or too many writes are in flight.
- * - `internal` if the transaction stops or deletes a running task without a cause (see `stop-gate.ts`).
+ * - `internal` if the transaction stops or deletes a running task without a cause (see `stop-gate.ts`), or adds a writer
+ *   of some data without a permission (see `start-gate.ts`).
  * - `unknown-outcome` if the write may or may not take effect.
  */
 export interface Writer {

@@ -4,6 +4,7 @@ import { type StoreAction, StoreTransaction } from '../../shared/gen/shoal/v1/st
 import { newId } from '../../shared/ids.ts';
 import type { Random } from '../../shared/random.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
+import { checkStarts } from './start-gate.ts';
 import { checkStops } from './stop-gate.ts';
 import type { Outcome } from './store.ts';
 import type { ReadView, Writer } from './types.ts';
@@ -16,7 +17,7 @@ const MAX_OBJECT_BYTES = 1024 * 1024 - 1024;
 const MAX_BATCH_ACTIONS = 1000;
 
 /** Reports transaction outcomes to the writer. The store implements it. */
-export interface OutcomeSource extends Pick<ReadView, 'get'> {
+export interface OutcomeSource extends Pick<ReadView, 'get' | 'tasksOfService'> {
   readonly index: number;
   onOutcome(listener: (id: string, outcome: Outcome) => void): () => void;
 }
@@ -52,6 +53,7 @@ export class StoreWriter implements Writer {
   async write(actions: readonly StoreAction[], signal?: AbortSignal): Promise<number> {
     if (actions.length === 0) return this.#store.index;
     checkStops(this.#store, actions);
+    checkStarts(this.#store, actions);
     this.#count += 1;
     const id = this.#prefix + this.#count.toString(36);
     const data = encodeTransaction(id, this.#clock.now(), actions);

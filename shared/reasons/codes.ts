@@ -183,6 +183,11 @@ export const FIELDS = {
   // The refusals and warnings of the gate for writing. `operations` names updates, rollbacks or both.
   'stops-first': { operations: 'string', data: 'string', canBeShared: 'boolean' },
   'two-writers': { operations: 'string', data: 'string', canBeShared: 'boolean' },
+  'several-writers': { service: 'string', data: 'string' },
+  'autoscaled-database': { service: 'string', data: 'string', target: 'string' },
+  'second-server': { service: 'string', data: 'string', isOneOff: 'boolean' },
+  'held-for-writer': { task: 'string', data: 'string' },
+  'held-for-one-off': { task: 'string', data: 'string' },
   'second-stack': { volume: 'string' },
   'foreign-volume': { volume: 'string' },
 

@@ -1,4 +1,5 @@
 // Renders reasons. Older nodes and clients match some of these texts, which test/shared/reasons pins.
+import { SHARED_MOUNTS_LABEL } from '../labels/names.ts';
 import type { Code, PlacementRule, Reason, ReasonOf } from './codes.ts';
 
 const PENDING = 'pending task scheduling';
@@ -198,6 +199,16 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
     `${operations} use stop-first instead of start-first, because two tasks would write to ${data} at once${canBeShared ? '. If that is safe, mark it with "x-shared: true". If the service only reads it, mount it read-only' : ''}`,
   'two-writers': ({ operations, data, canBeShared }) =>
     `${operations} start first, so two tasks write to ${data} at once, which corrupts a database: use the order stop-first${canBeShared ? ', or mark it with "x-shared: true" if that is safe' : ''}`,
+  'several-writers': ({ service, data }) =>
+    `several tasks of ${service} can now write to ${data} at once, which corrupts a database: return to one replica, or mark it with "x-shared: true" if that is safe`,
+  'autoscaled-database': ({ service, data, target }) =>
+    `cannot autoscale ${service}: a second database server would write to ${data} and corrupt it. Raise the service's resources instead. If several writers are safe, mark the mount with "x-shared: true", or with the service label ${SHARED_MOUNTS_LABEL}=${target}`,
+  'second-server': ({ service, data, isOneOff }) =>
+    `the command would start a second server on ${data}, which ${service} writes to, and that can corrupt the data: ${isOneOff ? `run another command, such as "shoal exec ${service} sh", or scale ${service} to 0 first. If a second writer is safe, pass --allow-shared-volumes` : 'give the step another command, or mark the mount with "x-shared: true" if a second writer is safe'}`,
+  'held-for-writer': ({ task, data }) =>
+    `waiting for task ${task} to exit, because it writes to ${data}`,
+  'held-for-one-off': ({ task, data }) =>
+    `a one-off task runs a server on ${data}: wait until it has exited, or run "shoal run --stop ${task}"`,
   'second-stack': ({ volume }) =>
     `another stack writes to volume ${volume}, and a second writer can corrupt it: remove the volume's "name" to get a separate volume. To share it, declare it "external: true", or pass --allow-shared-volumes`,
   'foreign-volume': ({ volume }) =>

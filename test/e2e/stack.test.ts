@@ -263,6 +263,14 @@ test.serial('pre_start steps run once, and a failure leaves the old version runn
   oneOff.child.stdin?.end('input\n');
   t.like(await t.throwsAsync(oneOff), { code: 7, stdout: '3 secret\n' });
   t.is(await news(), 'version 3\ninput\n');
+  const second = 'echo second; exit; sleep 1002';
+  await t.throwsAsync(promisify(execFile)(process.execPath, [...line, second]), {
+    message: /second server on volume steps_data/,
+  });
+  const allowed = line.toSpliced(4, 0, '--allow-shared-volumes');
+  const sharing = promisify(execFile)(process.execPath, [...allowed, second]);
+  sharing.child.stdin?.end();
+  t.is((await sharing).stdout, 'second\n');
   const stopped = promisify(execFile)(process.execPath, [...line, 'echo started; sleep 1003']);
   stopped.child.stdout?.once('data', () => stopped.child.kill('SIGINT'));
   t.like(await t.throwsAsync(stopped), { code: 130 });

@@ -52,7 +52,7 @@ export async function loadEdited(
       // Do not duplicate this module. The simulated disk throws its error class, which `instanceof` must recognize.
       if (resolved.url === `${RAFT}node/ports.ts`) return resolved;
       // The test's writer must see the approvals of the edited code.
-      if (resolved.url.endsWith('/manager/store/stop-gate.ts')) return resolved;
+      if (/\/manager\/store\/(start|stop)-gate\.ts$/.test(resolved.url)) return resolved;
       return inside ? { ...resolved, url: `${resolved.url}${mark}` } : resolved;
     },
     load(url: string, context: LoadHookContext, next) {

@@ -5,6 +5,7 @@ import type {
   ConsensusStatus,
   StateMachine,
 } from '../../manager/raft/client/consensus.ts';
+import { approveStart } from '../../manager/store/start-gate.ts';
 import { approveStop } from '../../manager/store/stop-gate.ts';
 import { Store } from '../../manager/store/store.ts';
 import { createAction } from '../../manager/store/tables.ts';
@@ -95,7 +96,7 @@ export class InMemoryConsensus implements Consensus {
 
 export type StoreFixture = Readonly<{
   store: Store;
-  /** Writes any state that a test needs, including the stop of a running task without a cause. */
+  /** Writes any state that a test needs, including the stop of a running task without a cause, or a second writer. */
   writer: StoreWriter;
   /** The writer of a real manager, for the code under test. */
   checkedWriter: StoreWriter;
@@ -107,7 +108,7 @@ export type StoreFixture = Readonly<{
 class SetupWriter extends StoreWriter {
   override write(actions: readonly StoreAction[], signal?: AbortSignal): Promise<number> {
     return super.write(
-      actions.map((action) => approveStop({ ...action }, [])),
+      actions.map((action) => approveStart(approveStop({ ...action }, []))),
       signal,
     );
   }

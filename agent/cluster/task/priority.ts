@@ -10,8 +10,8 @@ import {
   cpuSharesOf,
   hasAutomaticOomScore,
 } from '../../../shared/model/service/priority-labels.ts';
+import { isDatabaseImage } from '../../../shared/model/service/server-command.ts';
 import { isDataPath } from '../../../shared/model/volume/bind-paths.ts';
-import { isDatabaseImage } from '../../../shared/project/changes/databases.ts';
 import type { ContainerPriority } from '../../containers/runtime/types.ts';
 
 /**

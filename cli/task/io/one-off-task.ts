@@ -18,6 +18,8 @@ export type OneOffRequest = Readonly<{
   User?: string | undefined;
   TTY?: boolean;
   OpenStdin?: boolean;
+  /** The parameters of the query. */
+  query?: Readonly<Record<'allowSharedVolumes' | 'replicaCommand', string>>;
 }>;
 
 const RENEWAL_MS = ONE_OFF_LEASE_MS / 6;
@@ -36,9 +38,10 @@ export class OneOffTask {
     this.#service = service;
   }
 
-  async create(request: OneOffRequest, signal: AbortSignal): Promise<void> {
+  async create({ query, ...request }: OneOffRequest, signal: AbortSignal): Promise<void> {
     const body = { ...request, ID: this.id };
-    const send = () => this.#engine.post(`/services/${this.#service.ID}/run`, body);
+    const path = `/services/${this.#service.ID}/run${query ? `?${new URLSearchParams(query)}` : ''}`;
+    const send = () => this.#engine.post(path, body);
     await repeat(send, { signal }).catch((error: unknown) => {
       if (!isUnknownRoute(error) && !isUnknownToLeader(error)) throw error;
       throw new Error(

@@ -162,6 +162,14 @@ export const SERVICES: Section = {
       description:
         'When the state of the task is `ready`, attach to its container and start the task. The request is idempotent. See docs/reference/projects.md.',
       ...CHANGES,
+      query: {
+        'allowSharedVolumes?': boolean(
+          "Lets the task start a second server on the service's data.",
+        ),
+        'replicaCommand?': boolean(
+          "Declares that the command is the default command of the service's image.",
+        ),
+      },
       body: {
         schema: fromCodec(oneOffRequest, {
           ID: 'The ID of the new task, which is 25 random lowercase letters or digits.',

@@ -10,6 +10,7 @@ import {
 } from '../../model/loop/loop.ts';
 import { isUnderAnalysis } from '../../model/services/canary.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
+import { permittedSpec } from '../../safety/start.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import { applyVerdict } from './canary-outcome.ts';
@@ -73,7 +74,11 @@ class CanaryLoop implements LoopBody {
       const service = store.get('service', id);
       const verdict = service && this.#evaluate(service);
       if (service === undefined || verdict === undefined) return [];
-      return [[updateAction('service', applyVerdict(service, verdict, clock.now()))]];
+      const next = applyVerdict(service, verdict, clock.now());
+      const spec =
+        next.spec &&
+        permittedSpec(store, { before: service.spec, after: next.spec, cause: 'rollback' });
+      return [[updateAction('service', { ...next, spec })]];
     });
     return { units, wakeInMs: this.#analyses.size > 0 ? EVALUATION_INTERVAL_MS : undefined };
   }

@@ -75,7 +75,9 @@ export async function applyChange(
       ? undefined
       : (other: ServiceSpec | undefined) => canChange(caller, other);
   if (before === undefined)
-    return spec ? createService(draft, spec, undefined, inScope, { rollback: isRollback }) : '';
+    return spec
+      ? createService(draft, spec, undefined, inScope, { rollback: isRollback, isDeployment: true })
+      : '';
   if (spec === undefined) {
     await removeService(draft, before.id);
     return before.id;

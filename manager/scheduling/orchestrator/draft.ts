@@ -10,6 +10,7 @@ import type { Unit } from '../../model/loop/loop.ts';
 import { isConverting } from '../../model/volumes/replacements.ts';
 import type { StopBudget } from '../../safety/availability.ts';
 import type { Exemption, StopFacts } from '../../safety/causes.ts';
+import { requestStart, type StartApproval } from '../../safety/start.ts';
 import { claimExemption, type StopApproval } from '../../safety/stop.ts';
 import { taskDesiredStateAction } from '../../store/desired-state.ts';
 import { createAction, removeAction, taskStatusAction, updateAction } from '../../store/tables.ts';
@@ -22,6 +23,8 @@ export type Entry = {
   removed: boolean;
   /** The cause of the task's stop or deletion. The store rejects either without one, if the task may be running. */
   approval?: StopApproval | undefined;
+  /** The permission to start. The store rejects a start without one, if another task may write the same data. */
+  startApproval?: StartApproval | undefined;
 };
 
 type StoppedState = (typeof TaskState)['COMPLETE' | 'SHUTDOWN' | 'REMOVE'];
@@ -153,9 +156,18 @@ export class ServiceDraft {
     return slots.flatMap(({ entries }) => entries.flatMap((one) => (one.removed ? [] : one.task)));
   }
 
-  start(entry: Entry): void {
-    if (entry.task.desiredState < TaskState.RUNNING)
-      entry.task = { ...entry.task, desiredState: TaskState.RUNNING };
+  /** Lets a task run that the store does not have as started. If the gate for writing refuses, it stays READY, and the refusal is returned. */
+  start(entry: Entry): Reason | undefined {
+    const { service } = this;
+    const { task } = entry;
+    if (service === undefined) return undefined;
+    const slotTasks = isPreStart(task) ? [] : this.tasks(task);
+    const { view } = this.#cluster;
+    const { approval, refusal } = requestStart({ view, service, slotTasks }, task);
+    const desiredState = approval === undefined ? TaskState.READY : TaskState.RUNNING;
+    if (task.desiredState !== desiredState) entry.task = { ...task, desiredState };
+    entry.startApproval = approval;
+    return refusal;
   }
 
   /**
@@ -237,8 +249,9 @@ function isUnchanged({ task, stored, removed }: Entry): boolean {
 }
 
 function actionsOf(entry: Entry): StoreAction[] {
-  const { approval } = entry;
-  const actions = changesOf(entry);
+  const { approval, startApproval } = entry;
+  const changes = changesOf(entry);
+  const actions = startApproval === undefined ? changes : changes.map(startApproval);
   return approval === undefined ? actions : actions.map((action) => approval.approve(action));
 }
 

@@ -18,6 +18,7 @@ import { isTerminal, isWanted } from '../../../shared/model/service/task-state.t
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import { plainError } from '../../../shared/reasons/plain-error.ts';
 import { taskReason } from '../../../shared/reasons/read.ts';
+import { reasonText } from '../../../shared/reasons/text.ts';
 import { messageFields, stopFields } from '../../../shared/reasons/write.ts';
 import { displayName } from '../../model/find.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
@@ -178,7 +179,13 @@ function followStep(
       observed(entry) === TaskState.READY && entry.task.desiredState < TaskState.RUNNING;
     const obstacle = isDue ? stepObstacle(context.cluster.view, service) : undefined;
     if (obstacle !== undefined) draft.wakeAt(context.nowMs + RECHECK_RULES_MS);
-    else if (isDue) draft.start(entry);
+    const refusal = isDue && obstacle === undefined ? draft.start(entry) : undefined;
+    if (refusal !== undefined) {
+      entry.task = { ...entry.task, ...stopFields(refusal) };
+      draft.stop([entry], 'step');
+      draft.service = withFailedStep(service, reasonText(refusal));
+      return;
+    }
     report(draft, service, activityOf(stepTitle(service), entry.task, obstacle));
   }
 }

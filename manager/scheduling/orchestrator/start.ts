@@ -29,7 +29,10 @@ export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceC
       draft.wakeAt(nowMs + RECHECK_MS);
       continue;
     }
-    if (stored === undefined) continue;
+    if (stored === undefined) {
+      if (task.desiredState === TaskState.RUNNING) start(draft, entry, context);
+      continue;
+    }
     if (isTerminal(observed(entry)) || fallbackOf(slot)?.fallback === entry) continue;
     if (draft.service && awaitsHandover(draft.service, slot, context)) continue;
     const stopping = slot.entries.filter(
@@ -50,8 +53,12 @@ export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceC
       dueMs = Math.max(dueMs, sinceMs + limitMs);
     }
     if (dueMs > nowMs) draft.wakeAt(dueMs);
-    else draft.start(entry);
+    else start(draft, entry, context);
   }
+}
+
+function start(draft: ServiceDraft, entry: Entry, { nowMs }: ServiceContext): void {
+  if (draft.start(entry) !== undefined) draft.wakeAt(nowMs + RECHECK_MS);
 }
 
 function changedAtMs({ task, stored }: Entry, { nowMs, cluster }: ServiceContext): number {

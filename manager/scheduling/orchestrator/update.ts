@@ -20,6 +20,7 @@ import {
   updatePolicyOf,
 } from '../../model/services/service-policy.ts';
 import { CAUSES } from '../../safety/causes.ts';
+import { permittedSpec } from '../../safety/start.ts';
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { diskPressureCheck } from './disk-pressure.ts';
 import { isRunning, isServing, type ServiceDraft, type Slot } from './draft.ts';
@@ -368,7 +369,7 @@ function fail(
   service: Service,
   policy: UpdatePolicy,
   failure: Failure | undefined,
-  { nowMs }: ServiceContext,
+  { nowMs, cluster }: ServiceContext,
 ): boolean {
   if (policy.failureAction === 'continue' || failure === undefined) return false;
   const cause = failureReason(failure);
@@ -383,7 +384,11 @@ function fail(
     };
     draft.service = {
       ...service,
-      spec: service.previousSpec,
+      spec: permittedSpec(cluster.view, {
+        before: service.spec,
+        after: service.previousSpec,
+        cause: 'rollback',
+      }),
       previousSpec: undefined,
       // Give the rollback a new spec version. Tasks that still have the old spec are recognized by comparing specs.
       specVersion: service.specVersion + 1,

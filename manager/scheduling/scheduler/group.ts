@@ -30,6 +30,7 @@ import { carryHoldOf } from '../../safety/carried-data.ts';
 import { type Home, homeOf } from '../../safety/home.ts';
 import { replacementHoldOf } from '../../safety/replaced-data.ts';
 import { retiredHoldOf } from '../../safety/retired-data.ts';
+import { oneOffHoldOf } from '../../safety/step-writers.ts';
 import { labelFilterKey } from '../../store/indexes.ts';
 import type { ReadView } from '../../store/types.ts';
 import { affinityRulesOf } from './affinity.ts';
@@ -138,7 +139,7 @@ export function separateGroupOf(
       (service && carryHoldOf(store, service, first)) ??
       tasks
         .values()
-        .map((task) => replacementHoldOf(store, task))
+        .map((task) => replacementHoldOf(store, task) ?? oneOffHoldOf(store, task))
         .find(Boolean) ??
       retiredHoldOf(store, tasks),
     idleCopies: service && idleCopiesFor(store, service, tasks),

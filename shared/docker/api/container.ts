@@ -28,6 +28,7 @@ export type ContainerInspectJson = Readonly<{
     Image: string;
     Hostname?: string;
     Entrypoint?: readonly string[] | null;
+    Cmd?: readonly string[] | null;
     Labels?: StringMap | null;
   }>;
   HostConfig: Readonly<{

@@ -1,6 +1,8 @@
 // The service label that lists the mounts which a Compose file marks with `x-shared`. The label is not part of the task
 // spec, so a change replaces no task.
+import type { Mount } from '../../gen/shoal/v1/objects.ts';
 import { SHARED_MOUNTS_LABEL } from '../../labels/names.ts';
+import { groupOfSource } from './cluster-mounts.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -14,4 +16,9 @@ export function isSharedMount(labels: Labels, target: string): boolean {
   const pathOf = (text: string) => text.trim().replace(/\/+$/, '');
   const marked = labels[SHARED_MOUNTS_LABEL]?.split(',') ?? [];
   return marked.some((one) => pathOf(one) === pathOf(target));
+}
+
+/** Reports whether a mount can have a second writer. A tmpfs, an unnamed volume and a volume of a group belong to one task. */
+export function isWritable({ type, source, readOnly }: Mount): boolean {
+  return !readOnly && type !== 'tmpfs' && source !== '' && groupOfSource(source) === undefined;
 }

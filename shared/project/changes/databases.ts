@@ -1,27 +1,15 @@
-// Recognizes the images of databases, and finds those that keep their data in the container.
+// Finds the databases that keep their data in the container.
 
-import { officialImageName, repositoryOf } from '../../docker/reference.ts';
+import { isDatabaseImage } from '../../model/service/server-command.ts';
 import { differencesOf } from './differences.ts';
 import { absentFrom, type Transition, updatesOf } from './facts.ts';
 import type { Finding } from './findings.ts';
 import { isPersistent, placesOf } from './places.ts';
 import { isJob, type ServiceView } from './service-view.ts';
 
-const OFFICIAL_DATABASES: ReadonlySet<string> = new Set([
-  ...['cassandra', 'couchdb', 'elasticsearch', 'influxdb', 'mariadb', 'mongo', 'mysql'],
-  ...['neo4j', 'percona', 'postgres', 'redis'],
-]);
-
 /** Matches a command that starts the server. The entrypoints pass a command that starts with an option to the server. */
 const SERVER_COMMAND =
   /^-|^\S+\.conf\b|\b((redis|valkey)-server|mysqld|mariadbd|mongod|influxd)\b|^(postgres|cassandra|couchdb|neo4j)\b/;
-
-export function isDatabaseImage(image: string): boolean {
-  return (
-    OFFICIAL_DATABASES.has(officialImageName(image) ?? '') ||
-    repositoryOf(image) === 'docker.io/valkey/valkey'
-  );
-}
 
 /** Names each database without a volume that a release creates, or whose tasks it can replace. */
 export function databaseFindings(transition: Transition): Finding[] {

@@ -9,8 +9,8 @@ import {
 } from '../../docker/reference.ts';
 import { ShoalError } from '../../errors.ts';
 import { IMAGE_PULLED_AT_LABEL, PLACE_VOLUME_LABEL } from '../../labels/names.ts';
+import { isDatabaseImage } from '../../model/service/server-command.ts';
 import { isDataPath } from '../../model/volume/bind-paths.ts';
-import { isDatabaseImage } from '../changes/databases.ts';
 import type { HeldImage } from '../changes/facts.ts';
 import { absolutePath } from '../compose/paths.ts';
 import type { PullPolicy } from '../compose/pull-policy.ts';

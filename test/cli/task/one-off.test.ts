@@ -4,6 +4,7 @@ import { UsageError } from '../../../cli/command-line/arguments.ts';
 import { type Engine, EngineError } from '../../../cli/engine/io/engine.ts';
 import { Interruption } from '../../../cli/task/io/interruption.ts';
 import { OneOffTask } from '../../../cli/task/io/one-off-task.ts';
+import { isReplicaCommand } from '../../../cli/task/io/replica-command.ts';
 import { commandOf, updateWarning, variablesOf } from '../../../cli/task/one-off-request.ts';
 import { oneOffResult } from '../../../cli/task/one-off-result.ts';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
@@ -72,3 +73,19 @@ for (const [old, status, message] of [
     await t.notThrowsAsync(task.remove());
   });
 }
+
+test("isReplicaCommand() finds the default command of an image in a replica's container", async (t) => {
+  const Status = { State: 'running', ContainerStatus: { ContainerID: 'c1' } };
+  const Config = { Entrypoint: ['/start'], Cmd: ['server'] };
+  const engine = partialFake<Engine>({
+    get: async <T>(path: string) => (path === '/tasks' ? [{ Status }] : { Config }) as T,
+  });
+  const check = (Args: string[], ReadOnly = false) => {
+    const ContainerSpec = { Mounts: [{ Type: 'volume', ReadOnly }] };
+    const service = { ID: 'db', Spec: { TaskTemplate: { ContainerSpec } } };
+    return isReplicaCommand(engine, service as unknown as ServiceJson, { Command: [], Args });
+  };
+  t.true(await check(['server', '--port', '81']));
+  t.false(await check(['client']));
+  t.false(await check(['server'], true));
+});

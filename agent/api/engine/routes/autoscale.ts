@@ -85,7 +85,11 @@ async function change(deps: Deps, call: Call): Promise<Reply> {
       call.signal,
     );
     const after = updated.kind?.$case === 'service' ? updated.kind.value : service;
-    return json({ Warnings: autoscaleWarnings(spec, service, after) });
+    const all = [
+      ...(after.warnings?.texts ?? []),
+      ...(autoscaleWarnings(spec, service, after) ?? []),
+    ];
+    return json({ Warnings: all.length === 0 ? null : all });
   });
 }
 

@@ -1,10 +1,12 @@
 import type { OneOffSpec } from '../../../../shared/gen/shoal/v1/one_off.ts';
 import { exact, flag, text, texts } from '../../../../shared/json/codec.ts';
-import { type Call, empty, json } from '../../http/http.ts';
+import { type Call, empty, isTrue, json } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 
-export const oneOffRequest = exact<Omit<OneOffSpec, 'service'> & { id: string }>({
+export const oneOffRequest = exact<
+  Omit<OneOffSpec, 'service' | 'allowSharedVolumes' | 'isReplicaCommand'> & { id: string }
+>({
   id: ['ID', text],
   command: ['Command', texts],
   args: ['Args', texts],
@@ -24,7 +26,13 @@ export function oneOffRoutes({ access }: Pick<EngineDeps, 'access'>): Route[] {
       'POST /services/{id}/run',
       async (call) => {
         const { id, ...spec } = oneOffRequest.decode(await call.json(), '');
-        await change(call, 'create', id, { ...spec, service: call.params.id ?? '' });
+        await change(call, 'create', id, {
+          ...spec,
+          service: call.params.id ?? '',
+          // These are not in the body, because older daemons reject unknown fields.
+          allowSharedVolumes: isTrue(call.query.get('allowSharedVolumes')),
+          isReplicaCommand: isTrue(call.query.get('replicaCommand')),
+        });
         return empty(204);
       },
     ],

@@ -17,11 +17,15 @@ import { isId } from '../../../../shared/ids.ts';
 import { isJob } from '../../../../shared/model/jobs/jobs.ts';
 import { isOneOff, ONE_OFF_STEP } from '../../../../shared/model/service/one-off.ts';
 import { stepTaskSpec } from '../../../../shared/model/service/pre-start.ts';
+import { sharedMountLabels } from '../../../../shared/model/volume/shared-mounts.ts';
+import { reasonText } from '../../../../shared/reasons/text.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
 import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { checkFeature } from '../../../model/version-gates.ts';
 import { nameOf } from '../../../model/volumes/locations/volume-set.ts';
+import { requestStart } from '../../../safety/start.ts';
+import { secondServerOf } from '../../../safety/step-writers.ts';
 import { stepObstacle } from '../../../safety/steps.ts';
 import { ServiceDraft } from '../../../scheduling/orchestrator/draft.ts';
 import { newStepTask } from '../../../scheduling/orchestrator/pre-start.ts';
@@ -91,14 +95,27 @@ function creation(
     nowMs,
     defaultLogDriver: view.cluster()?.spec?.defaultLogDriver,
   };
-  const task = renewed(newStepTask(context, draft, service, taskSpecOf(service, spec)), nowMs);
+  const step = renewed(newStepTask(context, draft, service, taskSpecOf(service, spec)), nowMs);
+  const task = spec.allowSharedVolumes ? withSharedMounts(step) : step;
+  const refusal = secondServerOf(view, task, spec.isReplicaCommand);
+  if (refusal !== undefined) throw refused(service, reasonText(refusal));
+
   return { actions: [requireAction('one-off-tasks'), createAction('task', task)] };
+}
+
+function refused(service: Service, reason: string): Error {
+  return precondition(`cannot run a one-off task of service ${nameOf(service)}: ${reason}`);
+}
+
+/** Marks all mounts of this task as shared. The service's own labels do not change. */
+function withSharedMounts(task: Task): Task {
+  const targets = (task.spec?.container?.mounts ?? []).map(({ target }) => target);
+  return { ...task, serviceLabels: { ...task.serviceLabels, ...sharedMountLabels(targets) } };
 }
 
 function taskSpecOf(service: Service, oneOff: OneOffSpec): TaskSpec {
   const { spec } = service;
-  const refuse = (reason: string) =>
-    precondition(`cannot run a one-off task of service ${nameOf(service)}: ${reason}`);
+  const refuse = (reason: string) => refused(service, reason);
   if (spec?.task?.container === undefined) throw refuse('it has no container');
   if (isJob(spec))
     throw refuse(`it is a job. To run the job, use "shoal service run-now ${spec.name}"`);
@@ -121,9 +138,11 @@ function start(view: ReadView, task: Task): Decision {
   const service = find(view, 'service', task.serviceId);
   const obstacle = stepObstacle(view, service);
   if (obstacle !== undefined) return { obstacle };
+  const { approval, refusal } = requestStart({ view, service, slotTasks: [] }, task);
+  if (approval === undefined) throw refused(service, reasonText(refusal));
   // Writing the service makes the start conflict with a planned stop that is granted at the same time.
   const started = { ...task, desiredState: TaskState.RUNNING };
-  return { actions: [updateAction('service', service), updateAction('task', started)] };
+  return { actions: [updateAction('service', service), approval(updateAction('task', started))] };
 }
 
 function renewed(task: Task, nowMs: number | undefined): Task {

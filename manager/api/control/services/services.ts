@@ -40,6 +40,8 @@ import {
   checkVersionGates,
   featuresRequiredInLog,
 } from '../../../model/version-gates.ts';
+import type { SpecChange } from '../../../safety/replica-writers.ts';
+import { permittedSpec } from '../../../safety/start.ts';
 import { unrestoredMount } from '../../../safety/unrestored.ts';
 import {
   isPausedByFailure,
@@ -98,8 +100,9 @@ export async function createService(
   given: ServiceSpec,
   signal?: AbortSignal,
   inScope?: InScope,
-  { rollback }: Pick<ServiceUpdateOptions, 'rollback'> = { rollback: false },
+  options: Pick<ServiceUpdateOptions, 'rollback' | 'isDeployment'> = { rollback: false },
 ): Promise<string> {
+  const { rollback } = options;
   const id = newId(random);
   // Docker generates a random name if none is given. Shoal derives the name from the id.
   const named = given.name === '' ? { ...given, name: `service-${id.slice(-8)}` } : given;
@@ -114,7 +117,7 @@ export async function createService(
   const service: Service = {
     id,
     meta: undefined,
-    spec,
+    spec: permittedSpec(store, { before: undefined, after: spec, cause: causeOf(options) }),
     specVersion: 1,
     allocationError: '',
     rebalanced: [],
@@ -180,8 +183,16 @@ export async function updateService(
     checkUpdateCapacity(store, stored, counted.spec, options.rollback);
   }
   const required = checkFeatures(store, counted.spec, stored);
-  await writer.write([...required, ...withTrialTask(store, stored, updated)], signal);
+  const cause = causeOf(options);
+  await writer.write([...required, ...withTrialTask(store, stored, updated, cause)], signal);
   return stored.id;
+}
+
+function causeOf({
+  rollback,
+  isDeployment,
+}: Pick<ServiceUpdateOptions, 'rollback' | 'isDeployment'>): SpecChange['cause'] {
+  return isDeployment ? 'deployment' : rollback ? 'rollback' : 'request';
 }
 
 /** Removes the service object. The orchestrator then stops the tasks, because their service no longer exists. */

@@ -1,7 +1,9 @@
-import type { Service } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { Service, ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { followsLoad } from '../../../../shared/model/autoscale/labels.ts';
 import { replicasOf, withReplicas } from '../../../../shared/model/service/replicas.ts';
+import type { SpecChange } from '../../../safety/replica-writers.ts';
+import { permittedSpec } from '../../../safety/start.ts';
 import { isPausedByFailure } from '../../../safety/working-version.ts';
 import { scaleDecisionAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
@@ -11,7 +13,14 @@ import type { ReadView } from '../../../store/types.ts';
  * one task, so that the update finds a defect before a visitor does. That count is recorded as the autoscaler's own, so
  * the service returns to zero after its cooldown.
  */
-export function withTrialTask(view: ReadView, stored: Service, updated: Service): StoreAction[] {
+export function withTrialTask(
+  view: ReadView,
+  stored: Service,
+  updated: Service,
+  cause: SpecChange['cause'] = 'request',
+): StoreAction[] {
+  const permitted = (after: ServiceSpec) =>
+    permittedSpec(view, { before: stored.spec, after, cause });
   const { id, spec, previousSpec, specVersion, updateStatus } = updated;
   const scaling = view.get('autoscaling', id);
   const isNewVersion = specVersion !== stored.specVersion && updateStatus?.state === 'updating';
@@ -19,11 +28,11 @@ export function withTrialTask(view: ReadView, stored: Service, updated: Service)
   const isIdle =
     scaling?.setReplicas === 0 && replicasOf(stored.spec) === 0 && replicasOf(spec) === 0;
   if (!(isNewVersion || isRetry) || !isIdle || spec === undefined || !followsLoad(spec))
-    return [updateAction('service', updated)];
+    return [updateAction('service', { ...updated, spec: spec && permitted(spec) })];
   return [
     updateAction('service', {
       ...updated,
-      spec: withReplicas(spec, 1),
+      spec: permitted(withReplicas(spec, 1)),
       // Otherwise the autoscaler would take the count of an automatic rollback for a manual change.
       previousSpec:
         previousSpec && followsLoad(previousSpec) ? withReplicas(previousSpec, 1) : previousSpec,

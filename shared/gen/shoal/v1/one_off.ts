@@ -27,6 +27,12 @@ export interface OneOffSpec {
   user: string;
   tty: boolean;
   openStdin: boolean;
+  /** Lets the task start a second server on the service's data. */
+  allowSharedVolumes?:
+    | boolean
+    | undefined;
+  /** Set by a client that has found the command in a replica's container. The managers cannot read an image's default command. */
+  isReplicaCommand?: boolean | undefined;
 }
 
 export interface ChangeOneOffTaskResponse {
@@ -116,7 +122,18 @@ export const ChangeOneOffTaskRequest: MessageFns<ChangeOneOffTaskRequest> = {
 };
 
 function createBaseOneOffSpec(): OneOffSpec {
-  return { service: "", command: [], args: [], env: [], dir: "", user: "", tty: false, openStdin: false };
+  return {
+    service: "",
+    command: [],
+    args: [],
+    env: [],
+    dir: "",
+    user: "",
+    tty: false,
+    openStdin: false,
+    allowSharedVolumes: undefined,
+    isReplicaCommand: undefined,
+  };
 }
 
 export const OneOffSpec: MessageFns<OneOffSpec> = {
@@ -144,6 +161,12 @@ export const OneOffSpec: MessageFns<OneOffSpec> = {
     }
     if (message.openStdin !== false) {
       writer.uint32(64).bool(message.openStdin);
+    }
+    if (message.allowSharedVolumes !== undefined) {
+      writer.uint32(72).bool(message.allowSharedVolumes);
+    }
+    if (message.isReplicaCommand !== undefined) {
+      writer.uint32(80).bool(message.isReplicaCommand);
     }
     return writer;
   },
@@ -225,6 +248,22 @@ export const OneOffSpec: MessageFns<OneOffSpec> = {
             message.openStdin = reader.bool();
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.allowSharedVolumes = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.isReplicaCommand = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -250,6 +289,8 @@ export const OneOffSpec: MessageFns<OneOffSpec> = {
     message.user = object.user ?? "";
     message.tty = object.tty ?? false;
     message.openStdin = object.openStdin ?? false;
+    message.allowSharedVolumes = object.allowSharedVolumes ?? undefined;
+    message.isReplicaCommand = object.isReplicaCommand ?? undefined;
     return message;
   },
 };
