@@ -4,17 +4,27 @@ import type { Reason } from '../../shared/reasons/codes.ts';
 import { runningReleases } from '../model/services/releases.ts';
 import { isUpToDate } from '../model/services/spec-change.ts';
 import type { ReadView } from '../store/types.ts';
+import { permissionFor } from './write-gate.ts';
 
 /** Reports whether a release in progress keeps all tasks of a service stopped. The hold ends with the release. */
 export function isHeldForCarry(view: ReadView, { id }: Service): boolean {
   return runningReleases(view).some(({ carries, services }) => {
     const entry = carries.length > 0 && services.find(({ serviceId }) => serviceId === id);
     if (!entry) return false;
-    return carries.some(({ phase, writers, sharers }) =>
-      phase === CarryPhase.STOPPING
-        ? writers.includes(entry.name) || sharers.includes(entry.name)
-        : phase === CarryPhase.DONE && writers.includes(entry.name) && entry.applied === 0,
-    );
+    return carries.some(({ phase, writers, sharers }) => {
+      const isWriter = writers.includes(entry.name);
+      if (!isWriter && !sharers.includes(entry.name)) return false;
+      return !permissionFor('transfer', {
+        phase:
+          phase === CarryPhase.STOPPING
+            ? 'switching'
+            : phase === CarryPhase.DONE
+              ? 'done'
+              : 'preparing',
+        // A sharer keeps its mount.
+        mountsNewContent: !isWriter || entry.applied !== 0,
+      });
+    });
   });
 }
 
@@ -22,7 +32,8 @@ export function isHeldForCarry(view: ReadView, { id }: Service): boolean {
 export function carryHoldOf(view: ReadView, service: Service, task: Task): Reason | undefined {
   if (isHeldForCarry(view, service)) return { code: 'held-for-carry', isCarried: false };
   const isEarlier = task.specVersion < (service.carriedSpecVersion ?? 0);
-  return isEarlier && !isUpToDate(task, service)
-    ? { code: 'held-for-carry', isCarried: true }
-    : undefined;
+  const mountsNewContent = !isEarlier || isUpToDate(task, service);
+  return permissionFor('transfer', { phase: 'done', mountsNewContent })
+    ? undefined
+    : { code: 'held-for-carry', isCarried: true };
 }

@@ -18,10 +18,11 @@ import { runnableVersion } from '../model/services/pre-start.ts';
 import { runningReleases } from '../model/services/releases.ts';
 import { hostnameOf, losesVolume, type StorageView } from '../model/volumes/claims.ts';
 import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
+import { openReplacements } from '../model/volumes/replacements.ts';
 import type { ReadView } from '../store/types.ts';
 import { isHeldForCarry } from './carried-data.ts';
 import { tieOf } from './home.ts';
-import { replacementHoldOf } from './replaced-data.ts';
+import { needsGroupPermit, replacementHoldOf } from './replaced-data.ts';
 
 export type StopCause =
   | 'update'
@@ -31,6 +32,7 @@ export type StopCause =
   | 'rebalance'
   | 'unreachable'
   | 'volume-move'
+  | 'replacement'
   | 'reboot'
   | 'preemption'
   | 'backup';
@@ -89,6 +91,12 @@ export const CAUSES: Readonly<Record<StopCause, Cause>> = {
         ? BY_DRAIN.remedy(view, service, task)
         : 'run "shoal volume move" with --allow-downtime';
     },
+  },
+  replacement: {
+    needsData: false,
+    isExempt: () => false,
+    remedy: (_, service) =>
+      `run "shoal service scale ${nameOf(service)}=0", and scale it up afterwards`,
   },
   reboot: {
     needsData: false,
@@ -186,8 +194,14 @@ export const EXEMPTIONS: Readonly<Record<Exemption, ExemptionRule>> = {
     isOfService: true,
     applies: ({ view, service }) => service !== undefined && isHeldForCarry(view, service),
   },
-  /** The operator has asked to replace the content of a volume that the task mounts. */
-  'content-replaced': { applies: ({ view }, task) => replacementHoldOf(view, task) !== undefined },
+  /** The operator has asked to replace the content of a volume that the task mounts, and no availability group continues without it. */
+  'content-replaced': {
+    applies: ({ view }, task) =>
+      replacementHoldOf(view, task) !== undefined &&
+      !openReplacements(view).some(
+        (one) => one.phase !== 'filling' && needsGroupPermit(view, one, task),
+      ),
+  },
   /** The operator or the autoscaler has lowered the replica count, and that many slots remain. */
   'scale-down': {
     isOfService: true,

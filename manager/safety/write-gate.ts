@@ -57,6 +57,14 @@ type Situations = Readonly<{
     isAllowed: boolean;
     isOfDockerClient: boolean;
   }>;
+  /** A carry, a replacement or a recovery gives the data other content, so a write to the present content can be lost. */
+  transfer: Readonly<{
+    /** `preparing` lasts until the writers have to stop, and `switching` until the new content is in place. */
+    phase: 'preparing' | 'switching' | 'done';
+    mountsNewContent: boolean;
+    /** Whether a recovery keeps the task's service from starting anyway. */
+    isHeld?: boolean;
+  }>;
   /** The node with the recorded data of the volume is down or was removed. */
   lostData: Readonly<{
     policy: 'prefer' | 'follow' | 'require';
@@ -120,6 +128,11 @@ const PERMISSIONS: { readonly [S in Situation]: readonly Row<S>[] } = {
     { name: 'already-shared', applies: (it) => it.isAlreadyShared },
     { name: 'allowed', applies: (it) => it.isAllowed },
     { name: 'docker-client', warns: true, applies: (it) => it.isOfDockerClient },
+  ],
+  transfer: [
+    { name: 'before-the-switch', applies: (it) => it.phase === 'preparing' },
+    { name: 'after-the-switch', applies: (it) => it.phase === 'done' && it.mountsNewContent },
+    { name: 'held', applies: (it) => it.isHeld === true },
   ],
   lostData: [
     { name: 'prefer', applies: (it) => !it.isExpectedBack && it.policy === 'prefer' },

@@ -192,6 +192,7 @@ export const FIELDS = {
   'foreign-volume': { volume: 'string' },
 
   // Refusals of requests.
+  'members-together': { services: 'string' },
   'restore-running': { volume: 'string' },
   'volume-not-empty': { volume: 'string', isClusterVolume: 'boolean?' },
   /** `volumes` has the names of the cluster volumes that use the secret. Without it, the backup schedule uses the secret. */

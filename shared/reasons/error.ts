@@ -17,7 +17,12 @@ export function errorReason(error: unknown): Reason {
 }
 
 /** The refusals whose code a response includes. Errors that dockerd also returns keep Docker's exact body. */
-const REFUSALS: readonly Code[] = ['restore-running', 'volume-not-empty', 'secret-retained'];
+const REFUSALS: readonly Code[] = [
+  'members-together',
+  'restore-running',
+  'volume-not-empty',
+  'secret-retained',
+];
 
 /** Returns the refusal that an error or its direct cause carries. */
 export function carriedRefusal(error: unknown): Reason | undefined {

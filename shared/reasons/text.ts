@@ -214,6 +214,8 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'foreign-volume': ({ volume }) =>
     `volume ${volume} belongs to another stack, and two services that write to it can corrupt it: remove the volume's "name" to get a separate volume, or declare it "external: true"`,
 
+  'members-together': ({ services }) =>
+    `several members of an availability group would stop together (${services}): change the volumes of one member at a time, or scale those services to 0 first`,
   'restore-running': ({ volume }) =>
     `cannot restore volume ${volume}: another restore is in progress`,
   'volume-not-empty': ({ volume, isClusterVolume }) =>

@@ -10,6 +10,7 @@ import { systemRandom } from '../../../shared/io/system.ts';
 import { isCancellablePhase, isOpenPhase } from '../../../shared/model/volume/replacement.ts';
 import { clusterVolumesIn } from '../../../shared/project/plan/plan-volumes.ts';
 import { isOutsideError } from '../../../shared/reasons/outside.ts';
+import { requestReason } from '../../../shared/reasons/read.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
@@ -58,9 +59,21 @@ export async function convertVolumes(
   const [left, done] = [wanted.filter(isLeft), wanted.filter((one) => !isLeft(one))];
   for (const line of ended.flatMap((one) => conversionLines(one, done))) printLine(printable(line));
   if (left.length === 0) return;
-  const own = await runReplacement(engine, left, 'cancel');
-  for (const line of conversionLines(own, left)) printLine(printable(line));
-  if (own.Problem !== '') throw new Error(own.Problem);
+  try {
+    await convertTogether(engine, left);
+  } catch (error) {
+    if (left.length === 1 || requestReason(error)?.code !== 'members-together') throw error;
+    for (const one of left) await convertTogether(engine, [one]);
+  }
+}
+
+async function convertTogether(
+  engine: Engine,
+  volumes: readonly VolumeContentJson[],
+): Promise<void> {
+  const ended = await runReplacement(engine, volumes, 'cancel');
+  for (const line of conversionLines(ended, volumes)) printLine(printable(line));
+  if (ended.Problem !== '') throw new Error(ended.Problem);
 }
 
 async function runReplacement(

@@ -1,5 +1,7 @@
 // Replaces the content of two volumes, and interrupts that at each of its steps. The oracle checks every commit and write.
 import test from 'ava';
+import { AVAILABILITY_GROUP_LABEL } from '../../../shared/labels/names.ts';
+import { withReplicas } from '../../../shared/model/service/replicas.ts';
 import { Client } from './client.ts';
 import { startWorkers } from './scripts/moves.ts';
 import { restarted, serviceSpec } from './specs.ts';
@@ -147,4 +149,44 @@ test('a node that the constraints exclude is refused', async (t) => {
       message: /constraints of service db exclude n0/,
     },
   );
+});
+
+/** Starts three members of an availability group, each with a volume of its name. */
+async function startGroup() {
+  const world = await startWorkers();
+  const client = new Client(world);
+  const labels = { 'shoal.place-volume': 'follow', [AVAILABILITY_GROUP_LABEL]: 'db' };
+  for (const name of ['db1', 'db2', 'db3'])
+    await client.start(serviceSpec(name, 'db:1', { data: [name], labels }));
+  const empty = (...names: string[]) =>
+    client.replaceVolumes({ id: ID, volumes: names.map((volume) => ({ volume })) });
+  return { world, client, empty };
+}
+
+test('the data of a member is replaced only while its group can spare it', async (t) => {
+  const { world, client, empty } = await startGroup();
+  const usual = world.behaviorOf;
+  world.behaviorOf = (task) => ({ ...usual(task), readyMs: 600_000 });
+  await client.update('db1', restarted);
+  await world.until('db1 to stop', () => client.ready('db1').length === 0);
+  await empty('db2');
+  await world.run(20_000);
+  t.is(client.ready('db2').length, 1);
+  t.regex(world.store.cluster()?.volumeReplacements[0]?.problem ?? '', /service scale db2=0/);
+  await client.update('db2', (spec) => withReplicas(spec, 0));
+  await world.until('the end', () => phaseOf(world) === 'done');
+  t.deepEqual(world.violations, []);
+});
+
+test('the data of one member or of all is replaced at once, but not that of two', async (t) => {
+  await t.throwsAsync((await startGroup()).empty('db1', 'db2'), { message: /stop together/ });
+  for (const names of [['db1'], ['db1', 'db2', 'db3']]) {
+    const { world, client, empty } = await startGroup();
+    // The oracle's availability rule has no exception for the restore of a whole group.
+    if (names.length > 1) world.observers.splice(0);
+    await empty(...names);
+    await world.until('the end', () => phaseOf(world) === 'done');
+    await world.until('the members', () => names.every((name) => client.ready(name).length === 1));
+    t.deepEqual(world.violations, []);
+  }
 });

@@ -17,6 +17,7 @@ import { layoutChange } from '../../../../shared/model/volume/derived-volumes.ts
 import { isCancellablePhase } from '../../../../shared/model/volume/replacement.ts';
 import { isVolumeName, setAsideName } from '../../../../shared/model/volume/volume-name.ts';
 import type { Random } from '../../../../shared/random.ts';
+import { ReasonError } from '../../../../shared/reasons/error.ts';
 import { supports, unsupportedMessage } from '../../../../shared/version-gates/support.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { displayName, find } from '../../../model/find.ts';
@@ -30,7 +31,9 @@ import {
   openReplacements,
   replacementActions,
 } from '../../../model/volumes/replacements.ts';
-import { runsOnce, usersOfReplaced } from '../../../safety/replaced-data.ts';
+import { isReady } from '../../../safety/availability.ts';
+import { byBudget } from '../../../safety/grant.ts';
+import { needsGroupPermit, runsOnce, usersOfReplaced } from '../../../safety/replaced-data.ts';
 import { volumesOf } from '../../../safety/written-data.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
@@ -78,6 +81,17 @@ function superseded(view: ReadView, { volumes }: VolumeReplacement): VolumeRepla
   });
 }
 
+/** Refuses a replacement for which an availability group can never give its permit. For any other, the runner waits. */
+function checkGroups(view: ReadView, volumes: VolumeReplacement['volumes']): void {
+  const members = usersOfReplaced(view, { volumes }).filter(
+    (task) => isReady(view, task) && needsGroupPermit(view, { volumes }, task),
+  );
+  const together = byBudget(view, members).find(({ tasks }) => tasks.length > 1);
+  if (together === undefined) return;
+  const services = [...new Set(together.tasks.map(({ serviceName }) => serviceName))].join(', ');
+  throw new ReasonError('failed-precondition', { code: 'members-together', services });
+}
+
 function started(
   { store: view, clock, random }: Pick<ControlDeps, 'store' | 'clock' | 'random'>,
   { id, volumes: contents }: ReplaceVolumesRequest,
@@ -104,6 +118,7 @@ function started(
     throw precondition(
       `the tasks of service ${once.serviceName} are not restarted: run "shoal service scale ${once.serviceName}=0" first, and scale it up afterwards`,
     );
+  checkGroups(view, volumes);
   const mounted = new Set([...view.all('service')].flatMap(({ spec }) => volumesOf(spec)));
   const warnings = volumes.flatMap(({ volume, locationId, spec, isConversion }) =>
     locationId !== '' || mounted.has(volume) || spec || isConversion

@@ -3,7 +3,11 @@ import { doubledMs } from '../../../../shared/async/backoff.ts';
 import { KeyedWorkers, type Worker } from '../../../../shared/async/keyed-workers.ts';
 import { sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import type { ReplacedVolume, VolumeReplacement } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type {
+  ReplacedVolume,
+  Task,
+  VolumeReplacement,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { isWanted } from '../../../../shared/model/service/task-state.ts';
@@ -11,6 +15,7 @@ import {
   involvesReplication,
   isCancellablePhase,
 } from '../../../../shared/model/volume/replacement.ts';
+import { reasonText } from '../../../../shared/reasons/text.ts';
 import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import type { LeaderDeps } from '../../../model/loop/loop.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
@@ -22,8 +27,9 @@ import {
   openReplacements,
   replacementActions,
 } from '../../../model/volumes/replacements.ts';
-import { runsOnce, usersOfReplaced } from '../../../safety/replaced-data.ts';
-import { claimExemption } from '../../../safety/stop.ts';
+import { byBudget } from '../../../safety/grant.ts';
+import { needsGroupPermit, runsOnce, usersOfReplaced } from '../../../safety/replaced-data.ts';
+import { claimExemption, requestPermit } from '../../../safety/stop.ts';
 import { taskStopAction } from '../../../store/desired-state.ts';
 import { createAction, requireAction, updateAction } from '../../../store/tables.ts';
 import type { VolumeCopier, VolumeFacts } from '../copier.ts';
@@ -238,12 +244,20 @@ class Replacing implements Worker {
     // The replicas keep serving until such a task has finished.
     const once = running.find(runsOnce);
     if (once !== undefined) throw new Error(`a task of ${once.serviceName} has not finished yet`);
-    const actions = running.map((task) => {
-      const service = view.get('service', task.serviceId);
-      const facts = { view, service, tasks: () => replicaTasks(view, task.serviceId) };
-      const approval = claimExemption(facts, 'content-replaced', [task]);
-      return approval.approve(taskStopAction(task, { code: 'content-replaced' }));
-    });
+    const stop = (task: Task) => taskStopAction(task, { code: 'content-replaced' });
+    const members = running.filter((task) => needsGroupPermit(view, replacement, task));
+    const actions = running
+      .filter((task) => !members.includes(task))
+      .map((task) => {
+        const service = view.get('service', task.serviceId);
+        const facts = { view, service, tasks: () => replicaTasks(view, task.serviceId) };
+        return claimExemption(facts, 'content-replaced', [task]).approve(stop(task));
+      });
+    for (const { budget, tasks } of byBudget(view, members, this.#deps.liveness)) {
+      const { approval, refusal } = requestPermit(budget, 'replacement', tasks);
+      if (approval === undefined) throw new Error(reasonText(refusal));
+      actions.push(...approval.record, ...tasks.map((task) => approval.approve(stop(task))));
+    }
     if (actions.length > 0) await writer.write(actions, this.#signal);
     return users.length > 0;
   }
