@@ -8,7 +8,15 @@ const CONVERTERS = ['shared/reasons/legacy.ts', 'shared/reasons/outside.ts'];
 /** The files that take apart a message to rewrite or to locate it, with the number of places. */
 const EXCEPTIONS: Readonly<Record<string, number>> = {
   // This translates crun's errors into those of runc.
-  'agent/containers/runtime/start-errors.ts': 5,
+  'agent/containers/runtime/start-errors.ts': 9,
+  // These parse the output of one outside program or server.
+  'agent/network/kernel/io/linux-kernel.ts': 1,
+  'agent/network/proxy/haproxy/master.ts': 1,
+  'agent/network/proxy/haproxy/runtime-api.ts': 1,
+  'shared/backups/restic-output.ts': 1,
+  'shared/backups/s3-responses.ts': 1,
+  // This hides the warnings about services outside of a user's scope. Each begins with the name of its service.
+  'manager/operations/releases/status.ts': 1,
   // These read the file, line or key with which an error of a user's input begins.
   'agent/api/engine/json/cron.ts': 1,
   'agent/settings/flags.ts': 1,
@@ -33,6 +41,10 @@ const MATCH = new RegExp(
     String.raw`${MESSAGE}(?: \?\? ''\))?\s*\??\.(?:includes|startsWith|endsWith|match|matchAll|search|indexOf|replace|replaceAll|split)\((?!${LAYOUT})`,
     String.raw`\.(?:test|exec)\(\s*(?:printable\()?[\w#?.]*${MESSAGE}(?![.\w])`,
     String.raw`${MESSAGE} [!=]== (?:'[^' ]* [^']*'|\x60)`,
+    // These forms do not depend on the name of the variable.
+    String.raw`\.(?:includes|startsWith|endsWith)\((?:\w+_TEXT\b|['\x60][^'\x60\n]*\b[a-z]+ [a-z]+\b)`,
+    String.raw`/[^/\n]*\b[a-z]+ [a-z]+\b[^/\n]*/[a-z]*\.test\((?![\w#?.]*${MESSAGE}(?![.\w]))`,
+    String.raw`\b(?:\w*[wW]arnings|[nN]otes|summary)\??\.(?:some|filter|find|findLast|every)\(\s*\((\w+)\) =>[^;]*?\b\1\.(?:includes|startsWith|endsWith|match|split)\(`,
     String.raw`\b(?:status\??\.message|Message|Err|\.err|[sS]topReason) [!=]== '[^']`,
   ].join('|'),
   'g',
@@ -67,6 +79,11 @@ test('the check finds the usual forms of a match, and accepts other uses of a me
     "(UpdateStatus?.Message ?? '').split(WAITING)",
     "Message === 'stopping'",
     "move.problem !== 'h1 is down'",
+    'Warnings?.includes(DRILL_TEXT)',
+    "line.startsWith('waiting for')",
+    '/^(image|proxy on) /.test(each)',
+    'warnings.findLast((text) => text.startsWith(prefix))',
+    'summary.filter((line) => !names.some((name) => line.includes(name)))',
   ])
     t.is(matchesIn(source), 1, source);
   for (const source of [

@@ -1,7 +1,7 @@
 // Decides whether a daemon belongs to the cluster of a context.
-import { DRILL_TEXT } from '../../shared/backups/messages.ts';
 import type { InfoJson } from '../../shared/docker/api/engine.ts';
 import { clusterIdentity, type DaemonIdentity } from '../../shared/docker/api/identity.ts';
+import { isLegacyDrill } from '../../shared/reasons/legacy.ts';
 
 /** The node that an address has last reached. */
 export type KnownServer = Readonly<{
@@ -34,7 +34,7 @@ export class OtherClusterError extends Error {}
 export function identityOfInfo({ Swarm, Warnings }: Partial<InfoJson>): DaemonIdentity {
   const id = Swarm?.Cluster?.ID;
   return {
-    cluster: id ? clusterIdentity(id, Warnings?.includes(DRILL_TEXT)) : '',
+    cluster: id ? clusterIdentity(id, Swarm.Drill ?? isLegacyDrill(Warnings ?? [])) : '',
     nodeId: Swarm?.NodeID ?? '',
     managerIds: (Swarm?.RemoteManagers ?? []).map(({ NodeID }) => NodeID),
   };

@@ -35,7 +35,7 @@ export function changeText(change: StackChange): string {
     );
   return [
     ...differenceText(difference),
-    ...storage.summary,
+    ...storage.summary.map(({ text }) => text),
     ...(lines.length > 0 ? lines : ['No changes.']),
     ...kept,
     '',

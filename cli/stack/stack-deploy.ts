@@ -26,6 +26,7 @@ import {
   type ReleaseRequest,
 } from '../../shared/project/plan/release.ts';
 import { changeLocation } from '../../shared/project/stack/volume-locations.ts';
+import { isLegacyClusterWarning } from '../../shared/reasons/legacy.ts';
 import { isOutsideError, missingFile } from '../../shared/reasons/outside.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
@@ -195,8 +196,8 @@ export async function deploy(
   await reviewPlan(engine, review, options.consent, copyTrial(engine, change, options));
   // The summary describes what a volume starts with unless it gets carried data.
   const filled = findings.flatMap((one) => (one.code === 'data-carried' ? one.to.name : []));
-  const summary = storage.summary.filter((line) => !filled.some((name) => line.includes(name)));
-  if (steps.length > 0) for (const line of summary) printLine(line);
+  const summary = storage.summary.filter(({ volume = '' }) => !filled.includes(volume));
+  if (steps.length > 0) for (const { text } of summary) printLine(text);
   for (const step of steps.filter((each) => !changesService(each)))
     await run(engine, step, options.signal);
   for (const { kind, objects, current } of outdated) {
@@ -302,7 +303,7 @@ async function run(engine: Engine, step: Step, signal: AbortSignal): Promise<voi
     const response = await (changesService(step) ? apply() : createOnce(apply));
     // Print only the warnings about images and routes. Warnings about the Compose file were printed before the deployment.
     for (const warning of response?.Warnings ?? [])
-      if (/^(image|proxy on|host name) /.test(warning)) warn(warning);
+      if (isLegacyClusterWarning(warning)) warn(warning);
   } catch (error) {
     throw new Error(`cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${messageOf(error)}`, {
       cause: error,

@@ -1,5 +1,5 @@
 import { isOutsideError } from '../../../shared/reasons/outside.ts';
-import { PROXY_CHANGES_PREFIX, PROXY_PROBLEM_PREFIX } from '../../network/proxy/attachment.ts';
+import { PROXY_PROBLEM_PREFIX } from '../../network/proxy/attachment.ts';
 import { ok, problem, warning } from './finding.ts';
 import { withFirewallFindings } from './firewall-findings.ts';
 import { kernelFindings } from './kernel-findings.ts';
@@ -31,7 +31,9 @@ export function findings(check: HostCheck): Finding[] {
     clock(check),
     ...libraryFindings(check.outdatedProcesses ?? []),
     ...check.warnings.map(hostWarning),
-    ...haproxyFindings('this host', check.haproxyProblem, check.warnings),
+    ...(check.proxyProblem === undefined
+      ? haproxyFindings('this host', check.haproxyProblem)
+      : [proxyProblem(check.proxyProblem)]),
     ...(check.cluster === undefined ? [] : clusterFindings(check.cluster, check.network?.mesh)),
     ...(check.network === undefined ? [] : networkFindings(check.network)),
   ];
@@ -43,9 +45,7 @@ export function byLevel(a: Finding, b: Finding): number {
 }
 
 function hostWarning(text: string): Finding {
-  return [PROXY_PROBLEM_PREFIX, PROXY_CHANGES_PREFIX].some((prefix) => text.startsWith(prefix))
-    ? proxyProblem(text)
-    : warning('host', text, 'fix the cause of this warning');
+  return warning('host', text, 'fix the cause of this warning');
 }
 
 function proxyProblem(text: string): Finding {
@@ -55,13 +55,9 @@ function proxyProblem(text: string): Finding {
   return problem('proxy', `this host ${text}`, remedy);
 }
 
-/** Warns before the first route exists. Afterwards, the proxy's own problem is among the `reported` ones. */
-function haproxyFindings(
-  host: string,
-  text: string | undefined,
-  reported: readonly string[],
-): Finding[] {
-  if (text === undefined || reported.some((each) => each.includes(text))) return [];
+/** Warns before the first route exists. Afterwards, the proxy's own problem is reported instead. */
+function haproxyFindings(host: string, text: string | undefined): Finding[] {
+  if (text === undefined) return [];
   const remedy =
     'fix the cause on that host, or exclude it with "shoal route proxy update --constraint"';
   return [warning('proxy', `${host} ${PROXY_PROBLEM_PREFIX}${text}`, remedy)];
@@ -161,7 +157,7 @@ function overlay({ host, isOpen, isEncrypted }: OverlayPath, hasMesh: boolean): 
 /** Returns advice about the set of nodes. Their faults are in the managers' list of problems. */
 function nodeFindings(nodes: readonly ClusterNode[]): Finding[] {
   const found = nodes.flatMap(({ hostname, haproxyProblem }) =>
-    haproxyFindings(hostname, haproxyProblem, []),
+    haproxyFindings(hostname, haproxyProblem),
   );
   const managers = nodes.filter(({ isManager }) => isManager);
   const unreachable = managers.filter(({ isReachable }) => !isReachable);

@@ -89,7 +89,9 @@ export type HostCheck = Readonly<{
   disk: Readonly<{ path: string; freeBytes: number; totalBytes: number; freeFilesRatio: number }>;
   /** The NTP status from `timedatectl`, or undefined if it is not available. */
   isClockSynchronized: boolean | undefined;
-  /** The daemon's warnings, as shown by `docker info`. */
+  /** Why the HTTP proxy does not run, or cannot be updated. */
+  proxyProblem?: string | undefined;
+  /** The daemon's other warnings, as shown by `docker info`. */
   warnings: readonly string[];
   /** Undefined if this host is not in a cluster. */
   cluster:

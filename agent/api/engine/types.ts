@@ -108,6 +108,8 @@ export type LocalNodeStatus = Readonly<{
   description: NodeDescription;
   /** Problems that need the attention of this host's administrator. */
   warnings: readonly string[];
+  /** The warning about the HTTP proxy, which is also among `warnings`. */
+  proxyProblem?: string | undefined;
   /** Why a planned reboot keeps this node from being ready. */
   rebootProblem?: string | undefined;
 }>;

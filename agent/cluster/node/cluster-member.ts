@@ -342,6 +342,10 @@ export class ClusterMember implements Member {
     ];
   }
 
+  proxyProblem(): string | undefined {
+    return this.#deps.proxy.problem;
+  }
+
   rebootProblem(): string | undefined {
     return this.#reboot.problem();
   }

@@ -76,6 +76,8 @@ export interface Member {
   managers(): readonly Readonly<{ nodeId: string; address: string }>[];
   /** Returns warnings for the administrator of this host. */
   warnings(): readonly string[];
+  /** Returns why the HTTP proxy does not run or cannot be updated, if that is the case. */
+  proxyProblem(): string | undefined;
   /** Returns why a planned reboot keeps this node from being ready, if one does. */
   rebootProblem(): string | undefined;
   /** Why other nodes cannot connect to this one. With `recheck`, it runs a new check first. */

@@ -202,6 +202,7 @@ export class NodeMembership implements Membership {
       clusterId: record?.clusterId ?? '',
       isDrill: record?.isDrill,
       warnings: this.#member?.warnings() ?? [],
+      proxyProblem: this.#member?.proxyProblem(),
       rebootProblem: this.#member?.rebootProblem(),
       // Compute this lazily. It lists CPUs and interfaces, and every API request reads the other fields.
       get description() {

@@ -52,6 +52,7 @@ export type Plan = Readonly<{
       | 'rollbackTo'
       | 'warnings'
       | 'failedService'
+      | 'omission'
       | 'sourceId'
       | 'ownVolumes'
       | 'isEdit'

@@ -164,6 +164,9 @@ export async function planUndo(
   // A change that will be refused comes last, so that the other services still return.
   const refused = new Set(refusals.map(({ entry }) => entry.name));
   entries.sort((a, b) => Number(refused.has(a.name)) - Number(refused.has(b.name)));
+  const omissions = omitted.map(
+    ({ entry, error }) => `${entry.name} is not rolled back: ${error.message}`,
+  );
   return {
     kind: 'undo',
     entries,
@@ -173,13 +176,14 @@ export async function planUndo(
     ownVolumes: restored?.ownVolumes ?? [],
     envFiles: restored?.envFiles,
     failedService: omitted[0]?.entry.name ?? '',
+    omission: omissions[0],
     warnings: [
       ...planned.warnings,
       ...carried.refusals.map(
         ({ entry, error }) =>
           `${entry.name} returns to its earlier volume, because ${error.message}`,
       ),
-      ...omitted.map(({ entry, error }) => `${entry.name} is not rolled back: ${error.message}`),
+      ...omissions,
     ],
   };
 }

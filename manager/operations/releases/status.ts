@@ -86,6 +86,7 @@ export function statusOf(
       ...release,
       services,
       carries: [],
+      omission: undefined,
       author: ReleaseAuthor.fromPartial({ name: release.author?.name ?? '' }),
       needs: withSource && isComplete ? declaredNeeds(view, release) : [],
       warnings: release.warnings.filter(

@@ -19,6 +19,7 @@ import {
   waitingState,
 } from '../../../shared/project/deploy/service-state.ts';
 import { beginWait, checkWait, type WaitTimes } from '../../../shared/project/deploy/wait.ts';
+import { legacyOmission } from '../../../shared/reasons/legacy.ts';
 import { kindOf, stateOf } from '../../model/services/releases.ts';
 import type { Handover } from '../../safety/writers.ts';
 import type { Handovers } from './handovers.ts';
@@ -196,7 +197,7 @@ function endOf(release: Release, states: ServiceStates): Effect {
     const unchecked = uncheckedWarnings(states, needsOf(release));
     return { kind: 'finish', warnings: [...unreadyWarnings(states), ...unchecked] };
   }
-  const message = warnings.findLast((text) => text.startsWith(`${service} `)) ?? '';
+  const message = release.omission ?? legacyOmission(warnings, service);
   return { kind: 'fail', message, service, taskId: '', undoes: false };
 }
 

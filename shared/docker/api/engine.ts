@@ -19,6 +19,8 @@ export type InfoJson = Readonly<{
     Managers?: number;
     RemoteManagers?: readonly Readonly<{ NodeID: string }>[] | null;
     Cluster?: Readonly<{ ID: string }>;
+    /** Present if the cluster is a drill. */
+    Drill?: true;
   }>;
   Warnings?: readonly string[] | null;
 }>;

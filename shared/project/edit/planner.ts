@@ -197,7 +197,7 @@ export class EditPlanner {
         stack,
         this.#deployed.networks,
       ),
-      summary: isNew(({ storage }) => storage.summary),
+      summary: isNew(({ storage }) => storage.summary.map(({ text }) => text)),
       notes: [
         ...edited.project.notes.map(noteText),
         ...isNew(({ storage }) => storage.notes),

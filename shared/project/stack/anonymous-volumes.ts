@@ -6,6 +6,7 @@ import { anonymousVolumeSource } from '../../model/volume/derived-volumes.ts';
 import { hasOneTask } from '../compose/one-task.ts';
 import { absolutePath } from '../compose/paths.ts';
 import { mountsOf } from './bind-records.ts';
+import type { SummaryLine } from './summary-line.ts';
 
 const isAnonymous = ({ Type, Source }: MountJson) => Type === 'volume' && !Source;
 
@@ -18,9 +19,9 @@ export function withNamedVolumes(
   spec: ServiceSpecJson,
   stack: string,
   live: readonly ServiceSpecJson[],
-): Readonly<{ spec: ServiceSpecJson; summary: readonly string[]; notes: readonly string[] }> {
+): Readonly<{ spec: ServiceSpecJson; summary: readonly SummaryLine[]; notes: readonly string[] }> {
   const { Name, Mode, TaskTemplate } = spec;
-  const [summary, notes]: [string[], string[]] = [[], []];
+  const [summary, notes]: [SummaryLine[], string[]] = [[], []];
   if (!mountsOf(spec).some(isAnonymous)) return { spec, summary, notes };
   const deployed = live.filter((each) => each.Name === Name).flatMap(mountsOf);
   const Mounts = mountsOf(spec).map((mount) => {
@@ -38,7 +39,10 @@ export function withNamedVolumes(
       );
       return mount;
     }
-    summary.push(`anonymous volume ${Target} of ${Name}: volume ${Source}`);
+    summary.push({
+      text: `anonymous volume ${Target} of ${Name}: volume ${Source}`,
+      volume: Source,
+    });
     const VolumeOptions = { ...mount.VolumeOptions, Labels: { [STACK_LABEL]: stack } };
     return { ...mount, Source, VolumeOptions };
   });

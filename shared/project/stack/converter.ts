@@ -82,7 +82,10 @@ export class StackConverter {
       live,
     );
     const lines = {
-      summary: [...storage.summary, ...summary].map(printable),
+      summary: [...storage.summary, ...summary].map((line) => ({
+        ...line,
+        text: printable(line.text),
+      })),
       notes: [...storage.notes, ...notes, ...countNotes].map(printable),
     };
     return { ...bound, storage: { ...storage, ...lines }, images: chosen };

@@ -8,6 +8,7 @@ import { PLACE_GROUP_LABEL, PLACE_VOLUME_LABEL, STACK_LABEL } from '../../labels
 import { hasOneTask } from '../compose/one-task.ts';
 import { mountsOf } from './bind-records.ts';
 import type { ClusterReader } from './client.ts';
+import type { SummaryLine } from './summary-line.ts';
 import { readLocations } from './volume-locations.ts';
 
 /** A local volume whose node the deployment records, so that its tasks start there. */
@@ -15,7 +16,7 @@ export type Adoption = Readonly<{ volume: string; nodeId: string }>;
 
 export type ExistingVolumes = Readonly<{
   adoptions: readonly Adoption[];
-  summary: readonly string[];
+  summary: readonly SummaryLine[];
   notes: readonly string[];
 }>;
 
@@ -49,7 +50,7 @@ export async function findExistingVolumes(
       .map((mount) => ({ spec, mount })),
   );
   const byVolume = Map.groupBy(uses, ({ mount }) => mount.Source ?? '');
-  const [adoptions, summary, notes]: [Adoption[], string[], string[]] = [[], [], []];
+  const [adoptions, summary, notes]: [Adoption[], SummaryLine[], string[]] = [[], [], []];
   if (byVolume.size === 0) return { adoptions, summary, notes };
   const { Nodes = [], Features } = await lookUp([...byVolume.keys()]);
   for (const [volume, all] of byVolume) {
@@ -74,7 +75,7 @@ export async function findExistingVolumes(
       notes.push(`${where}. To choose a copy, run "shoal volume use ${volume} NODE"`);
     } else {
       adoptions.push({ volume, nodeId: first.ID });
-      summary.push(`${where}, and its services start with that data`);
+      summary.push({ text: `${where}, and its services start with that data`, volume });
     }
   }
   return { adoptions, summary, notes };

@@ -10,6 +10,7 @@ import { absolutePath } from '../compose/paths.ts';
 import { mountsOf } from './bind-records.ts';
 import { type ImageChoice, imageOf } from './image-choice.ts';
 import type { ImageLookups, Problem } from './image-lookups.ts';
+import type { SummaryLine } from './summary-line.ts';
 
 /** The paths that an image declares, or why they are unknown. An empty problem causes no warning. */
 type Declared = Readonly<{ paths: readonly string[] }> | Problem;
@@ -22,7 +23,7 @@ type Situation = Readonly<{
   images: ReadonlyMap<string, ImageChoice>;
 }>;
 
-type Lines = Readonly<{ summary: readonly string[]; notes: readonly string[] }>;
+type Lines = Readonly<{ summary: readonly SummaryLine[]; notes: readonly string[] }>;
 type Converted = Lines & Readonly<{ spec: ServiceSpecJson }>;
 type Resolved = Lines & Readonly<{ services: readonly ServiceSpecJson[] }>;
 
@@ -89,7 +90,7 @@ function withImageVolumes(
   live: ServiceSpecJson | undefined,
 ): Converted {
   const { Name, Mode, TaskTemplate } = spec;
-  const [summary, notes]: [string[], string[]] = [[], []];
+  const [summary, notes]: [SummaryLine[], string[]] = [[], []];
   const own = mountsOf(spec);
   const deployed = live === undefined ? [] : mountsOf(live);
   const earlier = deployed.filter(isOfImage);
@@ -116,7 +117,10 @@ function withImageVolumes(
       );
       return [];
     }
-    summary.push(`VOLUME ${Target} of the image of ${Name}: volume ${Source}`);
+    summary.push({
+      text: `VOLUME ${Target} of the image of ${Name}: volume ${Source}`,
+      volume: Source,
+    });
     const Labels = { [IMAGE_VOLUME_LABEL]: 'true', [STACK_LABEL]: stack };
     return [{ Type: 'volume', Source, Target, VolumeOptions: { Labels } }];
   });

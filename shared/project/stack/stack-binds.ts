@@ -25,13 +25,14 @@ import { type Adoption, findExistingVolumes, withGroupVolumes } from './existing
 import { checkNamedNode, namedNodeOf, sharingOf, withGroups } from './place-groups.ts';
 import { type Shipment, type ShipmentRequest, shipmentOf } from './shipments.ts';
 import { lookUpSources } from './source-lookup.ts';
+import type { SummaryLine } from './summary-line.ts';
 
 /** What a deployment does about the binds and the shared storage of its services. */
 export type StorageChange = Readonly<{
   shipments: readonly Shipment[];
   adoptions: readonly Adoption[];
   /** One line for each bind source and each group. */
-  summary: readonly string[];
+  summary: readonly SummaryLine[];
   notes: readonly string[];
 }>;
 
@@ -106,7 +107,7 @@ export class StackBinds {
         ...bound.summary,
         ...named.flatMap(({ summary }) => summary),
         ...existing.summary,
-        ...groups.summary,
+        ...groups.summary.map((text) => ({ text })),
       ],
       notes: [
         ...bound.notes,
@@ -190,9 +191,11 @@ export class StackBinds {
       services: services.map((spec) => withBinds(spec, plan)),
       sources: volumes.map(({ source }) => source),
       shipments,
-      summary: described.map(
-        ({ bind, decision }) => `bind ${bind.source}: ${summaryOf(bind, decision, facts)}`,
-      ),
+      summary: described.map(({ bind, decision }) => ({
+        text: `bind ${bind.source}: ${summaryOf(bind, decision, facts)}`,
+        volume:
+          decision.kind === 'volume' ? bindVolumeName(facts.stack, decision.source) : undefined,
+      })),
       notes: [
         ...described.flatMap(({ bind, decision }) => notesOf(bind, decision, facts)),
         ...shipments.flatMap(({ notes }) => notes),

@@ -84,7 +84,7 @@ function project(t: ExecutionContext, script = '') {
       live: stack.services,
       shipments: stack.storage.shipments,
       adoptions: stack.storage.adoptions,
-      summary: stack.storage.summary.map(short),
+      summary: stack.storage.summary.map(({ text }) => short(text)),
       notes: stack.storage.notes.map(short),
       constraints: stack.services.map(({ TaskTemplate }) => TaskTemplate.Placement?.Constraints),
       groups: stack.services.map(({ Labels }) => Labels?.['shoal.place-group']),

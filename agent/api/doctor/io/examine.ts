@@ -35,6 +35,7 @@ type LocalStatus = Readonly<{
   nodeAddress: string;
   remoteManagers: readonly Readonly<{ nodeId: string; address: string }>[];
   warnings: readonly string[];
+  proxyProblem?: string | undefined;
 }>;
 
 type ClusterObjects = Readonly<{ nodes: readonly Node[]; networks: readonly Network[] }>;
@@ -87,13 +88,14 @@ export async function examineHost(deps: ExamineDeps, signal: AbortSignal): Promi
   );
   // A failed inbound connection check is reported as a separate finding, so omit it from the membership warnings.
   const inboundProblem = await inbound;
-  const { error, warnings: ofMembership } = deps.membership.localStatus();
+  const { error, warnings: ofMembership, proxyProblem } = deps.membership.localStatus();
   if (error !== undefined) failures.push(error);
-  const warnings = ofMembership.filter((text) => text !== inboundProblem);
+  const warnings = ofMembership.filter((text) => text !== inboundProblem && text !== proxyProblem);
   return {
     kernelVersion: release(),
     kernelFeatures: kernelFeatures(),
     haproxyProblem: await new InstalledHaproxy().problem(),
+    proxyProblem,
     outdatedProcesses: outdatedProcesses(deps.processPaths),
     disk,
     isClockSynchronized: isSynchronized,

@@ -294,6 +294,7 @@ async function swarmInfoJson(
     ...(info && { Nodes: info.nodes, Managers: info.managers }),
     ...(cluster && {
       Cluster: clusterJson(cluster),
+      ...(cluster.spec?.drill && { Drill: true }),
     }),
   };
 }

@@ -2101,7 +2101,11 @@ export interface Release {
     | EnvFileNames
     | undefined;
   /** True if the request has either passed the check for changes that hide data, or allowed them. */
-  isReviewed?: boolean | undefined;
+  isReviewed?:
+    | boolean
+    | undefined;
+  /** Why an undo omits `failed_service`. It becomes the message when the other services have returned. */
+  omission?: string | undefined;
 }
 
 export interface EnvFileNames {
@@ -18533,6 +18537,7 @@ function createBaseRelease(): Release {
     isEdit: false,
     envFiles: undefined,
     isReviewed: undefined,
+    omission: undefined,
   };
 }
 
@@ -18614,7 +18619,10 @@ export const Release: MessageFns<Release> = {
       EnvFileNames.encode(message.envFiles, writer.uint32(194).fork()).join();
     }
     if (message.isReviewed !== undefined) {
-      writer.uint32(248).bool(message.isReviewed);
+      writer.uint32(200).bool(message.isReviewed);
+    }
+    if (message.omission !== undefined) {
+      writer.uint32(210).string(message.omission);
     }
     return writer;
   },
@@ -18832,12 +18840,20 @@ export const Release: MessageFns<Release> = {
             message.envFiles = EnvFileNames.decode(reader, reader.uint32());
             continue;
           }
-          case 31: {
-            if (tag !== 248) {
+          case 25: {
+            if (tag !== 200) {
               break;
             }
 
             message.isReviewed = reader.bool();
+            continue;
+          }
+          case 26: {
+            if (tag !== 210) {
+              break;
+            }
+
+            message.omission = reader.string();
             continue;
           }
         }
@@ -18887,6 +18903,7 @@ export const Release: MessageFns<Release> = {
       ? EnvFileNames.fromPartial(object.envFiles)
       : undefined;
     message.isReviewed = object.isReviewed ?? undefined;
+    message.omission = object.omission ?? undefined;
     return message;
   },
 };

@@ -93,7 +93,7 @@ const CASES: readonly [
   [{ isClockSynchronized: false }, 'warning', /not synchronized/, /chrony/],
   [{ warnings: ['a rule drops packets'] }, 'warning', /a rule drops packets/, /./],
   [
-    { warnings: ['cannot serve HTTP routes: port 80/tcp is already in use on this host'] },
+    { proxyProblem: 'cannot serve HTTP routes: port 80/tcp is already in use on this host' },
     'problem',
     /^this host cannot serve HTTP routes: port 80/,
     /shoal route proxy update/,

@@ -193,6 +193,7 @@ async function joinWithoutPaths(role: NodeRecord['role'], more: Partial<Membersh
     joinProblem: () => 'allow UDP port 4788',
     managers: () => [],
     warnings: () => [],
+    proxyProblem: () => undefined,
     rebootProblem: () => undefined,
   };
   const enroll = async () => ({ ...RECORD, role, identity: partialFake<TlsIdentity>({}) });
