@@ -85,7 +85,7 @@ async function upgrade(
   const overlayResults = async () => (await cluster.ok(h2, `logs ${client}`)).split('\n');
   await until('a request over the overlay', async () => (await overlayResults()).includes('ok'));
   const database = hasDatabase ? await createDatabase(cluster) : undefined;
-  const redeployStack = await deployStack(t, cluster, released, hasStacks);
+  const redeployStack = await deployStack(t, cluster, released, { hasStacks, hasDatabase });
 
   const restart = async (host: Host, root: string) => {
     const startedMs = Date.now();
@@ -181,18 +181,20 @@ async function deployStack(
   t: ExecutionContext,
   cluster: TestCluster,
   released: string,
-  hasStacks: boolean,
+  { hasStacks, hasDatabase }: Pick<Release, 'hasStacks' | 'hasDatabase'>,
 ) {
   const h1 = cluster.host(1);
   const directory = mkdtempSync(`${tmpdir()}/shoal-upgrade-`);
   t.teardown(() => rmSync(directory, { recursive: true }));
   const deploy = { placement: { constraints: ['node.hostname==h1'] } };
   const source = hasStacks ? { build: '.', image: 'shop-app' } : { image: IMAGE };
+  // Like the database's volume, this one gets a record, which prevents the downgrade to the first two releases.
+  const volumes = ['./app.conf:/etc/app.conf', ...(hasDatabase ? ['files:/files'] : [])];
   const services = {
-    app: { ...source, volumes: ['./app.conf:/etc/app.conf'], deploy },
+    app: { ...source, volumes, deploy },
     worker: { image: IMAGE, command: 'sh -c "exec sleep 900"', restart: 'always', deploy },
   };
-  writeFileSync(`${directory}/compose.yaml`, JSON.stringify({ services }));
+  writeFileSync(`${directory}/compose.yaml`, JSON.stringify({ services, volumes: { files: {} } }));
   writeFileSync(`${directory}/Dockerfile`, `FROM ${IMAGE}\nVOLUME /data`);
   writeFileSync(`${directory}/app.conf`, 'debug = no');
   const args = ['stack', 'deploy', '-c', `${directory}/compose.yaml`, 'shop'];
