@@ -14,7 +14,7 @@ type Fault = Readonly<{
   withinMs: number;
   /** False while the managers cannot observe the fault, or a plan excuses it. Its problem must still not end. */
   isDue: boolean;
-  /** The version of the service. A problem of one version can end with it. */
+  /** The version of the service. A crash loop ends with its version. */
   specVersion?: number;
 }>;
 
@@ -37,7 +37,10 @@ export function problemRule(world: World): Observer {
       const entry = tracked.get(name) ?? { fault, dueSinceMs: world.nowMs, isReported: false };
       tracked.set(name, entry);
       if (!isStable || !fault.isDue) entry.dueSinceMs = world.nowMs;
-      entry.isReported &&= entry.fault.specVersion === fault.specVersion;
+      if (entry.fault.specVersion !== fault.specVersion)
+        entry.isReported &&= fault.problems.some(
+          (id) => !id.startsWith('crash-loop/') && world.store.get('alert', id),
+        );
       entry.fault = fault;
       // A problem that an earlier fault has left can end before the managers observe this one.
       entry.isReported ||= changes.some(
