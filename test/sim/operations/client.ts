@@ -4,6 +4,7 @@ import { servicesOf, storedReleases } from '../../../manager/operations/releases
 import type { Releases } from '../../../manager/operations/releases/releases.ts';
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
+import { sleep } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import {
   RemoveRequest,
@@ -27,12 +28,14 @@ import {
   type Task,
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { ChangeOneOffTaskRequest } from '../../../shared/gen/shoal/v1/one_off.ts';
 import { ChangeRecoveryRequest } from '../../../shared/gen/shoal/v1/recovery.ts';
 import {
   CreateReleaseRequest,
   type Deployment,
   type Rollback,
 } from '../../../shared/gen/shoal/v1/releases.ts';
+import { newId } from '../../../shared/ids.ts';
 import { PUBLIC_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
 import type { PlanKind } from '../../../shared/maintenance/plan.ts';
 import type { MessageInitShape as Shape } from '../../support/types.ts';
@@ -150,6 +153,25 @@ export class Client {
         UpdateRequest.fromPartial({ id, version: meta?.version ?? 0, object, ...more }),
       );
     });
+  }
+
+  /** Runs a one-off task, as `shoal run` does. Without `args`, it has the service's command. Its lease removes it. */
+  async runOneOff(service: string, args: string[] = []): Promise<void> {
+    const { random, store, clock } = this.#world;
+    const taskId = newId(random);
+    const send = (action: string) =>
+      this.call((control) =>
+        control.changeOneOffTask(
+          ChangeOneOffTaskRequest.fromPartial({ action, taskId, spec: { service, args } }),
+        ),
+      );
+    await send('create');
+    for (let attempt = 0; attempt < 20; attempt++) {
+      const pause = sleep(clock, 500);
+      await (this.#isScript ? this.#world.finish(pause) : pause);
+      if (store.get('task', taskId) === undefined || (await send('start')).obstacle === '') return;
+    }
+    await send('remove');
   }
 
   async updateNode(id: string, change: Partial<NodeSpec>): Promise<void> {

@@ -196,6 +196,8 @@ const ROWS: readonly Row[] = [
   ['every service counts as routed', GATE, '&& it.hasRoute', '', TWO_WRITERS, story('a database on a bind asks for start-first')],
   ["a stack behaves like a service of Docker's client", GATE, 'it.allowsTwoWriters && it.isOfDockerClient', 'it.allowsTwoWriters', TWO_WRITERS, story('a database on a volume asks for start-first')],
   ["a route lets two tasks write an image's volume", 'manager/safety/slot-writers.ts', "volumeKindOf(one.mount) !== 'image'", 'true', TWO_WRITERS, story('a service with a route and the volume of its image asks for start-first')],
+  ["a one-off task can have the replicas' command", GATE, ' && !it.isReplicaCommand', '', /was not refused|starts while/, story('a one-off task has the command of a running database')],
+  ['a replica starts beside a one-off server', 'manager/safety/step-writers.ts', 'if (isPreStart(task)) return undefined;', 'return undefined;', TWO_WRITERS, story('a database is scaled up while a one-off task runs its server')],
   ['a second stack needs no flag', GATE, '(it) => it.isAllowed', '() => true', TWO_WRITERS, story('a second stack names the same volume')],
   ['a failed move ends before its source has responded', MOVER, 'await this.#reachSources(set, signal);', '', LOST, story('the source of a requested move is lost')],
   ['a cancelled move ends before its source has responded', 'manager/api/control/volumes/volume-locations.ts', 'move: LocationMove.fromPartial({ id, isInUse: one.move?.isInUse === true }),', '', LOST, story('a move is cancelled after its source was lost')],

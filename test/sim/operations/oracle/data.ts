@@ -22,8 +22,9 @@ export function oneWriterRule(world: World): Observer {
         (world.store.get('task', id)?.desiredState ?? TaskState.REMOVE) > TaskState.RUNNING;
       const isReplaced = (other: Task, source: string) =>
         other.slot === task.slot &&
-        !other.preStart &&
-        (isStopping(other) || !mayOverlap(task, other, source));
+        (task.preStart || other.preStart
+          ? isSecondServer(task, other, source)
+          : isStopping(other) || !mayOverlap(task, other, source));
       const isRival = (other: Task, source: string) =>
         other.serviceId === task.serviceId
           ? isReplaced(other, source)
@@ -47,18 +48,31 @@ export function oneWriterRule(world: World): Observer {
 
 /** Reports whether a task can write to a source while the running task of its slot does. */
 function mayOverlap(task: Task, old: Task, source: string): boolean {
-  const { preStart, serviceLabels: labels, slot, spec } = task;
-  const mount = spec?.container?.mounts.find(
-    (one) => one.source.replace('{{.Task.Slot}}', String(slot)) === source,
-  );
-  if (preStart) return true;
-  if (mount?.volume?.labels['stack.image-volume'] !== undefined) return false;
+  if (mountOf(task, source)?.volume?.labels['stack.image-volume'] !== undefined) return false;
   const isOfDocker = [task, old].every(
     ({ serviceLabels }) =>
       !('stack.meaning' in serviceLabels || 'shoal.lifecycle' in serviceLabels),
   );
-  const isMarked = labels['stack.shared-mounts']?.split(',').includes(mount?.target ?? '') === true;
-  return isOfDocker || isMarked || 'shoal.http.host' in labels;
+  return isOfDocker || isMarked(task, source) || 'shoal.http.host' in task.serviceLabels;
+}
+
+/** A simulated task without arguments runs the server of its image. A step or a one-off task with arguments is a client. */
+function isSecondServer(task: Task, other: Task, source: string): boolean {
+  const serverOf = ({ spec }: Task) =>
+    spec?.container?.args.length === 0 ? spec.container.image.split(':')[0] : undefined;
+  const isAllowed = isMarked(task, source) || isMarked(other, source);
+  return serverOf(task) !== undefined && serverOf(task) === serverOf(other) && !isAllowed;
+}
+
+function mountOf({ spec, slot }: Task, source: string) {
+  return spec?.container?.mounts.find(
+    (one) => one.source.replace('{{.Task.Slot}}', String(slot)) === source,
+  );
+}
+
+function isMarked(task: Task, source: string): boolean {
+  const targets = task.serviceLabels['stack.shared-mounts']?.split(',') ?? [];
+  return targets.includes(mountOf(task, source)?.target ?? '');
 }
 
 /**

@@ -1,6 +1,7 @@
 // The gate for writing: start-first updates of services with data, a second stack, and interrupted moves.
 import { MovePhase, type ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../../shared/labels/names.ts';
+import { withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { STACK } from '../client.ts';
 import { type SpecOptions, serviceSpec, stackSpec } from '../specs.ts';
 import { on, type Steps, type Story } from './story.ts';
@@ -63,6 +64,20 @@ export const WRITER_STORIES = {
     await steps.start(serviceSpec('prod_db', 'db:1', { labels, task: ofStack('prod') }));
     const copy = stackSpec('db', 'db:1', { task: ofStack(STACK) });
     await steps.refused(steps.deploy([copy]), /another stack writes to volume live/);
+  },
+  'a one-off task has the command of a running database': async (steps) => {
+    await steps.start(serviceSpec('db', 'db:1', { data: ['data'] }));
+    await steps.runOneOff('db', ['client']);
+    await steps.refused(steps.runOneOff('db'), /second server/);
+  },
+  'a database is scaled up while a one-off task runs its server': async (steps) => {
+    const { world } = steps;
+    const usual = world.behaviorOf;
+    world.behaviorOf = (task) => ({ ...usual(task), end: undefined });
+    await steps.create('service', serviceSpec('db', 'db:1', { data: ['data'], replicas: 0 }));
+    await steps.runOneOff('db');
+    await steps.update('db', (spec) => withReplicas(spec, 1));
+    await world.until('the database', () => steps.ready('db').length === 1);
   },
   'a cluster with one manager is to replicate a volume': async (steps) => {
     await steps.start(serviceSpec('db', 'db:1', { data: ['data'] }));
