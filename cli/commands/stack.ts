@@ -127,7 +127,7 @@ const RELEASE_FLAGS = {
     about: 'Update services even if that leaves them with too few ready replicas',
   },
   'allow-shared-volumes': {
-    about: 'Let services write to a volume of the same name that another stack writes to',
+    about: 'Let services write to a volume or a host path that another stack writes to',
   },
 } as const satisfies Flags;
 

@@ -1,18 +1,26 @@
-// Asks the gate for writing whether a service can start to write a volume that a service outside of its stack writes.
+// Asks the gate for writing whether a service can start to write data that a service outside of its stack writes.
 import type { ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { isWithin } from '../../shared/model/volume/bind-paths.ts';
 import { REPLICATED_DRIVER } from '../../shared/model/volume/cluster-mounts.ts';
+import { isSharedMount } from '../../shared/model/volume/shared-mounts.ts';
+import type { Reason } from '../../shared/reasons/codes.ts';
+import { meets } from '../model/nodes/node-state.ts';
 import { runningReleases } from '../model/services/releases.ts';
 import type { ReadView } from '../store/types.ts';
+import { type OutsideStorage, outsideStorageOf } from './outside-storage.ts';
 import { type Permission, permissionFor } from './write-gate.ts';
 import { dataOf, intersects, uncovered, type Write, writesOf } from './written-data.ts';
 
-/** A volume that `service` and a service outside of its stack would both write. Without `permission`, that is refused. */
+/** Data that `service` and a service outside of its stack would both write. Without `permission`, that is refused. */
 type ForeignWrite = Readonly<{
   service: string;
-  volume: string;
   permission: Permission | undefined;
+  refusal: Reason;
+  warning: Reason;
 }>;
+
+type StorageWrite = OutsideStorage & Readonly<{ spec: ServiceSpec; write: Write }>;
 
 type StackChange = Readonly<{
   stack: string;
@@ -24,32 +32,93 @@ type StackChange = Readonly<{
   isOfDockerClient: boolean;
 }>;
 
-/** Returns one entry for each volume of a changed service that a service outside of the stack also writes. */
+/** Returns one entry for each mount of a changed service whose data a service outside of the stack also writes. */
 export function foreignWrites(view: ReadView, change: StackChange): ForeignWrite[] {
+  if (change.after.every((spec) => writesOf(spec).length === 0)) return [];
+  const outside = specsOutside(view, change.stack);
+  return [...sameVolumes(change, outside), ...sameStorage(view, change, outside)];
+}
+
+function sameVolumes(change: StackChange, outside: readonly ServiceSpec[]): ForeignWrite[] {
   const { stack, before, after, isAllowed, isOfDockerClient } = change;
   const own = after.flatMap((spec) =>
     writesOf(spec)
       .filter(({ mount }) => mount.type !== 'bind')
       .map((write) => ({ service: spec.name, write })),
   );
-  if (own.length === 0) return [];
-  const others = Map.groupBy(writesOutside(view, stack), ({ source }) => source);
+  const others = Map.groupBy(outside.flatMap(writesOf), ({ source }) => source);
   const written = before.flatMap(dataOf);
-  return own.flatMap(({ service, write }) => {
-    const { source, data } = write;
-    const rivals = (others.get(source) ?? []).filter((other) => intersects(other.data, data));
+  return own.flatMap(({ service, write }): ForeignWrite[] => {
+    const { source: volume, data } = write;
+    const rivals = (others.get(volume) ?? []).filter((other) => intersects(other.data, data));
     if (rivals.length === 0) return [];
     const permission = permissionFor('otherStack', {
       isExternal: !isDeclaredAsOwn(write),
       isLent:
-        source.startsWith(`${stack}_`) &&
+        volume.startsWith(`${stack}_`) &&
         rivals.every(({ mount }) => mount.volume?.labels[STACK_LABEL] === undefined),
       isAlreadyShared: uncovered([data], written).length === 0,
+      isMarkedShared: isSharedMount(write.labels, write.mount.target),
       isAllowed,
       isOfDockerClient,
     });
-    return { service, volume: source, permission };
+    const refusal = { code: 'second-stack', volume } as const;
+    return [{ service, permission, refusal, warning: { code: 'foreign-volume', volume } }];
   });
+}
+
+/** Compares the host paths, devices and shares behind the mounts, whatever the names of the volumes are. */
+function sameStorage(
+  view: ReadView,
+  { before, after, isAllowed, isOfDockerClient }: StackChange,
+  outside: readonly ServiceSpec[],
+): ForeignWrite[] {
+  const wanted = after.flatMap(storageWritesOf);
+  if (wanted.length === 0) return [];
+  const [written, others] = [before.flatMap(storageWritesOf), outside.flatMap(storageWritesOf)];
+  const canMeet = (one: StorageWrite, other: StorageWrite) =>
+    intersects(one.name, other.name) &&
+    (!one.isPerNode || canShareNode(view, one.spec, other.spec));
+  return wanted.flatMap((own): ForeignWrite[] => {
+    const rivals = others.filter((other) => canMeet(own, other));
+    const newRival = rivals.find((rival) => {
+      const common = isWithin(own.name, rival.name) ? rival.name : own.name;
+      return !written.some((old) => isWithin(old.name, common) && canMeet(old, rival));
+    });
+    const rival = newRival ?? rivals[0];
+    if (rival === undefined) return [];
+    const permission = permissionFor('otherStack', {
+      isExternal: false,
+      isLent: false,
+      isAlreadyShared: newRival === undefined,
+      isMarkedShared: isSharedMount(own.write.labels, own.write.mount.target),
+      isAllowed,
+      isOfDockerClient,
+    });
+    // The other service is not named, because the caller may not be allowed to see it.
+    const fields = { path: own.name, isNested: own.name !== rival.name };
+    const refusal = { code: 'second-stack-path', ...fields } as const;
+    const warning = { code: 'foreign-path', ...fields } as const;
+    return [{ service: own.spec.name, permission, refusal, warning }];
+  });
+}
+
+function storageWritesOf(spec: ServiceSpec): StorageWrite[] {
+  return writesOf(spec).flatMap((write) => {
+    const storage = outsideStorageOf(write);
+    return storage ? { ...storage, spec, write } : [];
+  });
+}
+
+/** Reports whether the constraints of two services allow a common node. A service that no node suits yet can get any. */
+function canShareNode(view: ReadView, ...specs: readonly [ServiceSpec, ServiceSpec]): boolean {
+  const nodes = [...view.all('node')];
+  const [first = [], second = []] = specs.map(({ task }) =>
+    nodes.filter((node) => meets(task?.placement?.constraints ?? [], node)),
+  );
+  return (
+    first.length === 0 || second.length === 0 || !new Set(first).isDisjointFrom(new Set(second))
+  );
 }
 
 /**
@@ -61,11 +130,11 @@ function isDeclaredAsOwn({ mount: { volume } }: Write): boolean {
 }
 
 /** A release in progress counts with the specs that it has yet to apply. */
-function writesOutside(view: ReadView, stack: string): Write[] {
+function specsOutside(view: ReadView, stack: string): ServiceSpec[] {
   const pending = runningReleases(view)
     .flatMap(({ services }) => services)
     .map(({ specId }) => view.get('releaseSpec', specId)?.service);
   return [...[...view.all('service')].map(({ spec }) => spec), ...pending]
-    .filter((spec) => spec?.labels[STACK_LABEL] !== stack)
-    .flatMap(writesOf);
+    .filter((spec) => spec !== undefined)
+    .filter(({ labels }) => labels[STACK_LABEL] !== stack);
 }

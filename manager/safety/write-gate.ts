@@ -47,12 +47,13 @@ type Situations = Readonly<{
     /** Whether the other writer is meant to keep the data. A writer that is removed or gives the data away is not. */
     isDeclared: boolean;
   }>;
-  /** A service outside of the stack writes the volume. */
+  /** A service outside of the stack writes the volume or the host path. */
   otherStack: Readonly<{
     isExternal: boolean;
     /** Whether the volume has the stack's default name, and the other service mounts it as an external volume. */
     isLent: boolean;
     isAlreadyShared: boolean;
+    isMarkedShared: boolean;
     /** Whether the operator has passed `--allow-shared-volumes`. */
     isAllowed: boolean;
     isOfDockerClient: boolean;
@@ -126,6 +127,7 @@ const PERMISSIONS: { readonly [S in Situation]: readonly Row<S>[] } = {
   otherStack: [
     { name: 'external', applies: (it) => it.isExternal || it.isLent },
     { name: 'already-shared', applies: (it) => it.isAlreadyShared },
+    { name: 'marked-shared', applies: (it) => it.isMarkedShared },
     { name: 'allowed', applies: (it) => it.isAllowed },
     { name: 'docker-client', warns: true, applies: (it) => it.isOfDockerClient },
   ],

@@ -45,8 +45,6 @@ export function serviceWarnings(
       .map(
         ({ write }): Reason => ({ code: 'several-writers', service: spec.name, data: write.data }),
       ),
-    ...foreign
-      .filter(({ permission }) => permission?.warns)
-      .map(({ volume }): Reason => ({ code: 'foreign-volume', volume })),
+    ...foreign.filter(({ permission }) => permission?.warns).map(({ warning }) => warning),
   ];
 }

@@ -190,6 +190,8 @@ export const FIELDS = {
   'held-for-one-off': { task: 'string', data: 'string' },
   'second-stack': { volume: 'string' },
   'foreign-volume': { volume: 'string' },
+  'second-stack-path': { path: 'string', isNested: 'boolean' },
+  'foreign-path': { path: 'string', isNested: 'boolean' },
 
   // Refusals of requests.
   'members-together': { services: 'string' },

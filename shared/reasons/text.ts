@@ -213,6 +213,9 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
     `another stack writes to volume ${volume}, and a second writer can corrupt it: remove the volume's "name" to get a separate volume. To share it, declare it "external: true", or pass --allow-shared-volumes`,
   'foreign-volume': ({ volume }) =>
     `volume ${volume} belongs to another stack, and two services that write to it can corrupt it: remove the volume's "name" to get a separate volume, or declare it "external: true"`,
+  'second-stack-path': (fields) =>
+    `${foreignPathText(fields)}. To share it, mark the mount with "x-shared: true", or pass --allow-shared-volumes`,
+  'foreign-path': (fields) => foreignPathText(fields),
 
   'members-together': ({ services }) =>
     `several members of an availability group would stop together (${services}): change the volumes of one member at a time, or scale those services to 0 first`,
@@ -249,4 +252,11 @@ export function placementDetails(reason: Reason | undefined): string | undefined
 /** Returns the `message` of a pending task. Its `err` has only Swarm's summary. */
 export function pendingMessage(reason: Reason): string {
   return `${PENDING}${suffix(placementDetails(reason))}`;
+}
+
+function foreignPathText({
+  path,
+  isNested,
+}: Readonly<{ path: string; isNested: boolean }>): string {
+  return `another stack writes to ${isNested ? 'a directory above or below ' : ''}${path}, and a second writer can corrupt it: use another path or an ordinary named volume, or mount it read-only`;
 }

@@ -258,6 +258,47 @@ volumes: {${volume}: {}}
   },
 );
 
+test.serial("a write to another stack's host path needs a checkbox", async (t) => {
+  const { engine, page, complaints } = t.context;
+  const file = (path: string) => `services:
+  db: {image: "db:1", volumes: ["data:/data"], ${FAST}}
+  copy: {image: "db:1", volumes: [${path && 'files:/files'}], ${FAST}}
+volumes: {data: {}, files: {driver_opts: {type: none, o: bind, device: "${path || '/unused'}"}}}
+`;
+  await editStack(engine, 'live', () => sourceWith(file('/srv/files')));
+  await editStack(engine, 'trial', () => sourceWith(file('')));
+  const LABEL = "Allow writing to another stack's data";
+  await page.getByRole('link', { name: 'Stacks' }).click();
+  await row(page, 'stacks', 'trial').click();
+  const stack = opened(page, 'Stack trial');
+  await stack.getByRole('button', { name: 'Edit…' }).click();
+  const edit = opened(page, 'Edit trial');
+  await edit.getByText('No changes.').waitFor();
+  await edit.getByLabel('Compose file').fill(file('/srv/files'));
+  await edit.getByText('another stack writes to /srv/files').waitFor();
+  t.true(await edit.getByRole('button', { name: 'Apply' }).isDisabled());
+  await edit.getByLabel(LABEL).check();
+  page.once('dialog', (one) => one.accept());
+  await edit.getByRole('button', { name: 'Apply' }).click();
+  await stack.getByText('release 2 (deployed)').waitFor();
+
+  await editStack(engine, 'trial', () => sourceWith(file('')));
+  await stack.getByText('release 3 (deployed)').waitFor();
+  await stack.getByRole('button', { name: 'Roll back…' }).click();
+  const preview = opened(page, 'Roll back trial to release 2');
+  await preview.getByText('another stack writes to /srv/files').waitFor();
+  t.true(await preview.getByRole('button', { name: 'Roll back' }).isDisabled());
+  await preview.getByLabel(LABEL).check();
+  await preview.getByRole('button', { name: 'Roll back' }).click();
+  await stack.getByText('release 4 (deployed)').waitFor();
+  await stack.getByRole('button', { name: 'Close' }).click();
+  for (const name of ['live', 'trial']) {
+    await removeStack(engine, name);
+    await row(page, 'stacks', name).waitFor({ state: 'detached' });
+  }
+  complaints.length = 0; // Ignore the errors about images that no registry has.
+});
+
 test.serial('a service can be created with the form and then removed', async (t) => {
   const { host, page } = t.context;
   await page.getByRole('link', { name: 'Overview' }).click();

@@ -18,6 +18,7 @@ import { stackPath } from '../../shared/project/plan/release.ts';
 import { cluster } from './api.ts';
 import { messageOf, refresh } from './feeds.ts';
 import { browserHashes } from './hashes.ts';
+import type { Allowed } from './releases.ts';
 import { applyPlan, loadOriginal, planText } from './service-edit.ts';
 
 const START_POLL_MS = 200;
@@ -36,8 +37,10 @@ export type Preview = Readonly<{
   errors: readonly string[];
   missingFiles: readonly string[];
   changes?: Changes;
+  /** Why the changes need the user's consent to share data with another stack. */
+  sharing?: readonly string[];
   /** Applies the changes, and reports whether a release was recorded. Absent if there are errors or nothing to do. */
-  apply?: (onStep: (step: Step) => void, allowDestructive: boolean) => Promise<boolean>;
+  apply?: (onStep: (step: Step) => void, allowed: Allowed) => Promise<boolean>;
 }>;
 
 export type EditSession = Readonly<{
@@ -77,20 +80,26 @@ function stackSession(deployed: Deployed, base: Source | undefined, hashes: Hash
       return { errors: [`A stack named ${stack} already exists.`], missingFiles: [] };
     const { plan, ...result } = await planner.plan(draft);
     if (plan === undefined) return result;
-    const { refusals: errors, warnings, findings } = await reviewEdit(cluster, plan);
+    const { refusals: errors, sharing, warnings, findings } = await reviewEdit(cluster, plan);
     const changes = { ...plan, findings, notes: [...warnings, ...plan.notes] };
     const hasEffect =
       plan.steps.length > 0 || (plan.source !== undefined && !sameValue(draft, base));
-    const apply = async (onStep: (step: Step) => void, allowDestructive: boolean) => {
+    const apply = async (onStep: (step: Step) => void, allowed: Allowed) => {
       try {
-        const recorded = await applyEdit(cluster, plan, { onStep, allowDestructive });
+        const recorded = await applyEdit(cluster, plan, { onStep, ...allowed });
         if (recorded !== undefined && base === undefined) await untilStarted(recorded);
         return recorded !== undefined;
       } finally {
         refresh();
       }
     };
-    return { ...result, errors, changes, ...(errors.length === 0 && hasEffect && { apply }) };
+    return {
+      ...result,
+      errors,
+      sharing,
+      changes,
+      ...(errors.length === 0 && hasEffect && { apply }),
+    };
   };
   const reopen = async (draft: Source): Promise<Reopened> => {
     const now = await readDeployed(cluster, stack);

@@ -45,11 +45,16 @@ export async function modifications(
   return compareSpecs(cluster, stack, from, to);
 }
 
+/** The changes of a plan that the user has allowed. */
+export type Allowed = Readonly<{ allowDestructive: boolean; allowSharedVolumes: boolean }>;
+
 /** The preview of a rollback, and a function that starts exactly that rollback. */
 export type Rollback = Readonly<{
   findings: readonly Finding[];
   difference: Difference;
-  start: (allowDestructive: boolean) => Promise<void>;
+  /** Why the rollback needs the user's consent to share data with another stack. */
+  sharing?: readonly string[];
+  start: (allowed: Allowed) => Promise<void>;
 }>;
 
 /** If `to` is 0, the managers choose the release as for `shoal rollback`. */
@@ -58,18 +63,23 @@ export async function previewStackRollback(
   to: number,
 ): Promise<Rollback & RollbackPreview> {
   const checksPlans = (await clusterFeatures(cluster)).has('release-plans');
-  const bodyOf = (To: number, AllowDestructive: boolean) => ({
+  const bodyOf = (To: number, { allowDestructive, allowSharedVolumes }: Allowed) => ({
     To,
-    ...(checksPlans && { AllowDestructive }),
+    ...(checksPlans && { AllowDestructive: allowDestructive }),
+    ...(allowSharedVolumes && { AllowSharedVolumes: true }),
   });
-  const preview = await previewRollback(cluster, stack, bodyOf(to, false));
-  const start = async (allowDestructive: boolean) => {
+  const previewWith = (allowSharedVolumes: boolean) =>
+    previewRollback(cluster, stack, bodyOf(to, { allowDestructive: false, allowSharedVolumes }));
+  const strict = await previewWith(false);
+  const preview = checksPlans && strict.refusals.length > 0 ? await previewWith(true) : strict;
+  const sharing = strict.refusals.filter((refusal) => !preview.refusals.includes(refusal));
+  const start = async (allowed: Allowed) => {
     await cluster.post(
       `${stackPath(stack)}/rollback`,
-      bodyOf(preview.release.RollbackTo ?? to, allowDestructive),
+      bodyOf(preview.release.RollbackTo ?? to, allowed),
     );
   };
-  return { ...preview, ...(await readPlan(cluster, preview.change)), start };
+  return { ...preview, ...(await readPlan(cluster, preview.change)), sharing, start };
 }
 
 export async function previewServiceRollback(

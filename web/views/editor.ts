@@ -13,7 +13,7 @@ import { DraftLock, useDraftLock } from './draft-lock.ts';
 import { EditorFiles, FileButton, withText } from './editor-files.ts';
 import { EditorVariables } from './editor-variables.ts';
 import { Icon } from './icons.ts';
-import { confirmWarnings, Plan, useConsent } from './plan.ts';
+import { confirmWarnings, Plan, Sharing, useConsent } from './plan.ts';
 import { Steps, VERBS } from './steps.ts';
 
 type Props = Readonly<{
@@ -96,7 +96,7 @@ export function Editor(props: Props) {
   }, [target, isLocked, attempt]);
   const { preview, isCurrent } = usePreview(session, draft);
   const findings = preview?.changes?.findings ?? [];
-  const consent = useConsent(findings);
+  const consent = useConsent(findings, preview?.sharing);
   const canApply =
     nameProblem === '' &&
     !consent.isMissing &&
@@ -119,7 +119,7 @@ export function Editor(props: Props) {
         throw new Error(
           `${next.warning || 'The cluster has changed in the meantime.'} Nothing was applied. Review the changes again.`,
         );
-      const isRelease = await fresh.apply(setProgress, consent.allowsDestructive);
+      const isRelease = await fresh.apply(setProgress, consent.allowed);
       releaseDraft();
       if (isRelease) showReleases(name);
       else close();
@@ -192,6 +192,7 @@ export function Editor(props: Props) {
         [...new Set(errors)].map((each) =>
           h('p', { key: each, class: 'problem', role: 'alert' }, each),
         ),
+        h(Sharing, { reasons: preview?.sharing }),
         h(Plan, {
           steps: preview?.changes?.steps,
           stack: name || undefined,
@@ -211,7 +212,7 @@ export function Editor(props: Props) {
           { class: 'quiet checking', role: 'status' },
           !isCurrent && problem === '' && 'Checking…',
         ),
-        consent.checkbox,
+        consent.checkboxes,
         (problem !== '' || Boolean(preview?.errors.length)) &&
           h('button', { type: 'button', onClick: () => setAttempt(attempt + 1) }, 'Check again'),
         h('button', { type: 'button', onClick: leave }, 'Cancel'),
@@ -252,9 +253,10 @@ function usePreview(session: EditSession | undefined, draft: Source) {
 }
 
 /** Returns a string that is equal for two previews with the same changes. */
-function effectOf({ changes }: Preview): string {
+function effectOf({ changes, sharing }: Preview): string {
   const lines = changes?.difference.filter(({ kind }) => kind === 'added' || kind === 'removed');
   return JSON.stringify([
+    sharing,
     changes?.steps.map(({ kind, name }) => [kind, name]),
     lines,
     changes?.summary,

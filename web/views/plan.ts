@@ -44,27 +44,41 @@ export function TaskEffect({ replaces }: Readonly<{ replaces: boolean }>) {
   return h('small', null, replaces ? 'replaces its tasks' : 'its tasks keep running');
 }
 
-/**
- * Returns the checkbox that allows the destructive changes of a plan, if it has any. The choice applies only to the changes
- * that were shown when the user made it.
- */
-export function useConsent(findings: readonly Finding[] = []) {
+/** Shows why a plan needs the user's consent to share data with another stack. */
+export function Sharing({ reasons = [] }: Readonly<{ reasons: readonly string[] | undefined }>) {
+  return reasons.map((text) => h('p', { key: text, class: 'problem', role: 'alert' }, text));
+}
+
+/** Returns the checkboxes that allow the destructive changes of a plan and its writes to another stack's data, if it has any. */
+export function useConsent(findings: readonly Finding[] = [], sharing: readonly string[] = []) {
+  const changes = ofClass(findings, 'destructive').map(findingText);
+  const destructive = useChoice('Allow the destructive changes', changes);
+  const shared = useChoice("Allow writing to another stack's data", sharing);
+  return {
+    checkboxes: [destructive.checkbox, shared.checkbox],
+    allowed: { allowDestructive: destructive.isChecked, allowSharedVolumes: shared.isChecked },
+    isMissing: destructive.isMissing || shared.isMissing,
+  };
+}
+
+/** The choice applies only to the changes that were shown when the user made it. */
+function useChoice(label: string, changes: readonly string[]) {
   const [accepted, setAccepted] = useState('');
-  const destructive = ofClass(findings, 'destructive').map(findingText).join('\n');
-  const allowsDestructive = destructive !== '' && accepted === destructive;
+  const shown = changes.join('\n');
+  const isChecked = shown !== '' && accepted === shown;
   const checkbox =
-    destructive !== '' &&
+    shown !== '' &&
     h(
       'label',
-      { class: 'consent' },
+      { key: label, class: 'consent' },
       h('input', {
         type: 'checkbox',
-        checked: allowsDestructive,
-        onChange: () => setAccepted(allowsDestructive ? '' : destructive),
+        checked: isChecked,
+        onChange: () => setAccepted(isChecked ? '' : shown),
       }),
-      'Allow the destructive changes',
+      label,
     );
-  return { checkbox, allowsDestructive, isMissing: destructive !== '' && !allowsDestructive };
+  return { checkbox, isChecked, isMissing: shown !== '' && !isChecked };
 }
 
 /** Asks the user about the surprising changes of a plan. Returns true without a question if there are none. */

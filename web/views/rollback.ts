@@ -5,7 +5,7 @@ import { previewServiceRollback, previewStackRollback, type Rollback } from '../
 import type { ServiceRow } from '../model.ts';
 import { Dialog } from './dialog.ts';
 import { Difference } from './difference.ts';
-import { Plan, useConsent } from './plan.ts';
+import { Plan, Sharing, useConsent } from './plan.ts';
 import { useLoaded } from './use-loaded.ts';
 
 type Close = (hasStarted: boolean) => void;
@@ -81,13 +81,13 @@ function Preview({ title, effect, refusal, stack, plan, close, children }: Previ
   const [problem, setProblem] = useState('');
   const [isBusy, setBusy] = useState(false);
   const { findings = [], difference = [] } = plan ?? {};
-  const consent = useConsent(findings);
+  const consent = useConsent(findings, plan?.sharing);
   const submit = async (event: Event) => {
     event.preventDefault();
     if (plan === undefined || consent.isMissing) return;
     setBusy(true);
     try {
-      await plan.start(consent.allowsDestructive);
+      await plan.start(consent.allowed);
       refresh();
       close(true);
     } catch (error) {
@@ -104,10 +104,11 @@ function Preview({ title, effect, refusal, stack, plan, close, children }: Previ
       h('h2', null, title),
       h('p', null, effect),
       (refusal || problem) && h('p', { class: 'problem', role: 'alert' }, refusal || problem),
+      h(Sharing, { reasons: plan?.sharing }),
       h(Plan, { stack, findings }),
       children,
       difference.length > 0 && h(Difference, { lines: difference }),
-      consent.checkbox,
+      consent.checkboxes,
       h(
         'div',
         { class: 'buttons' },

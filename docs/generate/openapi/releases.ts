@@ -19,7 +19,7 @@ const COMMON = {
   ),
 };
 const ALLOW_SHARED_VOLUMES = boolean(
-  'Lets a service start to write a volume that another stack writes, although it is not external.',
+  'Lets a service start to write a volume or a host path that another stack writes.',
 );
 const DEPLOYMENT = object({
   'Changes?': array(

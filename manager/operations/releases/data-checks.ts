@@ -5,6 +5,7 @@ import type { Deployment } from '../../../shared/gen/shoal/v1/releases.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
+import { isSharedMount } from '../../../shared/model/volume/shared-mounts.ts';
 import { foreignVolumeText } from '../../../shared/project/deploy/limits.ts';
 import { reasonText } from '../../../shared/reasons/text.ts';
 import { foreignWrites } from '../../safety/foreign-writers.ts';
@@ -79,7 +80,7 @@ export function previewRefusals(
 }
 
 /**
- * Refuses the changes that would write a volume of another stack only because both files give it the same name. The mount
+ * Refuses the changes that would start to write a volume or a host path of another stack. The mount
  * of a CSI volume does not show whether the volume is external, so `ownVolumes` lists those that are not.
  */
 export function secondStackRefusals(
@@ -107,12 +108,13 @@ export function secondStackRefusals(
     return owner !== stack && !before.some((spec) => writes(spec, volume));
   });
   return changed.flatMap((entry) => {
-    const volume =
-      refused.find(({ service }) => service === entry.name)?.volume ??
-      taken.find((one) => writes(entry.spec, one));
-    return volume === undefined
-      ? []
-      : [refusalOf(entry, reasonText({ code: 'second-stack', volume }))];
+    const volume = writesOf(entry.spec).find(
+      ({ source, labels, mount }) => taken.includes(source) && !isSharedMount(labels, mount.target),
+    )?.source;
+    const reason =
+      refused.find(({ service }) => service === entry.name)?.refusal ??
+      (volume === undefined ? undefined : ({ code: 'second-stack', volume } as const));
+    return reason === undefined ? [] : [refusalOf(entry, reasonText(reason))];
   });
 }
 

@@ -32,23 +32,36 @@ type Submission = Pick<
 >;
 
 export type EditReview = Pick<ReleaseCheck, 'refusals' | 'warnings'> &
-  Readonly<{ findings: readonly Finding[] }>;
+  Readonly<{
+    findings: readonly Finding[];
+    /** The refusals that `allowSharedVolumes` lifts. `refusals` omits them. */
+    sharing: readonly string[];
+  }>;
 
 type ApplyOptions = Readonly<{
   /** Called before each step. */
   onStep?: (step: Step) => void;
   allowDestructive?: boolean;
+  allowSharedVolumes?: boolean;
 }>;
 
 /** Returns the plan of an edit's changes, with the reasons why the managers would reject it and with their warnings. */
 export async function reviewEdit(api: ClusterApi, plan: EditPlan): Promise<EditReview> {
   const { specs, networks } = plan;
-  const { refusals, warnings, facts } = await checkEdit(api, plan);
+  const strict = await checkEdit(api, plan, false);
+  // Managers that do not check plans reject the field.
+  const isRefused = strict.refusals.length > 0 && plan.ownVolumes !== undefined;
+  const { refusals, warnings, facts } = isRefused ? await checkEdit(api, plan, true) : strict;
+  const sharing = strict.refusals.filter((refusal) => !refusals.includes(refusal));
   const { findings } = await readPlan(api, { ...specs, networks, reported: facts });
-  return { refusals, warnings, findings };
+  return { refusals, sharing, warnings, findings };
 }
 
-async function checkEdit(api: ClusterApi, plan: Submission): Promise<ReleaseCheck> {
+async function checkEdit(
+  api: ClusterApi,
+  plan: Submission,
+  allowSharedVolumes: boolean,
+): Promise<ReleaseCheck> {
   const { stack, steps, services, hasReleases } = plan;
   const refused = await checkSteps(api, orderedSteps(plan));
   if (refused.length > 0 || !hasReleases)
@@ -56,7 +69,12 @@ async function checkEdit(api: ClusterApi, plan: Submission): Promise<ReleaseChec
       refusals: refused.map(({ step, message }) => `${step.name}: ${message}`),
       warnings: [],
     };
-  return checkRelease(api, stack, { steps, services, plan: fieldsOf(plan, false) });
+  return checkRelease(api, stack, {
+    steps,
+    services,
+    allowSharedVolumes,
+    plan: fieldsOf(plan, false),
+  });
 }
 
 function fieldsOf({ ownVolumes }: Submission, allowDestructive: boolean): PlanFields | undefined {
@@ -70,10 +88,14 @@ function fieldsOf({ ownVolumes }: Submission, allowDestructive: boolean): PlanFi
 export async function applyEdit(
   api: ClusterApi,
   plan: Submission,
-  { onStep = () => undefined, allowDestructive = false }: ApplyOptions = {},
+  {
+    onStep = () => undefined,
+    allowDestructive = false,
+    allowSharedVolumes = false,
+  }: ApplyOptions = {},
 ): Promise<ReleaseJson | undefined> {
   const { stack, steps, services, needs, source, adoptions, hasReleases } = plan;
-  const { refusals } = await checkEdit(api, plan);
+  const { refusals } = await checkEdit(api, plan, allowSharedVolumes);
   if (refusals.length > 0) throw new ShoalError('failed-precondition', refusals.join('\n'));
   const run = async (some: readonly Step[]) => {
     for (const step of some) {
@@ -91,6 +113,6 @@ export async function applyEdit(
   }
   if (changes[0] !== undefined) onStep(changes[0]);
   const fields = fieldsOf(plan, allowDestructive);
-  return (await submitRelease(api, stack, { steps, services, needs, source, plan: fields }))
-    .Release;
+  const request = { steps, services, needs, source, allowSharedVolumes, plan: fields };
+  return (await submitRelease(api, stack, request)).Release;
 }

@@ -183,6 +183,94 @@ for (const [title, theirs, ours] of [
   });
 }
 
+const bind = (source: string, more: object = {}) => ({
+  type: 'bind',
+  source,
+  target: '/data',
+  ...more,
+});
+const backedBy = (source: string, driverOptions: object, subpath = '') =>
+  volume({ source, volume: { driverOptions, subpath, labels: { [STACK_LABEL]: source } } });
+const bound = (source: string, device: string, o = 'bind') =>
+  backedBy(source, { type: 'none', o, device });
+const exported = (source: string, device: string, o = '') =>
+  backedBy(source, { type: 'nfs', o, device });
+const SECOND_PATH = { message: /another stack writes to .*x-shared.*--allow-shared-volumes/ };
+const PGDATA = '/srv/app/pgdata';
+
+// biome-ignore format: a table
+const STORAGE: readonly [title: string, theirs: object, ours: object, isRefused: boolean][] = [
+  ['the same host path', bind(PGDATA), bind(PGDATA), true],
+  ['a parent', bind(PGDATA), bind('/srv/app'), true],
+  ['a child', bind(PGDATA), bind(`${PGDATA}/base`), true],
+  ['another spelling', bind(PGDATA), bind('/srv//staging/../app/./pgdata/'), true],
+  ['a volume that binds the path', bind(PGDATA), bound('shop', `${PGDATA}/`, 'rw,rbind'), true],
+  ['the path that a volume binds', bound('prod', PGDATA), bind(PGDATA), true],
+  ['the same export', exported('prod', ':/pg', 'addr=nas,rw'), exported('shop', 'nas:/pg/'), true],
+  ['the same disk', backedBy('prod', { type: 'ext4', device: '/dev/sdb' }), backedBy('shop', { type: 'ext4', device: '/dev/sdb' }), true],
+  ['a sibling with the same prefix', bind(PGDATA), bind(`${PGDATA}-staging`), false],
+  ['another subpath', bind(PGDATA), backedBy('shop', { type: 'none', o: 'bind', device: '/srv/app' }, 'staging'), false],
+  ['the export of another server', exported('prod', ':/pg', 'addr=nas'), exported('shop', ':/pg', 'addr=nas2'), false],
+  ['a path that it only reads', bind(PGDATA), bind(PGDATA, { readOnly: true }), false],
+  ['a volume that binds the path read-only', bind(PGDATA), bound('shop', PGDATA, 'bind,ro'), false],
+  ['a path that the other stack only reads', bind(PGDATA, { readOnly: true }), bind(PGDATA), false],
+  ['a path below a system path', bind('/srv'), bind(PGDATA), false],
+  ...['/srv/app.sock', '/var/run/postgresql', '/dev/dri', '/var/log', '/etc/localtime'].map(
+    (path): [string, object, object, boolean] => [path, bind(path), bind(path), false],
+  ),
+];
+
+for (const [title, theirs, ours, isRefused] of STORAGE) {
+  test(`a second stack mounts ${title} ${isRefused ? 'only with' : 'without'} the flag`, async (t) => {
+    const { world } = await start();
+    await world.client.create('service', prod(theirs));
+    const own = [spec('db', 'db:1', mounting(ours))];
+    if (isRefused) await t.throwsAsync(world.submit(own), SECOND_PATH);
+    t.like(await world.deploy(own, { allowSharedVolumes: isRefused }), { state: 'deployed' });
+  });
+}
+
+test('a stack keeps a host path that it shares, and needs the flag for more of it and to return to it', async (t) => {
+  const { world } = await start();
+  const db = (path: string) => [spec('db', 'db:1', mounting(bind(path)))];
+  await world.deploy(db(`${PGDATA}/logs`));
+  await world.client.create('service', prod(bind(PGDATA)));
+  t.like(await world.deploy([spec('db', 'db:2', mounting(bind(`${PGDATA}/logs`)))]), {
+    state: 'deployed',
+  });
+  await t.throwsAsync(world.submit(db(PGDATA)), SECOND_PATH);
+  await world.deploy([spec('db', 'db:3')]);
+  await t.throwsAsync(world.submitRollback(), SECOND_PATH);
+  t.truthy(await world.client.rollBack({ allowSharedVolumes: true }));
+});
+
+for (const [title, theirs, ours] of [
+  ['host path', bind(PGDATA), bind(PGDATA)],
+  ['volume', ofStack('prod'), ofStack(STACK)],
+] as const) {
+  test(`a second stack writes a ${title} that it marks as shared`, async (t) => {
+    const { world } = await start();
+    await world.client.create('service', prod(theirs));
+    const own = spec('db', 'db:1', mounting(ours, { labels: MARKED }));
+    t.like(await world.deploy([own]), { state: 'deployed' });
+  });
+}
+
+test('stacks write the same host path on different nodes, until their constraints allow a common one', async (t) => {
+  const { world } = await start();
+  const [first, second] = world.store.all('node');
+  const placed = (constraints: string[], labels = {}) => ({
+    labels,
+    task: { container: { mounts: [bind(PGDATA)] }, placement: { constraints } },
+  });
+  const theirs = placed([`node.id==${first?.id}`], { [STACK_LABEL]: 'prod' });
+  await world.client.create('service', serviceSpec('prod_db', 'db:1', theirs));
+  const db = (...constraints: string[]) => [spec('db', 'db:1', placed(constraints))];
+  t.like(await world.deploy(db(`node.id==${second?.id}`)), { state: 'deployed' });
+  await t.throwsAsync(world.submit(db()), SECOND_PATH);
+  await t.throwsAsync(world.submit(db('node.labels.later==yes')), SECOND_PATH);
+});
+
 test("a service of Docker's client is created with warnings, which are not stored", async (t) => {
   const { world } = await start();
   await world.client.create('service', prod(ofStack('prod')));

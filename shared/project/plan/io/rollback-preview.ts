@@ -24,6 +24,8 @@ export type RollbackBody = Readonly<{
   /** 0 selects the previous successful release. */
   To: number;
   AllowEmptyVolumes?: boolean | undefined;
+  /** Send it only if the cluster has the feature `release-plans`. */
+  AllowSharedVolumes?: boolean | undefined;
   /** Send it only if the cluster has the feature `release-plans`. Without it, the plan has no facts. */
   AllowDestructive?: boolean | undefined;
   /** Send it only if the cluster has the feature `data-carries`. */

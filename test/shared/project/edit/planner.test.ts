@@ -357,6 +357,20 @@ test.serial(
   },
 );
 
+test.serial("the editor writes another stack's host path once the user allows it", async (t) => {
+  const file = database('{driver_opts: {type: none, o: bind, device: /srv/pg}}');
+  await editStack(engine, 'owner', () => sourceWith(file));
+  const { plan } = await planEdit(engine, 'guest', () => sourceWith(file));
+  if (plan === undefined) return t.fail();
+  const message = /another stack writes to \/srv\/pg/;
+  const { refusals, sharing } = await reviewEdit(engine, plan);
+  t.deepEqual(refusals, []);
+  t.regex(sharing.join(), message);
+  await t.throwsAsync(applyEdit(engine, plan), { message });
+  t.truthy(await applyEdit(engine, plan, { allowSharedVolumes: true }));
+  await untilReleased(engine, 'guest');
+});
+
 test.serial('the CLI renames several members of a group only with --allow-downtime', async (t) => {
   const member =
     '{image: "db:1", x-availability-group: kv, deploy: {update_config: {monitor: 1ms}}}';
