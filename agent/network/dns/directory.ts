@@ -129,16 +129,30 @@ function isOfType(address: string, type: string): boolean {
   return type === 'ANY' || type === (address.includes(':') ? 'AAAA' : 'A');
 }
 
-/** Finds a name either as it is or qualified with the network's name, such as `web` or `web.front`. */
+/**
+ * Finds a name either as it is or qualified with the network's name, such as `web` or `web.front`. The names of the
+ * client's stack hide those of other services, so that two stacks on one network each reach their own `db`.
+ */
 function find(zones: readonly Zone[], name: string, client: AttachedTask): Records | undefined {
+  const stack = firstOf(zones, (zone) => zone.stackOf(client.task.serviceId));
+  const own = (zone: Zone, key: string) => (stack ? zone.find(key, client, stack) : undefined);
+  return (
+    firstOf(zones, (zone) => own(zone, name)) ??
+    firstOf(zones, (zone) =>
+      zone.isReserved(name, client) ? undefined : zone.find(name, client),
+    ) ??
+    firstOf(zones, (zone) => {
+      const tail = `.${zone.network.spec?.name.toLowerCase() ?? ''}`;
+      if (tail === '.' || !name.endsWith(tail)) return undefined;
+      const key = name.slice(0, -tail.length);
+      return own(zone, key) ?? zone.find(key, client);
+    })
+  );
+}
+
+function firstOf<T>(zones: readonly Zone[], lookup: (zone: Zone) => T | undefined): T | undefined {
   for (const zone of zones) {
-    const found = zone.find(name, client);
-    if (found !== undefined) return found;
-  }
-  for (const zone of zones) {
-    const tail = `.${zone.network.spec?.name.toLowerCase() ?? ''}`;
-    if (tail === '.' || !name.endsWith(tail)) continue;
-    const found = zone.find(name.slice(0, -tail.length), client);
+    const found = lookup(zone);
     if (found !== undefined) return found;
   }
   return undefined;

@@ -30,7 +30,7 @@ export class Zone {
   /** The ready and the starting tasks of each service, by service id and then by address. */
   readonly #ready = new Map<string, MultiMap<Endpoint>>();
   readonly #starting = new Map<string, MultiMap<Endpoint>>();
-  #localsByName = new MultiMap<Addressed>();
+  #localsByName = new MultiMap<Addressed & Readonly<{ serviceId: string }>>();
 
   constructor(slice: NetworkSlice, tasks: readonly AttachedTask[]) {
     this.slice = slice;
@@ -56,21 +56,42 @@ export class Zone {
     this.#localsByName = new MultiMap();
     for (const { task, addresses } of tasks) {
       const own = addresses.find(({ networkId }) => networkId === this.#network.id);
-      if (own !== undefined) this.#localsByName.add(task.hostname.toLowerCase(), own);
+      if (own === undefined) continue;
+      this.#localsByName.add(task.hostname.toLowerCase(), { ...own, serviceId: task.serviceId });
     }
   }
 
-  /** Resolves a lower-case name. Service names and aliases take precedence over the names of individual tasks. */
-  find(name: string, client?: AttachedTask): Records | undefined {
+  /** Returns the stack of a service on this network, also while the tasks of a removed service stop. */
+  stackOf(serviceId: string): string | undefined {
+    const vip = this.slice.policySubject(serviceId);
+    if (vip === undefined || vip.stack !== undefined) return vip?.stack;
+    // Managers before 0.6.0 send no stack. Clients name a service `STACK_KEY`, and give it `KEY` as its last alias.
+    const tail = `_${vip.aliases.at(-1)}`;
+    return vip.serviceName.endsWith(tail) ? vip.serviceName.slice(0, -tail.length) : undefined;
+  }
+
+  /** Reports whether the client's stack defines a lower-case name, although it does not have the name on this network. */
+  isReserved(name: string, { task }: AttachedTask): boolean {
+    const names = this.slice.policySubject(task.serviceId)?.reservedNames?.names ?? [];
+    return names.includes(name) || names.includes(serviceOfTasks(name) ?? '');
+  }
+
+  /**
+   * Resolves a lower-case name. Service names and aliases take precedence over the names of individual tasks. With
+   * `stack`, only the names of that stack count.
+   */
+  find(name: string, client: AttachedTask, stack?: string): Records | undefined {
     if (name === '') return undefined;
-    const found = [...this.#vipsByName.get(name)].map(
+    const named = <T extends Readonly<{ serviceId: string }>>(index: MultiMap<T>, key: string) =>
+      [...index.get(key)].filter(
+        ({ serviceId }) => stack === undefined || this.stackOf(serviceId) === stack,
+      );
+    const found = named(this.#vipsByName, name).map(
       (vip) => this.#ownRecords(vip, client) ?? this.#serviceRecords(vip),
     );
-    if (name.startsWith(TASKS_PREFIX)) {
-      for (const vip of this.#vipsByName.get(name.slice(TASKS_PREFIX.length))) {
-        found.push(this.#taskRecords(vip));
-      }
-    }
+    const service = serviceOfTasks(name);
+    if (service !== undefined)
+      for (const vip of named(this.#vipsByName, service)) found.push(this.#taskRecords(vip));
     if (found.length === 1) return found[0];
     if (found.length > 1) {
       return {
@@ -78,7 +99,7 @@ export class Zone {
         ttlSeconds: Math.min(...found.map(({ ttlSeconds }) => ttlSeconds)),
       };
     }
-    const tasks = [...this.#endpointsByName.get(name), ...this.#localsByName.get(name)];
+    const tasks = [...named(this.#endpointsByName, name), ...named(this.#localsByName, name)];
     const addresses = unique(tasks.flatMap(addressesOf));
     return addresses.length === 0 ? undefined : { addresses, ttlSeconds: TASK_TTL_SECONDS };
   }
@@ -96,8 +117,8 @@ export class Zone {
    * Returns the records of a service for one of its own tasks, which can bind to that name and reach itself before it is
    * ready. The task's address replaces the VIP. Without a VIP, it is added to the other tasks' addresses.
    */
-  #ownRecords(vip: ServiceVip, client: AttachedTask | undefined): Records | undefined {
-    if (!client?.task.resolvesToItself || client.task.serviceId !== vip.serviceId) return undefined;
+  #ownRecords(vip: ServiceVip, client: AttachedTask): Records | undefined {
+    if (!client.task.resolvesToItself || client.task.serviceId !== vip.serviceId) return undefined;
     const own = client.addresses.find(({ networkId }) => networkId === this.#network.id);
     if (own === undefined) return undefined;
     const others = addressesOf(vip).length === 0 ? this.#taskRecords(vip).addresses : [];
@@ -152,6 +173,11 @@ export class Zone {
     if (tasks.size === 0) services.delete(endpoint.serviceId);
     else services.set(endpoint.serviceId, tasks);
   }
+}
+
+/** Returns `web` for `tasks.web`. */
+function serviceOfTasks(name: string): string | undefined {
+  return name.startsWith(TASKS_PREFIX) ? name.slice(TASKS_PREFIX.length) : undefined;
 }
 
 function addressesOf(item: Addressed): string[] {

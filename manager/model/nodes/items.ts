@@ -16,6 +16,7 @@ import {
   AVAILABILITY_GROUP_LABEL,
   PRIVATE_ADDRESS_LABEL,
   PRIVATE_NETWORK_LABEL,
+  STACK_LABEL,
 } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
@@ -150,6 +151,7 @@ export function vipOf(service: Service, network: Network): ServiceVip | undefine
   const httpPorts = isIngress(network) ? routePorts(routesOfSpec(service.spec)) : [];
   const ports = isIngress(network) ? (service.endpoint?.ports.filter(isIngressPort) ?? []) : [];
   const loopbackPorts = ports.filter(hasHostAddress);
+  const stack = isIngress(network) ? undefined : service.spec?.labels[STACK_LABEL];
   const attachments = service.spec?.task?.networks ?? [];
   const isThisNetwork = (target: string) => target === network.id || target === network.spec?.name;
   return {
@@ -166,6 +168,7 @@ export function vipOf(service: Service, network: Network): ServiceVip | undefine
     ...(address6 && { address6 }),
     ...(allowed && !isIngress(network) && { allowFrom: { services: allowed } }),
     ...(httpPorts.length > 0 && { http: { ports: httpPorts } }),
+    ...(stack && { stack }),
   };
 }
 

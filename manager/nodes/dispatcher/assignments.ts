@@ -31,8 +31,9 @@ import {
 import type { Change, ChangeBatch, ReadView } from '../../store/types.ts';
 import { EncodedItems } from './encoded-items.ts';
 import { itemOf } from './item-of.ts';
-import { getOrCreate, NodeDependencies } from './node-dependencies.ts';
+import { getOrCreate, NodeDependencies, removeMember } from './node-dependencies.ts';
 import { ProxyItems } from './proxy-items.ts';
+import { ReservedNames } from './reserved-names.ts';
 import { Samplings } from './samplings.ts';
 import type { TopicContent } from './topic-encoding.ts';
 import type { ChangeKind } from './topic-log.ts';
@@ -88,6 +89,7 @@ export class AssignmentIndex implements TopicContent {
   #meshNodes = 0;
   readonly #samplings: Samplings;
   readonly #proxy: ProxyItems;
+  readonly #reservedNames: ReservedNames;
   readonly #encoded = new EncodedItems();
 
   /**
@@ -104,6 +106,9 @@ export class AssignmentIndex implements TopicContent {
     this.#sink = sink;
     this.#drainWaitsFor = drainWaitsFor;
     this.#samplings = new Samplings(view, (nodeId, key) => sink.touch(nodeId, key));
+    this.#reservedNames = new ReservedNames(view, (networkId, serviceId) =>
+      this.#networkTouched(networkId, keyOf.vip(networkId, serviceId), ANY_CHANGE),
+    );
     this.#proxy = new ProxyItems(view, {
       itemChanged: (key) => {
         this.#encoded.forget(key);
@@ -131,7 +136,7 @@ export class AssignmentIndex implements TopicContent {
    */
   item(nodeId: string, key: string): AssignmentItem | undefined {
     const parsed = parseKey(key);
-    const item = this.#isSeenBy(nodeId, parsed) ? itemOf(this.#view, parsed) : undefined;
+    const item = this.#isSeenBy(nodeId, parsed) ? this.#itemOf(parsed) : undefined;
     return item === undefined ? undefined : this.#assignment(item);
   }
 
@@ -208,7 +213,7 @@ export class AssignmentIndex implements TopicContent {
   }
 
   sharedItem(key: string): Item | undefined {
-    return itemOf(this.#view, parseKey(key));
+    return this.#itemOf(parseKey(key));
   }
 
   encodedSharedItem(key: string): Uint8Array | undefined {
@@ -231,6 +236,7 @@ export class AssignmentIndex implements TopicContent {
 
   apply(batch: ChangeBatch): void {
     for (const change of batch.changes) this.#applyOne(change);
+    this.#reservedNames.apply(batch);
     this.#proxy.apply(batch);
   }
 
@@ -305,6 +311,15 @@ export class AssignmentIndex implements TopicContent {
     }
   }
 
+  #itemOf(key: ParsedKey): Item | undefined {
+    const item = itemOf(this.#view, key);
+    if (item?.$case !== 'vip') return item;
+    const names = this.#reservedNames.of(item.value.stack, item.value.networkId);
+    return names
+      ? { ...item, value: { ...item.value, reservedNames: { names: [...names] } } }
+      : item;
+  }
+
   #assignment(item: Item): AssignmentItem {
     const waitsFor = item.$case === 'task' ? this.#drainWaitsFor(item.value.id) : undefined;
     if (waitsFor === undefined) return { item };
@@ -315,7 +330,7 @@ export class AssignmentIndex implements TopicContent {
   #encode(key: string, parsed: ParsedKey): Uint8Array | undefined {
     const known = this.#encoded.get(key);
     if (known !== undefined) return known;
-    const item = this.#proxy.items.get(key) ?? itemOf(this.#view, parsed);
+    const item = this.#proxy.items.get(key) ?? this.#itemOf(parsed);
     if (item === undefined) return undefined;
     const bytes = AssignmentChange.encode({ key, item: this.#assignment(item) }).finish();
     // Tasks and volumes are not cached. Each is sent to only one node, and its changes do not invalidate the cache.
@@ -521,10 +536,4 @@ function sameNeeds(before: Task | undefined, after: Task | undefined): boolean {
 
 function member(sets: Map<string, Set<string>>, key: string, value: string): void {
   getOrCreate(sets, key, () => new Set<string>()).add(value);
-}
-
-function removeMember(sets: Map<string, Set<string> | ShortIds>, key: string, value: string): void {
-  const set = sets.get(key);
-  set?.delete(value);
-  if (set?.size === 0) sets.delete(key);
 }

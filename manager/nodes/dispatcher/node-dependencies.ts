@@ -68,3 +68,14 @@ export function getOrCreate<K, V>(map: Map<K, V>, key: K, create: () => V): V {
   map.set(key, created);
   return created;
 }
+
+/** Removes a value from the set of a key, and the set once it is empty. */
+export function removeMember(
+  sets: Map<string, Pick<Set<string>, 'size'> & { delete(value: string): unknown }>,
+  key: string,
+  value: string,
+): void {
+  const set = sets.get(key);
+  set?.delete(value);
+  if (set?.size === 0) sets.delete(key);
+}

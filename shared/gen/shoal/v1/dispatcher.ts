@@ -591,7 +591,23 @@ export interface ServiceVip {
    * Ingress ports that are published only on loopback addresses. They are not in `ports`, because an agent before 0.3.0
    * would publish them on all addresses.
    */
-  loopback?: LoopbackPorts | undefined;
+  loopback?:
+    | LoopbackPorts
+    | undefined;
+  /** The service's stack. It is not set on the ingress network, nor by managers before 0.6.0. */
+  stack?:
+    | string
+    | undefined;
+  /**
+   * The aliases that the stack defines but does not have on this network, if it shares the network with other services.
+   * For the tasks of this service, they do not resolve to those services.
+   */
+  reservedNames?: ReservedNames | undefined;
+}
+
+export interface ReservedNames {
+  /** In lower case. */
+  names: string[];
 }
 
 export interface LoopbackPorts {
@@ -5106,6 +5122,8 @@ function createBaseServiceVip(): ServiceVip {
     allowFrom: undefined,
     http: undefined,
     loopback: undefined,
+    stack: undefined,
+    reservedNames: undefined,
   };
 }
 
@@ -5143,6 +5161,12 @@ export const ServiceVip: MessageFns<ServiceVip> = {
     }
     if (message.loopback !== undefined) {
       LoopbackPorts.encode(message.loopback, writer.uint32(90).fork()).join();
+    }
+    if (message.stack !== undefined) {
+      writer.uint32(98).string(message.stack);
+    }
+    if (message.reservedNames !== undefined) {
+      ReservedNames.encode(message.reservedNames, writer.uint32(106).fork()).join();
     }
     return writer;
   },
@@ -5248,6 +5272,22 @@ export const ServiceVip: MessageFns<ServiceVip> = {
             message.loopback = LoopbackPorts.decode(reader, reader.uint32());
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.reservedNames = ReservedNames.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5280,6 +5320,65 @@ export const ServiceVip: MessageFns<ServiceVip> = {
     message.loopback = (object.loopback !== undefined && object.loopback !== null)
       ? LoopbackPorts.fromPartial(object.loopback)
       : undefined;
+    message.stack = object.stack ?? undefined;
+    message.reservedNames = (object.reservedNames !== undefined && object.reservedNames !== null)
+      ? ReservedNames.fromPartial(object.reservedNames)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseReservedNames(): ReservedNames {
+  return { names: [] };
+}
+
+export const ReservedNames: MessageFns<ReservedNames> = {
+  encode(message: ReservedNames, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.names) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReservedNames {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReservedNames();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.names.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReservedNames>): ReservedNames {
+    return ReservedNames.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReservedNames>): ReservedNames {
+    const message = createBaseReservedNames();
+    message.names = object.names?.map((e) => e) || [];
     return message;
   },
 };

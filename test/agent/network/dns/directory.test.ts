@@ -219,3 +219,68 @@ test('a Compose task resolves the names of its own service to itself', (t) => {
   t.deepEqual(lookup('rr', 'web'), addresses([WEB], 30));
   t.deepEqual(lookup('rr', 'rr'), addresses(['10.0.1.23', '10.0.1.21', '10.0.1.22'], 3));
 });
+
+/** Returns the resolver of a task of `app_web`, which is on `front` with another stack, and then on `back`. */
+function sharedNetwork(hasStacks: boolean) {
+  const service = (stack: string, key: string, network: string, host: number, more = {}) => {
+    const prefix = network === 'front' ? '10.0.1' : '10.0.2';
+    const id = `${stack}_${key}`;
+    const tasks = [{ id, node: 'n2', address: `${prefix}.1${host}`, hostNames: [`${key}-host`] }];
+    const names = {
+      name: id,
+      aliases: [`${key}-alias`, key],
+      stack: hasStacks ? stack : undefined,
+    };
+    return { id, ...names, network, vip: `${prefix}.${host}`, tasks, ...more };
+  };
+  const services = [
+    service('app', 'web', 'front', 10, { reservedNames: ['queue', 'cache'] }),
+    service('app', 'db', 'front', 11),
+    service('app', 'idle', 'front', 12, { tasks: [] }),
+    service('app', 'rr', 'front', 13, { tasks: [], vip: '' }),
+    service('app', 'cache', 'back', 14),
+    ...['db', 'idle', 'rr', 'cache', 'queue', 'mail'].map((key, at) =>
+      service('app_2', key, 'front', 20 + at),
+    ),
+  ].map((one) => (hasStacks ? one : { ...one, reservedNames: [] }));
+  const { task, addresses } = attached('t', 'box', ['front', '10.0.1.9'], ['back', '10.0.2.9']);
+  const names = new Directory();
+  const client = { task: { ...task, serviceId: 'app_web' }, addresses };
+  names.update(indexView({ ...plain(), services }, 'n1'), [client]);
+  return (name: string) => {
+    const answer = names.lookup('t', { name, type: 'A' });
+    return answer.kind === 'addresses' ? answer.addresses.join() : answer.kind;
+  };
+}
+
+for (const [title, hasStacks] of [
+  ['', true],
+  [', also with a manager that sends no stacks', false],
+] as const) {
+  test(`the names of a task's stack hide those of another stack${title}`, (t) => {
+    const expected = {
+      db: '10.0.1.11',
+      'db-alias': '10.0.1.11',
+      'db.front': '10.0.1.11',
+      'tasks.db': '10.0.1.111',
+      'db-host': '10.0.1.111',
+      idle: '10.0.1.12',
+      'tasks.idle': 'no-data',
+      rr: 'no-data',
+      cache: '10.0.2.14',
+      'tasks.cache': '10.0.2.114',
+      'cache.front': '10.0.1.23',
+      app_2_db: '10.0.1.20',
+      mail: '10.0.1.25',
+      'tasks.mail': '10.0.1.125',
+    };
+    const ask = sharedNetwork(hasStacks);
+    t.deepEqual(Object.fromEntries(Object.keys(expected).map((one) => [one, ask(one)])), expected);
+  });
+}
+
+test("a name that a task's stack has on none of the task's networks does not resolve to another stack", (t) => {
+  const ask = sharedNetwork(true);
+  t.deepEqual(['queue', 'tasks.queue'].map(ask), ['forward', 'forward']);
+  t.deepEqual(['queue.front', 'app_2_queue'].map(ask), ['10.0.1.24', '10.0.1.24']);
+});

@@ -25,6 +25,8 @@ export type PlainView = {
     vip?: string;
     vip6?: string;
     aliases?: string[];
+    stack?: string | undefined;
+    reservedNames?: string[];
     hold?: boolean;
     allowFrom?: string[];
     httpPorts?: number[];
@@ -74,6 +76,8 @@ export function decodeView(plain: PlainView, nodeId: string): NetworkView {
       address: service.vip ?? '',
       address6: service.vip6,
       aliases: service.aliases ?? [],
+      stack: service.stack,
+      reservedNames: service.reservedNames && { names: service.reservedNames },
       hold: service.hold ?? false,
       allowFrom: service.allowFrom && { services: service.allowFrom },
       http: service.httpPorts && { ports: service.httpPorts },
