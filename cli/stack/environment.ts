@@ -1,5 +1,6 @@
 // Derives the files, the stack and the context of `--environment NAME`.
 
+import { ShoalError } from '../../shared/errors.ts';
 import { interpolated, type Variables } from '../../shared/project/compose/interpolate.ts';
 import type { Loaded } from '../../shared/project/compose/load.ts';
 import {
@@ -25,6 +26,8 @@ export type Environment = Readonly<{
   context: string | undefined;
   /** The stacks of the project without an environment, and of its other environments. */
   otherStacks: readonly string[];
+  /** Returns the stacks as which the project can have run before it had environments. No environment has them. */
+  formerStacks(): readonly string[];
 }>;
 
 export function variablesFileOf(environment: string): string {
@@ -131,7 +134,21 @@ export function environmentOf(name: string, facts: EnvironmentFacts): Environmen
     );
   }
   const otherStacks = [base, ...others.map((one) => one.stack)].filter((one) => one !== stack);
-  return { name, stack, context, otherStacks };
+  const formerStacks = () =>
+    [...new Set([base, readableDefaultName(facts) ?? base])].filter(
+      (one) => one !== stack && others.every((other) => other.stack !== one),
+    );
+  return { name, stack, context, otherStacks, formerStacks };
+}
+
+/** Returns undefined if `.env` is invalid or unreadable, because an environment does not depend on that file. */
+function readableDefaultName(facts: EnvironmentFacts): string | undefined {
+  try {
+    return facts.defaultName();
+  } catch (error) {
+    if (error instanceof ShoalError) return undefined;
+    throw error;
+  }
 }
 
 /** Throws a UsageError if a stack that the command line names belongs to another environment of the project. */

@@ -75,6 +75,7 @@ import { shipmentSteps } from './shipments.ts';
 import { releasesOf } from './stack-history.ts';
 import { imageExists, withLiveImages, withWantedImages } from './stack-images.ts';
 import { chooseMeanings, type HeldChange } from './stack-meanings.ts';
+import { formerStackFindings, servicesIn } from './stack-name.ts';
 import { filesOf, type PlanInput, transitionOf } from './stack-plan.ts';
 
 export type StackChange = Readonly<{
@@ -199,13 +200,14 @@ export async function stackChange(
   const { storage } = wanted;
   const hasReleases = features.has('stack-releases');
   // These reads are independent, and each takes a round trip.
-  const [networks, files, shipped, liveVolumes, states, releases] = await Promise.all([
+  const [networks, files, shipped, liveVolumes, states, releases, elsewhere] = await Promise.all([
     engine.get<NetworkJson[]>('/networks'),
     fileChange(engine, desiredFiles(wanted, project, bytesIn), specs, images !== undefined),
     shipmentSteps(engine, stack, storage.shipments),
     wanted.volumes.length > 0 ? clusterVolumes(engine) : [],
     readRerunStates(engine, wanted, specs),
     hasReleases && build ? releasesOf(engine, stack) : [],
+    specs.length === 0 ? formerStackFindings(servicesIn(engine), source, stack) : [],
   ]);
   const networkNames = new Map(networks.map(({ Id, Name }) => [Id, Name]));
   const before = withLiveImages(stackOf(specs, stack, networkNames), specs);
@@ -254,7 +256,7 @@ export async function stackChange(
     needs: after.needs,
     plan: {
       transition: transitionOf(specs, serviceSteps, networkNames, replication.names),
-      findings: replication.findings,
+      findings: [...elsewhere, ...replication.findings],
       facts: {
         rotatedSecrets: files.rotated,
         heldImages: heldImagesOf(wanted.images),

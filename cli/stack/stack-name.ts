@@ -1,5 +1,6 @@
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import type { Finding } from '../../shared/project/changes/findings.ts';
 import { meaningOfSpec } from '../../shared/project/compose/meaning.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { warn } from '../output/io/output.ts';
@@ -32,4 +33,23 @@ export async function defaultStack(
   if (older.length > 0 && named.length === 0)
     throw new Error(`${conflict}: pass the stack name ${how}`);
   return name;
+}
+
+/** Returns a finding for each stack as which a project runs without an environment. `stack` is about to be created. */
+export async function formerStackFindings(
+  servicesOf: ServicesOf,
+  { environment }: ProjectNames,
+  stack: string,
+): Promise<Finding[]> {
+  if (environment === undefined) return [];
+  const findings: Finding[] = [];
+  for (const other of environment.formerStacks())
+    if ((await servicesOf(other)).length > 0)
+      findings.push({
+        code: 'project-runs-elsewhere',
+        environment: environment.name,
+        stack,
+        other,
+      });
+  return findings;
 }

@@ -97,6 +97,8 @@ type Fields = {
   'variable-emptied': OfService & { variables: readonly string[] };
   'change-overwritten': Differing & { changedBy?: Readonly<{ release: number; user: string }> };
   'replication-ended': { volume: string; services: readonly string[] };
+  /** The first deployment of an environment creates a stack, although the project already runs as `other`. */
+  'project-runs-elsewhere': { environment: string; stack: string; other: string };
   'other-env-files': { before: readonly string[] | undefined; after: readonly string[] };
 
   /** The release copies the data that the service `former` has in `from`. That service differs only after a rename. */
@@ -158,6 +160,7 @@ const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
   'variable-emptied': 'surprising',
   'change-overwritten': 'surprising',
   'other-env-files': 'surprising',
+  'project-runs-elsewhere': 'surprising',
   'replication-ended': 'surprising',
   'data-carried': 'ordinary',
   'replication-started': 'ordinary',

@@ -112,6 +112,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     `the ${counted('variable', variables)} of ${service} ${variables.length === 1 ? 'becomes' : 'become'} empty`,
   'change-overwritten': ({ service, differences, changedBy }) =>
     `this overwrites a change of ${service} ${changedBy ? `from release ${changedBy.release} by ${changedBy.user}` : 'that was made after the last release'}: ${differencesText(differences, true)}`,
+  'project-runs-elsewhere': ({ environment, stack, other }) =>
+    `the project already runs as the stack ${other}, which keeps running and keeps its data. ${stack} is a second stack, and its own volumes start empty. To make ${other} the environment ${environment} instead, add "x-environments: {${environment}: {stack: ${other}}}" to the Compose file`,
   'other-env-files': ({ before, after }) =>
     `the variables come from ${envFiles(after)}, but ${before ? `the last deployment used ${envFiles(before)}` : 'the last release has other values, and no record of its env files'}. Check that this is the right stack and directory`,
   'data-carried': ({ service, stopped, path, from, to }) =>

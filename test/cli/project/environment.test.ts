@@ -12,6 +12,9 @@ import { withEnvironmentContext } from '../../../cli/project/io/enter-environmen
 import { findStack } from '../../../cli/project/io/project.ts';
 import { projectFiles } from '../../../cli/project/io/selected-project.ts';
 import type { ProjectFlags } from '../../../cli/project/project-flags.ts';
+import { formerStackFindings } from '../../../cli/stack/stack-name.ts';
+import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import { findingText } from '../../../shared/project/changes/text.ts';
 import { ALL_COMPOSE } from '../../../shared/project/compose/meaning.ts';
 import { captureSource } from '../../../shared/project/edit/capture.ts';
 
@@ -190,4 +193,21 @@ test('a suggested command keeps the environment, or else its context', (t) => {
     const message = withSelection(`run "shoal ${hint}" now`, { ...options, given, ...changes });
     t.is(message, `run "shoal ${expected}" now`);
   }
+});
+
+test("the plan of an environment's new stack names the stack as which the project runs", async (t) => {
+  const warnings = async (running: string, changes: Record<string, string> = {}) => {
+    const files = await projectFiles(project(t, changes).staging);
+    const servicesOf = async (stack: string) => (stack === running ? [{} as ServiceJson] : []);
+    return (await formerStackFindings(servicesOf, files, files.name)).map(findingText).join();
+  };
+  t.regex(
+    await warnings('shop'),
+    /as the stack shop, .* shop-staging .*\{staging: \{stack: shop\}\}/,
+  );
+  t.regex(await warnings('store', { '.env': 'COMPOSE_PROJECT_NAME=store' }), /as the stack store,/);
+  t.regex(await warnings('shop', { '.env': 'TAG="1' }), /as the stack shop,/);
+  t.is(await warnings('other'), '');
+  const claimed = `${BASE}x-environments: {production: {stack: shop}}`;
+  t.is(await warnings('shop', { 'compose.yaml': claimed }), '');
 });
