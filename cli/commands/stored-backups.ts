@@ -12,6 +12,7 @@ import { readLocations } from '../../shared/project/stack/volume-locations.ts';
 import { printable } from '../../shared/text/text.ts';
 import { readCoverage } from '../backup/io/coverage.ts';
 import { passphrase } from '../backup/io/passphrase.ts';
+import type { ReviewOptions } from '../backup/io/review-restore.ts';
 import { timeText } from '../backup/recovery/point-in-time.ts';
 import type { Retention } from '../backup/retention-text.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
@@ -252,6 +253,10 @@ export const restore = command({
       about:
         'Node on which to restore a local volume (default: this host, or with --replace the node that has it)',
     },
+    yes: { short: 'y', about: 'Do not ask before restoring the volumes of services' },
+    'allow-shared-volumes': {
+      about: 'With --stack or --volume, also restore into a volume that belongs to another stack',
+    },
     output: { value: 'FILE', about: "Write a volume's files to a new .tar.gz archive instead" },
     'images-only': {
       about: "Load only the images and shipped files of a cluster's backup into this host",
@@ -314,6 +319,16 @@ export const restore = command({
       if (count === 0 && flags['images-only']) printLine(`${name} has no images`);
       return;
     }
+    if (output === undefined) {
+      const { reviewRestore } = await import('../backup/io/review-restore.ts');
+      const options = {
+        stack: undefined,
+        own: { source, passphrase: given.value },
+        consent: flags,
+      };
+      const wanted = [{ backup, Volume: volume ?? backup.volume, Node: node }];
+      await reviewRestore(engine, wanted, options, false);
+    }
     const from = { source, name, volume: backup.volume, passphrase: given.value };
     const mustExist = backup.node === '' && volume === undefined;
     const to =
@@ -338,6 +353,7 @@ export const restore = command({
 });
 
 type ReplaceFlags = SourceFlags &
+  ReviewOptions['consent'] &
   Readonly<Partial<Record<'stack' | 'volume' | 'node', string | undefined>>>;
 
 async function replace(
@@ -361,5 +377,5 @@ async function replace(
   const source = Object.keys(SOURCE).some((name) => flags[name]) && (await sourceOf(engine, flags));
   const own = source ? { source, passphrase: (await source.passphrase()).value } : undefined;
   const { restoreInPlace } = await import('../backup/io/replace.ts');
-  await restoreInPlace(engine, backups, { stack, volume, node, own });
+  await restoreInPlace(engine, backups, { stack, volume, node, own, consent: flags });
 }

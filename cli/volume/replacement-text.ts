@@ -11,13 +11,13 @@ type Replaced = VolumeReplacementJson['Volumes'][number];
 export function replacementLines(
   { Volumes }: VolumeReplacementJson,
   requested: readonly VolumeContentJson[],
-  describe: (volume: Replaced) => string,
+  describe: (index: number) => string,
 ): string[] {
-  const lines = Volumes.map((one) => {
+  const lines = Volumes.map((one, index) => {
     const previous = one.PreviousNodeName
       ? ` The copy on ${one.PreviousNodeName} is no longer used.`
       : one.SetAside && ` The replaced content is kept as volume ${one.SetAside}.`;
-    return `Volume ${one.Volume} on ${one.NodeName} ${describe(one)}.${previous}`;
+    return `Volume ${one.Volume} on ${one.NodeName} ${describe(index)}.${previous}`;
   });
   const revertible = requested.filter(({ Volume }) =>
     Volumes.some((one) => one.Volume === Volume && one.PreviousNodeName === ''),

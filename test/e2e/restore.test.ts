@@ -172,6 +172,10 @@ test.serial('one command returns a stack to a backup, also if the power fails', 
   await cluster.local('start', '--host', 'h2');
   const restored = await restoring;
   t.log(restored);
+  t.regex(
+    restored,
+    /Volume shop_cache gets the content of \d.*The tasks of shop_db, shop_web stop/s,
+  );
   t.is(await content(), MONDAY);
 
   const [[revert = []] = []] = choicesOf(restored.slice(restored.indexOf('To undo')));
@@ -191,6 +195,27 @@ END`);
   t.is(await content(), 'monday tuesday\nmonday tuesday / monday');
   t.regex(await ok('shoal volume empty shop_cache'), /is empty/);
   t.is(await content(), 'monday tuesday\nmonday tuesday /');
+});
+
+test.serial("a restore overwrites another stack's volume only with the flag", async (t) => {
+  const [backup] = /shoal-volume-\w+-shop_cache@\S+/.exec(await ok('ls backups')) ?? [];
+  await mkdir(join(directory, 'copy'));
+  await writeFile(
+    join(directory, 'copy/compose.yaml'),
+    `services:
+  web: {image: ${IMAGE}, command: sleep 1d, init: true, volumes: [cache:/cache], deploy: {update_config: {monitor: 1s}}}
+volumes: {cache: {}}
+`,
+  );
+  await ok('cd copy; shoal deploy');
+  const restore = `shoal backup restore ${backup} --replace --volume copy_cache`;
+  t.regex((await run(restore)).stdout, /has the data of copy_web.*Nothing was changed/s);
+  await ok(`${restore} --allow-shared-volumes`);
+  t.is(
+    await until('the restored file', () => ok('cd copy; shoal exec -T web ls /cache')),
+    'monday',
+  );
+  await ok('shoal stack rm copy');
 });
 
 test.serial('the dashboard lists the backups of a volume, and restores one', async (t) => {

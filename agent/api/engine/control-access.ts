@@ -154,7 +154,7 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     changeVolumeLocation: (request, signal) =>
       client.changeVolumeLocation(request, signal).catch(raise),
     replaceVolumes: (request, signal) => client.replaceVolumes(request, signal).catch(raise),
-    listBackups: (volume, signal) => client.listBackups(volume, signal).catch(raise),
+    listBackups: (request, signal) => client.listBackups(request, signal).catch(raise),
     problems: (signal) => client.problems(signal).catch(raise),
     listRoutes: (signal, probed) => client.listRoutes(signal, probed).catch(raise),
     taskSummary: (signal) => client.taskSummary(signal).catch(raise),

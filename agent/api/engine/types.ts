@@ -37,6 +37,7 @@ import type { Host, VolumeUsers } from '../../../shared/gen/shoal/v1/dispatcher.
 import type {
   ChangeVolumeLocationRequest,
   ChangeVolumeLocationResponse,
+  ListBackupsRequest,
   ListBackupsResponse,
   ListVolumeLocationsRequest,
   ListVolumeLocationsResponse,
@@ -293,7 +294,7 @@ export interface ControlClient {
     signal?: AbortSignal,
   ): Promise<ChangeMaintenanceResponse>;
   replaceVolumes(request: ReplaceVolumesRequest, signal?: AbortSignal): Promise<VolumeReplacement>;
-  listBackups(volume: string, signal?: AbortSignal): Promise<ListBackupsResponse>;
+  listBackups(request: ListBackupsRequest, signal?: AbortSignal): Promise<ListBackupsResponse>;
   changeVolumeLocation(
     request: ChangeVolumeLocationRequest,
     signal?: AbortSignal,

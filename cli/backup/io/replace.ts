@@ -7,6 +7,7 @@ import type {
   StoredBackupJson,
   VolumeContentJson,
 } from '../../../shared/docker/api/volume-replacement.ts';
+import { formatBinarySize } from '../../../shared/docker/size.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { newId } from '../../../shared/ids.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
@@ -15,27 +16,20 @@ import { stagedName } from '../../../shared/model/volume/volume-name.ts';
 import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { OutageError } from '../../follow/io/follow.ts';
-import { clearProgress, showBytes, warn } from '../../output/io/output.ts';
+import { clearProgress, progressLogger, showBytes, warn } from '../../output/io/output.ts';
 import { servicesIn } from '../../stack/stack-name.ts';
 import { InterruptedError } from '../../terminal/interrupted-error.ts';
 import { explainOldVersion, replaceContent } from '../../volume/io/replace.ts';
 import { pathAt } from '../../volume/io/volume-file.ts';
 import { findNode } from '../../volume/volume-move.ts';
-import { timeText } from '../recovery/point-in-time.ts';
+import { contentText, type VolumeRestore } from '../restore-plan.ts';
 import { currentName, stackBackups } from '../stack-backups.ts';
-import type { BackupSource } from './backup-source.ts';
 import { readCoverage } from './coverage.ts';
 import { restoreVolumeBackup } from './restore.ts';
+import { type ReviewOptions, reviewRestore } from './review-restore.ts';
 
-export type ReplaceOptions = Readonly<{
-  stack: string | undefined;
-  volume: string | undefined;
-  node: string | undefined;
-  /** Set if this machine reads the backups. */
-  own: Readonly<{ source: BackupSource; passphrase: string }> | undefined;
-}>;
-
-type Planned = Readonly<{ backup: NamedBackup; Volume: string; Node: string | undefined }>;
+export type ReplaceOptions = ReviewOptions &
+  Readonly<{ volume: string | undefined; node: string | undefined }>;
 
 export async function restoreInPlace(
   engine: Engine,
@@ -46,7 +40,7 @@ export async function restoreInPlace(
   const [first] = given;
   const records =
     stack === undefined && volume === undefined ? await readLocations(engine, {}) : [];
-  const planned =
+  const wanted =
     stack !== undefined && first !== undefined
       ? await planStack(engine, first, stack, options)
       : given.map((backup) => ({
@@ -54,15 +48,21 @@ export async function restoreInPlace(
           Volume: volume ?? currentName(records, backup.volume),
           Node: node,
         }));
-  const describe = (one: Readonly<{ Volume: string }>) => {
-    const { atMs = 0 } = planned.find(({ Volume }) => Volume === one.Volume)?.backup ?? {};
-    return `has the content of ${timeText(atMs)}`;
+  if (own !== undefined) await engine.get('/cluster/volume-replacements').catch(explainOldVersion);
+  const planned = await reviewRestore(engine, wanted, options, true);
+  // The result lists the volumes in the order of the request. Several nodes can have a volume with the same name.
+  const describe = (index: number) => {
+    const restore = planned[index];
+    return restore ? `has ${contentText(restore)}` : 'is restored';
   };
   if (own === undefined) {
-    const contents = planned.map(({ backup, ...to }) => ({ ...to, Backup: backup.name }));
+    const contents = planned.map(({ backup, Volume, Node }) => ({
+      Volume,
+      Node,
+      Backup: backup.name,
+    }));
     return replaceContent(engine, contents, describe);
   }
-  await engine.get('/cluster/volume-replacements').catch(explainOldVersion);
   const uploads: Upload[] = [];
   try {
     const places = await readPlaces(engine);
@@ -87,7 +87,7 @@ async function planStack(
   run: NamedBackup,
   stack: string,
   { node, own }: ReplaceOptions,
-): Promise<Planned[]> {
+): Promise<VolumeRestore[]> {
   const listed = () => engine.get<StoredBackupJson[]>('/cluster/backups').catch(explainOldVersion);
   const [names, services, { Volumes: rows, HostPaths, Warnings }, locations, nodes] =
     await Promise.all([
@@ -142,7 +142,7 @@ type Upload = VolumeContentJson & Readonly<{ Node: string; FromVolume: string }>
 /** Restores a backup into a temporary volume on the node whose volume it replaces. */
 async function upload(
   engine: Engine,
-  { backup, Volume, Node }: Planned,
+  { backup, Volume, Node }: VolumeRestore,
   own: NonNullable<ReplaceOptions['own']>,
   { nodes, locations, replicated }: Awaited<ReturnType<typeof readPlaces>>,
 ): Promise<Upload> {
@@ -162,7 +162,11 @@ async function upload(
     keepsRecords: true,
     replaces: Volume,
   };
-  await restoreVolumeBackup(engine, { ...own, ...backup }, to, showBytes('read'));
+  const [show, log] = [showBytes('read'), progressLogger()];
+  await restoreVolumeBackup(engine, { ...own, ...backup }, to, (bytes) => {
+    show(bytes);
+    log(Volume, `uploading the backup of ${Volume} (${formatBinarySize(bytes, ' ')} read)`);
+  });
   clearProgress();
   return { Volume, Node: holder.ID, FromVolume };
 }

@@ -129,6 +129,24 @@ export function reasonPrinter(): (reasons: readonly string[]) => void {
   };
 }
 
+const PROGRESS_LOG_MS = 5_000;
+
+/**
+ * Returns a function that prints progress as whole lines if stderr is not a terminal. It prints the first text of each
+ * step, and then a changed text at most every few seconds.
+ */
+export function progressLogger(): (step: string, text: string) => void {
+  let last: Readonly<{ step: string; text: string; atMs: number }> | undefined;
+  return (step, text) => {
+    const atMs = performance.now();
+    const isDue =
+      last?.step !== step || (last.text !== text && atMs - last.atMs >= PROGRESS_LOG_MS);
+    if (process.stderr.isTTY || text === '' || !isDue) return;
+    last = { step, text, atMs };
+    printNote(`${printable(text)}\n`);
+  };
+}
+
 /** Prints advice for a user at a terminal. A script receives nothing, not even on stderr. */
 export function printHint(text: string): void {
   if (isTerminal() && process.stderr.isTTY) printNote(`${text}\n`);

@@ -174,7 +174,9 @@ async function checkConstraints(engine: Engine, old: NodeJson): Promise<void> {
 /** Reads the records again, because another command can have restored a volume since the review. */
 async function restore(engine: Engine, old: NodeJson, nodeId: string): Promise<void> {
   const { restores } = await readLoss(engine, old);
-  const to = { stack: undefined, volume: undefined, node: nodeId, own: undefined };
+  // The user has confirmed the replacement, and each backup returns to its own volume.
+  const consent = { yes: true, 'allow-shared-volumes': true };
+  const to = { stack: undefined, volume: undefined, node: nodeId, own: undefined, consent };
   if (restores.length > 0) await restoreInPlace(engine, restores, to);
 }
 

@@ -16,7 +16,7 @@ import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { interruptible } from '../../follow/io/interruptible.ts';
 import { repeat } from '../../follow/io/repeat.ts';
-import { printLine, reasonPrinter, warn } from '../../output/io/output.ts';
+import { printLine, progressLogger, reasonPrinter, warn } from '../../output/io/output.ts';
 import {
   conversionLines,
   isSelected,
@@ -29,11 +29,11 @@ const PATH = '/cluster/volume-replacements';
 /** The only manager can be on the node that has lost power. */
 const OPERATION = { subject: 'the replacement', check: 'shoal status', outageMs: 15 * 60_000 };
 
-/** Replaces the content of volumes together, and prints the result. `describe` completes "volume NAME ...". */
+/** Replaces the content of volumes together, and prints the result. `describe` completes "volume NAME ..." for an entry of `Volumes`. */
 export async function replaceContent(
   engine: Engine,
   Volumes: readonly VolumeContentJson[],
-  describe: (volume: VolumeReplacementJson['Volumes'][number]) => string,
+  describe: (index: number) => string,
 ): Promise<void> {
   const ended = await runReplacement(engine, Volumes, 'cancel or undo');
   for (const line of replacementLines(ended, Volumes, describe)) printLine(printable(line));
@@ -104,13 +104,14 @@ async function awaitReplacement(
 }
 
 function followReplacement(engine: Engine, id: string, signal: AbortSignal) {
-  const showReasons = reasonPrinter();
+  const [showReasons, log] = [reasonPrinter(), progressLogger()];
   return follow({ ...OPERATION, signal }, async (show) => {
     const found = (await engine.get<VolumeReplacementJson[]>(PATH)).find(({ ID }) => ID === id);
     if (found === undefined) throw new Error('the result of the replacement is no longer stored');
     if (!isOpenPhase(found.Phase)) return found;
     const isNotable = found.Problem !== '' || found.Phase === 'stopping';
     showReasons(isNotable ? [printable(found.Progress)] : []);
+    if (!isNotable) log(found.Phase, found.Progress);
     show(printable(found.Progress));
     return undefined;
   });

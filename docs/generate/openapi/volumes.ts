@@ -142,7 +142,10 @@ export const VOLUMES: Section = {
     'GET /cluster/backups': {
       id: 'BackupList',
       summary: "List the cluster's backups in the schedule's target",
-      query: { 'volume?': string('Lists only the backups of this volume.') },
+      query: {
+        'volume?': string('Lists only the backups of this volume.'),
+        'backup?': string('Lists only this backup of a volume, and reads its `CopiedAt`.'),
+      },
       responses: returns(
         'The newest 10,000 backups, the newest first.',
         array(ref('StoredBackup')),

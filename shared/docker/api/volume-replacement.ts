@@ -43,6 +43,8 @@ export type StoredBackupJson = Readonly<{
   Volume: string;
   /** The node that had a local volume. */
   Node: string;
-  /** The time in the name. */
+  /** The time in the name, at which the run began. */
   Time: Timestamp;
+  /** When the run copied this volume. Present only in the response to a request with `backup`. */
+  CopiedAt?: Timestamp;
 }>;

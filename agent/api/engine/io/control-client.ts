@@ -185,8 +185,7 @@ function controlClient(
       link.unary(ControlService.changeRecovery, request, write(signal)),
     replaceVolumes: (request, signal) =>
       link.unary(ControlService.replaceVolumes, request, write(signal)),
-    listBackups: (volume, signal) =>
-      link.unary(ControlService.listBackups, { volume }, read(signal)),
+    listBackups: (request, signal) => link.unary(ControlService.listBackups, request, read(signal)),
     changeVolumeLocation: (request, signal) =>
       link.unary(ControlService.changeVolumeLocation, request, write(signal)),
     problems: (signal) => link.unary(ControlService.listProblems, {}, read(signal)),

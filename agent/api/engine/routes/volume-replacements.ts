@@ -47,7 +47,8 @@ export function volumeReplacementRoutes(deps: Deps): Route[] {
 }
 
 async function backups({ access }: Deps, { caller, query, signal }: Call): Promise<Reply> {
-  const { names } = await access.control(caller).listBackups(query.get('volume') ?? '', signal);
+  const request = { volume: query.get('volume') ?? '', backup: query.get('backup') ?? '' };
+  const { names, copiedAtMs } = await access.control(caller).listBackups(request, signal);
   return json(
     names
       .flatMap((name) => parseBackupName(name) ?? [])
@@ -57,6 +58,7 @@ async function backups({ access }: Deps, { caller, query, signal }: Call): Promi
           Volume: volume,
           Node: node,
           Time: new Date(atMs).toISOString(),
+          ...(copiedAtMs !== undefined && { CopiedAt: new Date(copiedAtMs).toISOString() }),
         }),
       ),
   );

@@ -34,6 +34,7 @@ import { listRoutes, withProbes } from '../../../integrations/traffic/route-stat
 import type { CertificateAuthority } from '../../../nodes/ca/authority.ts';
 import type { LeaderLiveness } from '../../../nodes/dispatcher/leader-liveness.ts';
 import type { OpenBackupStore } from '../../../operations/backups/backup-store.ts';
+import { copyTimeOf } from '../../../operations/backups/io/open-backup.ts';
 import { listBackups } from '../../../operations/backups/listing.ts';
 import { listOperations } from '../../../operations/progress/list-operations.ts';
 import type { Releases } from '../../../operations/releases/releases.ts';
@@ -175,9 +176,11 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
       ),
     ),
     listBackups: handleUnary(
-      methods.onLeader(ControlService.listBackups, async ({ volume }, signal) => ({
-        names: await listBackups(deps, volume, signal),
-      })),
+      methods.onLeader(ControlService.listBackups, async ({ volume, backup }, signal) =>
+        backup === ''
+          ? { names: await listBackups(deps, volume, signal) }
+          : { names: [backup], copiedAtMs: await copyTimeOf(deps, backup, signal) },
+      ),
     ),
     changeMaintenance: handleUnary(
       methods.onLeader(ControlService.changeMaintenance, (request, signal, caller) =>

@@ -89,11 +89,15 @@ export interface VolumeContent_LabelsEntry {
 export interface ListBackupsRequest {
   /** If not empty, only the backups of this volume are listed. */
   volume: string;
+  /** If not empty, only this backup of a volume is listed, with `copied_at_ms`. Managers before 0.6.0 ignore the field. */
+  backup: string;
 }
 
 export interface ListBackupsResponse {
   /** The newest first. */
   names: string[];
+  /** When the requested backup has copied its volume. */
+  copiedAtMs?: number | undefined;
 }
 
 function createBaseListVolumeLocationsRequest(): ListVolumeLocationsRequest {
@@ -822,13 +826,16 @@ export const VolumeContent_LabelsEntry: MessageFns<VolumeContent_LabelsEntry> = 
 };
 
 function createBaseListBackupsRequest(): ListBackupsRequest {
-  return { volume: "" };
+  return { volume: "", backup: "" };
 }
 
 export const ListBackupsRequest: MessageFns<ListBackupsRequest> = {
   encode(message: ListBackupsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.volume !== "") {
       writer.uint32(10).string(message.volume);
+    }
+    if (message.backup !== "") {
+      writer.uint32(18).string(message.backup);
     }
     return writer;
   },
@@ -854,6 +861,14 @@ export const ListBackupsRequest: MessageFns<ListBackupsRequest> = {
             message.volume = reader.string();
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.backup = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -872,18 +887,22 @@ export const ListBackupsRequest: MessageFns<ListBackupsRequest> = {
   fromPartial(object: DeepPartial<ListBackupsRequest>): ListBackupsRequest {
     const message = createBaseListBackupsRequest();
     message.volume = object.volume ?? "";
+    message.backup = object.backup ?? "";
     return message;
   },
 };
 
 function createBaseListBackupsResponse(): ListBackupsResponse {
-  return { names: [] };
+  return { names: [], copiedAtMs: undefined };
 }
 
 export const ListBackupsResponse: MessageFns<ListBackupsResponse> = {
   encode(message: ListBackupsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.names) {
       writer.uint32(10).string(v!);
+    }
+    if (message.copiedAtMs !== undefined) {
+      writer.uint32(16).int64(message.copiedAtMs);
     }
     return writer;
   },
@@ -909,6 +928,14 @@ export const ListBackupsResponse: MessageFns<ListBackupsResponse> = {
             message.names.push(reader.string());
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.copiedAtMs = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -927,6 +954,7 @@ export const ListBackupsResponse: MessageFns<ListBackupsResponse> = {
   fromPartial(object: DeepPartial<ListBackupsResponse>): ListBackupsResponse {
     const message = createBaseListBackupsResponse();
     message.names = object.names?.map((e) => e) || [];
+    message.copiedAtMs = object.copiedAtMs ?? undefined;
     return message;
   },
 };

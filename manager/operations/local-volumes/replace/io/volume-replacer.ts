@@ -1,5 +1,3 @@
-import { backupTarget } from '../../../../../shared/backups/backup-target.ts';
-import { openStoredVolume } from '../../../../../shared/backups/io/volume-backup.ts';
 import { parseBackupName } from '../../../../../shared/backups/names.ts';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import type { ReplacedVolume } from '../../../../../shared/gen/shoal/v1/objects.ts';
@@ -23,7 +21,7 @@ import {
 } from '../../../../../shared/volumes/node-report.ts';
 import type { ReadView } from '../../../../store/types.ts';
 import type { OpenBackupStore } from '../../../backups/backup-store.ts';
-import { passphraseOf } from '../../../backups/loop.ts';
+import { openBackup } from '../../../backups/io/open-backup.ts';
 import { ContentError, type VolumeReplacer } from '../replacer.ts';
 
 type Deps = Readonly<{
@@ -133,19 +131,4 @@ function carryOf(view: ReadView, target: ReplacedVolume, id: string): NodeCarry 
   const sides = spec ? { toClusterId: stagedId } : { fromClusterId: present?.id };
   const names = { from: fromVolume || volume, to: volume, fromSubpath: '', toSubpath: '' };
   return { id, ...names, ...sides, fromTaskId: '', labels, setsAside: spec === undefined };
-}
-
-async function openBackup({ store, openStore }: Deps, name: string, signal: AbortSignal) {
-  const schedule = store.cluster()?.spec?.backupSchedule;
-  if (!schedule?.target) throw new Error('no backups are scheduled');
-  const files = openStore(backupTarget(schedule), schedule);
-  if (!(await files.list(name, signal)).some((file) => file.name === name))
-    throw new Error(`${schedule.target} does not have it: see "shoal backup ls"`);
-  const chunks = (await files.read(name, signal))[Symbol.asyncIterator]();
-  signal.addEventListener('abort', () => void Promise.allSettled([chunks.return?.()]));
-  return openStoredVolume(chunks, {
-    volume: parseBackupName(name)?.volume ?? '',
-    passphrase: passphraseOf({ store }, schedule.passphraseSecret),
-    holdsTar: files.encodeVolume !== undefined,
-  });
 }
