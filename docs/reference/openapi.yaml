@@ -715,7 +715,7 @@ paths:
                   description: Rolls back all services if one fails.
                   type: boolean
                 AllowSharedVolumes:
-                  description: Lets a service start to write a volume that another stack writes, although it is not external.
+                  description: Lets a service start to write a volume or a host path that another stack writes.
                   type: boolean
                 AnonymousVolumes:
                   description: With `KeepData`, the anonymous volumes to copy. The specs do not show those of an image's `VOLUME`.
@@ -928,7 +928,7 @@ paths:
                   description: Rolls back all services if one fails.
                   type: boolean
                 AllowSharedVolumes:
-                  description: Lets a service start to write a volume that another stack writes, although it is not external.
+                  description: Lets a service start to write a volume or a host path that another stack writes.
                   type: boolean
                 AnonymousVolumes:
                   description: With `KeepData`, the anonymous volumes to copy. The specs do not show those of an image's `VOLUME`.
@@ -1018,7 +1018,7 @@ paths:
                   description: Starts services without their data if a volume or a bind source no longer exists.
                   type: boolean
                 AllowSharedVolumes:
-                  description: Lets a service start to write a volume that another stack writes, although it is not external.
+                  description: Lets a service start to write a volume or a host path that another stack writes.
                   type: boolean
                 DryRun:
                   description: Returns the planned release with its specs, and with `AllowDestructive` the facts for its plan. Requires only the viewer role.
@@ -4327,6 +4327,12 @@ paths:
         - name: volume
           in: query
           description: Lists only the backups of this volume.
+          required: false
+          schema:
+            type: string
+        - name: backup
+          in: query
+          description: Lists only this backup of a volume, and reads its `CopiedAt`.
           required: false
           schema:
             type: string
@@ -8976,7 +8982,11 @@ components:
         Time:
           type: string
           format: date-time
-          description: The time in the name.
+          description: The time in the name, at which the run began.
+        CopiedAt:
+          type: string
+          format: date-time
+          description: When the run copied this volume. Present only in the response to a request with `backup`.
       required:
         - Name
         - Volume

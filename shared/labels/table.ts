@@ -626,7 +626,7 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     ...setting('storage', 'service'),
     format: 'Paths in the container, such as `/uploads,/cache`',
     description:
-      'Lists the mounts that an old and a new task can [write at once](safety.md#one-writer). The key `x-shared` sets it.',
+      'Lists the mounts that an old and a new task, or several stacks, can [write at once](safety.md#one-writer). The key `x-shared` sets it.',
   },
   [names.STACK_LABEL]: {
     topic: 'docker',
