@@ -117,7 +117,9 @@ function canShareNode(view: ReadView, ...specs: readonly [ServiceSpec, ServiceSp
     nodes.filter((node) => meets(task?.placement?.constraints ?? [], node)),
   );
   return (
-    first.length === 0 || second.length === 0 || !new Set(first).isDisjointFrom(new Set(second))
+    first.length === 0 ||
+    second.length === 0 ||
+    new Set([...first, ...second]).size < first.length + second.length
   );
 }
 

@@ -1,4 +1,4 @@
-import { h } from 'preact';
+import { Fragment, h } from 'preact';
 import { useState } from 'preact/hooks';
 import { classOf, type Finding, ofClass } from '../../shared/project/changes/findings.ts';
 import {
@@ -46,7 +46,8 @@ export function TaskEffect({ replaces }: Readonly<{ replaces: boolean }>) {
 
 /** Shows why a plan needs the user's consent to share data with another stack. */
 export function Sharing({ reasons = [] }: Readonly<{ reasons: readonly string[] | undefined }>) {
-  return reasons.map((text) => h('p', { key: text, class: 'problem', role: 'alert' }, text));
+  const draw = (text: string) => h('p', { key: text, class: 'problem', role: 'alert' }, text);
+  return h(Fragment, null, reasons.map(draw));
 }
 
 /** Returns the checkboxes that allow the destructive changes of a plan and its writes to another stack's data, if it has any. */

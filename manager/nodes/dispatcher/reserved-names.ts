@@ -50,12 +50,12 @@ export class ReservedNames {
 
   #add(service: Service): void {
     const stack = stackOf(service);
-    getOrCreate(this.#services, stack, () => new Set()).add(service.id);
+    getOrCreate(this.#services, stack, () => new Set<string>()).add(service.id);
     this.#outdated.add(stack);
     for (const networkId of networksWithVip(service)) {
       const stacks = getOrCreate(this.#members, networkId, () => new Map<string, Set<string>>());
       if (stacks.size === 1) this.#outdateStacksOn(networkId);
-      getOrCreate(stacks, stack, () => new Set()).add(service.id);
+      getOrCreate(stacks, stack, () => new Set<string>()).add(service.id);
     }
   }
 
@@ -103,9 +103,9 @@ export class ReservedNames {
     const defined = lowerCased(specs.flatMap((spec) => attachmentsOf(spec).flatMap(aliasesOf)));
     return new Map(
       shared.flatMap((network) => {
-        const present = services.flatMap((service) => vipOf(service, network)?.aliases ?? []);
-        const names = [...defined.difference(lowerCased(present))].sort();
-        return names.length === 0 ? [] : [[network.id, names]];
+        const present = lowerCased(services.flatMap((one) => vipOf(one, network)?.aliases ?? []));
+        const names = [...defined].filter((name) => !present.has(name)).sort();
+        return names.length === 0 ? [] : [[network.id, names] as const];
       }),
     );
   }
