@@ -2,6 +2,7 @@
 // As for stops, only the manager that proposes the write checks it.
 import { ShoalError } from '../../shared/errors.ts';
 import {
+  type Service,
   type ServiceSpec,
   type Task,
   type TaskSpec,
@@ -34,13 +35,18 @@ export function checkStarts(view: View, actions: readonly StoreAction[]): void {
       throw rejection(`start task ${task.id}`);
     const object = action.action?.$case === 'update' ? action.action.value.kind : undefined;
     if (object?.$case !== 'service') continue;
-    const { id, spec } = object.value;
-    const stored = view.get('service', id)?.spec;
-    if (spec === undefined || stored === undefined || spec === stored || APPROVED.has(spec))
-      continue;
-    if (hasSeveralWriters(spec) && !hasSeveralWriters(stored))
-      throw rejection(`run several tasks of service ${spec.name}`);
+    if (addsWriters(view, object.value))
+      throw rejection(`run several tasks of service ${object.value.spec?.name}`);
   }
+}
+
+/** An update of an outdated version adds none, because the store rejects it as a conflict. */
+function addsWriters(view: View, { id, meta, spec }: Service): boolean {
+  const stored = view.get('service', id);
+  if (spec === undefined || stored?.spec === undefined) return false;
+  if (spec === stored.spec || APPROVED.has(spec) || meta?.version !== stored.meta?.version)
+    return false;
+  return hasSeveralWriters(spec) && !hasSeveralWriters(stored.spec);
 }
 
 /** Returns the task that an action allows to run for the first time. */

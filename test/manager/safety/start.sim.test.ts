@@ -190,3 +190,10 @@ test("the store's writer rejects a second writer without an approval", async (t)
   const prepared = { ...twin, desiredState: TaskState.READY };
   await t.notThrowsAsync(checkedWriter.write([createAction('task', prepared)]));
 });
+
+test('a write that a scale-down has overtaken is a conflict, and no second writer', async (t) => {
+  const { the, checkedWriter, request } = await start(t, { replicas: 2 });
+  const outdated = updateAction('service', the.service);
+  await request(scaled(1));
+  await t.throwsAsync(checkedWriter.write([outdated]), { code: 'out-of-sequence' });
+});
