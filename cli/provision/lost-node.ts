@@ -1,6 +1,6 @@
 // What a cluster loses with a node that is gone, and which backups take the place of its volumes.
 
-import type { NamedBackup } from '../../shared/backups/names.ts';
+import { type NamedBackup, nodeKeyOf } from '../../shared/backups/names.ts';
 import { localSeries } from '../../shared/backups/series.ts';
 import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
@@ -33,12 +33,12 @@ export type Loss = Readonly<{
 export function lossOf({ node, rows, locations, stored, tasks }: LossFacts): Loss {
   const [restores, unrestored]: [NamedBackup[], string[]] = [[], []];
   const [lost, kept]: [string[], string[]] = [[], []];
-  for (const { Volume, NodeID, Services, LeftOn } of locations) {
+  for (const { Volume, NodeID, Services, LeftOn, FormerVolumes = [] } of locations) {
     if (LeftOn.includes(hostnameOf(node)))
       lost.push(`volume ${Volume} loses the data that ${Services.join(', ')} left behind there`);
     if (NodeID !== node.ID) continue;
     const row = rows.find(({ Name, Nodes }) => Name === Volume && Nodes[0]?.ID === node.ID);
-    const backup = row && newestOf(row, stored);
+    const backup = (row && newestOf(row, stored)) ?? newestOfFormer(FormerVolumes, node, stored);
     if (Services.length === 0) {
       const rest = backup ? `. Its backup ${backup.name} is not restored` : '';
       lost.push(`volume ${Volume}, which no service uses, is lost${rest}`);
@@ -71,6 +71,13 @@ function newestOf({ Name, Backup }: VolumeRowJson, stored: readonly NamedBackup[
   if (ofName[0] === undefined || Backup?.Series === undefined) return undefined;
   const series = localSeries(ofName[0].clusterId, Name, Backup.Series, ofName);
   return ofName.findLast((one) => series.has(one) && !series.isLeftBehind(one));
+}
+
+/** Returns the newest backup that a node's volume has under an earlier name. */
+function newestOfFormer(names: readonly string[], node: NodeJson, stored: readonly NamedBackup[]) {
+  return stored
+    .filter(({ volume, nodeKey }) => names.includes(volume) && nodeKey === nodeKeyOf(node.ID))
+    .sort((a, b) => b.atMs - a.atMs)[0];
 }
 
 /** Returns the services whose constraints allow the old node, but none of the `others`. */

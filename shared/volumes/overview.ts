@@ -12,7 +12,7 @@ import {
 } from '../gen/shoal/v1/objects.ts';
 import { volumeHealth } from './health.ts';
 import type { HostVolume, MountedVolume, NodeReport } from './node-report.ts';
-import { isSuperseded } from './retired-copies.ts';
+import { supersededCheck } from './retired-copies.ts';
 
 export type VolumeObjects = Readonly<{
   volumes: readonly Volume[];
@@ -38,19 +38,15 @@ export function volumeOverview(
     reports.flatMap(({ report }) => report?.mounted ?? []).map((one) => [one.id, one]),
   );
   const records = Map.groupBy(locations, ({ volume }) => volume);
-  const retired = new Set(
-    locations
-      .flatMap(({ identity }) => identity?.retired.filter(isSuperseded) ?? [])
-      .flatMap(({ source, nodeIds }) => nodeIds.map((id) => `${source} ${id}`)),
-  );
+  const isRetired = supersededCheck(locations);
   const silent = new Set(reports.filter(({ report }) => !report).map(({ nodeId }) => nodeId));
   const rows = [
     ...volumes.map((volume) =>
       clusterRow(volume, claimsOf.get(volume.id) ?? [], byId, usage.get(volume.id)),
     ),
-    ...reports.flatMap((report) => hostRows(report, records, retired)),
+    ...reports.flatMap((report) => hostRows(report, records, isRetired)),
     ...locations
-      .filter(({ volume, nodeId }) => silent.has(nodeId) && !retired.has(`${volume} ${nodeId}`))
+      .filter(({ volume, nodeId }) => silent.has(nodeId) && !isRetired(volume, nodeId))
       .map(unreachableRow),
   ];
   const key = ({ Name, Nodes }: VolumeRowJson) => `${Name} ${Nodes[0]?.Hostname}`;
@@ -101,7 +97,7 @@ function clusterRow(
 function hostRows(
   { nodeId, hostname, report }: NodeReport,
   records: ReadonlyMap<string, readonly VolumeLocation[]>,
-  retired: ReadonlySet<string>,
+  isRetired: (volume: string, nodeId: string) => boolean,
 ): VolumeRowJson[] {
   return (report?.own ?? []).map(
     ({ name, driver, labels, usedBytes, problem, isOutdated, isExternal, isUnwritten }) => ({
@@ -111,7 +107,7 @@ function hostRows(
       Labels: labels,
       Nodes: [{ ID: nodeId, Hostname: hostname, Role: 'local' }],
       ...copyField(
-        retired.has(`${name} ${nodeId}`)
+        isRetired(name, nodeId)
           ? 'outdated'
           : copyState(nodeId, isOutdated, records.get(name) ?? []),
       ),

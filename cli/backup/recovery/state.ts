@@ -7,6 +7,7 @@ import type {
   Volume,
   VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { supersededCheck } from '../../../shared/volumes/retired-copies.ts';
 
 /** The objects of a cluster backup that a recovery plans with. */
 export type LostCluster = Readonly<{
@@ -20,14 +21,17 @@ export type LostCluster = Readonly<{
 
 export function lostCluster(objects: readonly StoreObject[]): LostCluster {
   const kinds = objects.flatMap(({ kind }) => kind ?? []);
+  const records = kinds.flatMap((one) => (one.$case === 'location' ? [one.value] : []));
+  const isRetired = supersededCheck(records);
   return {
     cluster: kinds.flatMap((one) => (one.$case === 'cluster' ? [one.value] : []))[0],
     nodes: kinds.flatMap((one) => (one.$case === 'node' ? [one.value] : [])),
     services: kinds.flatMap((one) => (one.$case === 'service' ? [one.value] : [])),
     tasks: kinds.flatMap((one) => (one.$case === 'task' ? [one.value] : [])),
     volumes: kinds.flatMap((one) => (one.$case === 'volume' ? [one.value] : [])),
-    locations: kinds.flatMap((one) =>
-      one.$case === 'location' && !one.value.identity ? [one.value] : [],
+    // The original of `--keep-data` is no longer backed up, and no service waits for it.
+    locations: records.filter(
+      ({ identity, volume, nodeId }) => !identity && !isRetired(volume, nodeId),
     ),
   };
 }

@@ -48,3 +48,12 @@ test('every other kind of data on a lost node is named', (t) => {
     /data of db has NO BACKUP.*\n.*unused, which no service.*\n.*left behind there\n.*last has no usable copy/,
   );
 });
+
+test('a renamed volume without a backup is restored from that of its former name', (t) => {
+  const backup = (nodeKey: string, atMs: number) => ({ volume: 'old', nodeKey, atMs });
+  const { restores, unrestored } = loss({
+    locations: [location('new', { FormerVolumes: ['old'] })],
+    stored: [backup('n2', 1000), backup('n2', 2000), backup('n1', 3000)],
+  });
+  t.deepEqual([restores, unrestored], [[backup('n2', 2000)], []]);
+});

@@ -11,7 +11,7 @@ import {
   managerCount,
   parseChoices,
 } from '../../../../cli/backup/recovery/replacements.ts';
-import type { LostCluster } from '../../../../cli/backup/recovery/state.ts';
+import { type LostCluster, lostCluster } from '../../../../cli/backup/recovery/state.ts';
 import { collisionsOf } from '../../../../cli/backup/recovery/volume-placement.ts';
 import { hostPathsOf, planVolumes } from '../../../../cli/backup/recovery/volume-plan.ts';
 import { backupName, dataKeyOf, volumeStem } from '../../../../shared/backups/names.ts';
@@ -337,4 +337,18 @@ test('--node cannot change a replacement that an earlier run has made', (t) => {
   t.throws(() => checkChoices(new Map([['l', 'h5']]), pairs), {
     message: /h4 has already replaced h1/,
   });
+});
+
+test('no service waits for the original of a renamed volume', (t) => {
+  const nodeId = idOf('h1');
+  const retired = [{ source: 'old', nodeIds: [nodeId], isWhole: true }];
+  const records = [
+    ...['old', 'new'].map((volume) => ({ id: volume, volume, nodeId, services: ['db'] })),
+    { id: 'data:new', identity: { name: 'new', retired } },
+  ].map((one) => VolumeLocation.fromPartial(one));
+  const { locations } = lostCluster(
+    records.map((value) => ({ kind: { $case: 'location', value } })),
+  );
+  const state = stateOf([service('db', { source: 'new' }, 'h1')], { locations });
+  t.deepEqual(summary(state, [file(3, 'new', 'h1')]), ['local new@h1 [db] h1/3']);
 });
