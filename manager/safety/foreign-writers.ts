@@ -63,7 +63,8 @@ function sameVolumes(change: StackChange, outside: readonly ServiceSpec[]): Fore
       isOfDockerClient,
     });
     const refusal = { code: 'second-stack', volume } as const;
-    return [{ service, permission, refusal, warning: { code: 'foreign-volume', volume } }];
+    const code = isDeclaredAsOwn(write) ? 'foreign-volume' : 'external-writer';
+    return [{ service, permission, refusal, warning: { code, volume } }];
   });
 }
 

@@ -125,10 +125,11 @@ const PERMISSIONS: { readonly [S in Situation]: readonly Row<S>[] } = {
   ],
   stack: [{ name: 'declared-together', applies: (it) => it.isDeclared }],
   otherStack: [
-    { name: 'external', applies: (it) => it.isExternal || it.isLent },
+    { name: 'lent', applies: (it) => it.isLent },
     { name: 'already-shared', applies: (it) => it.isAlreadyShared },
     { name: 'marked-shared', applies: (it) => it.isMarkedShared },
     { name: 'allowed', applies: (it) => it.isAllowed },
+    { name: 'external', warns: true, applies: (it) => it.isExternal },
     { name: 'docker-client', warns: true, applies: (it) => it.isOfDockerClient },
   ],
   transfer: [

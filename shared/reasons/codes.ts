@@ -189,6 +189,7 @@ export const FIELDS = {
   'held-for-writer': { task: 'string', data: 'string' },
   'held-for-one-off': { task: 'string', data: 'string' },
   'second-stack': { volume: 'string' },
+  'external-writer': { volume: 'string' },
   'foreign-volume': { volume: 'string' },
   'second-stack-path': { path: 'string', isNested: 'boolean' },
   'foreign-path': { path: 'string', isNested: 'boolean' },

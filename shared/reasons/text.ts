@@ -211,6 +211,8 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
     `a one-off task runs a server on ${data}: wait until it has exited, or run "shoal run --stop ${task}"`,
   'second-stack': ({ volume }) =>
     `another stack writes to volume ${volume}, and a second writer can corrupt it: remove the volume's "name" to get a separate volume. To share it, declare it "external: true", or pass --allow-shared-volumes`,
+  'external-writer': ({ volume }) =>
+    `another stack also writes to the external volume ${volume}, and a second writer corrupts a database: mount it read-only, or mark the mount with "x-shared: true" if that is safe`,
   'foreign-volume': ({ volume }) =>
     `volume ${volume} belongs to another stack, and two services that write to it can corrupt it: remove the volume's "name" to get a separate volume, or declare it "external: true"`,
   'second-stack-path': (fields) =>

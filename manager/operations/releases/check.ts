@@ -58,7 +58,7 @@ export async function checkDeployment(
     .map(({ entry, error }) => refusalText(entry, error.message));
   const allowed = entries.filter((entry) => entry.action === 'keep' || isAllowed(entry));
   const warnings = [
-    ...foreignVolumeWarnings(store, stack, allowed),
+    ...foreignVolumeWarnings(store, stack, allowed, deployment),
     ...startFirstWarnings(store, allowed),
   ];
   if (request.allowDestructive === undefined) return { refusals, warnings, facts: undefined };

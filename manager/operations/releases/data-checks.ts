@@ -80,8 +80,8 @@ export function previewRefusals(
 }
 
 /**
- * Refuses the changes that would start to write a volume or a host path of another stack. The mount
- * of a CSI volume does not show whether the volume is external, so `ownVolumes` lists those that are not.
+ * Refuses the changes that would start to write a volume or a host path of another stack. The mount of a CSI volume does
+ * not show whether the volume is external, so `ownVolumes` lists those that are not.
  */
 export function secondStackRefusals(
   view: ReadView,
@@ -94,13 +94,9 @@ export function secondStackRefusals(
 ): Refusal[] {
   const changed = entries.filter(({ action }) => action !== 'keep');
   const before = entries.flatMap(({ live }) => live?.spec ?? []);
-  const refused = foreignWrites(view, {
-    stack,
-    before,
-    after: changed.flatMap(({ spec }) => spec ?? []),
-    isAllowed,
-    isOfDockerClient: false,
-  }).filter(({ permission }) => permission === undefined);
+  const refused = foreignWritesOf(view, stack, entries, isAllowed).filter(
+    ({ permission }) => permission === undefined,
+  );
   const writes = (spec: ServiceSpec | undefined, volume: string) =>
     writesOf(spec).some(({ source }) => source === volume);
   const taken = (isAllowed ? [] : ownVolumes).filter((volume) => {
@@ -118,15 +114,21 @@ export function secondStackRefusals(
   });
 }
 
-/** Warns about the mounts of another stack's volume that are not refused, such as read-only ones. */
+/** Warns about the mounts of another stack's volume that are not refused, such as read-only and external ones. */
 export function foreignVolumeWarnings(
   view: ReadView,
   stack: string,
   entries: readonly Entry[],
+  { allowSharedVolumes: isAllowed }: Pick<Deployment, 'allowSharedVolumes'>,
 ): string[] {
-  return foreignMounts(view, stack, entries).map(
-    ({ entry, volume }) => `${entry.name}: ${reasonText({ code: 'foreign-volume', volume })}`,
-  );
+  return [
+    ...foreignMounts(view, stack, entries).map(
+      ({ entry, volume }) => `${entry.name}: ${reasonText({ code: 'foreign-volume', volume })}`,
+    ),
+    ...foreignWritesOf(view, stack, entries, isAllowed)
+      .filter(({ permission }) => permission?.warns)
+      .map(({ service, warning }) => `${service}: ${reasonText(warning)}`),
+  ];
 }
 
 /** Warns about the changed services that ask for start-first and write data. */
@@ -136,6 +138,17 @@ export function startFirstWarnings(view: ReadView, entries: readonly Entry[]): s
       ? []
       : orderWarnings(view, spec, live?.spec).map((reason) => `${name}: ${reasonText(reason)}`),
   );
+}
+
+function foreignWritesOf(
+  view: ReadView,
+  stack: string,
+  entries: readonly Entry[],
+  isAllowed: boolean,
+) {
+  const before = entries.flatMap(({ live }) => live?.spec ?? []);
+  const after = entries.flatMap(({ action, spec }) => (action === 'keep' ? [] : (spec ?? [])));
+  return foreignWrites(view, { stack, before, after, isAllowed, isOfDockerClient: false });
 }
 
 function foreignMounts(view: ReadView, stack: string, entries: readonly Entry[]) {

@@ -57,7 +57,7 @@ export async function planDeployment(
   const { needs, atomic, ownVolumes, isEdit } = deployment;
   const wanted = entriesOf(draft.store, deployment, facts);
   const dataErrors = dataRefusals(draft.store, wanted, deployment, facts);
-  const foreign = foreignVolumeWarnings(draft.store, facts.stack, wanted);
+  const foreign = foreignVolumeWarnings(draft.store, facts.stack, wanted, deployment);
   const planned = atomic ? withDeferredRemovals(wanted) : wanted;
   const { entries, refusals } = await rehearse(draft, actor, planned, false);
   checkRefusals(refusals);

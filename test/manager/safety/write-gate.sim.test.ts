@@ -183,6 +183,15 @@ for (const [title, theirs, ours] of [
   });
 }
 
+test('the deployment that gives an external volume a second writer warns', async (t) => {
+  const { world } = await start();
+  await world.client.create('service', prod(ofStack('prod')));
+  const warningsOf = async (image: string) =>
+    (await world.deploy([spec('db', image, mounting(volume()))])).warnings.join();
+  t.regex(await warningsOf('db:1'), /also writes to the external volume/);
+  t.notRegex(await warningsOf('db:2'), /external/);
+});
+
 const bind = (source: string, more: object = {}) => ({
   type: 'bind',
   source,
