@@ -10,6 +10,8 @@ import {
 
 /** A call delays the request of a client, so an unreachable manager is given up quickly. */
 const OPTIONS = { deadlineMs: 2_000 };
+/** A prune keeps every named volume after one failed call, so a busy manager gets more time. */
+const USERS_OPTIONS = { deadlineMs: 5_000 };
 const MAX_FAILURES = 2;
 
 type Channel = ReturnType<typeof openChannel>;
@@ -34,7 +36,7 @@ export async function servicesOfVolume(
   volume: string,
 ): Promise<VolumeUsers> {
   const users = await askInTurn(managers, identity, (channel) =>
-    unary(channel, DispatcherService.listVolumeUsers, { volume }, OPTIONS),
+    unary(channel, DispatcherService.listVolumeUsers, { volume }, USERS_OPTIONS),
   );
   if (users !== undefined) return users;
   throw new ShoalError('unimplemented', 'the managers run a version of Shoal before 0.4.0');
