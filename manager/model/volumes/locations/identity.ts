@@ -61,7 +61,7 @@ export function identitiesAfterStart(
     const isKnown = own.some((one) => one.nodeId === nodeId);
     // A volume with one current copy has left its previous node.
     const isSingle = task.localVolumes?.uses.some((use) => use.name === name) ?? false;
-    if (isKnown && (slot > 1 || own[0]?.nodeId === nodeId)) return [];
+    if (isKnown && (slot !== 1 || own[0]?.nodeId === nodeId)) return [];
     const others = holders.filter(
       (one) =>
         one.serviceId !== serviceId ||
