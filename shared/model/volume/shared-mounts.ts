@@ -1,10 +1,11 @@
 // The service label that lists the mounts which a Compose file marks with `x-shared`. The label is not part of the task
 // spec, so a change replaces no task.
-import type { Mount } from '../../gen/shoal/v1/objects.ts';
 import { SHARED_MOUNTS_LABEL } from '../../labels/names.ts';
 import { groupOfSource } from './cluster-mounts.ts';
 
 type Labels = Readonly<Record<string, string>>;
+/** The fields of a stored mount that are read here. The dashboard imports this file, and cannot import generated code. */
+type Mount = Readonly<{ type: string; source: string; readOnly: boolean }>;
 
 /** Returns the label for the mounts with the given targets, or no label if there are none. */
 export function sharedMountLabels(targets: readonly string[]): Labels {
