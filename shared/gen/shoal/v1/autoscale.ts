@@ -237,7 +237,7 @@ export interface MemoryReport {
   services: ServiceMemory[];
 }
 
-/** What one node has measured about the memory of one service's tasks, without page cache. All values are per task. */
+/** One node's measurements of the memory of one service's tasks, without page cache. All values are per task. */
 export interface ServiceMemory {
   serviceId: string;
   /** The 90th and 99th percentiles. In the first hour of a measurement, both are at least the current use. */
@@ -379,7 +379,7 @@ export interface Shortage {
 export interface Overload {
   /** at-max, no-room, no-help or held. */
   reason: string;
-  /** What was observed. It has no figure that changes with each decision. */
+  /** The observation. It has no figure that changes with each decision. */
   cause: string;
   /** When the overload was last observed. */
   atMs: number;
@@ -390,7 +390,7 @@ export interface CapacityMemory {
 }
 
 /**
- * What the autoscaler has learned for one metric. Rates are responses per second, and a learned
+ * The autoscaler's learned state for one metric. Rates are responses per second, and a learned
  * value of 0 is unknown.
  */
 export interface CapacityState {
@@ -419,7 +419,7 @@ export interface CapacityState {
   rejectsAtLimit?: boolean | undefined;
 }
 
-/** What a number of replicas achieved. */
+/** The results that a number of replicas achieved. */
 export interface OperatingPoint {
   replicas: number;
   /** Successful responses per second. For a metric that the proxies do not measure, network bytes per second. */
