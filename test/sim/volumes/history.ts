@@ -1,5 +1,6 @@
 // One seeded history of faults and operator actions, followed by the checks for progress and leaks.
 
+import { approveStart } from '../../../manager/store/start-gate.ts';
 import { removeAction } from '../../../manager/store/tables.ts';
 import { NodeAvailability } from '../../../shared/gen/shoal/v1/objects.ts';
 import { VolumeSnapshot } from '../../../shared/gen/shoal/v1/storage.ts';
@@ -98,7 +99,7 @@ function scale(world: World, service: string, replicas: number) {
   const mode = { $case: 'replicated', value: { replicas } } as const;
   return world.change('service', service, (now) => ({
     ...now,
-    spec: now.spec && { ...now.spec, mode },
+    spec: now.spec && approveStart({ ...now.spec, mode }),
   }));
 }
 

@@ -20,7 +20,10 @@ for (const [source, scope, sharing] of [
     await world.addService('rival', source);
     await world.change('service', 'db', (now) => ({
       ...now,
-      spec: now.spec && { ...now.spec, preStart: PreStart.fromPartial({ steps: [{}] }) },
+      spec: now.spec && {
+        ...now.spec,
+        preStart: PreStart.fromPartial({ steps: [{ args: ['migrate'] }] }),
+      },
       previousSpec: now.spec,
       specVersion: 2,
       preStart: progressAfter(0),
