@@ -126,6 +126,7 @@ export class ConsensusClient implements Consensus {
   #fail(error: unknown): void {
     const failure = error instanceof Error ? error : new Error(messageOf(error));
     this.ended(failure); // never serve requests from a state that differs from the log
+    this.#link.post([{ kind: 'close' }]);
     this.#ports.fatal(failure);
   }
 

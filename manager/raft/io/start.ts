@@ -176,24 +176,17 @@ function clientPorts(
   pulse: SharedPulse,
   started: () => Promise<string>,
 ) {
-  let running = false;
-  // A failure during startup rejects the start call instead of calling `fatal`.
-  setImmediate(() => {
-    started().then(
-      () => {
-        running = true;
-      },
-      () => undefined,
-    );
-  });
   return {
     stateMachine: options.stateMachine,
     clock: systemClock,
     pulse,
     defer: (fn: () => void) => void setImmediate(fn),
-    fatal: (error: Error) => {
-      if (running) options.fatal(error);
-    },
+    // A failure during startup rejects the start call instead. Entries can fail in the batch that completes the start.
+    fatal: (error: Error) =>
+      void started().then(
+        () => options.fatal(error),
+        () => undefined,
+      ),
     ...(options.readTimeoutMs === undefined ? {} : { readTimeoutMs: options.readTimeoutMs }),
   };
 }

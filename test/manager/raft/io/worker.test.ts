@@ -3,11 +3,11 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import anyTest, { type TestFn } from 'ava';
 import { readLogOwner } from '../../../../manager/raft/io/log-owner.ts';
-import { startWorkerConsensus } from '../../../../manager/raft/io/start.ts';
+import { startInlineConsensus, startWorkerConsensus } from '../../../../manager/raft/io/start.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { CLUSTER_ID } from '../../../support/identity.ts';
-import { TestCluster, word } from './harness.ts';
+import { TestCluster, WordList, word } from './harness.ts';
 
 /** Runs consensus in a worker thread, as the manager does. */
 const test = anyTest.serial as TestFn<{ cluster: TestCluster }>;
@@ -68,6 +68,28 @@ test('snapshots are taken concurrently with writes and restored at the next star
   t.is(again.words.text(), before);
   const firstApplied = again.words.words.length;
   t.is(firstApplied, 1_000);
+});
+
+test('an entry that fails while the log is replayed is fatal', async (t) => {
+  const { cluster } = t.context;
+  const [only] = await cluster.grow(1);
+  if (only === undefined) return t.fail();
+  await only.consensus.propose(word('new'));
+  await only.consensus.close();
+  const fatal = Promise.withResolvers<Error>();
+  const words = new WordList();
+  words.apply = () => {
+    throw new Error('unknown record');
+  };
+  const { directory, identity, member } = only;
+  const options = { directory, identity, listen: member.raftAddress, log: silentLog };
+  await startInlineConsensus({
+    ...options,
+    start: { kind: 'restart' },
+    stateMachine: words,
+    fatal: fatal.resolve,
+  }).then((consensus) => t.teardown(() => consensus.close()), fatal.resolve);
+  t.is((await fatal.promise).message, 'unknown record');
 });
 
 test('a log records its owner and cannot be started as another member', async (t) => {
