@@ -40,6 +40,8 @@ export const RELEASES: readonly Release[] = [
   { commit: 'b0dae96c', ...ALL_STEPS },
 ];
 
+const DATA = 'type=volume,src=data,dst=/data';
+
 /** Writes a random value to an empty volume, so that a task that starts without its data has another value. */
 const DATABASE = '[ -s /data/id ] || cat /proc/sys/kernel/random/uuid >/data/id; exec serve';
 
@@ -65,15 +67,22 @@ async function upgrade(
   await cluster.ok(h1, 'swarm update --dispatcher-heartbeat 5m');
   await cluster.ok(h1, 'secret create key /etc/hostname');
   await cluster.ok(h1, 'network create -d overlay inner');
-  const mounts = '--mount type=volume,src=data,dst=/data --secret key --network inner';
+  // A volume that a service writes gets a record, which prevents the downgrade to the first two releases.
+  const mounts = `--mount ${DATA},readonly=${!hasDatabase} --secret key --network inner`;
+  const writer = `-d --mode global --restart-condition none --mount ${DATA}`;
+  await cluster.create(h1, 'writer', writer, 'sh', '-c', 'echo old >/data/kept');
+  await until('the volumes to be written', async () => {
+    const states = await cluster.ok(h1, 'service ps writer --format {{.CurrentState}}');
+    return states.match(/^Complete/gm)?.length === 3;
+  });
+  await cluster.ok(h1, 'service rm writer');
   await cluster.create(h1, 'web', `-d --replicas 6 --publish 8090:80 ${mounts}`);
   await cluster.running(h1, 'web', 6);
   const containersOf = async (host: Host, name = 'web') =>
     (await cluster.ok(host, `ps -q -f name=${name}`)).split('\n').sort();
   for (const host of cluster.hosts) {
     const [id] = await containersOf(host);
-    const write = `echo old >/data/kept; echo logged-on-${host.name} >/proc/1/fd/1`;
-    await cluster.ok(host, `exec ${id} sh -c`, write);
+    await cluster.ok(host, `exec ${id} sh -c`, `echo logged-on-${host.name} >/proc/1/fd/1`);
     await until(`${host.name} to answer`, () =>
       cluster.fetchFrom(h1, `http://${host.address}:8090${PAGE}`),
     );
