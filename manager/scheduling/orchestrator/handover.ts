@@ -1,6 +1,6 @@
 // When the old task of a slot stops, once an update or a move has created its replacement.
 
-import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
 import {
@@ -8,6 +8,7 @@ import {
   listensOnNoRoute,
   servesRoutes,
 } from '../../model/routes/route-readiness.ts';
+import { currentPolicyOf } from '../../model/services/service-policy.ts';
 import { isPrepared } from '../../safety/working-copy.ts';
 import { writesOfTask } from '../../safety/written-data.ts';
 import { isDirty, runningSinceMs, type ServiceContext } from './context.ts';
@@ -96,10 +97,26 @@ function handoverAtMs(
     old === slot.newest && old.task.specVersion === service?.workingVersion?.specVersion;
   if (isCover && listensOnNoRoute(next.task)) return undefined;
   if (!isServing(old)) return 0;
-  const isUpdated = isDirty(context, old.task) && !context.leaving(old.task);
+  const departure = context.leaving(old.task);
+  if (service && departure?.cause === 'rebalance') return provenAtMs(service, old, next, context);
+  const isUpdated = isDirty(context, old.task) && !departure;
   return Math.max(
     unreadyUntilMs(draft, next, context),
     isUpdated ? keptUntilMs(draft, next.task, context) : 0,
+  );
+}
+
+/** Nothing requires a rebalancing move, so its replacement must work as well as the old task, and last for the monitor period. */
+function provenAtMs(
+  service: Service,
+  { task: old }: Entry,
+  { task: next }: Entry,
+  context: ServiceContext,
+): number | undefined {
+  const levelOf = ({ status }: Task) => (status?.healthy ? (status.silent ? 1 : 2) : 0);
+  if (levelOf(next) < levelOf(old)) return undefined;
+  return (
+    runningSinceMs(next, context) + Math.min(currentPolicyOf(service).monitorMs, READY_TIMEOUT_MS)
   );
 }
 

@@ -155,7 +155,10 @@ function movingUntilMs(slot: Slot, delayMs: number, { leaving, cluster }: Servic
   const current = slot.wanted.find(({ task }) => !leaving(task));
   if (current === undefined) return 0;
   const sinceMs = Math.min(cluster.nowMs, createdAtMs(current.task, cluster));
-  return sinceMs + (isServing(current) ? delayMs : Math.max(delayMs, UP_TIMEOUT_MS));
+  const isMonitored = slot.wanted.some(({ task }) => leaving(task)?.cause === 'rebalance');
+  return (
+    sinceMs + (isServing(current) && !isMonitored ? delayMs : Math.max(delayMs, UP_TIMEOUT_MS))
+  );
 }
 
 /**

@@ -7,6 +7,7 @@ import { updateAction } from '../../../../manager/store/tables.ts';
 import {
   NodeAvailability,
   type Task,
+  TaskState,
   type UpdateConfig,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { randomInt } from '../../../../shared/random.ts';
@@ -183,6 +184,30 @@ test('requested moves run one at a time and are then cleared from the service', 
   await cluster.until(() => cluster.service(id).moves === undefined);
   t.false(cluster.serving(id).some((task) => taskIds.includes(task.id)));
 });
+
+for (const [title, behaviour] of Object.entries({
+  'fails to start': { end: { state: TaskState.FAILED, afterMs: 0 } },
+  'exits before it is ready': { readyMs: 5_000, end: { state: TaskState.FAILED, afterMs: 1_000 } },
+  'exits soon after it is ready': { end: { state: TaskState.FAILED, afterMs: 2_000 } },
+  'never becomes ready': { readyMs: 3_600_000 },
+  'never listens': { silentMs: 30_000 },
+})) {
+  test(`a requested move keeps a working task if its replacement ${title}`, async (t) => {
+    const { cluster, id } = await running(t, 1, { order: 'start-first' });
+    const taskIds = cluster.serving(id).map((task) => task.id);
+    cluster.behaviour = ({ id }) => (taskIds.includes(id) ? {} : behaviour);
+    const moves = { taskIds, untilMs: cluster.nowMs + 120_000, reasons: {} };
+    await cluster.fixture.writer.write([
+      updateAction('service', { ...cluster.service(id), moves }),
+    ]);
+    await cluster.run(180_000);
+    t.deepEqual(
+      cluster.running(id).map((task) => task.id),
+      taskIds,
+    );
+    t.is(cluster.service(id).moves, undefined);
+  });
+}
 
 for (let seed = 1; seed <= 10; seed++) {
   test(`update limits hold across successive drains and leader changes, seed ${seed}`, async (t) => {

@@ -59,7 +59,7 @@ test('a recovered node gets its share of tasks once the cluster is stable, with 
   };
   await cluster.run(9_000);
   t.is(counts()[0], 0, 'too early');
-  await cluster.run(8_000);
+  await cluster.run(18_000);
   t.deepEqual(counts(), [2, 2, 2]);
   t.is(fewest, 6, 'replacements come first');
   const reasons = cluster.tasks(id).flatMap(({ stopReason }) => stopReason ?? []);
@@ -194,7 +194,7 @@ test('start-first evens out the nodes of a zone that has one task more than anot
   const id = await cluster.create(serviceFixture({ spec }));
   await cluster.run(1_000);
   await cluster.up(late);
-  await cluster.run(12_000);
+  await cluster.run(22_000);
   t.is(cluster.serving(id).filter(({ nodeId }) => nodeId === late).length, 2);
   t.is(cluster.tasks(id).length, 9);
 });
