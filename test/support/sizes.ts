@@ -12,8 +12,8 @@ import { nodeFixture } from './objects.ts';
 import type { StoreFixture } from './store.ts';
 
 /** Returns the action that stores the learned size of a service's tasks. */
-export function sizeAction(serviceId: string, bytes: number): StoreAction {
-  const size = { typicalBytes: bytes, peakBytes: bytes, observedMs: 0, atMs: 0 };
+export function sizeAction(serviceId: string, bytes: number, settledBytes?: number): StoreAction {
+  const size = { typicalBytes: bytes, peakBytes: bytes, settledBytes, observedMs: 0, atMs: 0 };
   return scaleDecisionAction({
     serviceId,
     serviceName: '',

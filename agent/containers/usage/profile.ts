@@ -37,6 +37,8 @@ type UsageDay = {
 /** The memory of a service's tasks without page cache. See `size.ts`. */
 export type SizeProfile = {
   bytes: Histogram;
+  /** The same, without the tasks' starts. */
+  settled?: Histogram;
   /** The run time of the measured tasks, which does not decay. */
   observedMs: number;
   /** The latest spec version that had an OOM kill. */
@@ -88,6 +90,7 @@ export const isProfiles: Shape = recordOf(
     size: optional(
       objectWith({
         bytes: isHistogram,
+        settled: optional(isHistogram),
         observedMs: isNumber,
         killedVersion: optional(isNumber),
         isReset: optional(isBoolean),
@@ -131,7 +134,8 @@ export function ageProfile(profile: UsageProfile, nowMs: number): void {
   profile.decayedAtMs = nowMs;
   scaleWeights(profile.cpu, factor, MIN_WEIGHT);
   scaleWeights(profile.memory, factor, MIN_WEIGHT);
-  if (profile.size) scaleWeights(profile.size.bytes, factor, MIN_WEIGHT);
+  for (const sizes of [profile.size?.bytes, profile.size?.settled])
+    if (sizes) scaleWeights(sizes, factor, MIN_WEIGHT);
   profile.throttling.periods *= factor;
   profile.throttling.throttled *= factor;
   profile.days = profile.days.filter(

@@ -3,6 +3,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { ServiceMemory } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { PRE_START_STEP_LABEL, SERVICE_ID_LABEL } from '../../../shared/labels/names.ts';
 import type { Log } from '../../../shared/log.ts';
+import { SETTLING_MS } from '../../../shared/model/service/settling.ts';
 import type { ContainerConfig, Runtime, RuntimeEvent } from '../runtime/types.ts';
 import { type Counters, INITIAL_COUNTERS, sampleBetween } from './counters.ts';
 import {
@@ -13,7 +14,7 @@ import {
   UsageHistory,
 } from './history.ts';
 import { addSample, ageProfile, emptyProfile, type UsageProfile } from './profile.ts';
-import { addSize, emptySize, serviceMemory } from './size.ts';
+import { addSize, type CurrentSize, emptySize, serviceMemory } from './size.ts';
 
 const INTERVAL_MS = 60_000;
 const SAVE_INTERVAL_MS = 30 * 60_000;
@@ -170,15 +171,20 @@ export class UsageRecorder {
   /** Returns the sizes of the services that run on this host. */
   sizes(): ServiceMemory[] {
     const nowMs = this.#deps.clock.monotonicMs();
-    const currentBytes = new Map<string, number>();
+    const current = new Map<string, CurrentSize>();
     for (const { serviceId, size, startedAtMs } of this.#containers.values()) {
       if (size === undefined) continue;
       const observedMs = this.#profiles.get(serviceId)?.size?.observedMs ?? 0;
       const bytes = Math.min(observedMs, nowMs - startedAtMs) < YOUNG_MS ? size.bytes : 0;
-      currentBytes.set(serviceId, Math.max(bytes, currentBytes.get(serviceId) ?? 0));
+      const settledBytes = size.readAtMs - startedAtMs >= SETTLING_MS ? bytes : 0;
+      const others = current.get(serviceId);
+      current.set(serviceId, {
+        bytes: Math.max(bytes, others?.bytes ?? 0),
+        settledBytes: Math.max(settledBytes, others?.settledBytes ?? 0),
+      });
     }
-    return [...currentBytes].flatMap(
-      ([id, bytes]) => serviceMemory(id, this.#profiles.get(id)?.size ?? emptySize(), bytes) ?? [],
+    return [...current].flatMap(
+      ([id, size]) => serviceMemory(id, this.#profiles.get(id)?.size ?? emptySize(), size) ?? [],
     );
   }
 
@@ -298,16 +304,16 @@ export class UsageRecorder {
       const nowMs = clock.monotonicMs();
       for (const tracked of this.#containers.values()) {
         const ageMs = nowMs - tracked.startedAtMs;
-        if (ageMs > INTERVAL_MS + STARTUP_INTERVAL_MS) continue;
-        this.#readSize(tracked, ageMs < INTERVAL_MS ? ageMs / 4 : 0);
-        if (ageMs < INTERVAL_MS) this.#scheduleStartups();
+        if (ageMs > SETTLING_MS + STARTUP_INTERVAL_MS) continue;
+        this.#readSize(tracked, ageMs < SETTLING_MS ? ageMs / 4 : 0);
+        if (ageMs < SETTLING_MS) this.#scheduleStartups();
       }
       this.#notify();
     });
   }
 
   /** Records the size of a container, unless the last reading is more recent than `minAgeMs`. */
-  #readSize({ serviceId, config, size }: Tracked, minAgeMs: number): void {
+  #readSize({ serviceId, config, size, startedAtMs }: Tracked, minAgeMs: number): void {
     const nowMs = this.#deps.clock.monotonicMs();
     if (size === undefined || nowMs - size.readAtMs < Math.max(MIN_SIZE_WINDOW_MS, minAgeMs))
       return;
@@ -315,7 +321,7 @@ export class UsageRecorder {
     if (bytes === undefined) return;
     const profile = this.#updated(serviceId);
     profile.size ??= emptySize();
-    addSize(profile.size, bytes, nowMs - size.readAtMs);
+    addSize(profile.size, bytes, nowMs - size.readAtMs, nowMs - startedAtMs >= SETTLING_MS);
     size.bytes = bytes;
     size.readAtMs = nowMs;
   }

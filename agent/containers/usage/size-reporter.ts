@@ -45,7 +45,9 @@ export class SizeReporter {
 
 function hasChanged(sent: ServiceMemory | undefined, size: ServiceMemory): boolean {
   if (sent === undefined || sent.isReset !== size.isReset) return true;
-  return differs(sent.peakBytes, size.peakBytes) || differs(sent.typicalBytes, size.typicalBytes);
+  return (['peakBytes', 'typicalBytes', 'settledBytes'] as const).some((level) =>
+    differs(sent[level] ?? 0, size[level] ?? 0),
+  );
 }
 
 function differs(a: number, b: number): boolean {

@@ -1,6 +1,6 @@
 // Measures the size of a service's tasks for the scheduler, which adds up the sizes on each node.
 import type { ServiceMemory } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { addValue, percentile } from './histogram.ts';
+import { addValue, type Histogram, percentile } from './histogram.ts';
 import { DAY_MS, MEMORY_UNIT_BYTES, type SizeProfile } from './profile.ts';
 
 /** The entries of `memory.stat` that the kernel cannot reclaim without swap, by cgroup version. */
@@ -23,27 +23,41 @@ export function emptySize(isReset = false): SizeProfile {
   return { bytes: {}, observedMs: 0, ...(isReset && { isReset }) };
 }
 
-export function addSize(size: SizeProfile, bytes: number, durationMs: number): void {
+export function addSize(
+  size: SizeProfile,
+  bytes: number,
+  durationMs: number,
+  isSettled: boolean,
+): void {
   addValue(size.bytes, MEMORY_UNIT_BYTES, bytes, durationMs / 1000);
+  if (isSettled) {
+    size.settled ??= {};
+    addValue(size.settled, MEMORY_UNIT_BYTES, bytes, durationMs / 1000);
+  }
   size.observedMs += durationMs;
   // After a day, the leader accepts a smaller size without this flag.
   if (size.observedMs >= DAY_MS) delete size.isReset;
 }
 
-/** Returns the report of a service, in which no value is below `atLeastBytes`. Returns undefined without a measurement. */
+/** The size of a service's largest young task, and of the largest one that has finished its start. */
+export type CurrentSize = Readonly<{ bytes: number; settledBytes: number }>;
+
+/** Returns the report of a service, in which no value is below the current size. Returns undefined without a measurement. */
 export function serviceMemory(
   serviceId: string,
-  { bytes, observedMs, isReset = false }: SizeProfile,
-  atLeastBytes: number,
+  { bytes, settled = {}, observedMs, isReset = false }: SizeProfile,
+  current: CurrentSize = { bytes: 0, settledBytes: 0 },
 ): ServiceMemory | undefined {
-  const at = (share: number) =>
-    Math.ceil(Math.max(atLeastBytes, percentile([bytes], MEMORY_UNIT_BYTES, share) ?? 0));
-  const peakBytes = at(0.99);
+  const at = (sizes: Histogram, share: number, atLeastBytes: number) =>
+    Math.ceil(Math.max(atLeastBytes, percentile([sizes], MEMORY_UNIT_BYTES, share) ?? 0));
+  const peakBytes = at(bytes, 0.99, current.bytes);
   if (peakBytes === 0) return undefined;
+  const settledBytes = at(settled, 0.99, current.settledBytes);
   return {
     serviceId,
-    typicalBytes: at(0.9),
+    typicalBytes: at(bytes, 0.9, current.bytes),
     peakBytes,
+    ...(settledBytes > 0 && { settledBytes }),
     observedMs: Math.round(observedMs),
     isReset,
   };

@@ -1,9 +1,11 @@
 import type { ServiceMemory } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
 import { memoryBytesOf } from '../../../shared/model/node/size.ts';
+import { hasRunFor, SETTLING_MS } from '../../../shared/model/service/settling.ts';
 import { blockingNode } from '../../../shared/version-gates/support.ts';
 import type { LeaderDeps, LoopBody, Round, Unit } from '../../model/loop/loop.ts';
 import type { Account } from '../../scheduling/scheduler/account.ts';
+import { settledSizeOf } from '../../scheduling/scheduler/sizes.ts';
 import { scaleDecisionAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import { nextSize, outgrows, raises } from './estimate.ts';
@@ -18,6 +20,7 @@ const BATCH_SIZE = 1_000;
 const REVIEW_MS = 60_000;
 
 type Deps = LeaderDeps & Readonly<{ account?: Pick<Account, 'mirror'> }>;
+type Current = Readonly<{ currentBytes: number; settledBytes: number }>;
 type Report = ServiceMemory & Readonly<{ atMs: number }>;
 
 /** Stores the size of each service's tasks, so that it outlives their nodes. Without reports, it does nothing. */
@@ -27,9 +30,9 @@ export class SizeLoop implements LoopBody {
   /** By service and node. */
   readonly #reports = new Map<string, Map<string, Report>>();
   readonly #reviewedAtMs = new Map<string, number>();
-  /** The services to evaluate, each with the current use of its largest task or 0. */
-  #due = new Map<string, number>();
-  #writing = new Map<string, number>();
+  /** The services to evaluate, each with the current use of its largest tasks. */
+  #due = new Map<string, Current>();
+  #writing = new Map<string, Current>();
   #isSupported: boolean | undefined;
   #startedAtMs = 0;
   #nextRoundMs = 0;
@@ -46,16 +49,18 @@ export class SizeLoop implements LoopBody {
     for (const { nodeId, samples } of nodes) {
       const maxBytes = memoryBytesOf(store.get('node', nodeId)?.description);
       for (const { taskId, serviceId, sizeBytes = 0 } of samples?.samples ?? []) {
-        const storedBytes = store.get('autoscaling', serviceId)?.size?.peakBytes ?? 0;
-        if (!(sizeBytes <= maxBytes && outgrows(sizeBytes, storedBytes))) continue;
+        const stored = store.get('autoscaling', serviceId)?.size;
+        if (!(sizeBytes <= maxBytes && outgrows(sizeBytes, settledSizeOf(stored) ?? 0))) continue;
         const task = store.get('task', taskId);
-        if (task?.nodeId === nodeId && task.serviceId === serviceId)
-          this.#mark(serviceId, sizeBytes);
+        if (task?.nodeId !== nodeId || task.serviceId !== serviceId) continue;
+        const settledBytes = hasRunFor(task, SETTLING_MS, clock.now()) ? sizeBytes : 0;
+        if (settledBytes > 0 || outgrows(sizeBytes, stored?.peakBytes ?? 0))
+          this.#mark(serviceId, { currentBytes: sizeBytes, settledBytes });
       }
       if (samples?.memory === undefined) continue;
       const hasTask = this.#serviceCheck(nodeId);
       for (const report of samples.memory.services) {
-        const { serviceId, typicalBytes, peakBytes, observedMs } = report;
+        const { serviceId, typicalBytes, peakBytes, settledBytes = 0, observedMs } = report;
         const isPossible = Math.min(typicalBytes, observedMs) >= 0 && typicalBytes <= peakBytes;
         if (!isPossible || !hasTask(serviceId) || !store.get('service', serviceId)) continue;
         const reports = this.#reports.get(serviceId) ?? new Map<string, Report>();
@@ -67,11 +72,12 @@ export class SizeLoop implements LoopBody {
           atMs: clock.monotonicMs(),
           typicalBytes: Math.min(typicalBytes, maxBytes),
           peakBytes: Math.min(peakBytes, maxBytes),
+          settledBytes: Math.min(settledBytes, maxBytes),
         };
         reports.set(nodeId, bounded);
         const sinceMs = bounded.atMs - (this.#reviewedAtMs.get(serviceId) ?? -Infinity);
         if (sinceMs >= REVIEW_MS || raises(store.get('autoscaling', serviceId)?.size, bounded))
-          this.#mark(serviceId, 0);
+          this.#mark(serviceId, { currentBytes: 0, settledBytes: 0 });
       }
     }
     if (wasIdle && this.#due.size > 0) this.#wake();
@@ -102,7 +108,7 @@ export class SizeLoop implements LoopBody {
     this.#isSupported ??= blockingNode(store.all('node'), 'task-sizes') === undefined;
     this.#writing = new Map(this.#due.entries().take(BATCH_SIZE));
     const units: Unit[] = [];
-    for (const [serviceId, currentBytes] of this.#writing) {
+    for (const [serviceId, current] of this.#writing) {
       this.#due.delete(serviceId);
       const service = store.get('service', serviceId);
       if (service === undefined || !this.#isSupported) continue;
@@ -110,7 +116,7 @@ export class SizeLoop implements LoopBody {
       const isComplete = monotonicMs - this.#startedAtMs >= ALL_REPORTED_MS;
       const evidence = {
         reports: this.#recentReports(serviceId, monotonicMs),
-        currentBytes,
+        ...current,
         isComplete,
       };
       const size = nextSize(store.get('autoscaling', serviceId)?.size, evidence, clock.now());
@@ -124,7 +130,7 @@ export class SizeLoop implements LoopBody {
   }
 
   failed(): void {
-    for (const [serviceId, currentBytes] of this.#writing) this.#mark(serviceId, currentBytes);
+    for (const [serviceId, current] of this.#writing) this.#mark(serviceId, current);
   }
 
   /** Returns a function that reports whether a node has a task of a service, which may have exited. */
@@ -140,8 +146,12 @@ export class SizeLoop implements LoopBody {
     };
   }
 
-  #mark(serviceId: string, currentBytes: number): void {
-    this.#due.set(serviceId, Math.max(currentBytes, this.#due.get(serviceId) ?? 0));
+  #mark(serviceId: string, { currentBytes, settledBytes }: Current): void {
+    const earlier = this.#due.get(serviceId);
+    this.#due.set(serviceId, {
+      currentBytes: Math.max(currentBytes, earlier?.currentBytes ?? 0),
+      settledBytes: Math.max(settledBytes, earlier?.settledBytes ?? 0),
+    });
   }
 
   #recentReports(serviceId: string, monotonicMs: number): Report[] {

@@ -28,14 +28,14 @@ export function isNearlyFull(seen: NodeInfo): boolean {
 export function relief(selects: (nodeId: string) => boolean = () => true): Goal {
   return {
     isSource: (from, bytes) => isNearlyFull(from) && matters(from, bytes) && selects(from.node.id),
-    accepts: (_from, to, bytes) => fullnessWith(to, bytes) <= ROOMY,
+    accepts: (_from, to, bytes) => fullnessOf(to, bytes) <= ROOMY,
     measure: 'memory',
   };
 }
 
 const EVEN_MEMORY: Goal = {
   isSource: (from, bytes) => fullnessOf(from) > HALF_FULL && matters(from, bytes),
-  accepts: (from, to, bytes) => fullnessWith(to, bytes) <= fullnessOf(from) - MIN_GAIN,
+  accepts: (from, to, bytes) => fullnessOf(to, bytes) <= fullnessOf(from) - MIN_GAIN,
   measure: 'memory',
 };
 
@@ -46,7 +46,7 @@ function evenCounts(fewestTasks: number, isUneven: (from: number, to: number) =>
     // The scheduler ranks by tenths of the fullness before counts, so an emptier source is no imbalance.
     accepts: (from, to, bytes) =>
       isUneven(from.usage.tasks, to.usage.tasks) &&
-      fullnessWith(to, bytes) <= HALF_FULL &&
+      fullnessOf(to, bytes) <= HALF_FULL &&
       fullnessStepOf(to) <= fullnessStepOf(from),
     measure: 'tasks',
   };
@@ -64,9 +64,4 @@ export function reportedGoals(fewestTasks: number): Goal[] {
 
 function matters({ node }: NodeInfo, bytes: number): boolean {
   return capacityOf(node) > 0 && bytes >= MIN_SHARE * capacityOf(node);
-}
-
-function fullnessWith({ node, usage }: NodeInfo, bytes: number): number {
-  const expected = usage.expectedMemoryBytes + bytes;
-  return expected === 0 ? 0 : expected / capacityOf(node);
 }

@@ -16,6 +16,7 @@ import { updateAction } from '../../store/tables.ts';
 import type { Change, ChangeBatch } from '../../store/types.ts';
 import type { Account } from '../scheduler/account.ts';
 import type { Mirror } from '../scheduler/mirror.ts';
+import { settledSizeOf } from '../scheduler/sizes.ts';
 import { Clearances } from './clearances.ts';
 import { decideRebalance, withMoves } from './decide.ts';
 import { isNearlyFull } from './goals.ts';
@@ -277,7 +278,7 @@ function changesRoom(change: Change): boolean {
     case 'task':
       return isTaskChange(change);
     case 'autoscaling':
-      return change.previous?.size?.peakBytes !== change.object.size?.peakBytes;
+      return settledSizeOf(change.previous?.size) !== settledSizeOf(change.object.size);
     case 'node':
       return change.previous?.description !== change.object.description;
     default:

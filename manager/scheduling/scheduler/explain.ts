@@ -115,7 +115,12 @@ export function explainSize(task: Task, sizes: Sizes, stored: TaskSize | undefin
   if (bytes === reservations?.memoryBytes) return `${size}, its reservation (${measured})`;
   if (stored === undefined) return `unknown, because ${measured} (the scheduler assumes ${size})`;
   if (bytes === limits?.memoryBytes) return `${size}, its limit (${measured})`;
-  return `${size}, the measured peak (usually up to ${formatBinarySize(stored.typicalBytes)})`;
+  const startingBytes = expectedSizeOf(task, sizes, true);
+  const detail =
+    startingBytes > Math.max(bytes, 1.2 * stored.typicalBytes) || stored.typicalBytes > bytes
+      ? `up to ${formatBinarySize(startingBytes)} during its start`
+      : `usually up to ${formatBinarySize(stored.typicalBytes)}`;
+  return `${size}, the measured peak (${detail})`;
 }
 
 function withoutNode(cluster: ClusterView, nodeId: string): ClusterView {

@@ -12,9 +12,9 @@ export function capacityOf({ description }: Node): number {
   return Math.max(0, total - (description?.memory?.setAsideBytes ?? 0));
 }
 
-/** Returns the expected use as a fraction of the capacity. It can exceed 1. */
-export function fullnessOf({ node, usage }: NodeInfo): number {
-  const expected = usage.expectedMemoryBytes;
+/** Returns the expected use, with `addedBytes` more, as a fraction of the capacity. It can exceed 1. */
+export function fullnessOf({ node, usage }: NodeInfo, addedBytes = 0): number {
+  const expected = usage.expectedMemoryBytes + addedBytes;
   return expected === 0 ? 0 : expected / Math.max(MIB, capacityOf(node));
 }
 
@@ -23,11 +23,12 @@ export function fullnessStepOf(seen: NodeInfo): number {
   return Math.floor(10 * fullnessOf(seen));
 }
 
-/** A task's expected size. `usedBytes` is its learned use, and is set only if its reservation covers that. */
+/** A new task's expected size, including the peak of its start. `usedBytes` is its learned use, and is set only if its reservation covers that. */
 export type TaskNeed = Readonly<{ bytes: number; usedBytes?: number | undefined }>;
 
 export function needOf(task: Task, sizes: Sizes): TaskNeed {
-  const [bytes, learned] = [expectedSizeOf(task, sizes), sizes.learnedOf(task.serviceId)];
+  const bytes = expectedSizeOf(task, sizes, true);
+  const learned = sizes.learnedOf(task.serviceId) + sizes.startupOf(task.serviceId);
   const isReserved = bytes > 0 && bytes === task.spec?.resources?.reservations?.memoryBytes;
   return { bytes, usedBytes: isReserved ? Math.min(bytes, learned) : undefined };
 }
@@ -58,7 +59,7 @@ function fitsByUse({ node, usage }: NodeInfo, bytes: number, usedBytes: number):
 }
 
 export function roomFilter(task: Task): Filter {
-  const sizeFor = ({ usage }: NodeInfo) => expectedSizeOf(task, usage.sizes);
+  const sizeFor = ({ usage }: NodeInfo) => expectedSizeOf(task, usage.sizes, true);
   return {
     key: `room ${task.serviceId}`,
     isStatic: false,

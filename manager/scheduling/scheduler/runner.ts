@@ -90,11 +90,11 @@ class Scheduler implements LoopBody, AccountSource {
     return this.#scan === undefined ? this.#mirror : undefined;
   }
 
-  simulate<T>(run: (planner: Planner) => T): T {
+  simulate<T>(run: (planner: Planner, nowMs: number) => T): T {
     try {
       for (const task of this.#vacancies.current(this.#deps.clock.monotonicMs()))
         this.#planner.reserve(task.nodeId, task);
-      return run(this.#planner);
+      return run(this.#planner, this.#deps.clock.now());
     } finally {
       this.#planner.endRound();
     }

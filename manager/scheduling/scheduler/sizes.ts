@@ -9,18 +9,31 @@ export interface Sizes {
   readonly version: number;
   /** Returns the learned use of one task. A service without a measurement gets about the median of the others. */
   learnedOf(serviceId: string): number;
+  /** Returns by how much a starting task exceeds the learned use. */
+  startupOf(serviceId: string): number;
 }
 
-export const NO_SIZES: Sizes = { version: 0, learnedOf: () => 0 };
+export const NO_SIZES: Sizes = { version: 0, learnedOf: () => 0, startupOf: () => 0 };
+
+type Level = 'typicalBytes' | 'peakBytes';
+
+/** Returns the use of a task that has finished its start. Until one has, that is the use during the start. */
+export function settledSizeOf(
+  size: TaskSize | undefined,
+  level: Level = 'peakBytes',
+): number | undefined {
+  return size && Math.min(size[level], size.settledBytes ?? Infinity);
+}
 
 /** Returns the larger of a task's reservation and its service's learned use, which cannot exceed the task's limit. */
 export function expectedSizeOf(
   { serviceId, spec }: Pick<Task, 'serviceId' | 'spec'>,
   sizes: Sizes,
+  isStarting = false,
 ): number {
   const { reservations, limits } = spec?.resources ?? {};
   return sizeWithin(
-    sizes.learnedOf(serviceId),
+    sizes.learnedOf(serviceId) + (isStarting ? sizes.startupOf(serviceId) : 0),
     reservations?.memoryBytes ?? 0,
     limits?.memoryBytes ?? 0,
   );
@@ -43,16 +56,21 @@ export class LearnedSizes implements Sizes {
   version = 0;
   /** The size of a service without a measurement. It is a power of two, so that it rarely changes. */
   defaultBytes = 0;
-  readonly #level: 'typicalBytes' | 'peakBytes';
+  readonly #level: Level;
   readonly #learned = new Map<string, number>();
+  readonly #startups = new Map<string, number>();
   readonly #counts = new Array<number>(BUCKETS).fill(0);
 
-  constructor(level: 'typicalBytes' | 'peakBytes' = 'peakBytes') {
+  constructor(level: Level = 'peakBytes') {
     this.#level = level;
   }
 
   learnedOf(serviceId: string): number {
     return this.#learned.get(serviceId) ?? this.defaultBytes;
+  }
+
+  startupOf(serviceId: string): number {
+    return this.#startups.get(serviceId) ?? 0;
   }
 
   load(view: Pick<ReadView, 'all'>): void {
@@ -64,9 +82,12 @@ export class LearnedSizes implements Sizes {
   }
 
   learn(serviceId: string, size: TaskSize | undefined): void {
-    const [before, bytes] = [this.#learned.get(serviceId), size?.[this.#level]];
-    if (before === bytes) return;
+    const [before, bytes] = [this.#learned.get(serviceId), settledSizeOf(size, this.#level)];
+    const startup = (size?.[this.#level] ?? 0) - (bytes ?? 0);
+    if (before === bytes && startup === this.startupOf(serviceId)) return;
     this.version += 1;
+    if (startup > 0) this.#startups.set(serviceId, startup);
+    else this.#startups.delete(serviceId);
     if (before !== undefined) this.#count(before, -1);
     if (bytes === undefined) this.#learned.delete(serviceId);
     else {

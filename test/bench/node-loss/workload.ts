@@ -73,8 +73,8 @@ export function learnedSize(series: Series): TaskSize | undefined {
   for (const [step, bytes] of series.subarray(0, LEARNING_STEPS).entries()) {
     const nowMs = (step + 1) * STEP_MS;
     ageProfile(profile, nowMs);
-    addSize(profile.size, bytes, STEP_MS);
-    const report = (step + 1) % STEPS_PER_REPORT === 0 && serviceMemory('', profile.size, 0);
+    addSize(profile.size, bytes, STEP_MS, true);
+    const report = (step + 1) % STEPS_PER_REPORT === 0 && serviceMemory('', profile.size);
     if (report)
       stored =
         nextSize(stored, { reports: [report], currentBytes: 0, isComplete: true }, nowMs) ?? stored;

@@ -247,6 +247,8 @@ export interface ServiceMemory {
   observedMs: number;
   /** True if the node has discarded an earlier measurement, because a new version has replaced one that ran out of memory. */
   isReset: boolean;
+  /** Like `peak_bytes`, but only of tasks that have run for a minute. Absent until one has. */
+  settledBytes?: number | undefined;
 }
 
 /** The memory that one task of a service is expected to use. It is an estimate, and never a limit. */
@@ -257,6 +259,7 @@ export interface TaskSize {
   observedMs: number;
   /** When the size was stored. */
   atMs: number;
+  settledBytes?: number | undefined;
 }
 
 /** Rates are averages over the window that ends with the sample. A value that could not be read is absent. */
@@ -2621,7 +2624,7 @@ export const MemoryReport: MessageFns<MemoryReport> = {
 };
 
 function createBaseServiceMemory(): ServiceMemory {
-  return { serviceId: "", typicalBytes: 0, peakBytes: 0, observedMs: 0, isReset: false };
+  return { serviceId: "", typicalBytes: 0, peakBytes: 0, observedMs: 0, isReset: false, settledBytes: undefined };
 }
 
 export const ServiceMemory: MessageFns<ServiceMemory> = {
@@ -2640,6 +2643,9 @@ export const ServiceMemory: MessageFns<ServiceMemory> = {
     }
     if (message.isReset !== false) {
       writer.uint32(40).bool(message.isReset);
+    }
+    if (message.settledBytes !== undefined) {
+      writer.uint32(48).int64(message.settledBytes);
     }
     return writer;
   },
@@ -2697,6 +2703,14 @@ export const ServiceMemory: MessageFns<ServiceMemory> = {
             message.isReset = reader.bool();
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.settledBytes = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2719,12 +2733,13 @@ export const ServiceMemory: MessageFns<ServiceMemory> = {
     message.peakBytes = object.peakBytes ?? 0;
     message.observedMs = object.observedMs ?? 0;
     message.isReset = object.isReset ?? false;
+    message.settledBytes = object.settledBytes ?? undefined;
     return message;
   },
 };
 
 function createBaseTaskSize(): TaskSize {
-  return { typicalBytes: 0, peakBytes: 0, observedMs: 0, atMs: 0 };
+  return { typicalBytes: 0, peakBytes: 0, observedMs: 0, atMs: 0, settledBytes: undefined };
 }
 
 export const TaskSize: MessageFns<TaskSize> = {
@@ -2740,6 +2755,9 @@ export const TaskSize: MessageFns<TaskSize> = {
     }
     if (message.atMs !== 0) {
       writer.uint32(32).int64(message.atMs);
+    }
+    if (message.settledBytes !== undefined) {
+      writer.uint32(40).int64(message.settledBytes);
     }
     return writer;
   },
@@ -2789,6 +2807,14 @@ export const TaskSize: MessageFns<TaskSize> = {
             message.atMs = longToNumber(reader.int64());
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.settledBytes = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2810,6 +2836,7 @@ export const TaskSize: MessageFns<TaskSize> = {
     message.peakBytes = object.peakBytes ?? 0;
     message.observedMs = object.observedMs ?? 0;
     message.atMs = object.atMs ?? 0;
+    message.settledBytes = object.settledBytes ?? undefined;
     return message;
   },
 };

@@ -247,6 +247,29 @@ test("a new task's size is reported within seconds, and follows its growth", asy
   t.is(host.clock.timers, 1);
 });
 
+test('the size after the first minute is reported beside the peak of the start', async (t) => {
+  const host = new Host();
+  const shoald = await host.start();
+  const [first, second] = [taskContainer(), taskContainer()];
+  const reported = () =>
+    [host.reports.at(-1)?.peakBytes, host.reports.at(-1)?.settledBytes].map(
+      (bytes) => bytes && Math.round(bytes / MIB / 50) * 50,
+    );
+  host.use(first, 400);
+  await shoald.begin(first);
+  await host.clock.advance(30_000);
+  t.deepEqual(reported(), [400, undefined]);
+  host.use(first, 50);
+  await host.clock.advance(35_000);
+  t.deepEqual(reported(), [400, 50]);
+  host.use(second, 500);
+  await shoald.begin(second);
+  await host.clock.advance(30_000);
+  t.deepEqual(reported(), [500, 50]);
+  await host.clock.advance(35_000);
+  t.deepEqual(reported(), [500, 500]);
+});
+
 test('an unchanged size is repeated every five minutes and after a reconnect', async (t) => {
   const host = new Host();
   const shoald = await host.start();
@@ -254,13 +277,13 @@ test('an unchanged size is repeated every five minutes and after a reconnect', a
   host.use(config, 50);
   await shoald.begin(config);
   await host.clock.advance(20 * MINUTE_MS);
-  t.is(host.reports.length, 5);
+  t.is(host.reports.length, 6, 'one more follows the start');
   shoald.reconnect();
-  t.is(host.reports.length, 6);
+  t.is(host.reports.length, 7);
   t.like(host.reports.at(-1), { serviceId: 'web', observedMs: 20 * MINUTE_MS, isReset: false });
   await shoald.stop();
   await host.start();
-  t.like(host.reports[6], { observedMs: 20 * MINUTE_MS });
+  t.like(host.reports[7], { observedMs: 20 * MINUTE_MS });
 });
 
 test('a short spike does not raise the size of an old task, but a larger new task does', async (t) => {

@@ -81,3 +81,22 @@ for (const [title, before, evidence, nowMs, mebibytes] of CASES) {
     t.is(size && size.peakBytes / MIB, mebibytes);
   });
 }
+
+test('nextSize() stores the size after the start at once, and lowers it as carefully as the peak', (t) => {
+  const next = (before: number | undefined, seen: number, nowMs: number) => {
+    const size = nextSize(
+      { ...stored(400), settledBytes: before && before * MIB },
+      {
+        reports: [{ ...report(400), settledBytes: seen * MIB }],
+        currentBytes: 0,
+        isComplete: true,
+      },
+      nowMs,
+    );
+    return size?.settledBytes && size.settledBytes / MIB;
+  };
+  t.deepEqual(
+    [next(undefined, 50, 1), next(50, 100, 1), next(100, 50, 1), next(100, 50, HOUR)],
+    [50, 100, undefined, 50],
+  );
+});

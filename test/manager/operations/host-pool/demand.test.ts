@@ -33,7 +33,7 @@ function waiting(
   return { serviceName, tasks, plugins: [] };
 }
 
-const using = (gib: number) => ({ version: 1, learnedOf: () => gib * GIB });
+const using = (gib: number) => ({ version: 1, learnedOf: () => gib * GIB, startupOf: () => 0 });
 const view = {
   sample: SAMPLE,
   other: SAMPLE,

@@ -277,6 +277,25 @@ test('reservations can fill the memory that is set aside, but the learned use ca
   t.is(it.room(web, 9)?.replicas, 1);
 });
 
+test('a peak during the start limits only how many tasks start at once', async (t) => {
+  const web = service('web');
+  const it = await cluster(t, [sizedNode('big', 1000), sizedNode('small', 300)], [web], []);
+  await it.write(sizeAction('web', 400 * MIB, 50 * MIB));
+  const counts: (number | undefined)[] = [];
+  for (let slots = 0; slots < 8; ) {
+    const replicas = it.room(web, 20)?.replicas ?? 0;
+    const added = Array.from({ length: replicas - slots }, (_, at) => pending(web, slots + at + 1));
+    const status = TaskStatus.fromPartial({ state: TaskState.RUNNING, atMs: it.clock.now() });
+    await it.write(...added.map((one) => createAction('task', { ...one, nodeId: 'big', status })));
+    t.is(it.room(web, 20)?.replicas, replicas, 'no room while they start');
+    await it.clock.advance(80_000);
+    slots = replicas;
+    if (counts.push(replicas) > 8) break;
+  }
+  t.deepEqual(counts, [2, 4, 6, 7, 8]);
+  t.is(it.expectedOn('big'), 400);
+});
+
 test('the room check uses the working version after a failed update', async (t) => {
   const failed = serviceFixture({
     id: 'web',
