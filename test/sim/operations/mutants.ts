@@ -282,7 +282,7 @@ const ROWS: readonly Row[] = [
   ['a task moves before the stable period has passed', `${REBALANCER}/runner.ts`, 'changedAtMs + policy.afterMs', 'changedAtMs + 60_000', /despite a recent change/, SEPARATION],
   ['an upgrade moves tasks', `${REBALANCER}/policy.ts`, 'return automaticRebalancing ?', 'return true ?', /an upgrade has restarted/, balance('the tasks of an earlier version stay until a deployment replaces them')],
   ['a node is relieved as soon as it is full', `${REBALANCER}/runner.ts`, '?? NEVER) + policy.afterMs', '?? NEVER) - policy.afterMs', /before the stable period/, RELIEF],
-  ['a full node is relieved into another one', `${REBALANCER}/goals.ts`, 'fullnessWith(to, bytes) <= ROOMY', 'true', /^moves: they do not end/, balance('all nodes are nearly full')],
+  ['a full node is relieved into another one', `${REBALANCER}/goals.ts`, 'fullnessOf(to, bytes) <= ROOMY', 'true', /^moves: they do not end/, balance('all nodes are nearly full')],
   ['a steady cluster exchanges its tasks', `${REBALANCER}/choose.ts`, 'goal.isSource(from, sizeOn(from))', 'true', /^moves: they do not end/, BALANCES],
   ['a request ignores the moves in progress', `${REBALANCER}/requests.ts`, 'service.moves !== undefined &&', 'false &&', /moves leave/, balance('all services are rebalanced without waiting for their moves')],
   // The list of problems
