@@ -29,7 +29,7 @@ import { type StoreFixture, storeFixture } from '../../../support/store.ts';
 function idleAccount({ store }: StoreFixture): Account {
   const [account, mirror] = [new Account(), new Mirror()];
   mirror.load(store, 0);
-  account.attach({ mirror, simulate: (run) => run(new Planner(mirror)) });
+  account.attach({ mirror, simulate: (run) => run(new Planner(mirror), 0) });
   return account;
 }
 
