@@ -59,6 +59,7 @@ export function likenessOf(own: Invocation, replica: Invocation): 'same' | 'opti
 }
 
 const isOption = (word: string) => word.startsWith('-');
+const isScriptFlag = (word: string) => /^-[a-z]*c$/.test(word);
 const areOptions = ([first]: Words) => first === undefined || isOption(first);
 const programOf = (word = '') => word.slice(word.lastIndexOf('/') + 1);
 
@@ -90,16 +91,16 @@ function signatureOf([program, ...rest]: Words): string {
 
 /** Returns the processes that a command line starts, without wrappers and with the commands of a shell's `-c`. */
 function processesOf(line: Words): Words[] {
+  const lastFlag = line.slice(0, -1).findLastIndex(isScriptFlag);
   let at = 0;
   for (; at < line.length; at++) {
     const word = line[at] ?? '';
     const name = programOf(word);
-    if (SHELL.test(name) || name === 'su' || name === 'runuser') {
-      const flag = line.findIndex((one, index) => index > at && /^-[a-z]*c$/.test(one));
-      const script = flag < 0 ? undefined : line[flag + 1];
-      if (script !== undefined) return commandsOf(script).flatMap(processesOf);
+    if (at < lastFlag && (SHELL.test(name) || name === 'su' || name === 'runuser')) {
+      const flag = line.findIndex((one, index) => index > at && isScriptFlag(one));
+      return commandsOf(line[flag + 1] ?? '').flatMap(processesOf);
     }
-    const runsFile = SHELL.test(name) && !areOptions(line.slice(at + 1));
+    const runsFile = SHELL.test(name) && !areOptions(line.slice(at + 1, at + 2));
     if (WRAPPER_WITH_OPERAND.test(name) || (at > 0 && word === '-u'))
       at += line[at + 1] === '-u' ? 0 : 1;
     else if (!(WRAPPER.test(name) || runsFile || /^\w+=/.test(word) || (at > 0 && isOption(word))))
