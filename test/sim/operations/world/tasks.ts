@@ -146,7 +146,7 @@ export class Tasks {
   #awaitsWriter(task: Task): boolean {
     const stopping = [...this.#runners.values()]
       .filter(({ isStopping, state }) => isStopping && hasProcess(state))
-      .filter((other) => other.task.serviceId === task.serviceId)
+      .filter((other) => other.task.serviceName === task.serviceName)
       .map((other) => ({ task: other.task, isRemoved: false, released: Promise.resolve() }));
     return this.#world.code.formerWriters(task, stopping).length > 0;
   }
