@@ -12,6 +12,7 @@ import { isTerminal, printLine, statusArea, warn } from '../output/io/output.ts'
 import { ProgressDisplay } from '../service/io/progress-display.ts';
 import { lastOutput } from '../service/io/service-logs.ts';
 import { isApplied, progressLines, releaseProgress } from '../service/progress-lines.ts';
+import { conversionLine } from '../volume/replacement-text.ts';
 import { failureAdvice, failureSummary } from './deployment-result.ts';
 import { STEP_LABELS } from './step-labels.ts';
 
@@ -71,6 +72,7 @@ async function untilEnded(
   const display = new ProgressDisplay();
   if (first.Kind !== 'deploy') printLine(rollbackHeading(first));
   let [printed, warned] = [skipped, 0];
+  const converted = new Set<string>();
   let unread: ReleaseJson | undefined = first;
   let latest = first;
   // On a terminal, a line for each service replaces the line for each change.
@@ -81,6 +83,12 @@ async function untilEnded(
     if (release === undefined)
       throw new Error(`stack ${first.Stack} was removed during release ${first.Number}`);
     latest = release;
+    for (const transfer of release.Transfers ?? []) {
+      const { Kind, From, NodeName } = transfer;
+      if (Kind !== 'conversion' || NodeName === '' || converted.has(From)) continue;
+      converted.add(From);
+      printLine(printable(conversionLine(transfer)));
+    }
     const applied = release.Services.filter(({ Applied }) => Applied > printed);
     for (const { Name, Action, Applied } of applied.sort((a, b) => a.Applied - b.Applied)) {
       if (Action !== 'keep' && !isLive) printLine(`${STEP_LABELS[Action][1]} ${Name}`);

@@ -84,6 +84,8 @@ export type StackChange = Readonly<{
   isNew: boolean;
   /** Whether all managers support releases. */
   hasReleases: boolean;
+  /** Whether a release converts its volumes itself. Otherwise the client does that first. */
+  hasReleaseConversions: boolean;
   /** The stack's newest release. It is read only for a change that will be deployed. */
   newest: ReleaseJson | undefined;
   /** The files and variables to store with the release, if the cluster can store them. */
@@ -240,6 +242,7 @@ export async function stackChange(
     stack,
     isNew: specs.length === 0,
     hasReleases,
+    hasReleaseConversions: features.has('release-conversions'),
     newest: releases[0],
     source:
       build && features.has('stack-sources')

@@ -207,7 +207,7 @@ export async function deploy(
   await uploadBlobs(engine, storage.shipments);
   for (const { volume, nodeId } of storage.adoptions.filter((one) => !filled.includes(one.volume)))
     await repeat(() => changeLocation(engine, volume, { Action: 'restored', Node: nodeId }));
-  await convertVolumes(engine, change.conversions);
+  if (!change.hasReleaseConversions) await convertVolumes(engine, change.conversions);
 
   const release = await recordRelease(engine, change, findings, options);
   const ended = release && (await followRelease(engine, release, options));
@@ -259,6 +259,7 @@ async function recordRelease(
   const { Release, Warnings } = await startDeployment(engine, stack, newest?.Number ?? 0, {
     ...{ steps, services, needs, source, note, atomic, expiresInMs, allowDowntime, timeoutMs },
     allowSharedVolumes,
+    conversions: change.hasReleaseConversions ? change.conversions : [],
     plan: planFields(change, consent, findings),
     loginFor: (image) => engine.loginFor(image),
   });

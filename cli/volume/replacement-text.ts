@@ -1,5 +1,6 @@
 // Describes a finished replacement of volumes' content, and derives the one that undoes it.
 
+import type { ReleaseTransferJson } from '../../shared/docker/api/release.ts';
 import type {
   VolumeContentJson,
   VolumeReplacementJson,
@@ -32,13 +33,21 @@ export function conversionLines(
 ): string[] {
   return Volumes.flatMap(({ Volume, NodeName, SetAside }) => {
     const kind = requested.find((one) => one.Volume === Volume)?.ConvertTo;
-    if (kind === undefined) return [];
-    const isLocal = kind === 'local';
-    const state = isLocal ? `is local, on ${NodeName}` : 'is replicated';
-    const place = isLocal ? '' : ` --node ${NodeName}`;
-    const old = SetAside && ` To delete the old copy, run "shoal volume rm ${SetAside}${place}".`;
-    return `Volume ${Volume} ${state}.${old}`;
+    return kind ? conversionLine({ From: Volume, To: kind, NodeName, SetAside }) : [];
   });
+}
+
+export function conversionLine({
+  From,
+  To,
+  NodeName,
+  SetAside,
+}: Omit<ReleaseTransferJson, 'Kind'>): string {
+  const isLocal = To === 'local';
+  const state = isLocal ? `is local, on ${NodeName}` : 'is replicated';
+  const place = isLocal ? '' : ` --node ${NodeName}`;
+  const old = SetAside && ` To delete the old copy, run "shoal volume rm ${SetAside}${place}".`;
+  return `Volume ${From} ${state}.${old}`;
 }
 
 /** The command names a node if the replacement has, because a volume can have a copy on each node. */

@@ -730,6 +730,32 @@ paths:
                     required:
                       - Service
                       - Path
+                Conversions:
+                  description: The volumes that change their kind before any service changes, as in `POST /cluster/volume-replacements`.
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      Volume:
+                        type: string
+                      ConvertTo:
+                        type: string
+                        enum:
+                          - replicated
+                          - local
+                      Labels:
+                        type: object
+                        additionalProperties:
+                          type: string
+                      SizeBytes:
+                        type: integer
+                        format: int64
+                      LimitBytes:
+                        type: integer
+                        format: int64
+                    required:
+                      - Volume
+                      - ConvertTo
                 OwnVolumes:
                   description: The cluster volumes that the files declare without `external`.
                   type: array
@@ -943,6 +969,32 @@ paths:
                     required:
                       - Service
                       - Path
+                Conversions:
+                  description: The volumes that change their kind before any service changes, as in `POST /cluster/volume-replacements`.
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      Volume:
+                        type: string
+                      ConvertTo:
+                        type: string
+                        enum:
+                          - replicated
+                          - local
+                      Labels:
+                        type: object
+                        additionalProperties:
+                          type: string
+                      SizeBytes:
+                        type: integer
+                        format: int64
+                      LimitBytes:
+                        type: integer
+                        format: int64
+                    required:
+                      - Volume
+                      - ConvertTo
                 OwnVolumes:
                   description: The cluster volumes that the files declare without `external`.
                   type: array
@@ -8037,6 +8089,11 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ReleaseService'
+        Transfers:
+          description: The data that the release copies or converts. Present if there is any, and the caller can read all services.
+          type: array
+          items:
+            $ref: '#/components/schemas/ReleaseTransfer'
         Modified:
           description: The services that were changed, removed or added after the release. It is empty except for the newest release.
           type: array
@@ -9179,6 +9236,32 @@ components:
         - Name
         - Action
         - Applied
+    ReleaseTransfer:
+      type: object
+      properties:
+        Kind:
+          type: string
+          enum:
+            - copy
+            - conversion
+        From:
+          description: A volume or a host path. For an anonymous volume, its path in the container.
+          type: string
+        To:
+          description: The target of a copy, or `replicated` or `local`.
+          type: string
+        NodeName:
+          description: The node that has done the work. Empty until it is done, and after the result of a conversion was forgotten.
+          type: string
+        SetAside:
+          description: The volume with the old copy of a conversion.
+          type: string
+      required:
+        - Kind
+        - From
+        - To
+        - NodeName
+        - SetAside
     PlanFacts:
       description: What only the managers know about the changes of a release.
       type: object

@@ -13,9 +13,9 @@ import { meets } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { placedLocations } from '../model/volumes/locations/placed.ts';
 import { isActive, setOfTask, type VolumeSet } from '../model/volumes/locations/volume-set.ts';
-import { isHeldForCarry } from '../safety/carried-data.ts';
 import { lossText, lostLocations } from '../safety/home.ts';
 import { retiredMounts } from '../safety/retired-data.ts';
+import { transferOfService } from '../safety/transfers.ts';
 import type { ReadView } from '../store/types.ts';
 import { lastBackupOf } from './backup-advice.ts';
 import type { Facts, Finding } from './finding.ts';
@@ -52,7 +52,7 @@ function isUnassigned(task: Task): boolean {
 /** A release that is about to change the service needs no remedy. */
 function retiredFinding(view: ReadView, service: Service): Finding | undefined {
   const [mount] = retiredMounts(view, service.spec);
-  if (mount === undefined || isHeldForCarry(view, service)) return undefined;
+  if (mount === undefined || transferOfService(view, service)) return undefined;
   const { identity, copy } = mount;
   const node = hostnameOf(view, copy.nodeIds[0] ?? '');
   return {

@@ -1,11 +1,6 @@
 // No planned action leaves a service with fewer ready replicas than its replica count minus its update parallelism.
 // The services of an availability group count as one service with a parallelism of 1.
-import {
-  MovePhase,
-  NodeAvailability,
-  type Service,
-  type Task,
-} from '../../shared/gen/shoal/v1/objects.ts';
+import { NodeAvailability, type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { CSI_ID_LABEL } from '../../shared/labels/names.ts';
 import { stopsAllTasks } from '../../shared/maintenance/plan.ts';
@@ -23,7 +18,7 @@ import { replicaTasks, type SlotId, slotIdOf } from '../model/services/replica-t
 import { StoredTask } from '../model/services/replicas.ts';
 import { currentPolicyOf } from '../model/services/service-policy.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
-import { nameOf, setOfLocation } from '../model/volumes/locations/volume-set.ts';
+import { nameOf } from '../model/volumes/locations/volume-set.ts';
 import { isStateful } from '../model/volumes/task-data.ts';
 import { expectAction, requireAction, updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
@@ -277,22 +272,12 @@ function countsDrainedNodes(service: Service): boolean {
   return mode?.$case === 'global' && isStateful(service, task) && !(CSI_ID_LABEL in labels);
 }
 
-/** Returns the slots whose tasks have to stop for the final pass of a volume move. */
-export function slotsOfStoppingMoves(view: ReadView, service: Service): Set<number> {
-  const members = view
-    .byKey('location', 'state', 'moving')
-    .filter(({ move }) => move?.phase === MovePhase.STOPPING)
-    .flatMap((location) => setOfLocation(view, location).members);
-  return new Set(members.filter((one) => one.service.id === service.id).map(({ slot }) => slot));
-}
-
 function censusOf(
   view: ReadView,
   service: Service,
   tasks: readonly Task[],
   presence: Presence | undefined,
 ): Census {
-  const moving = slotsOfStoppingMoves(view, service);
   const ready = new Map<SlotId, Set<string>>();
   const wanted = tasks.filter(({ desiredState }) => isWanted(desiredState));
   const occupied = new Set(wanted.map(slotIdOf));
@@ -302,9 +287,8 @@ function censusOf(
   const pausedIds = view.cluster()?.backupStatus?.run?.pausedTaskIds ?? [];
   for (const task of wanted) {
     const slot = slotIdOf(task);
-    // A reboot or a move records its permission before the orchestrator stops the tasks.
-    const isGranted = moving.has(task.slot) || stopsAllTasks(view.get('node', task.nodeId));
-    if (isGranted || !isReady(view, task)) continue;
+    // A reboot records its permission before the orchestrator stops the tasks.
+    if (stopsAllTasks(view.get('node', task.nodeId)) || !isReady(view, task)) continue;
     if (pausedIds.includes(task.id)) paused.add(task.id);
     else if (kept.has(task.id) || presence?.isConfirmed(task) === false) unconfirmed.add(task.id);
     else ready.set(slot, (ready.get(slot) ?? new Set<string>()).add(task.id));

@@ -18,11 +18,9 @@ import { runnableVersion } from '../model/services/pre-start.ts';
 import { runningReleases } from '../model/services/releases.ts';
 import { hostnameOf, losesVolume, type StorageView } from '../model/volumes/claims.ts';
 import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
-import { openReplacements } from '../model/volumes/replacements.ts';
 import type { ReadView } from '../store/types.ts';
-import { isHeldForCarry } from './carried-data.ts';
 import { tieOf } from './home.ts';
-import { needsGroupPermit, replacementHoldOf } from './replaced-data.ts';
+import type { Transfer } from './transfers.ts';
 
 export type StopCause =
   | 'update'
@@ -120,9 +118,7 @@ export type Exemption =
   | 'volume-lost'
   | 'data-elsewhere'
   | 'reboot-granted'
-  | 'forced-volume-move'
-  | 'data-carry'
-  | 'content-replaced'
+  | 'transfer'
   | 'scale-down'
   | 'service-removed'
   | 'job'
@@ -135,6 +131,7 @@ export type StopFacts = Readonly<{
   /** The cluster volumes and their claims, if they differ from those of `view`, as in a dry run. */
   storage?: StorageView | undefined;
   service: Service | undefined;
+  transfer?: Transfer;
   /** Returns the service's replica tasks, or only those in the slot of `task`. */
   tasks(task?: Task): readonly Task[];
 }>;
@@ -175,7 +172,7 @@ export const EXEMPTIONS: Readonly<Record<Exemption, ExemptionRule>> = {
   'volume-lost': {
     applies: ({ view, storage = view }, task) => losesVolume(storage, task),
   },
-  /** The local volumes of the task or of its group are on another node, or their move has obtained its permit. */
+  /** The local volumes of the task or of its group are on another node. */
   'data-elsewhere': {
     applies: ({ view, service }, task) =>
       service !== undefined && tieOf(view, service, task)?.kind === 'leave',
@@ -184,23 +181,10 @@ export const EXEMPTIONS: Readonly<Record<Exemption, ExemptionRule>> = {
   'reboot-granted': {
     applies: ({ view }, { nodeId }) => stopsAllTasks(view.get('node', nodeId)),
   },
-  /** The operator has allowed downtime for a volume that a client copies from the task's node. */
-  'forced-volume-move': {
-    applies: ({ service }, { nodeId }) =>
-      service?.volumeMove?.allowDowntime === true && service.volumeMove.fromNodeId === nodeId,
-  },
-  /** The operator has asked a release to carry the service's data over, which needs all of its writers to stop. */
-  'data-carry': {
-    isOfService: true,
-    applies: ({ view, service }) => service !== undefined && isHeldForCarry(view, service),
-  },
-  /** The operator has asked to replace the content of a volume that the task mounts, and no availability group continues without it. */
-  'content-replaced': {
-    applies: ({ view }, task) =>
-      replacementHoldOf(view, task) !== undefined &&
-      !openReplacements(view).some(
-        (one) => one.phase !== 'filling' && needsGroupPermit(view, one, task),
-      ),
+  /** The task uses the data of a transfer that switches. The operator has asked for that stop, or an earlier leader has permitted it. */
+  transfer: {
+    applies: ({ transfer }, task) =>
+      transfer?.phase === 'switching' && !transfer.awaits(task) && transfer.users().includes(task),
   },
   /** The operator or the autoscaler has lowered the replica count, and that many slots remain. */
   'scale-down': {

@@ -22,6 +22,21 @@ export function grantStop(
   tasks: readonly Task[],
   presence?: Presence,
 ): Grant {
+  const steps = grantOfSteps(view, tasks);
+  if (steps.refusal !== undefined) return steps;
+  const records: StoreAction[] = [];
+  const ready = tasks.filter((task) => isReady(view, task));
+  for (const { budget, tasks: own } of byBudget(view, ready, presence)) {
+    const refusal = budget.refusal(cause, own);
+    if (refusal !== undefined) return { refusal };
+    budget.take(cause, own);
+    records.push(...budget.record());
+  }
+  return { actions: [...records, ...steps.actions] };
+}
+
+/** Returns the permission to stop tasks as far as the `pre_start` steps that may use them are concerned. */
+export function grantOfSteps(view: ReadView, tasks: readonly Task[]): Grant {
   const ready = tasks.filter((task) => isReady(view, task));
   const steps = outstandingSteps(view);
   const running = steps.filter(({ isRunning }) => isRunning);
@@ -33,18 +48,11 @@ export function grantStop(
     const user = running.find((step) => mayUse(step.service, service));
     if (user !== undefined) return { refusal: stepReason(user) };
   }
-  const records: StoreAction[] = [];
-  for (const { budget, tasks: own } of byBudget(view, ready, presence)) {
-    const refusal = budget.refusal(cause, own);
-    if (refusal !== undefined) return { refusal };
-    budget.take(cause, own);
-    records.push(...budget.record());
-  }
   // A step starts in a transaction that writes its service, so it cannot start concurrently with this permission.
   // That covers every waiting step, because a task that needs no permission now can be ready before the commit.
   const due = steps.filter(({ isRunning }) => !isRunning);
   const waiting = [...new Set(due.map(({ service }) => service))];
-  return { actions: [...records, ...waiting.map((service) => updateAction('service', service))] };
+  return { actions: waiting.map((service) => updateAction('service', service)) };
 }
 
 /** Groups tasks by the budget that they use. The members of an availability group share one. */

@@ -1,6 +1,5 @@
 // Decides where the tasks of a volume set can start. Only the gate for writing lets them start without their recorded data.
 import {
-  MovePhase,
   NodeAvailability,
   type Service,
   type Task,
@@ -19,7 +18,6 @@ import {
   isLeaving,
   leavesForReboot,
   moveProgress,
-  moveText,
   placedLocations,
 } from '../model/volumes/locations/placed.ts';
 import {
@@ -51,7 +49,7 @@ export type Tie = Readonly<{ kind: 'stay' } | { kind: 'leave'; reason: Reason }>
 /** Returns where the next task of a set can start. */
 export function homeOf(view: LocationView, set: VolumeSet): Home {
   const placed = placedLocations(set);
-  const reason = heldReason(view, set, placed) ?? lossReason(view, set);
+  const reason = lossReason(view, set);
   if (reason !== undefined) return { kind: 'wait', reason };
   const [first, ...others] = placed.filter(({ nodeId }) => !isDown(view.get('node', nodeId)));
   if (first === undefined) return homeOfGroup(view, set);
@@ -75,10 +73,6 @@ export function tieOf(view: LocationView, service: Service, task: Task): Tie | u
   const node = view.get('node', task.nodeId);
   if (set === undefined || node === undefined) return undefined;
   const placed = placedLocations(set);
-  const moving = placed.find(({ move }) => move?.phase === MovePhase.STOPPING);
-  if (moving !== undefined && moving.move?.toNodeId !== task.nodeId) {
-    return { kind: 'leave', reason: { code: 'volume-moving', volume: moving.volume } };
-  }
   const uses = task.localVolumes?.uses ?? [];
   const replaced = set.locations.find(
     ({ volume, nodeId }) => nodeId !== task.nodeId && uses.some(({ name }) => name === volume),
@@ -152,20 +146,6 @@ function isIncidental(set: VolumeSet, volume: string): boolean {
       return kindOf(volume) === 'image' && !isChosenByUser;
     })
   );
-}
-
-/** Returns why no task can start while a volume is copied, by the leader or by the client of an earlier release. */
-function heldReason(
-  view: LocationView,
-  { members }: VolumeSet,
-  placed: readonly VolumeLocation[],
-): string | undefined {
-  const stopping = placed.find(({ move }) => move?.phase === MovePhase.STOPPING);
-  if (stopping !== undefined) return moveText(view, stopping);
-  const held = members.find(({ service, volumes }) =>
-    volumes.includes(service.volumeMove?.volume ?? ''),
-  )?.service.volumeMove;
-  return held && `volume ${held.volume} is being moved to ${hostnameOf(view, held.toNodeId)}`;
 }
 
 /**

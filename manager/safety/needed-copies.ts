@@ -1,6 +1,7 @@
 // Decides which local volumes a node must not prune, although no container mounts them.
 
 import { isOpenPhase } from '../../shared/model/volume/replacement.ts';
+import { usesOfVolume, type VolumeUse } from '../../shared/model/volume/service-volumes.ts';
 import { runningReleases } from '../model/services/releases.ts';
 import { identityOf } from '../model/volumes/locations/identity.ts';
 import type { ReadView } from '../store/types.ts';
@@ -19,11 +20,19 @@ export function isNeededCopy(view: ReadView, volume: string, nodeId: string): bo
     .flatMap(({ carries }) => carries)
     .some((one) => one.nodeId === nodeId && [one.from?.source, one.to?.source].includes(volume));
   return (
+    usesOfCopy(view, volume, nodeId).length > 0 ||
     isLeft ||
     isCarried ||
     isOfService(view, volume, nodeId) ||
     isOfReplacement(view, volume, nodeId)
   );
+}
+
+/** Returns the services whose specs mount a node's volume. */
+export function usesOfCopy(view: ReadView, volume: string, nodeId: string): VolumeUse[] {
+  const locations = view.byKey('location', 'volume', volume);
+  const facts = { services: view.all('service'), locations };
+  return usesOfVolume(facts, volume, view.get('node', nodeId));
 }
 
 /** Reports whether the copy is that of a replica, or the current one of a service that waits at a retired copy. */

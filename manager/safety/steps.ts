@@ -12,7 +12,8 @@ import { replicaTasks } from '../model/services/replica-tasks.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
-import { isReady, slotsOfStoppingMoves } from './availability.ts';
+import { isReady } from './availability.ts';
+import { transferOfService } from './transfers.ts';
 
 /** A service whose steps have not finished. `task` is absent between two steps. */
 export type Step = Readonly<{ service: Service; task: Task | undefined; isRunning: boolean }>;
@@ -67,7 +68,8 @@ export function stepObstacle(view: ReadView, user: Service): string | undefined 
 
 /** Describes a planned stop from which a service has not recovered yet. A node that has failed meanwhile ends the wait. */
 function interruptionOf(view: ReadView, service: Service, user: Service): string | undefined {
-  if (slotsOfStoppingMoves(view, service).size > 0) return 'is moving to another node';
+  if (transferOfService(view, service)?.stopReason.code === 'volume-moving')
+    return 'is moving to another node';
   const tasks = replicaTasks(view, service.id).filter(isActive);
   for (const task of tasks) {
     const node = view.get('node', task.nodeId);

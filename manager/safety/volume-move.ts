@@ -13,14 +13,24 @@ import { hasWrittenData } from '../model/volumes/task-data.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady } from './availability.ts';
 import { CAUSES } from './causes.ts';
-import { type Grant, grantStop } from './grant.ts';
+import { type Grant, grantOfSteps } from './grant.ts';
+import { grantTransfer } from './transfer-stop.ts';
+import type { Transfer } from './transfers.ts';
 
-/** Returns the permission to stop the tasks of a set. */
-export function grantMove(view: ReadView, set: VolumeSet, presence?: Presence): Grant {
+/** Returns the actions that stop the tasks of a set, or the first reason against that. */
+export function grantMove(
+  view: ReadView,
+  set: VolumeSet,
+  transfer: Transfer,
+  presence?: Presence,
+): Grant {
   const initializing = set.members.find((member) => isInitializing(view, member));
   if (initializing !== undefined)
     return { refusal: { code: 'service-initializing', service: nameOf(initializing.service) } };
-  const grant = grantStop(view, 'volume-move', activeTasks(set), presence);
+  const steps = grantOfSteps(view, activeTasks(set));
+  if (steps.refusal !== undefined) return steps;
+  const grant = grantTransfer(view, transfer, { cause: 'volume-move' }, presence);
+  if (grant.refusal !== undefined) return grant;
   // The replacement of an outdated task would get the new version, whose image the destination has not fetched.
   const updated = set.members.find(
     ({ service, tasks }) =>
@@ -32,7 +42,7 @@ export function grantMove(view: ReadView, set: VolumeSet, presence?: Presence): 
           !CAUSES['volume-move'].isExempt(view, service, task),
       ),
   );
-  if (grant.refusal !== undefined || updated === undefined) return grant;
+  if (updated === undefined) return { actions: [...grant.actions, ...steps.actions] };
   return { refusal: { code: 'service-updating', service: nameOf(updated.service) } };
 }
 

@@ -711,6 +711,14 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  'release-conversions': {
+    title: 'conversions as steps of a release',
+    usage:
+      'Automatic. Until all managers support it, the client converts a volume before the release, and `--atomic` does not undo that.',
+    since: '0.6.0',
+    detect: {},
+    requiredInLog: false,
+  },
   'bind-restores': {
     title: 'restores between a bind and a named volume',
     usage: '`shoal backup restore`, if only one of the backup and the volume belongs to a bind.',

@@ -422,6 +422,9 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
         AllowDestructive: false,
         KeepData: false,
         AnonymousVolumes: [{ Service: 'shop_web', Path: '/data' }],
+        Conversions: [
+          { Volume: 'data', ConvertTo: 'local', Labels: {}, SizeBytes: 0, LimitBytes: 0 },
+        ],
         OwnVolumes: ['data'],
         EnvFiles: ['.env'],
         Edit: false,

@@ -1,5 +1,5 @@
 import { returns, type Section } from './operation.ts';
-import { array, boolean, integer, object, oneOf, ref, string } from './schema.ts';
+import { array, boolean, integer, object, oneOf, ref, string, stringMap } from './schema.ts';
 import { CHANGES, READS } from './services.ts';
 
 const SPECS = { 'specs?': boolean('Includes the specs of the services.') };
@@ -49,6 +49,16 @@ const DEPLOYMENT = object({
   'AnonymousVolumes?': array(
     object({ Service: string(), Path: string() }),
     "With `KeepData`, the anonymous volumes to copy. The specs do not show those of an image's `VOLUME`.",
+  ),
+  'Conversions?': array(
+    object({
+      Volume: string(),
+      ConvertTo: oneOf(['replicated', 'local']),
+      'Labels?': stringMap(),
+      'SizeBytes?': integer(),
+      'LimitBytes?': integer(),
+    }),
+    'The volumes that change their kind before any service changes, as in `POST /cluster/volume-replacements`.',
   ),
   'OwnVolumes?': array(string(), 'The cluster volumes that the files declare without `external`.'),
   'EnvFiles?': array(string(), 'The env files that have supplied the variables.'),

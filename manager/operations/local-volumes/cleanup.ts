@@ -16,7 +16,7 @@ import { mountsSource } from '../../safety/retired-data.ts';
 import { removeAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { VolumeFacts } from './copier.ts';
-import type { MoverDeps } from './mover.ts';
+import type { MoverDeps } from './move.ts';
 
 /** Whether a copy that was reported as unwritten before a failover has received data since. */
 type Verdict = 'written' | 'unwritten';

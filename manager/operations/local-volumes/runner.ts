@@ -7,16 +7,28 @@ import { isCordoned } from '../../../shared/maintenance/plan.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import { disruptionOf, isJoining } from '../../model/nodes/node-state.ts';
+import { runningReleases } from '../../model/services/releases.ts';
 import { isLeaving } from '../../model/volumes/locations/placed.ts';
 import { nameOf, peersOf, setOfLocation } from '../../model/volumes/locations/volume-set.ts';
+import { openReplacements } from '../../model/volumes/replacements.ts';
 import type { Change } from '../../store/types.ts';
+import { type CarryDeps, CarryDriver } from './carry.ts';
 import { cleanUp, forgetIfRemoved } from './cleanup.ts';
-import { Mover, type MoverDeps, type Outcome } from './mover.ts';
+import type { MoverDeps } from './move.ts';
+import { Mover } from './mover.ts';
 import { runRecorder } from './recorder.ts';
-import { type ReplacementDeps, runReplacements } from './replace/runner.ts';
+import { type ReplacementDeps, ReplacementDriver } from './replace/driver.ts';
+import { advance, type Failures, type Outcome, type StoredDriver } from './transfer.ts';
+
+export type LocalVolumeDeps = MoverDeps & ReplacementDeps & CarryDeps;
 
 const FORGET_INTERVAL_MS = 600_000;
 const RETRY_PAUSES = { firstMs: 2_000, lastMs: 120_000 };
+/** Somebody waits for a carry or a replacement. */
+const SHORT_PAUSES = { firstMs: 1_000, lastMs: 5_000 };
+/** How often a carry checks whether its release has requested the switch. */
+const IDLE_MS = 100;
+const DISCARD_TIMEOUT_MS = 600_000;
 
 type Workers = Readonly<{
   /** The urgency `now` also ends a backoff, for changes that may have removed the cause of a failure. */
@@ -25,10 +37,7 @@ type Workers = Readonly<{
 }>;
 
 /** Runs the leader's loops for local volumes until `signal` aborts. */
-export async function runLocalVolumes(
-  deps: MoverDeps & ReplacementDeps,
-  signal: AbortSignal,
-): Promise<void> {
+export async function runLocalVolumes(deps: LocalVolumeDeps, signal: AbortSignal): Promise<void> {
   const { store } = deps;
   const mover = new Mover(deps);
   const isFirstOfSet = (id: string) => {
@@ -83,21 +92,56 @@ export async function runLocalVolumes(
   const requestFor = (service: string, urgency: Urgency) => {
     for (const { id } of store.byKey('location', 'service', service)) moves.request(id, urgency);
   };
+  const transfers = new KeyedWorkers(deps.clock, signal);
+  const startTransfers = () => {
+    const start = (key: string, driver: StoredDriver) =>
+      transfers.request(key, () => transferWorker(deps, driver, signal), 'soon');
+    for (const { id } of openReplacements(store)) start(id, new ReplacementDriver(deps, id));
+    for (const release of runningReleases(store))
+      if (release.carries[0]) start(release.carries[0].id, new CarryDriver(deps, release));
+  };
   const unsubscribe = store.onCommit(({ changes }) => {
+    if (changes.some(({ table }) => table === 'cluster' || table === 'release')) startTransfers();
     if (store.count('location') > 0) for (const change of changes) onChange(change);
   });
   try {
     for (const { id } of store.all('location')) moves.request(id);
     for (const { id } of store.byKey('location', 'state', 'cleanup')) cleanups.request(id);
-    await Promise.all([
-      runRecorder(deps, signal),
-      forgetRemoved(deps, recorded, signal),
-      runReplacements(deps, signal),
-    ]);
+    startTransfers();
+    await Promise.all([runRecorder(deps, signal), forgetRemoved(deps, recorded, signal)]);
   } finally {
     unsubscribe();
-    await Promise.all([moves.exited(), cleanups.exited()]);
+    await Promise.all([moves.exited(), cleanups.exited(), transfers.exited()]);
   }
+}
+
+/** Returns the worker that advances a carry or a replacement until it has ended, and then removes its staged copies. */
+function transferWorker(deps: MoverDeps, driver: StoredDriver, signal: AbortSignal): Worker {
+  const { clock, log } = deps;
+  const failures: Failures = {};
+  let retries = 0;
+  const warn = (text: string) => (error: unknown) => {
+    if (!signal.aborted) log.warn(text, { error: messageOf(error) });
+  };
+  return {
+    step: async () => {
+      if (driver.isOpen) {
+        const outcome = await advance(deps, driver, failures, signal).catch(
+          warn('cannot store the failure of a transfer'),
+        );
+        retries = outcome === 'again' || outcome === 'done' ? 0 : retries + 1;
+        if (outcome === 'done') return IDLE_MS;
+        return retries > 0 && driver.isOpen ? doubledMs(retries, SHORT_PAUSES) : 0;
+      }
+      const deadline = new AbortController();
+      const timer = clock.after(DISCARD_TIMEOUT_MS, () => deadline.abort());
+      await driver
+        .discard(AbortSignal.any([signal, deadline.signal]))
+        .catch(warn('cannot remove a staged copy'));
+      timer.cancel();
+      return undefined;
+    },
+  };
 }
 
 /** Returns workers that repeat `step` for a location until it is done, with a backoff after each failure. */

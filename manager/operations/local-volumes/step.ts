@@ -31,7 +31,7 @@ export type Step =
   /** Ends a move that has failed or is no longer needed, if its source is still reachable. */
   | Readonly<{ kind: 'end' }>
   | Readonly<{ kind: 'wait'; problem: string }>
-  | Readonly<{ kind: 'choose' | 'copy' | 'finish'; move: LocationMove }>;
+  | Readonly<{ kind: 'advance'; move: LocationMove }>;
 
 export function nextStep(view: LocationView, set: VolumeSet): Step {
   const placed = placedLocations(set);
@@ -61,11 +61,11 @@ export function nextStep(view: LocationView, set: VolumeSet): Step {
   if (placed.some((one) => one.move?.id !== move.id || one.move.phase !== move.phase)) {
     return { kind: 'begin', problem: 'the services that share the volume have changed' };
   }
-  if (isWaiting && obstacle === undefined) return { kind: 'choose', move };
+  if (isWaiting && obstacle === undefined) return { kind: 'advance', move };
   if (isWaiting && !move.isRequested) return { kind: 'wait', problem: obstacle ?? '' };
   const problem = obstacle ?? destinationObstacle(view, move) ?? disrupted(move.toNodeId);
   if (problem !== undefined) return { kind: 'begin', problem };
-  return { kind: move.phase === MovePhase.COPYING ? 'copy' : 'finish', move };
+  return { kind: 'advance', move };
 }
 
 /** Returns the records with a new move that has no destination yet. An earlier move's copies are discarded. */
@@ -87,10 +87,10 @@ export function dropped({ locations }: VolumeSet, error: string): VolumeLocation
   }));
 }
 
-/** Reports whether a task of the set can still use a volume that is about to move. */
-export function isStillInUse({ members }: VolumeSet, { toNodeId }: LocationMove): boolean {
-  return members.some(({ tasks }) =>
-    tasks.some((task) => isOnNode(task) && task.nodeId !== toNodeId),
+/** Returns the records whose move does not have this problem yet, with the problem. */
+export function withProblem({ locations }: VolumeSet, problem: string): VolumeLocation[] {
+  return locations.flatMap(({ move, ...location }) =>
+    move && move.problem !== problem ? [{ ...location, move: { ...move, problem } }] : [],
   );
 }
 

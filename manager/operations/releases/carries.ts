@@ -22,16 +22,17 @@ import { isAvailabilityRefusal } from '../../../shared/reasons/read.ts';
 import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import { isSuperseded } from '../../../shared/volumes/retired-copies.ts';
 import { isDown, meets } from '../../model/nodes/node-state.ts';
-import { replicaTasks } from '../../model/services/replica-tasks.ts';
+import { REQUIRE_RELEASES } from '../../model/services/releases.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
 import { identityOf } from '../../model/volumes/locations/identity.ts';
 import { slotCount } from '../../model/volumes/locations/slot-volumes.ts';
 import { isActive } from '../../model/volumes/locations/volume-set.ts';
 import { replacementObstacle } from '../../model/volumes/replacements.ts';
 import { grantStop } from '../../safety/grant.ts';
-import { waitsAt } from '../../safety/retired-data.ts';
+import { retiredMounts, waitsAt } from '../../safety/retired-data.ts';
+import { unfinishedText } from '../../safety/transfer-stop.ts';
 import { type Data, dataOf, overlap, sourcesOf } from '../../safety/written-data.ts';
-import { requireAction } from '../../store/tables.ts';
+import { requireAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { hasRecord, lastStarted, type Site, sitesOf, storageAt } from './carry-sites.ts';
 import { historyOf, specsOf } from './history.ts';
@@ -56,6 +57,27 @@ export type Carried = Readonly<{ entries: Entry[]; carries: DataCarry[]; refusal
 
 /** The action that is part of every Raft entry that starts or advances a carry. */
 export const REQUIRE_CARRIES: StoreAction = requireAction('data-carries');
+
+/** Returns the carries on which the leader works now. They have the same phase. */
+export function activeCarries({ carries }: Release): DataCarry[] {
+  if (carries.some(({ failure }) => failure !== undefined)) return [];
+  const phases = [CarryPhase.PENDING, CarryPhase.STOPPING, CarryPhase.STAGED];
+  const open = carries.filter(({ phase, isDue }) => phase !== CarryPhase.STAGED || isDue);
+  const phase = phases.find((one) => open.some((carry) => carry.phase === one));
+  return open.filter((carry) => carry.phase === phase);
+}
+
+/** Returns the actions that change some carries of a release. */
+export function carryActions(
+  release: Release,
+  changed: readonly DataCarry[],
+  change: Partial<DataCarry>,
+): StoreAction[] {
+  const carries = release.carries.map((one) =>
+    changed.some(({ id }) => id === one.id) ? { ...one, ...change } : one,
+  );
+  return [REQUIRE_RELEASES, REQUIRE_CARRIES, updateAction('release', { ...release, carries })];
+}
 
 /** Plans the carries of a request with `keepData`. A renamed service whose data cannot be copied is refused too. */
 export function requestedCarries(
@@ -106,7 +128,7 @@ export function planCarries(
     for (const carry of typeof own === 'string' || problem ? [] : own) {
       const setsAside =
         rules.allowsDestructive ||
-        isRetired(store, carry) ||
+        isRetired(store, carry.from?.source, carry.to?.source) ||
         isOutdated(store, rules.history, carry.to);
       add(carries, { ...carry, setsAside });
     }
@@ -125,10 +147,33 @@ export function reversedReplacements(view: ReadView, failed: Release): Replaceme
     const service = view.byName('service', to?.service ?? '');
     if (phase !== CarryPhase.DONE || !from?.source || !to || !service) return [];
     const task = lastStarted(view, service.id, to.slot, nodeId);
-    const spec = service.spec && task && { ...service.spec, task: task.spec };
-    const hasUsedTarget = spec && storageAt(spec, path, to.slot).name === to.source;
-    return hasUsedTarget ? { service: from.service, former: to.service, path } : [];
+    // Unless steps are outstanding, a task with the new spec can start before the undo has replaced it.
+    const usesTarget = [task?.spec, service.preStart ? undefined : service.spec?.task].some(
+      (one) =>
+        service.spec &&
+        one &&
+        storageAt({ ...service.spec, task: one }, path, to.slot).name === to.source,
+    );
+    return usesTarget ? { service: from.service, former: to.service, path } : [];
   });
+}
+
+/**
+ * Returns the other changes of storage in an undo, which can include those of earlier releases that did not finish. The
+ * data goes back to the original of a carry. Other storage has data of its own, so that the later writes stay behind.
+ */
+export function otherReturns(view: ReadView, failed: Release, entries: readonly Entry[]) {
+  const changes = keptDataFindings(entries, {})
+    .filter((finding) => finding.code === 'data-carried')
+    .filter(({ from }) => !failed.carries.some(({ to }) => to?.source === from.name));
+  const replacements = changes.filter(({ from, to }) => isRetired(view, from.name, to.name));
+  const warnings = changes
+    .filter((one) => one.from.name !== '' && !replacements.includes(one))
+    .map(
+      ({ service, path, from }) =>
+        `${service} returns to its earlier volume at ${path}, and its later writes stay in ${from.name}`,
+    );
+  return { replacements, warnings };
 }
 
 /** Returns a text such as `volume shop_db to volume shop_data on h2`. */
@@ -165,6 +210,13 @@ function carriesOf(
   );
   if (sites.length === 0)
     return `no task shows which node has it. Start ${former.name} with its current mounts first, or add --allow-destructive instead of --keep-data`;
+  const retired = retiredMounts(view, before).find(({ copy }) =>
+    sites.some(({ source }) => source === copy.source),
+  );
+  if (retired !== undefined) {
+    const { copy, identity } = retired;
+    return `${copy.source} lacks later writes, because its data was copied to ${identity.name}. Deploy ${former.name} with ${identity.name} first, or choose the earlier data with "shoal volume use ${copy.source} ${hostnameOf(view, copy.nodeIds[0] ?? '')}"`;
+  }
   const problem = sites.map((site) => siteProblem(view, site, taker, path)).find(Boolean);
   if (problem !== undefined) return problem;
   return sites.map(({ slot, nodeId }) => {
@@ -252,33 +304,23 @@ function conflictOf(
       return `${foreign.name}, which is not part of the stack, writes to it. Remove that service or its mount first`;
   }
   const stopped = new Set([...earlier, ...own].flatMap((one) => [...one.writers, ...one.sharers]));
-  const oneOff = oneOffObstacle(view, [...earlier, ...own]);
-  if (oneOff !== undefined) return oneOff;
   const tasks = entries
-    .flatMap(({ name, live }) => (live && stopped.has(name) ? replicaTasks(view, live.id) : []))
+    .flatMap(({ name, live }) =>
+      live && stopped.has(name) ? [...view.tasksOfService(live.id)] : [],
+    )
     .filter(isActive);
+  const oneOff = tasks.find((task) => isOneOff(task) && isOnNode(task));
+  if (oneOff !== undefined) return unfinishedText(oneOff);
   const refusal = allowsDowntime ? undefined : grantStop(view, 'update', tasks).refusal;
   return refusal && isAvailabilityRefusal(refusal)
     ? `all tasks of ${[...stopped].join(', ')} have to stop together, which leaves too few ready replicas. To accept that, add --allow-downtime`
     : undefined;
 }
 
-/** Returns why the writers cannot stop now. Nothing would start a one-off task again, so no carry stops one. */
-export function oneOffObstacle(view: ReadView, carries: readonly DataCarry[]): string | undefined {
-  const names = new Set(carries.flatMap(({ writers, sharers }) => [...writers, ...sharers]));
-  const task = [...names]
-    .flatMap((name) => [...view.tasksOfService(view.byName('service', name)?.id ?? '')])
-    .find((one) => isOneOff(one) && isOnNode(one) && isActive(one));
-  return (
-    task &&
-    `"shoal run" has a task of ${task.serviceName} running. Wait until it has exited, or interrupt it`
-  );
-}
-
 /** Reports whether the target of a carry is an original of its source, so that it has no data of its own. */
-function isRetired(view: ReadView, { from, to }: DataCarry): boolean {
-  const retired = identityOf(view, from?.source ?? '')?.retired ?? [];
-  return retired.some((copy) => copy.source === to?.source && isSuperseded(copy));
+function isRetired(view: ReadView, from = '', to = ''): boolean {
+  const retired = identityOf(view, from)?.retired ?? [];
+  return retired.some((copy) => copy.source === to && isSuperseded(copy));
 }
 
 /** Adds a carry, or merges it with the one that makes the same copy. */

@@ -58,6 +58,7 @@ export type Plan = Readonly<{
       | 'isEdit'
       | 'envFiles'
       | 'carries'
+      | 'conversions'
     >
   >;
 

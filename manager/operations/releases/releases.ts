@@ -76,6 +76,7 @@ import {
   storageStates,
 } from './sources.ts';
 import { statusOf } from './status.ts';
+import { isConverted, plannedConversions } from './transfers.ts';
 
 export type ReleasesDeps = Pick<ControlDeps, 'store' | 'consensus' | 'clock'> &
   Pick<SourceDeps, 'getFromNode'> &
@@ -345,6 +346,7 @@ async function create(
   const recorder = new Recorder(files.store, random, stack);
   const plan = {
     ...(allowDowntime ? watchingUpdates(carried) : carried),
+    conversions: plannedConversions(deps, caller, deployment?.conversions ?? []),
     ...(deployment && (await sourceFields(files, actor, recorder, request, planned))),
   };
   const timeoutMs = request.timeoutMs + (request.addsStepTimeouts ? stepsTimeoutMs(plan) : 0);
@@ -545,6 +547,10 @@ function isRedundant(
   );
   const names = [...recorded.keys(), ...planned.keys()];
   if (!names.every((name) => isEquivalent(recorded.get(name), planned.get(name)))) return false;
+  const keysOf = (all: Plan['conversions'] = []) =>
+    all.map(({ volume, convertTo }) => `${volume} ${convertTo}`).sort();
+  const open = isRunning(newest) ? newest.conversions.filter((one) => !isConverted(view, one)) : [];
+  if (!sameValue(keysOf(plan.conversions), keysOf(open))) return false;
   if (!isRunning(newest)) {
     const unblocks = allowDowntime && plan.entries.some(({ live }) => isUpdating(live));
     // Only a new release ends the problem of the failure that an automatic rollback has reverted.

@@ -6,7 +6,7 @@ import { secretNamesOf } from '../../../shared/model/secret/versions.ts';
 import { precondition } from '../../model/errors.ts';
 import { isRecreation, isRunning, kindOf, stateOf } from '../../model/services/releases.ts';
 import type { ReadView } from '../../store/types.ts';
-import { planCarries, reversedReplacements } from './carries.ts';
+import { otherReturns, planCarries, reversedReplacements } from './carries.ts';
 import { type Actor, callerOfAuthor, type Draft, draftOf } from './changes.ts';
 import { secondStackRefusals, startFirstWarnings } from './data-checks.ts';
 import type { StackFacts } from './deployment.ts';
@@ -28,6 +28,7 @@ import { keptDataFindings } from './plan-facts.ts';
 import { restoredSpec } from './restored-spec.ts';
 import { type ReturnRules, returnRefusals } from './rollback-checks.ts';
 import type { FoundSources } from './sources.ts';
+import { reversedConversions } from './transfers.ts';
 
 /** The state to which a stack returns. */
 type Return = Readonly<{
@@ -143,7 +144,6 @@ export async function planUndo(
     left: new Map(changed.map((entry) => [entry.name, specLeftBy(store, entry)])),
     undone: suspectSecrets(store, failed),
   });
-  const replacements = reversedReplacements(store, failed);
   const restored = history.find((one) => stateOf(one) === 'deployed');
   // The specs from before superseded releases may never have run together, so only a deployed release shows what is shared.
   const isMixed = failed.services.some(({ baseSpecId, undoSpecId }) => baseSpecId !== undoSpecId);
@@ -155,6 +155,8 @@ export async function planUndo(
     isUndo: true,
   };
   const { possible, omitted } = withoutRefused(store, planned.entries, rules);
+  const others = otherReturns(store, failed, possible);
+  const replacements = [...reversedReplacements(store, failed), ...others.replacements];
   const carried = planCarries(store, possible, replacements, {
     history,
     allowsDestructive: false,
@@ -167,10 +169,17 @@ export async function planUndo(
   const omissions = omitted.map(
     ({ entry, error }) => `${entry.name} is not rolled back: ${error.message}`,
   );
+  const conversions = reversedConversions(store, failed);
+  // A conversion restarts the users of its volume, which the failed release has watched too.
+  const isRestarted = ({ name, action }: Entry) =>
+    conversions.length > 0 &&
+    action === 'keep' &&
+    failed.services.some((one) => one.name === name && one.isWatched && !one.runsOnce);
   return {
     kind: 'undo',
-    entries,
+    entries: entries.map((one) => (isRestarted(one) ? { ...one, isWatched: true } : one)),
     carries: carried.carries,
+    conversions,
     rollbackTo: restored?.number ?? 0,
     sourceId: restored?.sourceId ?? '',
     ownVolumes: restored?.ownVolumes ?? [],
@@ -179,6 +188,7 @@ export async function planUndo(
     omission: omissions[0],
     warnings: [
       ...planned.warnings,
+      ...others.warnings,
       ...carried.refusals.map(
         ({ entry, error }) =>
           `${entry.name} returns to its earlier volume, because ${error.message}`,

@@ -6,9 +6,8 @@ import type { AuditTrail } from '../../api/audit/audit-log.ts';
 import type { Control } from '../../api/control/control.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
-import { isRecreation, isRunning, runningReleases } from '../../model/services/releases.ts';
+import { isRecreation, isRunning, kindOf, runningReleases } from '../../model/services/releases.ts';
 import type { ChangeBatch } from '../../store/types.ts';
-import { CarryRunner } from './carry-runner.ts';
 import { callerOfAuthor, draftOf } from './changes.ts';
 import {
   applyEntry,
@@ -33,8 +32,9 @@ import {
   removedFailure,
   step,
 } from './step.ts';
+import { carryStep, conversionStep, type TransferStep } from './transfers.ts';
 
-export type RunnerDeps = Pick<LeaderDeps, 'store' | 'clock' | 'log' | 'liveness'> &
+export type RunnerDeps = Pick<LeaderDeps, 'store' | 'clock' | 'random' | 'log' | 'liveness'> &
   Pick<SourceDeps, 'getFromNode'> &
   Readonly<{ control: Pick<Control, 'exclusively'>; audit: AuditTrail }>;
 
@@ -74,7 +74,6 @@ export async function runReleases(deps: RunnerDeps, signal: AbortSignal): Promis
 class Runner {
   readonly #deps: RunnerDeps;
   readonly #signal: AbortSignal;
-  readonly #carries: CarryRunner;
   readonly #progress = new Map<string, Progress>();
   /** The stacks whose history may have something to collect. */
   readonly #changed = new Set<string>();
@@ -82,7 +81,6 @@ class Runner {
   constructor(deps: RunnerDeps, signal: AbortSignal) {
     this.#deps = deps;
     this.#signal = signal;
-    this.#carries = new CarryRunner({ ...deps, locked: (work) => this.#locked(work) }, signal);
     for (const table of ['release', 'releaseSpec'] as const)
       for (const { stack } of deps.store.all(table)) this.#changed.add(stack);
   }
@@ -117,7 +115,6 @@ class Runner {
     const expired = expiring.filter(({ expiresAtMs }) => expiresAtMs <= clock.now());
     for (const id of this.#progress.keys())
       if (!running.some((release) => release.id === id)) this.#progress.delete(id);
-    this.#carries.keepOnly(running);
     let hasFailed = false;
     const stacks = [...this.#changed, ...[...running, ...expired].map(({ stack }) => stack)];
     for (const stack of new Set(stacks)) {
@@ -156,7 +153,15 @@ class Runner {
     if (release.expiresAtMs > 0 && release.expiresAtMs <= clock.now())
       return this.#locked((deps) => this.#expire(deps, release));
     if (!isRunning(release)) return;
-    if (await this.#awaitsCarries(release)) return;
+    // An undo reverses the order of a deployment, because the earlier specs may be needed for the earlier kind of a volume.
+    const isUndo = kindOf(release) === 'undo';
+    const converts =
+      !isUndo || release.conversions.some(({ replacementId }) => replacementId !== '');
+    const convert = () => conversionStep(this.#deps, release);
+    if (
+      await this.#awaits(release, (converts ? convert() : undefined) ?? carryStep(store, release))
+    )
+      return;
     const progress = this.#progressOf(release);
     const { memory, effect } = step(
       withRepairsFirst(store, release),
@@ -167,7 +172,12 @@ class Runner {
     );
     progress.memory = memory;
     if (effect === undefined) return;
-    if ('entry' in effect && (await this.#awaitsCarries(release, effect.entry.name))) return;
+    if (
+      'entry' in effect &&
+      (await this.#awaits(release, carryStep(store, release, effect.entry.name)))
+    )
+      return;
+    if (effect.kind === 'finish' && (await this.#awaits(release, convert()))) return;
     const failure =
       effect.kind === 'fail'
         ? effect
@@ -175,13 +185,14 @@ class Runner {
     if (failure !== undefined) await this.#fail(release, failure);
   }
 
-  /** Reports whether data has to be copied before the release can continue, or before it can change the service `next`. */
-  async #awaitsCarries(release: Release, next?: string): Promise<boolean> {
-    const state = this.#carries.advance(release, next);
-    if (state === 'clear') return false;
-    // The duration of a copy does not count towards the timeout of a wait.
+  /** Performs a step that transfers data. Reports whether there is one, so that the release cannot continue yet. */
+  async #awaits(release: Release, next: TransferStep | undefined): Promise<boolean> {
+    if (next === undefined) return false;
+    // The duration of a transfer does not count towards the timeout of a wait.
     this.#progress.delete(release.id);
-    if (state !== 'busy') await this.#fail(release, state);
+    if (next.kind === 'fail') await this.#fail(release, next);
+    else if (next.request.length > 0)
+      await this.#locked(({ writer }) => writer.write(next.request));
     return true;
   }
 

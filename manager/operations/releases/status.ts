@@ -1,17 +1,13 @@
 import type { Caller } from '../../../shared/access/caller.ts';
 import { can } from '../../../shared/access/can.ts';
-import { CarryPhase, type Release, ReleaseAuthor } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type Release, ReleaseAuthor } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { ReleaseStatus } from '../../../shared/gen/shoal/v1/releases.ts';
-import { isOnNode, isWanted } from '../../../shared/model/service/task-state.ts';
 import { isOpen } from '../../../shared/project/deploy/service-state.ts';
 import { subjectOf } from '../../api/control/permissions/method-permissions.ts';
 import { redactServiceSpec } from '../../api/control/reads/redact.ts';
-import { isDown } from '../../model/nodes/node-state.ts';
 import { declaredNeeds, isRunning, stateOf } from '../../model/services/releases.ts';
-import { hostnameOf } from '../../model/volumes/claims.ts';
 import { toStoreObject } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
-import { carryText } from './carries.ts';
 import { subjectOfSpec } from './changes.ts';
 import { canReadSource, sourceOf } from './compose-files.ts';
 import { withRepairsFirst } from './group-repairs.ts';
@@ -19,6 +15,7 @@ import { handoversIn } from './handovers.ts';
 import { modifiedServices, specOf } from './history.ts';
 import { observe } from './observe.ts';
 import { waitOf } from './step.ts';
+import { transferProgress, transfersOf } from './transfer-status.ts';
 
 type StatusOptions = Readonly<{ isNewest: boolean; withSpecs: boolean; withSource?: boolean }>;
 
@@ -49,21 +46,7 @@ export function statusOf(
   ];
   // Only the leader's loop has the monitor periods. If no service is open, the release waits for those of its changes.
   const changed = new Set(services.filter(({ applied }) => applied).map(({ name }) => name));
-  const copying = (isRunning(release) ? release.carries : [])
-    .filter(({ phase }) => phase === CarryPhase.PENDING || phase === CarryPhase.STOPPING)
-    .map((carry) => {
-      const text = `copying ${carry.phase === CarryPhase.PENDING ? '' : 'the last changes from '}${carryText(view, carry)}`;
-      const tasks = view.tasksOfService(
-        view.byName('service', carry.from?.service ?? '')?.id ?? '',
-      );
-      const stopping = [...tasks].find((task) => isOnNode(task) && !isWanted(task.desiredState));
-      const node = view.get('node', carry.nodeId);
-      const notice =
-        node && isDown(node)
-          ? `${hostnameOf(view, node.id)} has the data, and is down. The copy continues when that node is back`
-          : stopping?.status?.err;
-      return { name: carry.to?.service ?? '', text, notice: notice ?? '' };
-    });
+  const copying = isRunning(release) ? transferProgress(view, release) : [];
   const waiting = states.some(isOpen)
     ? states.filter(isOpen)
     : states
@@ -86,6 +69,7 @@ export function statusOf(
       ...release,
       services,
       carries: [],
+      conversions: [],
       omission: undefined,
       author: ReleaseAuthor.fromPartial({ name: release.author?.name ?? '' }),
       needs: withSource && isComplete ? declaredNeeds(view, release) : [],
@@ -102,6 +86,7 @@ export function statusOf(
       ? modifiedServices(view, release).filter((name) => visible.has(name) || isReadable(name))
       : [],
     specs: Object.fromEntries(specs),
+    transfers: isComplete ? transfersOf(view, release) : [],
     waiting: (copying.length > 0 ? copying : waiting)
       .filter(({ name }) => visible.has(name))
       .map(({ name, text, notice = '' }) => ({ name, text, notice })),

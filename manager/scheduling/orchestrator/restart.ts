@@ -4,6 +4,7 @@ import { stopFields } from '../../../shared/reasons/write.ts';
 import { isDrained } from '../../model/nodes/node-state.ts';
 import { isUnderAnalysis } from '../../model/services/canary.ts';
 import { type RestartPolicy, restartPolicyOf } from '../../model/services/service-policy.ts';
+import { wasStoppedForMove } from '../../model/volumes/locations/placed.ts';
 import { rebootEffect } from '../../model/volumes/reboot.ts';
 import type { Exemption } from '../../safety/causes.ts';
 import type { StopApproval } from '../../safety/stop.ts';
@@ -52,7 +53,7 @@ export function superviseSlot(
   removeFallback(draft, slot, context);
 }
 
-/** Creates a replacement for a task that the scheduler preempted. It stays pending until there is capacity. */
+/** Creates a replacement for a task that the scheduler or a transfer has stopped. It stays pending until it can run. */
 export function replacePreempted(
   draft: ServiceDraft,
   service: Service,
@@ -60,9 +61,15 @@ export function replacePreempted(
   context: ServiceContext,
 ): void {
   const { cluster } = context;
-  const last = slot.newest?.task;
-  if (last?.stopReason === undefined || last.desiredState !== TaskState.SHUTDOWN) return;
   if (slot.wanted.length > 0) return;
+  const newest = slot.newest?.task;
+  // A transfer can have stopped a task that had outlived its failed successor.
+  const outlives = ({ task }: Entry) =>
+    wasStoppedForMove(task) &&
+    (!isTerminal(stateOf(task)) || (task.status?.atMs ?? 0) > (newest?.status?.atMs ?? 0));
+  const last = newest?.stopReason === undefined ? slot.entries.find(outlives)?.task : newest;
+  if (last?.desiredState !== TaskState.SHUTDOWN || newest?.desiredState !== TaskState.SHUTDOWN)
+    return;
   if (restartPolicyOf(last).condition === 'none') return;
   const desiredState = mustStopFirst(slot, context) ? TaskState.READY : TaskState.RUNNING;
   draft.create(slot, newReplacement(cluster, service, last, { slot, desiredState }));

@@ -26,11 +26,10 @@ import {
   setOfTask,
   type VolumeSet,
 } from '../../model/volumes/locations/volume-set.ts';
-import { carryHoldOf } from '../../safety/carried-data.ts';
 import { type Home, homeOf } from '../../safety/home.ts';
-import { replacementHoldOf } from '../../safety/replaced-data.ts';
 import { retiredHoldOf } from '../../safety/retired-data.ts';
 import { oneOffHoldOf } from '../../safety/step-writers.ts';
+import { holdingTransfers, outdatedHoldOf } from '../../safety/transfers.ts';
 import { labelFilterKey } from '../../store/indexes.ts';
 import type { ReadView } from '../../store/types.ts';
 import { affinityRulesOf } from './affinity.ts';
@@ -133,13 +132,13 @@ export function separateGroupOf(
     ),
     rules: cluster.rulesOf(first.serviceId),
     ...(isElastic(service) && { isElastic: true }),
-    volumeMove: store.get('service', first.serviceId)?.volumeMove,
+    transfers: service && holdingTransfers(store, service),
     hold: store.get('service', first.serviceId)?.hold?.reason,
     dataHold:
-      (service && carryHoldOf(store, service, first)) ??
+      (service && outdatedHoldOf(store, service, first)) ??
       tasks
         .values()
-        .map((task) => replacementHoldOf(store, task) ?? oneOffHoldOf(store, task))
+        .map((task) => oneOffHoldOf(store, task))
         .find(Boolean) ??
       retiredHoldOf(store, tasks),
     idleCopies: service && idleCopiesFor(store, service, tasks),

@@ -1,4 +1,4 @@
-import type { Node, Task, VolumeMove } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Node, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { other, type Reason } from '../../../shared/reasons/codes.ts';
 import type { NetworkCapability, TaskContext } from '../../../shared/version-gates/table.ts';
@@ -6,6 +6,7 @@ import type { PlacementRules } from '../../model/services/placement-labels.ts';
 import type { StorageView } from '../../model/volumes/claims.ts';
 import type { VolumeSet } from '../../model/volumes/locations/volume-set.ts';
 import type { Home } from '../../safety/home.ts';
+import type { Transfer } from '../../safety/transfers.ts';
 import type { AffinityRule } from './affinity.ts';
 import type { Domain } from './candidate-index.ts';
 import type { ClusterView } from './cluster-view.ts';
@@ -47,9 +48,9 @@ export type Group = Readonly<{
   outgoing?: ReadonlyMap<string, number> | undefined;
   /** Set if the task creates local volumes for a stack. `nodeId` is where the stack already has some. */
   stackData?: Readonly<{ stack: string; nodeId: string | undefined }> | undefined;
-  /** The volume move in progress. Tasks whose volumes are on its source node wait until the copy has finished. */
-  volumeMove?: VolumeMove | undefined;
-  /** Set if the tasks would write to data that is carried over to another volume. */
+  /** The transfers whose data is switching. The tasks that they cover wait. */
+  transfers?: readonly Pick<Transfer, 'covers' | 'holdReason'>[] | undefined;
+  /** Set if all tasks would use outdated data, or that of a server in a one-off task. */
   dataHold?: Reason | undefined;
   /** For the tasks of new slots, the nodes with a copy of their volumes that no replica uses, by task id. */
   idleCopies?: ReadonlyMap<string, string> | undefined;
@@ -183,6 +184,17 @@ export class Planner {
 
   /** Returns a decision for each task of the group. */
   place(group: Group): Decision[] {
+    if (!group.transfers?.length || group.hold !== undefined) return this.#placeFree(group);
+    const held: Decision[] = [];
+    const tasks = group.tasks.filter((task) => {
+      const transfer = group.transfers?.find(({ covers }) => covers(task));
+      if (transfer) held.push({ kind: 'wait', task, group, ...refusalFor(transfer.holdReason) });
+      return transfer === undefined;
+    });
+    return [...held, ...this.#placeFree(held.length === 0 ? group : { ...group, tasks })];
+  }
+
+  #placeFree(group: Group): Decision[] {
     const [first] = group.tasks;
     if (first === undefined) return [];
     const hold: Reason | undefined =
@@ -325,17 +337,6 @@ export class Planner {
     return group.tasks.filter((task) => {
       const nodeId = task.volumeNodeId ?? group.idleCopies?.get(task.id);
       if (nodeId === undefined) return true;
-      if (nodeId === group.volumeMove?.fromNodeId) {
-        const { volume, toNodeId } = group.volumeMove;
-        const to = cluster.node(toNodeId)?.description?.hostname ?? toNodeId;
-        decisions.push({
-          kind: 'wait',
-          task,
-          group,
-          ...refusalFor({ code: 'move-running', volume, to }),
-        });
-        return false;
-      }
       const node = cluster.node(nodeId);
       const seen = node && { node, usage: cluster.usage(node.id) };
       const failed = seen && filters.find((filter) => !filter.passes(seen));

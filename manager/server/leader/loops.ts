@@ -17,9 +17,7 @@ import {
   type VerificationDeps,
 } from '../../operations/backups/verification.ts';
 import { type HostPoolDeps, runHostPool } from '../../operations/host-pool/runner.ts';
-import type { MoverDeps } from '../../operations/local-volumes/mover.ts';
-import type { ReplacementDeps } from '../../operations/local-volumes/replace/runner.ts';
-import { runLocalVolumes } from '../../operations/local-volumes/runner.ts';
+import { type LocalVolumeDeps, runLocalVolumes } from '../../operations/local-volumes/runner.ts';
 import { runMaintenance } from '../../operations/maintenance/runner.ts';
 import { type RunnerDeps, runReleases } from '../../operations/releases/runner.ts';
 import { runProblems } from '../../problems/runner.ts';
@@ -55,8 +53,7 @@ export type LeaderPorts = SharedComponents &
   DnsDeps &
   EventsDeps &
   HostPoolDeps &
-  MoverDeps &
-  ReplacementDeps &
+  LocalVolumeDeps &
   Readonly<{
     consensus: Pick<Consensus, 'status' | 'onStatus'>;
     controller: CsiController;

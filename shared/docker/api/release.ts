@@ -39,6 +39,8 @@ export type ReleaseJson = Readonly<{
   Warnings: readonly string[];
   /** The stack's services in the caller's scope. */
   Services: readonly ReleaseServiceJson[];
+  /** The data that the release copies or converts. Present if there is any, and the caller can read all services. */
+  Transfers?: readonly ReleaseTransferJson[];
   /** The services that were changed, removed or added after the release. It is empty except for the newest release. */
   Modified: readonly string[];
   /** The services that a release in progress waits for. */
@@ -70,6 +72,18 @@ export type StackSourceJson = Readonly<{
   Variables: StringMap;
   /** All files other than Compose files. They are stored in the same secret. */
   EnvFiles: StringMap;
+}>;
+
+export type ReleaseTransferJson = Readonly<{
+  Kind: 'copy' | 'conversion';
+  /** A volume or a host path. For an anonymous volume, its path in the container. */
+  From: string;
+  /** The target of a copy, or `replicated` or `local`. */
+  To: string;
+  /** The node that has done the work. Empty until it is done, and after the result of a conversion was forgotten. */
+  NodeName: string;
+  /** The volume with the old copy of a conversion. */
+  SetAside: string;
 }>;
 
 export type ReleaseServiceJson = Readonly<{

@@ -9,6 +9,7 @@ import type {
 } from '../../docker/api/release.ts';
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import type { ServiceJson } from '../../docker/api/swarm.ts';
+import type { VolumeContentJson } from '../../docker/api/volume-replacement.ts';
 import type { Finding } from '../changes/findings.ts';
 import type { Need } from '../compose/stack.ts';
 import type { ClusterApi } from './apply.ts';
@@ -23,6 +24,8 @@ export type ReleaseRequest = Readonly<{
   needs: readonly Need[];
   /** The files to store with the release. The cluster must have the feature `stack-sources`. */
   source?: StackSourceJson | undefined;
+  /** The cluster must have the feature `release-conversions`, unless the list is empty. */
+  conversions?: readonly VolumeContentJson[];
   note?: string | undefined;
   atomic?: boolean | undefined;
   allowDowntime?: boolean | undefined;
@@ -135,6 +138,7 @@ async function bodyOf(
     Atomic: options.atomic,
     TimeoutMs: options.timeoutMs,
     ExpiresInMs: options.expiresInMs,
+    ...(options.conversions?.length && { Conversions: options.conversions }),
     ...(options.allowDowntime && { AllowDowntime: true }),
     ...(options.allowSharedVolumes && { AllowSharedVolumes: true }),
     ...(options.plan && {
@@ -171,7 +175,18 @@ async function specAfter(
 }
 
 /** Summarizes the changes of a release for its row in the history. */
-export function changesText({ Stack, Kind, RollbackTo, Services }: ReleaseJson): string {
+export function changesText(release: ReleaseJson): string {
+  const transfers = new Set(
+    release.Transfers?.map(({ Kind, From, To }) =>
+      Kind === 'copy' ? `copy ${From} to ${To}` : `convert ${From} to ${To}`,
+    ),
+  );
+  const listed =
+    transfers.size > MAX_LISTED_SERVICES ? [`${transfers.size} transfers of data`] : transfers;
+  return [servicesText(release), ...listed].filter(Boolean).join('; ') || 'none';
+}
+
+function servicesText({ Stack, Kind, RollbackTo, Services }: ReleaseJson): string {
   if (Kind === 'baseline') return 'existing services';
   const target = RollbackTo ? ` to ${RollbackTo}` : '';
   if (Kind !== 'deploy') return `${Kind === 'undo' ? 'automatic ' : ''}rollback${target}`;
@@ -179,5 +194,5 @@ export function changesText({ Stack, Kind, RollbackTo, Services }: ReleaseJson):
     Name.startsWith(`${Stack}_`) ? Name.slice(Stack.length + 1) : Name,
   );
   if (names.length > MAX_LISTED_SERVICES) return `${names.length} services`;
-  return names.join(', ') || 'none';
+  return names.join(', ');
 }

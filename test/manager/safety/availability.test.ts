@@ -3,9 +3,11 @@ import { StopBudget } from '../../../manager/safety/availability.ts';
 import type { StopCause } from '../../../manager/safety/causes.ts';
 import { grantStop } from '../../../manager/safety/grant.ts';
 import { rebootInterruptions, rebootRefusal } from '../../../manager/safety/reboot.ts';
+import { moveTransfer } from '../../../manager/safety/transfers.ts';
 import { grantMove } from '../../../manager/safety/volume-move.ts';
 import { taskDesiredStateAction } from '../../../manager/store/desired-state.ts';
 import {
+  LocationMove,
   MovePhase,
   NodeAvailability,
   NodeState,
@@ -82,7 +84,6 @@ const REFUSED: Record<string, Case> = {
   'another member is being stopped': { tasks: third({ desiredState: TaskState.SHUTDOWN }) },
   'another member has no task': { tasks: (service) => readyOn(service, ['h1', 'h2']) },
   'a reboot has been granted': { objects: inPhase('stopping') },
-  'a volume move has been granted': { objects: moving(MovePhase.STOPPING) },
   'two members share the node': {
     cause: 'reboot',
     tasks: (service) => readyOn(service, ['h1', 'h1', 'h2']),
@@ -266,11 +267,10 @@ test('a volume move does not stop a Compose task that may be initializing its da
   const refusal = (labels: Record<string, string>, status: { state: TaskState }) => {
     const service = database({ ...replicas(1), labels });
     const tasks = [taskOf(service, { slot: 1, nodeId: 'h1', serviceLabels: labels, status })];
-    return grantMove(storeOf({ service: [service], task: tasks }), {
-      members: [{ service, slot: 1, tasks, volumes: ['data-1'] }],
-      locations: [],
-      policy: 'follow',
-    }).refusal;
+    const store = storeOf({ service: [service], task: tasks });
+    const members = [{ service, slot: 1, tasks, volumes: ['data-1'] }];
+    const set = { members, locations: [], policy: 'follow' } as const;
+    return grantMove(store, set, moveTransfer(store, set, LocationMove.create())).refusal;
   };
   const [compose, starting] = [{ [LIFECYCLE_LABEL]: 'compose' }, { state: TaskState.STARTING }];
   t.deepEqual(refusal(compose, starting), { code: 'service-initializing', service: 'db' });

@@ -17,6 +17,7 @@ test('every name that was ever announced is still announced', (t) => {
   const unreleased: readonly string[] = [
     'working-versions',
     'data-identity',
+    'release-conversions',
     'bind-restores',
     'task-sizes',
     'default-rebalancing',

@@ -141,12 +141,12 @@ export class Client {
   }
 
   /** Changes a service directly, as `docker service update` does. */
-  async update(
+  update(
     name: string,
     edit: (spec: ServiceSpec) => ServiceSpec,
     more: Shape<typeof UpdateRequest> = {},
-  ): Promise<void> {
-    await this.call((control) => {
+  ) {
+    return this.call((control) => {
       const { id, meta, spec } = this.service(name) ?? notFound(name);
       const object = { kind: { $case: 'service', value: { spec: spec && edit(spec) } } } as const;
       return control.update(

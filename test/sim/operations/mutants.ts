@@ -80,6 +80,7 @@ const ORCHESTRATOR = 'manager/scheduling/orchestrator';
 const PLAN = 'manager/operations/maintenance';
 const PROBLEMS = 'manager/problems';
 const MOVER = 'manager/operations/local-volumes/mover.ts';
+const MOVE = 'manager/operations/local-volumes/move.ts';
 const CLEANUP = 'manager/operations/local-volumes/cleanup.ts';
 const HOME = 'manager/safety/home.ts';
 const GATE = 'manager/safety/write-gate.ts';
@@ -114,7 +115,6 @@ function ignored(blocker: string, violation: RegExp, trials: Trials, trial?: num
 // biome-ignore format: one bug per line
 const AVAILABILITY: readonly Row[] = [
   ['any number of replicas can stop', BUDGET, 'lost <= this.spare', 'true', UNAVAILABLE, story('two nodes are drained')],
-  ['the stop that a move was granted is not counted', BUDGET, 'moving.has(task.slot)', 'false', UNAVAILABLE, story('a move is decided while the permission of another is in flight')],
   ['the stop that a reboot was granted is not counted', BUDGET, "stopsAllTasks(view.get('node', task.nodeId))", 'false', UNAVAILABLE, story('a move is decided while the permission of a reboot is in flight')],
   ['a task on a down node is stopped although nothing can replace it', `${ORCHESTRATOR}/restart.ts`, 'isKept(service, slot, entry, context)', 'false', /kept running was replaced|nothing can replace/, story('two members are marked as down although they keep running')],
   ['a task counts as ready as soon as its node returns', BUDGET, 'kept.has(task.id) || presence?.isConfirmed(task) === false', 'false', UNAVAILABLE, story('a node returns during a drain, and reports the exit of its member late')],
@@ -128,7 +128,7 @@ const AVAILABILITY: readonly Row[] = [
   ['an eviction needs no permission', BUDGET, IS_GUARDED, `${IS_GUARDED} && cause !== 'drain'`, UNAVAILABLE, story('both nodes of a service with a bind are drained at once')],
   ['a handover needs no permission', `${ORCHESTRATOR}/handover.ts`, 'const cause = context.leaving(', 'if (draft.budget) draft.budget.guards = () => false; const cause = context.leaving(', UNAVAILABLE, story('a replica crashes while the replacement of another is prepared')],
   ['a task that restarts in place is drained without a permission', `${ORCHESTRATOR}/permit.ts`, "const cause = reason === 'drained'", "budgetOf(draft, draft.service, context).guards = () => false; const cause = reason === 'drained'", UNAVAILABLE, story('a node that waits for its reboot is drained while another replica restarts')],
-  ['a move needs no permission', MOVER, 'actions === undefined ||', '', UNAVAILABLE, story('a node is drained while another reboots')],
+  ['a move needs no permission', 'manager/safety/volume-move.ts', "{ cause: 'volume-move' }", "{ cause: 'volume-move', exempt: transfer.users() }", UNAVAILABLE, story('a node is drained while another reboots')],
   ['a reboot needs no permission', `${PLAN}/node-step.ts`, 'checks.grant(node).refusal', 'undefined', UNAVAILABLE, story('a member is added while a node waits for load balancers')],
   ['a reboot does not record its permission', `${PLAN}/runner.ts`, '...permissions', '...[]', UNAVAILABLE, story('a move is decided while the permission of a reboot is in flight')],
   ['preemption needs no permission', 'manager/scheduling/scheduler/occupancy.ts', 'new StopBudget(', 'new (class extends StopBudget { get spare() { return 99; } })(', UNAVAILABLE, story('a service with a higher priority needs all nodes')],
@@ -155,7 +155,7 @@ const ROWS: readonly Row[] = [
   // The last working copy
   ['a task does not wait for its replacement', 'manager/safety/working-copy.ts', "if (cause === 'constraint' ||", 'if (true ||', /before its replacement/, story('a node becomes unreachable while the other nodes lack the image')],
   ['any replacement counts as prepared', 'manager/safety/working-copy.ts', 'task.status?.state !== TaskState.READY || node === undefined || isDown(node)) return false;', 'true) return true;', /before its replacement/, story('a node becomes unreachable while the other nodes lack the image')],
-  ['a move does not fetch the image', MOVER, 'isSupported ? images : []', '[]', /has its image/, story('a volume has to move while the other nodes lack the image')],
+  ['a move does not fetch the image', MOVE, 'isSupported ? images : []', '[]', /has its image/, story('a volume has to move while the other nodes lack the image')],
   // Blockers
   ignored('Label', /despite its label/, story('a node with the label is to reboot')),
   ignored('Step', /despite the step/, story('a database is to be upgraded during a migration')),
@@ -178,7 +178,6 @@ const ROWS: readonly Row[] = [
   ['a move stops a database under a step', 'manager/safety/grant.ts', 'if (user !== undefined) return', 'if (false) return', /under the running step/, story('a volume is to move during a migration')],
   ['a drain stops a database under a step', `${ORCHESTRATOR}/permit.ts`, 'holdsData ?', 'false ?', /under the running step/, story('a task with a bind is drained during a migration')],
   ['preemption stops a database under a step', 'manager/scheduling/scheduler/occupancy.ts', ' || this.#isUsedByStep(service)', '', /under the running step/, story('a service with a higher priority needs the node of a database during a migration')],
-  ['a move of a task that is not ready ignores a waiting step', 'manager/safety/grant.ts', '=> !isRunning)', '=> !isRunning && ready.length > 0)', /is being stopped|under the running step/, story('a database becomes ready, and a migration due, while the permission of its move is in flight')],
   ['a step does not wait for a reboot', `${ORCHESTRATOR}/pre-start.ts`, 'isDue ? stepObstacle(', 'false ? stepObstacle(', /reboot interrupts|is being stopped/, story('a migration is due while the tasks of a rebooting node stop')],
   ['a backup does not wait for a reboot', 'manager/operations/backups/runner.ts', 'if (!stored()) return true;', 'return true;', /interrupts a backup|lacks the volume/, story('a backup is due during a reboot')],
   ['a move does not wait for a reboot', 'manager/operations/local-volumes/step.ts', '(isStopping ? undefined :', '(true ? undefined :', /during the maintenance/, story('a volume is to leave a node that is being rebooted')],
@@ -199,7 +198,7 @@ const ROWS: readonly Row[] = [
   ["a one-off task can have the replicas' command", GATE, ' && !it.isReplicaCommand', '', /was not refused|starts while/, story('a one-off task has the command of a running database')],
   ['a replica starts beside a one-off server', 'manager/safety/step-writers.ts', 'if (isPreStart(task)) return undefined;', 'return undefined;', TWO_WRITERS, story('a database is scaled up while a one-off task runs its server')],
   ['a second stack needs no flag', GATE, '(it) => it.isAllowed', '() => true', TWO_WRITERS, story('a second stack names the same volume')],
-  ['a failed move ends before its source has responded', MOVER, 'await this.#reachSources(set, signal);', '', LOST, story('the source of a requested move is lost')],
+  ['a failed move ends before its source has responded', MOVER, 'await reachSources(this.#deps, set, signal);', '', LOST, story('the source of a requested move is lost')],
   ['a cancelled move ends before its source has responded', 'manager/api/control/volumes/volume-locations.ts', 'move: LocationMove.fromPartial({ id, isInUse: one.move?.isInUse === true }),', '', LOST, story('a move is cancelled after its source was lost')],
   // One writer, and deferred work
   ['a service does not wait for the former writer', `${RELEASE}/step.ts`, 'handovers.formerWriter(name) === undefined', 'true', TWO_WRITERS, story('a service is renamed atomically, and the renaming is rolled back')],
@@ -222,8 +221,8 @@ const ROWS: readonly Row[] = [
   ['an undo forgets a superseded removal', `${RELEASE}/deployment.ts`, ', ...removed])', '])', /the stack has/, story('a failing release supersedes a renaming')],
   ['failed releases displace successful ones', `${RELEASE}/retention.ts`, ' ...targets,', '', /out of the history/, story('many releases fail in a row')],
   // The steps of a move
-  ['the final pass is skipped', MOVER, 'isDone = await isInPlace()', 'isDone = true', LOST, KILLS],
-  ['a task starts during the final pass', HOME, 'if (stopping !== undefined)', 'if (0)', /to settle/, KILLS],
+  ['the final pass is skipped', MOVE, 'isDone = await isInPlace()', 'isDone = true', LOST, KILLS],
+  ['a task starts during the final pass', 'manager/safety/transfers.ts', '    ...moves,', '', /to settle/, KILLS],
   ['the deadline of a drain stops a task with a volume', `${ORCHESTRATOR}/departure.ts`, '|| localTie(cluster, service, task) !== undefined', '', /stopped before/, KILLS],
   ['prefer gives up on a move', HOME, EXPECTED, 'isArriving ||', LOST, KILLS, 4],
   ['prefer gives up on an arrival', HOME, EXPECTED, 'move !== undefined ||', LOST, KILLS, 155],
@@ -231,7 +230,7 @@ const ROWS: readonly Row[] = [
   ['an abandoned copy is not marked', CLEANUP, '|| facts.copyId === copyId', '', /is not marked/, KILLS, 119],
   ['a placement group is ignored', 'manager/model/volumes/locations/volume-set.ts', 'if (group === undefined)', 'if (1)', /group is split|has lost writes/, KILLS],
   ['follow does not wait for its node', HOME, 'policy: set.policy', "policy: 'prefer'", LOST, MOVES],
-  ['all moves have one copy id', MOVER, 'newId(this.#deps.random)', "'same'", /to settle|has lost writes/, MOVES],
+  ['all moves have one copy id', 'manager/operations/local-volumes/step.ts', 'fromPartial({ id, problem', "fromPartial({ id: 'same', problem", /to settle|has lost writes/, MOVES],
   // The steps of a plan
   ['the leader is upgraded first', `${PLAN}/step.ts`, 'id !== leaderId', 'id === leaderId', /precedes a follower/, plan('upgrade')],
   ['an upgrade starts with a batch of workers', `${PLAN}/step.ts`, '&& isProven ?', '?', /too many nodes/, plan('upgrade')],
@@ -247,8 +246,7 @@ const ROWS: readonly Row[] = [
   ['a host reboots again after its reboot', FOLLOWER, 'order.bootId !== this.#state.bootId', 'false', /rebooted twice|running tasks|marked as down/, plan('reboot')],
   ['an installer that is running is restarted', FOLLOWER, "if (installation === 'running') continue;\n      if (installation !== 'absent')", "if (installation === 'running' && hasStarted) continue;\n      if (typeof installation !== 'string')", /ran twice|marked as down/, plan('upgrade')],
   // Conversions
-  ['a conversion has no final pass', `${REPLACE}/runner.ts`, 'await this.#carry(target, true, this.#signal);', '', LOST, CONVERSION],
-  ['the final pass of a conversion does not wait for the tasks', `${REPLACE}/runner.ts`, 'if (await this.#stopUsers(replacement)) return;', '', LOST, CONVERSION],
+  ['a conversion has no final pass', `${REPLACE}/driver.ts`, 'await this.#carry(target, true, signal);', '', LOST, CONVERSION],
   ['a conversion ends before the second copy is current', `${REPLACE}/staged-volume.ts`, ' || isRedundant(record)', ' || true', /waiting for the failover/, CONVERSION],
   ['the former spec of a service keeps the old copy', `${REPLACE}/exchange.ts`, 'convertedSpec(service.previousSpec, conversions)', 'service.previousSpec', /has lost writes|rollback is refused/, CONVERSION],
   ['volumes that are used together get their copies on different nodes', `${REPLICATED}/placement.ts`, '-siblingsOn(view, needs.spec, node, other),', '', /waiting for the failover|different nodes/, CONVERSION],

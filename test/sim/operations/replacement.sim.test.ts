@@ -178,6 +178,22 @@ test('the data of a member is replaced only while its group can spare it', async
   t.deepEqual(world.violations, []);
 });
 
+test('the data of one replica is replaced only while its service can spare it', async (t) => {
+  const world = await startWorkers();
+  const client = new Client(world);
+  const labels = { 'shoal.place-volume': 'follow' };
+  await client.start(
+    serviceSpec('db', 'db:1', { replicas: 3, data: ['db-{{.Task.Slot}}'], labels }),
+  );
+  await world.cutOff(client.nodesOf('db')[0] ?? '');
+  await client.replaceVolumes({ id: ID, volumes: [{ volume: 'db-2' }] });
+  await world.run(20_000);
+  t.regex(world.store.cluster()?.volumeReplacements[0]?.problem ?? '', /service scale db=0/);
+  await client.update('db', (spec) => withReplicas(spec, 0));
+  await world.until('the end', () => phaseOf(world) === 'done');
+  t.deepEqual(world.violations, []);
+});
+
 test('the data of one member or of all is replaced at once, but not that of two', async (t) => {
   await t.throwsAsync((await startGroup()).empty('db1', 'db2'), { message: /stop together/ });
   for (const names of [['db1'], ['db1', 'db2', 'db3']]) {

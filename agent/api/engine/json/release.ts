@@ -9,6 +9,7 @@ import {
   Release,
   type ReleaseNeed,
   ReleaseSource,
+  type VolumeConversion,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type {
   PlanFacts,
@@ -47,6 +48,18 @@ const need = exact<ReleaseNeed>({
   until: ['Until', text],
   isOptional: ['Optional', flag],
 });
+
+const conversion = via(
+  exact<Omit<VolumeConversion, 'replacementId'>>({
+    volume: ['Volume', text],
+    convertTo: ['ConvertTo', text],
+    labels: ['Labels', textMap],
+    sizeBytes: ['SizeBytes', uint64],
+    limitBytes: ['LimitBytes', uint64],
+  }),
+  (one): VolumeConversion => ({ ...one, replacementId: '' }),
+  (one) => one,
+);
 
 type SourceBody = Omit<ReleaseSource, 'secretId'> & Omit<StackSource, 'files'>;
 
@@ -100,6 +113,7 @@ export const deploymentBody = exact<
     allowSharedVolumes: boolean;
     ownVolumes: string[];
     anonymousVolumes: ServicePath[];
+    conversions: VolumeConversion[];
     isEdit: boolean;
     envFiles: EnvFileNames | undefined;
     expiresInMs: number | undefined;
@@ -116,6 +130,7 @@ export const deploymentBody = exact<
     'AnonymousVolumes',
     list(exact<ServicePath>({ service: ['Service', text], path: ['Path', text] })),
   ],
+  conversions: ['Conversions', list(conversion)],
   isEdit: ['Edit', flag],
   envFiles: [
     'EnvFiles',
@@ -184,6 +199,15 @@ export function releaseJson(status: ReleaseStatus): ReleaseJson {
         Applied: applied,
         ...(spec && { Spec: serviceSpec.encode(shownSpec(spec)) as ServiceSpecJson }),
       };
+    }),
+    ...(status.transfers.length > 0 && {
+      Transfers: status.transfers.map((one) => ({
+        Kind: one.kind === 'copy' ? 'copy' : 'conversion',
+        From: one.from,
+        To: one.to,
+        NodeName: one.nodeName,
+        SetAside: one.setAside,
+      })),
     }),
     Modified: modified,
     Waiting: waiting.map(({ name, text, notice }) => ({ Name: name, Text: text, Notice: notice })),

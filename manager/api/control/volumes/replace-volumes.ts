@@ -9,10 +9,10 @@ import {
   type Node,
   NodeAvailability,
   ReplacedVolume,
+  type Task,
   type VolumeLocation,
   VolumeReplacement,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { layoutChange } from '../../../../shared/model/volume/derived-volumes.ts';
 import { isCancellablePhase } from '../../../../shared/model/volume/replacement.ts';
 import { isVolumeName, setAsideName } from '../../../../shared/model/volume/volume-name.ts';
@@ -31,9 +31,9 @@ import {
   openReplacements,
   replacementActions,
 } from '../../../model/volumes/replacements.ts';
-import { isReady } from '../../../safety/availability.ts';
 import { byBudget } from '../../../safety/grant.ts';
-import { needsGroupPermit, runsOnce, usersOfReplaced } from '../../../safety/replaced-data.ts';
+import { replacementTerms, runningUsers } from '../../../safety/transfer-stop.ts';
+import { replacementTransfer } from '../../../safety/transfers.ts';
 import { volumesOf } from '../../../safety/written-data.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
@@ -57,7 +57,7 @@ export async function replaceVolumes(
     if (cluster === undefined) throw precondition('the cluster is not initialized yet');
     const known = cluster.volumeReplacements.find(({ id }) => id === request.id);
     if (known !== undefined && (!request.cancel || known.phase === 'failed')) return known;
-    const changed = request.cancel ? cancelled(known) : started(deps, request);
+    const changed = request.cancel ? cancelled(known) : newReplacement(deps, request);
     const others = request.cancel ? [] : superseded(store, changed);
     await writer.write(replacementActions(cluster, [...others, changed]), signal);
     return changed;
@@ -82,17 +82,19 @@ function superseded(view: ReadView, { volumes }: VolumeReplacement): VolumeRepla
 }
 
 /** Refuses a replacement for which an availability group can never give its permit. For any other, the runner waits. */
-function checkGroups(view: ReadView, volumes: VolumeReplacement['volumes']): void {
-  const members = usersOfReplaced(view, { volumes }).filter(
-    (task) => isReady(view, task) && needsGroupPermit(view, { volumes }, task),
+function checkGroups(view: ReadView, replacement: VolumeReplacement, users: readonly Task[]): void {
+  const { exempt } = replacementTerms(view, replacement);
+  const members = users.filter((task) => !exempt.includes(task));
+  const together = byBudget(view, members).find(
+    ({ tasks }) => new Set(tasks.map(({ serviceId }) => serviceId)).size > 1,
   );
-  const together = byBudget(view, members).find(({ tasks }) => tasks.length > 1);
   if (together === undefined) return;
   const services = [...new Set(together.tasks.map(({ serviceName }) => serviceName))].join(', ');
   throw new ReasonError('failed-precondition', { code: 'members-together', services });
 }
 
-function started(
+/** Returns the record of a requested replacement. Throws if it is refused. */
+export function newReplacement(
   { store: view, clock, random }: Pick<ControlDeps, 'store' | 'clock' | 'random'>,
   { id, volumes: contents }: ReplaceVolumesRequest,
 ): VolumeReplacement {
@@ -110,28 +112,29 @@ function started(
   );
   const repeated = volumes.find((_, at) => places.indexOf(places[at] ?? '') < at);
   if (repeated !== undefined) throw invalid(`volume ${repeated.volume} is given more than once`);
-  const once = usersOfReplaced(view, { volumes }).find(
-    (task) =>
-      isWanted(task.desiredState) && task.spec?.restart?.condition === 'none' && !runsOnce(task),
+  const replacement = VolumeReplacement.fromPartial({
+    id,
+    phase: 'filling',
+    volumes,
+    startedAtMs: nowMs,
+  });
+  const transfer = replacementTransfer(view, replacement);
+  const users = runningUsers(transfer);
+  const once = users.find(
+    (task) => task.spec?.restart?.condition === 'none' && !transfer.awaits(task),
   );
   if (once !== undefined)
     throw precondition(
       `the tasks of service ${once.serviceName} are not restarted: run "shoal service scale ${once.serviceName}=0" first, and scale it up afterwards`,
     );
-  checkGroups(view, volumes);
+  checkGroups(view, replacement, users);
   const mounted = new Set([...view.all('service')].flatMap(({ spec }) => volumesOf(spec)));
   const warnings = volumes.flatMap(({ volume, locationId, spec, isConversion }) =>
     locationId !== '' || mounted.has(volume) || spec || isConversion
       ? []
       : `no service uses volume ${volume}`,
   );
-  return VolumeReplacement.fromPartial({
-    id,
-    phase: 'filling',
-    volumes,
-    warnings,
-    startedAtMs: nowMs,
-  });
+  return { ...replacement, warnings };
 }
 
 function checkNotCarried(view: ReadView, volumes: readonly string[]): void {

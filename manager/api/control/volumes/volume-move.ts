@@ -3,31 +3,23 @@ import {
   CopyStart,
   type Service,
   type Task,
-  TaskState,
   type VolumeMove,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../../shared/ids.ts';
-import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
+import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { findReason, stopReasonOf } from '../../../../shared/reasons/read.ts';
 import { reasonText } from '../../../../shared/reasons/text.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
 import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { placementOf } from '../../../model/services/placement-labels.ts';
-import { replicaTasks } from '../../../model/services/replica-tasks.ts';
 import { localVolumes } from '../../../model/volumes/local-volume.ts';
 import { locationActions, movedTo } from '../../../model/volumes/locations/records.ts';
 import { VOLUME_HOLD_MS } from '../../../model/volumes/move-timeouts.ts';
-import { StopBudget } from '../../../safety/availability.ts';
-import { grantStop } from '../../../safety/grant.ts';
-import {
-  claimExemption,
-  type Permit,
-  requestPermit,
-  type StopApproval,
-} from '../../../safety/stop.ts';
-import { taskStopAction } from '../../../store/desired-state.ts';
+import { grantOfSteps } from '../../../safety/grant.ts';
+import { grantTransfer, runningUsers } from '../../../safety/transfer-stop.ts';
+import { clientTransfer } from '../../../safety/transfers.ts';
 import { updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
@@ -95,13 +87,8 @@ async function tryStep(
     );
   }
   const actions: StoreAction[] = [];
-  if (step === 'hold') {
-    const users = tasks.filter((task) => usesVolume(task, move));
-    const approval = approveHold(store, service, move, users);
-    const reason = { code: 'volume-moving', volume: move.volume } as const;
-    const stops = users.map((task) => approval.approve(taskStopAction(task, reason)));
-    actions.push(...approval.record, ...stops);
-  } else if (step === 'place') {
+  if (step === 'hold') actions.push(...holdActions(store, service, move));
+  else if (step === 'place') {
     const waiting = tasks.filter((task) => waitsFor(task, move));
     actions.push(
       ...waiting.map((task) => updateAction('task', { ...task, volumeNodeId: move.toNodeId })),
@@ -150,40 +137,16 @@ function checkHold({ spec, volumeMove }: Service, { volume }: VolumeMove): void 
   }
 }
 
-/** Returns the approval to stop the users of a volume. Throws if the budget refuses. */
-function approveHold(
-  view: ReadView,
-  service: Service,
-  move: VolumeMove,
-  users: readonly Task[],
-): StopApproval {
-  const tasks = () => replicaTasks(view, service.id);
-  if (move.allowDowntime)
-    return claimExemption(
-      { view, service: { ...service, volumeMove: move }, tasks },
-      'forced-volume-move',
-      users,
-    );
-  const { refusal } = grantStop(
-    view,
-    'volume-move',
-    tasks().filter((task) => usesVolume(task, move)),
-  );
-  const permit: Permit =
-    refusal === undefined
-      ? requestPermit(new StopBudget(view, service), 'volume-move', users)
-      : { refusal };
-  if (permit.approval !== undefined) return permit.approval;
-  throw precondition(`cannot move volume ${move.volume}: ${reasonText(permit.refusal)}`);
-}
-
-function usesVolume({ nodeId, spec, desiredState, status }: Task, move: VolumeMove): boolean {
-  return (
-    nodeId === move.fromNodeId &&
-    isWanted(desiredState) &&
-    !isTerminal(status?.state ?? TaskState.NEW) &&
-    localVolumes(spec).includes(move.volume)
-  );
+/** Returns the actions that stop the users of a volume. Throws if the budget refuses. */
+function holdActions(view: ReadView, service: Service, move: VolumeMove): readonly StoreAction[] {
+  const transfer = clientTransfer(view, service, move);
+  const users = runningUsers(transfer);
+  const exempt = move.allowDowntime ? users : [];
+  const grant = grantTransfer(view, transfer, { cause: 'volume-move', exempt });
+  const refusal =
+    (move.allowDowntime ? undefined : grantOfSteps(view, users).refusal) ?? grant.refusal;
+  if (refusal === undefined) return grant.actions ?? [];
+  throw precondition(`cannot move volume ${move.volume}: ${reasonText(refusal)}`);
 }
 
 function hasNoSuccessor(task: Task, tasks: readonly Task[], move: VolumeMove): boolean {

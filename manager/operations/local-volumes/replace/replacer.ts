@@ -1,17 +1,9 @@
-import { ShoalError } from '../../../../shared/errors.ts';
 import type { ReplacedVolume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { SwapResult } from '../../../../shared/volumes/copy-protocol.ts';
 
-/** A repetition of the call would fail in the same way. */
-export class ContentError extends ShoalError {
-  constructor(message: string, options?: ErrorOptions) {
-    super('failed-precondition', message, options);
-  }
-}
-
 /** The leader's calls to nodes for replacing a volume's content. Every call can be repeated. */
 export interface VolumeReplacer {
-  /** Prepares the new content as the copy `copyId`. Returns warnings. Throws a ContentError if there is no such content. */
+  /** Prepares the new content as the copy `copyId`. Returns warnings. Throws a TransferError if there is no such content. */
   fill(
     target: ReplacedVolume,
     copyId: string,
@@ -20,7 +12,7 @@ export interface VolumeReplacer {
   ): Promise<string[]>;
   /**
    * Runs one pass of a copy between a local and a replicated volume of the target's node. The final pass puts the copy in
-   * place. Throws a ContentError if the node refuses.
+   * place. Throws a TransferError if the node refuses.
    */
   carry(
     target: ReplacedVolume,

@@ -20,11 +20,11 @@ import { replicatedRefusal } from '../../../model/volumes/replicated-placement.t
 import { newReplication } from '../../../scheduling/volumes/replicated/admission.ts';
 import { createAction, requireAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
-import { ContentError } from './replacer.ts';
+import { TransferError } from '../transfer.ts';
 
 type Staging = Readonly<{ replacementId: string; spec: VolumeSpec; usedBytes: number }>;
 
-/** Returns the new volume, with its first copy on the target's node. Throws a ContentError if the cluster cannot hold it. */
+/** Returns the new volume, with its first copy on the target's node. Throws a TransferError if the cluster cannot hold it. */
 export function stagedVolume(
   view: ReadView,
   { volume, nodeId }: ReplacedVolume,
@@ -33,7 +33,7 @@ export function stagedVolume(
 ): Volume {
   const requiredBytes = initialSize(usedBytes, spec.requiredBytes, spec.limitBytes);
   if (usedBytes >= requiredBytes)
-    throw new ContentError(
+    throw new TransferError(
       `volume ${volume} has ${formatBinarySize(usedBytes, ' ')} of data, which exceeds its limit`,
     );
   const sized = { ...spec, requiredBytes };
@@ -45,7 +45,7 @@ export function stagedVolume(
       stagedFor: replacementId,
     });
   } catch (cause) {
-    throw new ContentError(messageOf(cause), { cause });
+    throw new TransferError(messageOf(cause), { cause });
   }
 }
 
@@ -63,13 +63,13 @@ export function mountingOf(view: ReadView, volumeId: string, target: ReplacedVol
   const volume = view.get('volume', volumeId);
   const record = volume?.replication;
   if (volume === undefined || record === undefined || volume.pendingDelete)
-    throw new ContentError(`the replicated volume for ${name} was removed`);
+    throw new TransferError(`the replicated volume for ${name} was removed`);
   if (!record.copies.includes(nodeId))
-    throw new ContentError(`${nodeName} no longer has a copy of volume ${name}`);
+    throw new TransferError(`${nodeName} no longer has a copy of volume ${name}`);
   const claims = view.byKey('claim', 'volume', volumeId);
   const foreign = claims.find((claim) => claim.nodeId !== nodeId && !isReleased(claim));
   if (foreign !== undefined)
-    throw new ContentError(`volume ${name} has moved to ${hostnameOf(view, foreign.nodeId)}`);
+    throw new TransferError(`volume ${name} has moved to ${hostnameOf(view, foreign.nodeId)}`);
   const hosts = record.copies.map((id) => hostnameOf(view, id)).join(' and ');
   const waiting =
     volume.problem ||

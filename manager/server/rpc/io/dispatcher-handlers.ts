@@ -3,7 +3,6 @@ import {
   type CheckInRequest,
   DispatcherService,
 } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
-import { usesOfVolume } from '../../../../shared/model/volume/service-volumes.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { signImageTicket } from '../../../../shared/pki/io/image-ticket.ts';
 import { DATA_PATH_PORT } from '../../../../shared/process/manager-start.ts';
@@ -18,7 +17,7 @@ import { copySources, imageSources } from '../../../nodes/dispatcher/image-sourc
 import { probeOverlay, reachesNode } from '../../../nodes/dispatcher/io/reach-node.ts';
 import { standbyTasks } from '../../../nodes/dispatcher/standby-tasks.ts';
 import type { Consensus } from '../../../raft/client/consensus.ts';
-import { isNeededCopy } from '../../../safety/needed-copies.ts';
+import { isNeededCopy, usesOfCopy } from '../../../safety/needed-copies.ts';
 import { renewLeases, reportVolume } from '../../../scheduling/volumes/node-calls.ts';
 import { proposeReplication } from '../../../scheduling/volumes/replicated/proposals.ts';
 import type { WatchableStore, Writer } from '../../../store/types.ts';
@@ -97,15 +96,10 @@ export function dispatcherHandlers(methods: Methods, deps: DispatcherHandlerDeps
       })),
     ),
     listVolumeUsers: handleUnary(
-      methods.here(DispatcherService.listVolumeUsers.path, ({ volume }, _signal, { nodeId }) => {
-        const facts = {
-          services: store.all('service'),
-          locations: store.byKey('location', 'volume', volume),
-        };
-        const uses = usesOfVolume(facts, volume, store.get('node', nodeId));
-        const isNeeded = uses.length > 0 || isNeededCopy(store, volume, nodeId);
-        return { services: uses.map(({ service }) => service), isNeeded };
-      }),
+      methods.here(DispatcherService.listVolumeUsers.path, ({ volume }, _signal, { nodeId }) => ({
+        services: usesOfCopy(store, volume, nodeId).map(({ service }) => service),
+        isNeeded: isNeededCopy(store, volume, nodeId),
+      })),
     ),
     locateImage: handleUnary(
       methods.here(locateImage.path, (request, _signal, { nodeId }) => {

@@ -1479,6 +1479,8 @@ export interface VolumeReplacement {
   /** Bytes of the current backup that were sent. It is updated every few seconds. */
   readBytes: number;
   warnings: string[];
+  /** Set for the conversion of a release. It is cancelled if that release ends first. */
+  releaseId?: string | undefined;
 }
 
 /** Without `backup` and `from_volume`, the new content is empty. */
@@ -2105,7 +2107,28 @@ export interface Release {
     | boolean
     | undefined;
   /** Why an undo omits `failed_service`. It becomes the message when the other services have returned. */
-  omission?: string | undefined;
+  omission?:
+    | string
+    | undefined;
+  /** The volumes that change their kind. A deployment converts them first, and an undo last. */
+  conversions: VolumeConversion[];
+}
+
+export interface VolumeConversion {
+  volume: string;
+  /** replicated or local. */
+  convertTo: string;
+  /** The settings of the volume while it is replicated. A size of 0 is derived from the content. */
+  labels: { [key: string]: string };
+  sizeBytes: number;
+  limitBytes: number;
+  /** Empty until the conversion has begun. */
+  replacementId: string;
+}
+
+export interface VolumeConversion_LabelsEntry {
+  key: string;
+  value: string;
 }
 
 export interface EnvFileNames {
@@ -2136,6 +2159,16 @@ export interface DataCarry {
   labels: { [key: string]: string };
   /** If true, a target that has data is renamed. Otherwise, it fails the release. */
   setsAside: boolean;
+  /** True once the release is about to change a writer or a taker. */
+  isDue?:
+    | boolean
+    | undefined;
+  /** Why the writers cannot stop yet. */
+  obstacle?:
+    | string
+    | undefined;
+  /** Why the carry has failed. The release then fails too. */
+  failure?: string | undefined;
 }
 
 export interface DataCarry_LabelsEntry {
@@ -13978,7 +14011,16 @@ export const AbandonedCopy: MessageFns<AbandonedCopy> = {
 };
 
 function createBaseVolumeReplacement(): VolumeReplacement {
-  return { id: "", phase: "", volumes: [], problem: "", startedAtMs: 0, readBytes: 0, warnings: [] };
+  return {
+    id: "",
+    phase: "",
+    volumes: [],
+    problem: "",
+    startedAtMs: 0,
+    readBytes: 0,
+    warnings: [],
+    releaseId: undefined,
+  };
 }
 
 export const VolumeReplacement: MessageFns<VolumeReplacement> = {
@@ -14003,6 +14045,9 @@ export const VolumeReplacement: MessageFns<VolumeReplacement> = {
     }
     for (const v of message.warnings) {
       writer.uint32(58).string(v!);
+    }
+    if (message.releaseId !== undefined) {
+      writer.uint32(66).string(message.releaseId);
     }
     return writer;
   },
@@ -14076,6 +14121,14 @@ export const VolumeReplacement: MessageFns<VolumeReplacement> = {
             message.warnings.push(reader.string());
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.releaseId = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -14100,6 +14153,7 @@ export const VolumeReplacement: MessageFns<VolumeReplacement> = {
     message.startedAtMs = object.startedAtMs ?? 0;
     message.readBytes = object.readBytes ?? 0;
     message.warnings = object.warnings?.map((e) => e) || [];
+    message.releaseId = object.releaseId ?? undefined;
     return message;
   },
 };
@@ -18538,6 +18592,7 @@ function createBaseRelease(): Release {
     envFiles: undefined,
     isReviewed: undefined,
     omission: undefined,
+    conversions: [],
   };
 }
 
@@ -18623,6 +18678,9 @@ export const Release: MessageFns<Release> = {
     }
     if (message.omission !== undefined) {
       writer.uint32(210).string(message.omission);
+    }
+    for (const v of message.conversions) {
+      VolumeConversion.encode(v!, writer.uint32(250).fork()).join();
     }
     return writer;
   },
@@ -18856,6 +18914,14 @@ export const Release: MessageFns<Release> = {
             message.omission = reader.string();
             continue;
           }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.conversions.push(VolumeConversion.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -18904,6 +18970,200 @@ export const Release: MessageFns<Release> = {
       : undefined;
     message.isReviewed = object.isReviewed ?? undefined;
     message.omission = object.omission ?? undefined;
+    message.conversions = object.conversions?.map((e) => VolumeConversion.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseVolumeConversion(): VolumeConversion {
+  return { volume: "", convertTo: "", labels: {}, sizeBytes: 0, limitBytes: 0, replacementId: "" };
+}
+
+export const VolumeConversion: MessageFns<VolumeConversion> = {
+  encode(message: VolumeConversion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.volume !== "") {
+      writer.uint32(10).string(message.volume);
+    }
+    if (message.convertTo !== "") {
+      writer.uint32(18).string(message.convertTo);
+    }
+    globalThis.Object.entries(message.labels).forEach(([key, value]: [string, string]) => {
+      VolumeConversion_LabelsEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
+    });
+    if (message.sizeBytes !== 0) {
+      writer.uint32(32).int64(message.sizeBytes);
+    }
+    if (message.limitBytes !== 0) {
+      writer.uint32(40).int64(message.limitBytes);
+    }
+    if (message.replacementId !== "") {
+      writer.uint32(50).string(message.replacementId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeConversion {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeConversion();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volume = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.convertTo = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            const entry3 = VolumeConversion_LabelsEntry.decode(reader, reader.uint32());
+            if (entry3.value !== undefined) {
+              message.labels[entry3.key] = entry3.value;
+            }
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.sizeBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.limitBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.replacementId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeConversion>): VolumeConversion {
+    return VolumeConversion.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeConversion>): VolumeConversion {
+    const message = createBaseVolumeConversion();
+    message.volume = object.volume ?? "";
+    message.convertTo = object.convertTo ?? "";
+    message.labels = (globalThis.Object.entries(object.labels ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.sizeBytes = object.sizeBytes ?? 0;
+    message.limitBytes = object.limitBytes ?? 0;
+    message.replacementId = object.replacementId ?? "";
+    return message;
+  },
+};
+
+function createBaseVolumeConversion_LabelsEntry(): VolumeConversion_LabelsEntry {
+  return { key: "", value: "" };
+}
+
+export const VolumeConversion_LabelsEntry: MessageFns<VolumeConversion_LabelsEntry> = {
+  encode(message: VolumeConversion_LabelsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeConversion_LabelsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeConversion_LabelsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeConversion_LabelsEntry>): VolumeConversion_LabelsEntry {
+    return VolumeConversion_LabelsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeConversion_LabelsEntry>): VolumeConversion_LabelsEntry {
+    const message = createBaseVolumeConversion_LabelsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };
@@ -18977,6 +19237,9 @@ function createBaseDataCarry(): DataCarry {
     owners: [],
     labels: {},
     setsAside: false,
+    isDue: undefined,
+    obstacle: undefined,
+    failure: undefined,
   };
 }
 
@@ -19017,6 +19280,15 @@ export const DataCarry: MessageFns<DataCarry> = {
     });
     if (message.setsAside !== false) {
       writer.uint32(96).bool(message.setsAside);
+    }
+    if (message.isDue !== undefined) {
+      writer.uint32(104).bool(message.isDue);
+    }
+    if (message.obstacle !== undefined) {
+      writer.uint32(114).string(message.obstacle);
+    }
+    if (message.failure !== undefined) {
+      writer.uint32(122).string(message.failure);
     }
     return writer;
   },
@@ -19133,6 +19405,30 @@ export const DataCarry: MessageFns<DataCarry> = {
             message.setsAside = reader.bool();
             continue;
           }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.isDue = reader.bool();
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.obstacle = reader.string();
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.failure = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -19170,6 +19466,9 @@ export const DataCarry: MessageFns<DataCarry> = {
       {},
     );
     message.setsAside = object.setsAside ?? false;
+    message.isDue = object.isDue ?? undefined;
+    message.obstacle = object.obstacle ?? undefined;
+    message.failure = object.failure ?? undefined;
     return message;
   },
 };

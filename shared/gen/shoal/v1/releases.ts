@@ -3,7 +3,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
-import { EnvFileNames, Release, ReleaseNeed, ReleaseSource, ServiceSpec } from "./objects.ts";
+import { EnvFileNames, Release, ReleaseNeed, ReleaseSource, ServiceSpec, VolumeConversion } from "./objects.ts";
 
 export interface CreateReleaseRequest {
   stack: string;
@@ -73,6 +73,7 @@ export interface Deployment {
     | undefined;
   /** With `keep_data`, the anonymous volumes to copy. The specs do not show those of an image's `VOLUME`. */
   anonymousVolumes: ServicePath[];
+  conversions: VolumeConversion[];
 }
 
 export interface ServicePath {
@@ -177,11 +178,26 @@ export interface ReleaseStatus {
     | undefined;
   /** True if the source was requested and exists, but the caller is not allowed to read it. */
   isSourceWithheld: boolean;
+  /** Empty unless the caller can read all services. */
+  transfers: ReleaseTransfer[];
 }
 
 export interface ReleaseStatus_SpecsEntry {
   key: string;
   value: ServiceSpec | undefined;
+}
+
+export interface ReleaseTransfer {
+  /** copy or conversion. */
+  kind: string;
+  /** A volume or a host path. For an anonymous volume, its path in the container. */
+  from: string;
+  /** The target of a copy, or the new kind of a converted volume. */
+  to: string;
+  /** The node that has done the work. Empty until it is done, and after the result of a conversion was forgotten. */
+  nodeName: string;
+  /** The name of the volume with the old copy of a conversion. */
+  setAside: string;
 }
 
 export interface ServiceProgress {
@@ -673,6 +689,7 @@ function createBaseDeployment(): Deployment {
     isEdit: false,
     envFiles: undefined,
     anonymousVolumes: [],
+    conversions: [],
   };
 }
 
@@ -707,6 +724,9 @@ export const Deployment: MessageFns<Deployment> = {
     }
     for (const v of message.anonymousVolumes) {
       ServicePath.encode(v!, writer.uint32(162).fork()).join();
+    }
+    for (const v of message.conversions) {
+      VolumeConversion.encode(v!, writer.uint32(170).fork()).join();
     }
     return writer;
   },
@@ -804,6 +824,14 @@ export const Deployment: MessageFns<Deployment> = {
             message.anonymousVolumes.push(ServicePath.decode(reader, reader.uint32()));
             continue;
           }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.conversions.push(VolumeConversion.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -833,6 +861,7 @@ export const Deployment: MessageFns<Deployment> = {
       ? EnvFileNames.fromPartial(object.envFiles)
       : undefined;
     message.anonymousVolumes = object.anonymousVolumes?.map((e) => ServicePath.fromPartial(e)) || [];
+    message.conversions = object.conversions?.map((e) => VolumeConversion.fromPartial(e)) || [];
     return message;
   },
 };
@@ -1649,7 +1678,15 @@ export const ListReleasesResponse: MessageFns<ListReleasesResponse> = {
 };
 
 function createBaseReleaseStatus(): ReleaseStatus {
-  return { release: undefined, modified: [], specs: {}, waiting: [], source: undefined, isSourceWithheld: false };
+  return {
+    release: undefined,
+    modified: [],
+    specs: {},
+    waiting: [],
+    source: undefined,
+    isSourceWithheld: false,
+    transfers: [],
+  };
 }
 
 export const ReleaseStatus: MessageFns<ReleaseStatus> = {
@@ -1671,6 +1708,9 @@ export const ReleaseStatus: MessageFns<ReleaseStatus> = {
     }
     if (message.isSourceWithheld !== false) {
       writer.uint32(160).bool(message.isSourceWithheld);
+    }
+    for (const v of message.transfers) {
+      ReleaseTransfer.encode(v!, writer.uint32(170).fork()).join();
     }
     return writer;
   },
@@ -1739,6 +1779,14 @@ export const ReleaseStatus: MessageFns<ReleaseStatus> = {
             message.isSourceWithheld = reader.bool();
             continue;
           }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.transfers.push(ReleaseTransfer.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1774,6 +1822,7 @@ export const ReleaseStatus: MessageFns<ReleaseStatus> = {
       ? StackSource.fromPartial(object.source)
       : undefined;
     message.isSourceWithheld = object.isSourceWithheld ?? false;
+    message.transfers = object.transfers?.map((e) => ReleaseTransfer.fromPartial(e)) || [];
     return message;
   },
 };
@@ -1843,6 +1892,109 @@ export const ReleaseStatus_SpecsEntry: MessageFns<ReleaseStatus_SpecsEntry> = {
     message.value = (object.value !== undefined && object.value !== null)
       ? ServiceSpec.fromPartial(object.value)
       : undefined;
+    return message;
+  },
+};
+
+function createBaseReleaseTransfer(): ReleaseTransfer {
+  return { kind: "", from: "", to: "", nodeName: "", setAside: "" };
+}
+
+export const ReleaseTransfer: MessageFns<ReleaseTransfer> = {
+  encode(message: ReleaseTransfer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.kind !== "") {
+      writer.uint32(10).string(message.kind);
+    }
+    if (message.from !== "") {
+      writer.uint32(18).string(message.from);
+    }
+    if (message.to !== "") {
+      writer.uint32(26).string(message.to);
+    }
+    if (message.nodeName !== "") {
+      writer.uint32(34).string(message.nodeName);
+    }
+    if (message.setAside !== "") {
+      writer.uint32(42).string(message.setAside);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReleaseTransfer {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReleaseTransfer();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.from = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.to = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.nodeName = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.setAside = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReleaseTransfer>): ReleaseTransfer {
+    return ReleaseTransfer.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReleaseTransfer>): ReleaseTransfer {
+    const message = createBaseReleaseTransfer();
+    message.kind = object.kind ?? "";
+    message.from = object.from ?? "";
+    message.to = object.to ?? "";
+    message.nodeName = object.nodeName ?? "";
+    message.setAside = object.setAside ?? "";
     return message;
   },
 };

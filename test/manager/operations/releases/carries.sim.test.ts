@@ -212,6 +212,14 @@ test('a renamed service gets the data, and an undo carries its writes back', asy
   t.like(await world.deploy([writer('store', 'new')], KEEP), { state: 'deployed' });
 });
 
+test('an undo carries back the data of an earlier release that did not finish', async (t) => {
+  const { world } = t.context;
+  await world.deploy([writer('db', 'old')]);
+  await world.deploy([writer('db', 'new', {}, 'bad')], KEEP);
+  await world.deploy([writer('db', 'new', { labels: { again: '' } }, 'bad')], { atomic: true });
+  t.deepEqual([world.summary().at(-1), sourcesOf(world)], ['4 undo deployed', ['old']]);
+});
+
 test('after a failed pre_start step, no task returns to the old volume', async (t) => {
   const { world } = t.context;
   const { behaviorOf } = world.cluster;
@@ -384,6 +392,38 @@ test('only a release whose plan was checked returns to the original', async (t) 
   t.deepEqual(sourcesOf(world), ['old']);
 });
 
+test('a retired copy is not carried over to a third volume', async (t) => {
+  const { world } = t.context;
+  await world.deploy([writer('db', 'old')]);
+  await world.deploy([writer('db', 'new', STOP_FIRST)], KEEP);
+  await world.edit('db', (live) => ({ ...live, task: writer('db', 'old').task }));
+  await t.throwsAsync(world.submit([writer('db', 'other')], KEEP), {
+    message: /old lacks later writes.*Deploy shop_db with new first/,
+  });
+  await world.deploy([writer('db', 'new')], { allowDestructive: false });
+  await world.deploy([writer('db', 'other')], KEEP);
+  t.deepEqual(sourcesOf(world), ['other']);
+});
+
+test('an undo carries the data back although no task has reported its start yet', async (t) => {
+  const { world } = t.context;
+  await world.deploy([writer('db', 'old'), spec('web', 'web')]);
+  const { behaviorOf } = world.cluster;
+  world.cluster.behaviorOf = (task) => ({
+    ...behaviorOf(task),
+    ...(task.spec?.container?.image === 'db:2' && { pullMs: 60_000 }),
+  });
+  await world.deploy([writer('db', 'new', {}, 'db:2'), spec('web', 'bad')], {
+    atomic: true,
+    ...KEEP,
+  });
+  t.like(world.history()[0], {
+    kind: 'undo',
+    state: 'deployed',
+    carries: [{ to: { source: 'old' } }],
+  });
+});
+
 test('data that was renamed twice keeps both originals retired', async (t) => {
   const { world } = t.context;
   await world.deploy([writer('db', 'old')]);
@@ -463,6 +503,27 @@ test('a carry blocks only the replacement of its own volumes', async (t) => {
     message: /stack shop with --keep-data is copying volume old/,
   });
   await t.notThrowsAsync(empty('other'));
+});
+
+test('the carry of a member waits until its group can spare it', async (t) => {
+  const { world } = t.context;
+  const labels = { 'shoal.availability-group': 'db' };
+  const members = (source: string) => [
+    writer('db', source, { labels }),
+    spec('peer', 'db', { labels }),
+  ];
+  await world.deploy(members('old'));
+  const [before] = world.ready('db');
+  await world.submit(members('new'), KEEP);
+  const { behaviorOf } = world.cluster;
+  world.cluster.behaviorOf = (task) => ({ ...behaviorOf(task), readyMs: 20_000 });
+  for (const { tasks } of world.cluster.hosts)
+    tasks.kill(({ serviceName }) => serviceName === 'shop_peer');
+  await world.cluster.run(10_000);
+  world.cluster.behaviorOf = behaviorOf;
+  t.is(world.ready('db')[0]?.id, before?.id);
+  t.regex(world.history()[0]?.carries[0]?.obstacle ?? '', /--allow-downtime/);
+  t.deepEqual([(await world.untilEnded()).state, sourcesOf(world)], ['deployed', ['new']]);
 });
 
 test('a carry never stops a one-off task', async (t) => {

@@ -93,10 +93,6 @@ class ReferenceRound {
       this.decisions.push({ kind: 'wait', task, group, ...refusalFor(other(err)) });
       return true;
     };
-    if (task.volumeNodeId === group.volumeMove?.fromNodeId) {
-      const { volume, toNodeId } = group.volumeMove;
-      return wait(`volume ${volume} is being moved to ${nameOf(toNodeId)}`);
-    }
     const seen = all.find(({ node }) => node.id === task.volumeNodeId);
     const failed = seen && filters.find((filter) => !filter.passes(seen));
     const isFailing = this.#cluster.failures(task.volumeNodeId, group.key) >= FAILURES_TO_AVOID;

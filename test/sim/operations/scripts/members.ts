@@ -132,6 +132,10 @@ export const MEMBER_STORIES = {
         nodesEntering(world.store, write, 'stopping').length > 0 ? 2_000 : undefined;
       await steps.reboot(a, 1_000);
       await steps.changeLocation('move', 'data-2', steps.idleNode);
+      // The move is decided again after its conflict, before the rebooting node's task is asked to stop.
+      world.faultOf = ({ author }) => (author === 'orchestrator' ? 'reject' : undefined);
+      await world.run(8_000);
+      world.faultOf = () => undefined;
     },
   ),
   'a move is decided while the permission of another is in flight': withMembers(

@@ -102,7 +102,7 @@ export class StackFixture {
   }
 
   /** Changes a service directly, as `docker service update` does. */
-  edit(key: string, change: (live: ServiceSpec) => ServiceSpec, more = {}): Promise<void> {
+  edit(key: string, change: (live: ServiceSpec) => ServiceSpec, more = {}): Promise<unknown> {
     return this.client.update(`${STACK}_${key}`, change, more);
   }
 

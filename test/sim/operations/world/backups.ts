@@ -12,6 +12,7 @@ import {
   VOLUME_REPORT_PATH,
   volumeReportJson,
 } from '../../../../shared/volumes/node-report.ts';
+import { serveCarry } from './carries.ts';
 import type { BackupPorts, Environment, Machine } from './environment.ts';
 
 /** A larger archive does not count as empty, and is not decompressed. */
@@ -95,6 +96,8 @@ export class Backups {
     await sleep(this.#world.clock, this.#world.delayMs(), signal);
     const host = this.#world.reach(nodeId);
     const [path, query] = target.split('?');
+    const carried = await serveCarry(this.#world, nodeId, target, signal);
+    if (carried !== undefined) return carried;
     if (path === VOLUME_REPORT_PATH) return { status: 200, chunks: streamOf([reportOf(host)]) };
     if (path === NODE_SOURCES_PATH) {
       const sources = new URLSearchParams(query).getAll('source');
@@ -124,7 +127,8 @@ export class Backups {
 }
 
 function reportOf({ disk }: Machine): string {
-  const own = [...disk.volumes].map(([name, { movedTo }]) => ({
+  const volumes = [...disk.volumes].filter(([name]) => !name.startsWith('/'));
+  const own = volumes.map(([name, { movedTo }]) => ({
     name,
     driver: 'local',
     labels: { 'shoal.backup': 'live' },

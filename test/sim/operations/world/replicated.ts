@@ -25,6 +25,10 @@ export class ReplicatedCopies {
     this.#world = world;
   }
 
+  contentOf(volumeId: string) {
+    return this.#contents.get(volumeId);
+  }
+
   /** Returns a volume's content, or undefined if the node cannot mount it. */
   mounted(volumeId: string, nodeId: string) {
     const { store } = this.#world;

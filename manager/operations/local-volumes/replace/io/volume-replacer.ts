@@ -22,7 +22,8 @@ import {
 import type { ReadView } from '../../../../store/types.ts';
 import type { OpenBackupStore } from '../../../backups/backup-store.ts';
 import { openBackup } from '../../../backups/io/open-backup.ts';
-import { ContentError, type VolumeReplacer } from '../replacer.ts';
+import { TransferError } from '../../transfer.ts';
+import type { VolumeReplacer } from '../replacer.ts';
 
 type Deps = Readonly<{
   store: ReadView;
@@ -58,7 +59,7 @@ export function openVolumeReplacer(deps: Deps): VolumeReplacer {
     const text = await bodyOf(response);
     if (response.status === 200) return texts.decode(parseJson(text), '');
     const message = asString(jsonFields(text).message) || `status ${response.status}`;
-    throw response.status === UNAVAILABLE ? new Error(message) : new ContentError(message);
+    throw response.status === UNAVAILABLE ? new Error(message) : new TransferError(message);
   };
   const rename = async (
     target: ReplacedVolume,
@@ -74,9 +75,9 @@ export function openVolumeReplacer(deps: Deps): VolumeReplacer {
     async fill(target, copyId, onProgress, signal) {
       if (target.backup === '') return fill(target, { copyId, from: target.fromVolume }, signal);
       const done = new AbortController();
-      let failure: ContentError | undefined;
+      let failure: TransferError | undefined;
       const unreadable = (cause: unknown) => {
-        failure = new ContentError(`cannot read ${target.backup}: ${messageOf(cause)}`, { cause });
+        failure = new TransferError(`cannot read ${target.backup}: ${messageOf(cause)}`, { cause });
         return failure;
       };
       try {
@@ -116,7 +117,7 @@ export function openVolumeReplacer(deps: Deps): VolumeReplacer {
       await checkResponse(response);
       const problem = await carryProblem(response);
       if (problem !== undefined)
-        throw new ContentError(`cannot copy volume ${target.volume}: ${problem}`);
+        throw new TransferError(`cannot copy volume ${target.volume}: ${problem}`);
     },
 
     setAside: (target, signal) => rename(target, COPY_PATHS.setAside, '', signal),

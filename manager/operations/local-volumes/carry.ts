@@ -1,0 +1,223 @@
+// Copies the data of a release to the volumes that take its paths. The release decides when a switch is due.
+import { messageOf } from '../../../shared/errors.ts';
+import {
+  CarryPhase,
+  CopyStart,
+  type DataCarry,
+  type Release,
+  type VolumeLocation,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
+import { isOnNode } from '../../../shared/model/service/task-state.ts';
+import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
+import type { Reason } from '../../../shared/reasons/codes.ts';
+import { reasonText } from '../../../shared/reasons/text.ts';
+import type { Control } from '../../api/control/control.ts';
+import type { LeaderDeps } from '../../model/loop/loop.ts';
+import { isRunning } from '../../model/services/releases.ts';
+import { locationActions, relocated } from '../../model/volumes/locations/records.ts';
+import { isActive, mounters, newLocation } from '../../model/volumes/locations/volume-set.ts';
+import type { Grant } from '../../safety/grant.ts';
+import { grantTransfer } from '../../safety/transfer-stop.ts';
+import { carryTransfer, type Transfer } from '../../safety/transfers.ts';
+import { updateAction } from '../../store/tables.ts';
+import type { ReadView } from '../../store/types.ts';
+import { activeCarries, carryActions, setAsideText } from '../releases/carries.ts';
+import { isOccupied, performStep } from '../releases/carry-client.ts';
+import { sitesOf } from '../releases/carry-sites.ts';
+import type { SourceDeps } from '../releases/sources.ts';
+import { type Attempt, type StoredDriver, TransferError } from './transfer.ts';
+
+export type CarryDeps = LeaderDeps &
+  Pick<SourceDeps, 'getFromNode'> &
+  Readonly<{ control: Pick<Control, 'exclusively'> }>;
+
+/** One carry of several cannot succeed. */
+class CarryError extends TransferError {
+  readonly carry: DataCarry;
+
+  constructor(carry: DataCarry, why: string) {
+    super(why);
+    this.carry = carry;
+  }
+}
+
+export class CarryDriver implements StoredDriver {
+  readonly patienceMs: number;
+  readonly exitTimeoutMs: number;
+  readonly #deps: CarryDeps;
+  readonly #first: Release;
+
+  constructor(deps: CarryDeps, release: Release) {
+    this.#deps = deps;
+    this.#first = release;
+    this.patienceMs = release.timeoutMs;
+    this.exitTimeoutMs = release.timeoutMs;
+  }
+
+  get isOpen(): boolean {
+    const release = this.#deps.store.get('release', this.#first.id);
+    // A stack that was removed uses its numbers again.
+    return (
+      release !== undefined &&
+      isRunning(release) &&
+      release.carries[0]?.id === this.#first.carries[0]?.id
+    );
+  }
+
+  read(): Transfer | undefined {
+    const carries = this.isOpen ? this.#carries : [];
+    return carries.length > 0 ? carryTransfer(this.#deps.store, this.#release, carries) : undefined;
+  }
+
+  /** The first passes of all carries precede the release's first change, so that most failures leave the stack as it was. */
+  async prepare(attempt: Attempt): Promise<boolean> {
+    const { signal } = attempt;
+    const carries = this.#carries;
+    if (carries[0]?.phase === CarryPhase.STAGED) return true;
+    for (const carry of carries) await this.#perform('copy', carry, signal);
+    const added: string[] = [];
+    for (const carry of carries) {
+      if (carry.setsAside && (await isOccupied(this.#deps, carry, signal).catch(() => true)))
+        added.push(setAsideText(this.#deps.store, carry));
+    }
+    await attempt.write(() => {
+      const release = { ...this.#release, warnings: [...this.#release.warnings, ...added] };
+      return carryActions(release, carries, { phase: CarryPhase.STAGED });
+    });
+    return false;
+  }
+
+  grant(transfer: Transfer): Grant {
+    const { store, liveness } = this.#deps;
+    const grant = grantTransfer(store, transfer, { cause: 'update' }, liveness);
+    if (grant.refusal !== undefined) return grant;
+    // Rewriting the pending tasks fails an assignment that the scheduler has decided before the hold.
+    const pending = this.#release.services
+      .flatMap(({ serviceId }) => [...store.tasksOfService(serviceId)])
+      .filter((task) => isActive(task) && !isOnNode(task) && transfer.covers(task));
+    const actions = [
+      ...this.#changed({ phase: CarryPhase.STOPPING, obstacle: undefined }),
+      ...pending.map((task) => updateAction('task', task)),
+    ];
+    return { actions: [...actions, ...grant.actions] };
+  }
+
+  report(refusal: Reason | undefined): StoreAction[] {
+    const obstacle = refusal && reasonText(refusal);
+    return obstacle === this.#carries[0]?.obstacle ? [] : this.#changed({ obstacle });
+  }
+
+  async finish(attempt: Attempt): Promise<void> {
+    const { store } = this.#deps;
+    const carries = this.#carries;
+    for (const carry of carries) await this.#perform('finish', carry, attempt.signal);
+    await attempt.write(() => {
+      for (const carry of carries) checkSites(store, this.#release, carry);
+      return [...this.#changed({ phase: CarryPhase.DONE }), ...recordActions(store, carries)];
+    });
+  }
+
+  fail(error: unknown, isFinal: boolean): StoreAction[] {
+    const failed = error instanceof CarryError ? [error.carry] : this.#carries.slice(0, 1);
+    return isFinal ? carryActions(this.#release, failed, { failure: messageOf(error) }) : [];
+  }
+
+  lock(write: () => Promise<void>, signal: AbortSignal): Promise<void> {
+    return this.#deps.control.exclusively(() => write(), signal);
+  }
+
+  async discard(signal: AbortSignal): Promise<void> {
+    for (const carry of this.#first.carries) await this.#perform('discard', carry, signal);
+  }
+
+  async #perform(
+    step: 'copy' | 'finish' | 'discard',
+    carry: DataCarry,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const problem = await performStep(this.#deps, step, carry, signal);
+    if (problem !== undefined) throw new CarryError(carry, problem);
+  }
+
+  #changed(change: Partial<DataCarry>): StoreAction[] {
+    return carryActions(this.#release, this.#carries, change);
+  }
+
+  get #release(): Release {
+    return this.#deps.store.get('release', this.#first.id) ?? this.#first;
+  }
+
+  get #carries(): DataCarry[] {
+    return activeCarries(this.#release);
+  }
+}
+
+/** Throws if the service has used data on another node since the release was planned, so that the copy is outdated. */
+function checkSites(view: ReadView, { carries }: Release, carry: DataCarry): void {
+  const service = view.byName('service', carry.from?.service ?? '');
+  const sites = service ? sitesOf(view, service, carry.path) : [];
+  const isCovered = sites
+    .filter(({ source }) => source === carry.from?.source)
+    .every(({ nodeId, source }) =>
+      carries.some((one) => one.nodeId === nodeId && one.from?.source === source),
+    );
+  if (!isCovered) throw new CarryError(carry, 'the data has moved to another node: try again');
+}
+
+/** Returns the writes that make each new volume the current copy of its services. */
+function recordActions(view: ReadView, carries: readonly DataCarry[]): StoreAction[] {
+  const locations = carries.flatMap(({ id: copyId, nodeId, to, owners }) => {
+    const [service] = owners;
+    if (service === undefined || to === undefined) return [];
+    const { source: volume } = to;
+    const records = view.byKey('location', 'volume', volume);
+    const isShared = carries.filter((one) => one.to?.source === volume).length > 1;
+    const created = newLocation(view, { volume, service, nodeId });
+    const own =
+      records.find((one) => one.nodeId === nodeId) ??
+      records.find((one) => !isShared && mounters(view, one).length === 0) ??
+      (isShared ? { ...created, id: `${volume}/${service}/${copyId}` } : created);
+    const others = records
+      .filter((one) => !isShared && one !== own && one.services.some((it) => owners.includes(it)))
+      .map((one) => ({ ...one, services: one.services.filter((it) => !owners.includes(it)) }));
+    const current = relocated(view, own, { nodeId, copyId, start: CopyStart.ADOPT });
+    return [{ ...current, services: owners, left: [] }, ...others];
+  });
+  const unowned = carries.flatMap((carry) => replicaRecords(view, carries, carry));
+  return locationActions([
+    ...new Map([...unowned, ...locations].map((one) => [one.id, one])).values(),
+  ]);
+}
+
+/**
+ * Returns the records for a copy that several replicas mount by one name. They take effect once the service has one
+ * replica, whose node accepts the volume only with the id of this copy. As after scaling up, the service's own record is
+ * that of its first slot.
+ */
+function replicaRecords(
+  view: ReadView,
+  all: readonly DataCarry[],
+  carry: DataCarry,
+): VolumeLocation[] {
+  const { id: copyId, nodeId, to, owners } = carry;
+  if (owners.length > 0 || to === undefined || isHostPath(to.source)) return [];
+  const { source: volume, service, slot } = to;
+  const records = view.byKey('location', 'volume', volume);
+  const released = (one: VolumeLocation) => ({
+    ...one,
+    services: one.services.filter((name) => name !== service),
+  });
+  const own = released(
+    records.find((one) => one.nodeId === nodeId) ?? {
+      ...newLocation(view, { volume, service, nodeId }),
+      id: `${volume}/${service}/${copyId}`,
+    },
+  );
+  const current = relocated(view, own, { nodeId, copyId, start: CopyStart.ADOPT });
+  if (slot !== 1) return [current];
+  const outdated = records.filter(
+    (one) => !all.some((other) => other.nodeId === one.nodeId && other.to?.source === volume),
+  );
+  return [{ ...current, services: [...own.services, service] }, ...outdated.map(released)];
+}
