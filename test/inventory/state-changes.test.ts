@@ -5,6 +5,7 @@ import type { EngineDeps } from '../../agent/api/engine/deps.ts';
 import { engineRoutes } from '../../agent/api/engine/routes/all.ts';
 import { namedCommands } from '../../cli/command-line/lookup.ts';
 import { COMMANDS } from '../../cli/commands/all.ts';
+import { COMMANDS as SEARCHED } from '../sim/operations/data/commands.ts';
 import { GATES, OTHERS, STATE_CHANGES } from './state-changes.ts';
 
 const ROOT = new URL('../..', import.meta.url);
@@ -31,4 +32,12 @@ test('each change has a gate that exists, or a reason', (t) => {
   for (const [name, { gates = [], reason }] of Object.entries(STATE_CHANGES))
     t.true(gates.length > 0 || reason !== undefined, name);
   for (const file of Object.values(GATES)) t.true(existsSync(new URL(file, ROOT)), file);
+});
+
+test('the search for lost data makes each change, or the inventory says why not', (t) => {
+  const changes = Object.entries(STATE_CHANGES);
+  for (const [name, { searched = [], notSearched }] of changes)
+    t.true(searched.length > 0 || notSearched !== undefined, name);
+  const named = new Set(changes.flatMap(([, { searched = [] }]) => searched));
+  t.deepEqual([...named].sort(), Object.keys(SEARCHED).sort());
 });

@@ -1,12 +1,12 @@
 // Every command and API route that can change a service, a task or a volume, with what makes it safe for data.
-import type { Operation } from '../sim/operations/operator.ts';
+import type { CommandName } from '../sim/operations/data/commands.ts';
 
 /** The gates, each with the file that enforces it. */
 export const GATES = {
   start: 'manager/store/start-gate.ts',
   stop: 'manager/store/stop-gate.ts',
   release: 'manager/operations/releases/data-checks.ts',
-  replacement: 'manager/safety/replaced-data.ts',
+  replacement: 'manager/safety/transfers.ts',
   move: 'manager/safety/volume-move.ts',
   home: 'manager/safety/home.ts',
   blockers: 'manager/safety/blockers.ts',
@@ -20,8 +20,10 @@ export type StateChange = Readonly<{
   gates?: readonly (keyof typeof GATES)[];
   /** Why the change needs no gate, or what its gates do not cover. */
   reason?: string;
-  /** The operations with which the random search makes this change. */
-  operations?: readonly Operation[];
+  /** The commands with which the search for lost data makes this change. */
+  searched?: readonly CommandName[];
+  /** Why that search cannot make it, and which test does. */
+  notSearched?: string;
 }>;
 
 const list = (text: string) => text.split(',').map((item) => item.trim());
@@ -31,117 +33,130 @@ export const STATE_CHANGES: Readonly<Record<string, StateChange>> = {
     commands: list('deploy, stack deploy'),
     routes: list('POST /stacks/{name}/releases'),
     gates: ['release', 'start', 'stop'],
-    operations: ['deploy', 'deploy another stack', 'rename', 'change volume'],
+    searched: [
+      'deploy',
+      'deploy a new volume',
+      'deploy --keep-data',
+      'deploy --allow-destructive',
+      'deploy an environment',
+      'deploy with or without x-replicate',
+      'deploy with or without a group',
+    ],
   },
   'roll a stack back, or cancel its release': {
     commands: list('rollback, stack rollback, stack cancel'),
     routes: list('POST /stacks/{name}/rollback, POST /stacks/{name}/cancel'),
     gates: ['release', 'start', 'stop'],
-    operations: ['rollback', 'cancel'],
+    searched: ['rollback', 'rollback --keep-data', 'rollback --allow-destructive', 'stack cancel'],
   },
   'create a service': {
     commands: list('service create, migrate'),
     routes: list('POST /services/create'),
     gates: ['start', 'home', 'recovery'],
     reason: "As in Swarm, a new service can mount another one's volume.",
-    operations: ['preempt'],
+    searched: ['docker stack deploy'],
   },
   'update, restart or roll back a service, or run a job': {
     commands: list(`restart, service update, service restart, service rollback, service run-now,
       rollout abort, secret rotate, config rotate`),
     routes: list('POST /services/{id}/update'),
     gates: ['start', 'stop', 'home', 'recovery'],
-    operations: ['restart', 'change privilege', 'change team'],
+    searched: ['docker stack deploy', 'service rollback', 'restart'],
   },
   'scale a service': {
     commands: list('scale, service scale'),
     gates: ['start', 'stop', 'home'],
-    operations: ['scale'],
+    searched: ['scale to 0', 'scale to 1', 'scale to 2 and back'],
   },
   'autoscale a service': {
     commands: list('service autoscale'),
     routes: list('POST /services/{id}/autoscale'),
     gates: ['start', 'stop', 'home'],
-    operations: ['change load'],
+    searched: ['autoscale a database', 'sleep and wake'],
   },
   'steer an update, or rebalance': {
     commands: list('rollout pause, rollout resume, rollout promote, service rebalance'),
     routes: list('POST /services/{id}/rollout, POST /services/{id}/rebalance'),
     gates: ['start', 'stop'],
-    operations: ['allow downtime', 'rebalance'],
+    searched: ['rollout pause or resume', 'rebalance'],
   },
   'run a one-off task': {
     commands: list('run'),
     routes: list(`POST /services/{id}/run, POST /tasks/{id}/start, POST /tasks/{id}/renew,
       DELETE /tasks/{id}`),
     gates: ['start', 'stop', 'home'],
+    searched: ['run', 'run a client'],
   },
   'remove a service or a stack': {
     commands: list('service rm, stack rm'),
     routes: list('DELETE /services/{id}, DELETE /stacks/{name}/releases'),
     gates: ['stop'],
     reason: 'Volumes stay, unless the operator asks for their removal.',
-    operations: ['preempt'],
+    searched: ['service rm'],
   },
   'drain, label or pause a node': {
     commands: list('node drain, node activate, node pause, node label'),
     routes: list('POST /nodes/{id}/update'),
     gates: ['stop', 'move', 'start'],
-    operations: ['drain', 'activate', 'retire node', 'block'],
+    searched: ['node drain', 'node activate'],
   },
   'reboot or upgrade nodes': {
     commands: list('cluster reboot, cluster upgrade, cluster maintenance'),
     routes: list('POST /cluster/maintenance'),
     gates: ['blockers', 'stop'],
-    operations: ['reboot', 'reboot window', 'upgrade'],
+    searched: ['cluster reboot'],
   },
   'remove nodes': {
     commands: list('node rm, node replace, node autoscale'),
     routes: list('DELETE /nodes/{id}, POST /cluster/hosts'),
     gates: ['blockers', 'stop', 'home'],
-    operations: ['remove node', 'resize pool'],
+    searched: ['node rm'],
   },
   'leave a cluster, or end a local one': {
     commands: list('node leave, local'),
     routes: list('POST /swarm/leave'),
     gates: ['home'],
     reason: 'The managers treat the node as lost. A local cluster exists only for trials.',
+    notSearched: 'The search cuts hosts off instead, which is all that the managers see.',
   },
   'move a volume, or choose its copy': {
     commands: list('volume move, volume use'),
     routes: list('POST /cluster/volume-locations/{name}, POST /services/{id}/volume-move'),
     gates: ['move', 'stop'],
-    operations: ['move'],
+    searched: ['volume move', 'volume use'],
   },
   "replace a volume's content": {
     commands: list('volume empty, volume revert, backup restore'),
     routes: list('POST /cluster/volume-replacements'),
     gates: ['replacement', 'stop'],
     reason: 'The previous content is set aside.',
+    searched: ['volume empty', 'volume revert'],
   },
   'restore an archive into a volume': {
     commands: list('backup restore volume'),
     routes: list('POST /volumes/{name}/archive, POST /cluster/volumes/{name}/archive'),
     reason: 'The node refuses a volume that is not empty.',
+    notSearched: 'No manager takes part. The tests of the agent cover it.',
   },
   'recover a cluster': {
     commands: list('backup recover, backup restore cluster'),
     routes: list('POST /cluster/recovery, POST /cluster/restore, POST /cluster/drill'),
     gates: ['recovery', 'stop'],
+    notSearched: 'It gives up the writes since the backup. The simulation of operations covers it.',
   },
   'pause tasks for a backup': {
     commands: list('backup schedule, backup now, backup resume, backup create volume'),
     routes: list(`POST /cluster/backup-schedule, POST /cluster/backup-schedule/run,
       POST /cluster/backup-schedule/resume`),
     reason: 'A backup only reads the volume. A scheduled pause asks the availability budget.',
-    operations: ['back up'],
+    searched: ['backup now'],
   },
   'remove or prune volumes': {
     commands: list('volume rm'),
     routes: list(`DELETE /volumes/{name}, DELETE /nodes/{node}/volumes/{name}, POST /volumes/prune,
       DELETE /volumes/{name}/snapshots/{snapshot}`),
     reason: 'The node refuses or skips a volume that a container or a service uses.',
-    operations: ['remove unused volume'],
+    searched: ['docker volume prune --all'],
   },
   'create, grow or configure a volume': {
     commands: list('volume create, volume update, volume expand, volume snapshot'),
@@ -149,18 +164,21 @@ export const STATE_CHANGES: Readonly<Record<string, StateChange>> = {
       POST /volumes/{name}/snapshots`),
     gates: ['stop'],
     reason: 'The content does not change.',
+    notSearched: 'The simulation of replication covers it.',
   },
   'take a cluster volume from a lost node': {
     commands: list('volume detach, volume promote'),
     routes: list('POST /volumes/{name}/detach, POST /volumes/{name}/promote'),
     gates: ['stop'],
     reason: "These are the operator's documented overrides of the claims, and can lose data.",
+    notSearched: 'The simulations of replication and of cluster volumes cover it.',
   },
   "act inside a task's container": {
     commands: list('exec, attach, cp'),
     routes: list(`POST /containers/{id}/exec, POST /containers/{id}/attach, POST /exec/{id}/start,
       POST /exec/{id}/kill, PUT /containers/{id}/archive`),
     reason: "No task starts. A server's own lock file works within its container.",
+    notSearched: 'A simulated task has no processes.',
   },
   'operate on a container of one node': {
     routes: list(`POST /containers/create, POST /containers/prune, DELETE /containers/{id},
@@ -171,6 +189,7 @@ export const STATE_CHANGES: Readonly<Record<string, StateChange>> = {
     gates: ['start'],
     reason:
       "The gate covers the replacement of a killed task. As in Docker, a standalone container can mount a service's volume.",
+    searched: ['docker kill'],
   },
 };
 

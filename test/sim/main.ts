@@ -8,6 +8,7 @@
  * - `--managers` runs whole managers instead of only Raft cores.
  * - `--cluster [--agents N]` runs a whole cluster with services, on one thread (`cluster/`).
  * - `--operations` overlaps the operator's operations on all leader loops, on one thread (`operations/`).
+ * - `--data` searches the same cluster for commands that lose data (`operations/data/`).
  */
 import { parseArgs } from 'node:util';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
@@ -65,11 +66,12 @@ async function main(): Promise<number> {
       managers: { type: 'boolean', default: false },
       cluster: { type: 'boolean', default: false },
       operations: { type: 'boolean', default: false },
+      data: { type: 'boolean', default: false },
       agents: { type: 'string', default: '100' },
       verbose: { type: 'boolean', default: false },
     },
   });
-  if (values.cluster || values.operations) {
+  if (values.cluster || values.operations || values.data) {
     const { runMutantSeeds, runSeeds } = await (values.cluster
       ? import('./cluster/seeds.ts')
       : import('./operations/seeds.ts'));

@@ -1,5 +1,7 @@
-// The command line of `npm run sim -- --operations`.
+// The command line of `npm run sim -- --operations` and `--data`.
 import { setImmediate } from 'node:timers/promises';
+import { FAULTS, findFault } from './data/faults.ts';
+import { runDataSeed } from './data/run.ts';
 import { findMutant, MUTANTS } from './mutants.ts';
 import { failureReport } from './outcome.ts';
 import { profileOf, runSeed } from './run.ts';
@@ -9,6 +11,8 @@ type Search = Readonly<{
   count: number;
   /** Lines of the journal to print for a failure. */
   events: number;
+  /** Selects the search for lost data. */
+  data: boolean;
   /** Prints whole journals. */
   verbose: boolean;
   /** Selects the planted bugs whose name contains this string. */
@@ -17,18 +21,27 @@ type Search = Readonly<{
 }>;
 
 /** Runs the seeds and returns whether all of them passed. */
-export async function runSeeds({ from, count, events, verbose, tell }: Search): Promise<boolean> {
+export async function runSeeds({
+  from,
+  count,
+  events,
+  verbose,
+  data,
+  tell,
+}: Search): Promise<boolean> {
   const totals = new Map<string, number>();
   let failed = 0;
   for (let seed = from; seed < from + count; seed++) {
-    const outcome = await runSeed(seed);
+    const outcome = await (data ? runDataSeed(seed) : runSeed(seed));
     if (verbose) tell(outcome.world.journal.lines().join('\n'));
     if (outcome.violation !== undefined) {
       failed += 1;
       tell(
-        `seed ${seed} (${profileOf(seed)}) FAILED: ${failureReport(outcome, verbose ? 0 : events)}`,
+        `seed ${seed} (${data ? 'data' : profileOf(seed)}) FAILED: ${failureReport(outcome, verbose ? 0 : events)}`,
       );
-      tell(`  repeat: npm run sim -- --operations --from ${seed} --seeds 1 --verbose`);
+      tell(
+        `  repeat: npm run sim -- --${data ? 'data' : 'operations'} --from ${seed} --seeds 1 --verbose`,
+      );
     }
     for (const [what, times] of Object.entries(outcome.world.journal.counts))
       totals.set(what, (totals.get(what) ?? 0) + times);
@@ -47,7 +60,14 @@ export async function runSeeds({ from, count, events, verbose, tell }: Search): 
 }
 
 /** Returns whether every planted bug was found. */
-export async function runMutantSeeds({ only, events, verbose, tell }: Search): Promise<boolean> {
+export async function runMutantSeeds({
+  only,
+  events,
+  verbose,
+  data,
+  tell,
+}: Search): Promise<boolean> {
+  if (data) return findFaults(only, tell);
   const mutants = MUTANTS.filter(({ name }) => name.includes(only));
   let missed = 0;
   for (const mutant of mutants) {
@@ -59,4 +79,14 @@ export async function runMutantSeeds({ only, events, verbose, tell }: Search): P
   }
   tell(`${mutants.length - missed} of ${mutants.length} planted bugs were caught`);
   return missed === 0;
+}
+
+async function findFaults(only: string, tell: Search['tell']): Promise<boolean> {
+  let isComplete = true;
+  for (const fault of FAULTS.filter(({ name }) => name.includes(only))) {
+    const seed = await findFault(fault);
+    isComplete &&= seed !== undefined;
+    tell(seed === undefined ? `MISSED  ${fault.name}` : `caught  ${fault.name} with seed ${seed}`);
+  }
+  return isComplete;
 }

@@ -1,0 +1,156 @@
+// The commands of the search for lost data. `test/inventory/state-changes.ts` says which of them each command of Shoal is.
+import { isOpen } from '../../../../shared/maintenance/plan.ts';
+import { withReplicas } from '../../../../shared/model/service/replicas.ts';
+import { STACK } from '../client.ts';
+import { isDrained } from '../oracle/facts.ts';
+import { restarted } from '../specs.ts';
+import { PATH_NODE, type Project, specsOf } from './project.ts';
+import type { Session } from './session.ts';
+import { sourceOf } from './writes.ts';
+
+type Command = (session: Session) => Promise<unknown> | undefined;
+
+const WEB = `${STACK}_web`;
+const unchanged = <T>(spec: T) => spec;
+
+const anyService = (it: Session) => (it.world.random.chance(0.8) ? it.database() : WEB);
+const anyNode = ({ world }: Session) => world.random.pick(world.members).id;
+/** Prefers a node with a database, because operations on the others meet no data. */
+const dataNode = (it: Session) =>
+  (it.world.random.chance(0.7) && it.nodesOf(it.database())[0]) || anyNode(it);
+
+function renamed(it: Session): Partial<Project> {
+  const { random } = it.world;
+  const { sources, isPinned, version } = it.project;
+  const source = it.newName(isPinned && random.chance(0.5) ? '/srv/pgdata' : 'data');
+  return {
+    sources: { ...sources, [random.pick(Object.keys(sources))]: source },
+    version: version + 1,
+    isBroken: random.chance(0.25),
+  };
+}
+
+function replace(it: Session, content: (volume: string) => object) {
+  const volume = it.sourceOf(it.database());
+  if (volume === '' || volume.startsWith('/')) return undefined;
+  return it.replaceVolumes({
+    id: it.newName('replacement'),
+    volumes: [{ volume, ...content(volume) }],
+  });
+}
+
+export const COMMANDS = {
+  deploy: (it) =>
+    it.deployFile({ version: it.project.version + 1, isBroken: it.world.random.chance(0.3) }),
+  'deploy a new volume': (it) => it.deployFile(renamed(it)),
+  'deploy --keep-data': (it) => it.deployFile(renamed(it), { keepData: true }),
+  'deploy --allow-destructive': (it) => it.deployFile(renamed(it), { allowDestructive: true }),
+  'deploy an environment': (it) => it.deployFile({}, { stack: 'staging' }),
+  'deploy with or without x-replicate': (it) =>
+    it.deployFile({
+      isReplicated: !it.project.isReplicated,
+      isBroken: it.world.random.chance(0.25),
+    }),
+  'deploy with or without a group': (it) => it.deployFile({ isGrouped: !it.project.isGrouped }),
+  rollback: (it) => it.rollBackStack({}),
+  'rollback --keep-data': (it) => it.rollBackStack({ keepData: true }),
+  'rollback --allow-destructive': (it) => it.rollBackStack({ allowDestructive: true }),
+  'stack cancel': (it) => it.callReleases((api) => api.cancel({ stack: STACK })),
+  async 'docker stack deploy'(it) {
+    for (const spec of specsOf(it.world.random.pick(it.deployed), STACK, true))
+      await (it.service(spec.name) ? it.change(spec.name, () => spec) : it.create('service', spec));
+  },
+  'service rollback': (it) => it.change(anyService(it), unchanged, { rollback: true }),
+  restart: (it) => it.change(anyService(it), restarted),
+  'scale to 0': (it) => it.change(it.database(), (spec) => withReplicas(spec, 0)),
+  'scale to 1': (it) => it.change(it.database(), (spec) => withReplicas(spec, 1)),
+  async 'scale to 2 and back'(it) {
+    const name = it.database();
+    await it.change(name, (spec) => withReplicas(spec, 2));
+    await it.world.run(it.world.random.pick([500, 8_000]));
+    await it.change(name, (spec) => withReplicas(spec, 1));
+  },
+  'autoscale a database': (it) =>
+    it.change(it.database(), (spec) => ({ ...spec, autoscale: it.service(WEB)?.spec?.autoscale })),
+  async 'sleep and wake'({ world }) {
+    world.outside.queueLength = 0;
+    await world.run(world.random.pick([5_000, 20_000]));
+    world.outside.queueLength = 1;
+  },
+  'rollout pause or resume': (it) =>
+    it.change(it.database(), unchanged, {
+      serviceAction: it.world.random.pick(['pause', 'resume']),
+    }),
+  rebalance: (it) =>
+    it.change(anyService(it), unchanged, { serviceAction: 'rebalance', budget: 2 }),
+  run: (it) => it.runOneOff(it.database()),
+  'run a client': (it) => it.runOneOff(it.database(), ['psql']),
+  'service rm': (it) => it.remove('service', it.service(it.database())?.id ?? 'missing'),
+  'node drain': (it) =>
+    [...it.world.store.all('node')].some(isDrained)
+      ? undefined
+      : it.drain(dataNode(it), 10_000, { keepVolumes: it.world.random.chance(0.3) }),
+  async 'node activate'(it) {
+    for (const { id } of [...it.world.store.all('node')].filter(isDrained)) await it.activate(id);
+  },
+  'cluster reboot': (it) =>
+    isOpen(it.plan)
+      ? it.changePlan({ action: 'cancel' })
+      : it.startPlan('reboot', { nodeIds: [dataNode(it)], force: true }),
+  async 'node rm'(it) {
+    const { members, random } = it.world;
+    const workers = members.filter(({ id, isManager }) => !isManager && id !== PATH_NODE);
+    if (workers.length === 0) return;
+    const host = random.pick(workers);
+    await it.drain(host.id, 10_000);
+    await it.world.run(random.pick([300, 15_000]));
+    // The command stops the node's daemon first. Its disk is gone only if the node is removed.
+    it.world.depart(host);
+    await it.world.run(1_000);
+    await it.remove('node', host.id).catch((error: unknown) => {
+      it.world.watch(host.startDaemon());
+      throw error;
+    });
+  },
+  'volume move': (it) =>
+    it.changeLocation('move', it.sourceOf(it.database()) || 'none', anyNode(it)),
+  async 'volume use'(it) {
+    const source = it.sourceOf(it.database());
+    const holders = it.world.members.filter(({ disk }) => disk.volumes.has(source));
+    if (holders.length === 0) return;
+    await it.useCopy(source, it.world.random.pick(holders).id);
+  },
+  'volume empty': (it) => replace(it, () => ({})),
+  'volume revert': (it) =>
+    replace(it, (volume) => {
+      const replaced = it.world.store
+        .cluster()
+        ?.volumeReplacements.flatMap(({ volumes }) => volumes);
+      return { fromVolume: replaced?.findLast((one) => one.volume === volume)?.setAside ?? '' };
+    }),
+  'backup now': (it) => it.backUp(),
+  async 'docker volume prune --all'(it) {
+    const { store, code, members } = it.world;
+    const mounted = [...store.all('service')].map(({ spec }) => sourceOf(spec?.task));
+    for (const { id, disk, tasks } of members.filter(({ isConnected }) => isConnected)) {
+      for (const [name, copy] of disk.volumes) {
+        if (
+          name.startsWith('/') ||
+          tasks.usersOf(name).length > 0 ||
+          code.isNeededCopy(store, name, id)
+        )
+          continue;
+        disk.volumes.delete(name);
+        it.world.journal.note(id, `prunes ${name}`);
+        // The command is documented to delete the volumes that no service uses.
+        if (!mounted.includes(name)) it.writes.forget(copy.lastWrite, mounted);
+      }
+    }
+  },
+  async 'docker kill'(it) {
+    const name = anyService(it);
+    for (const { tasks } of it.world.hosts) tasks.kill(({ serviceName }) => serviceName === name);
+  },
+} satisfies Record<string, Command>;
+
+export type CommandName = keyof typeof COMMANDS;

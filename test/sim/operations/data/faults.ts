@@ -1,0 +1,81 @@
+// The faults of version 0.5.0 that lost data, planted again. The search has to find them without a script.
+import type { Edit } from '../../mutant-list.ts';
+import { loadCode } from '../load-code.ts';
+import { runDataSeed } from './run.ts';
+
+/** `seed` is tried first. If a change of the code has moved the fault's effect, the others follow. */
+type Fault = Readonly<{ name: string; edits: readonly Edit[]; violation: RegExp; seed: number }>;
+
+const MAX_SEED = 200;
+const edit = (file: string, find: string, replace: string): Edit => ({
+  file: `manager/${file}`,
+  find,
+  replace,
+});
+
+export const FAULTS: readonly Fault[] = [
+  {
+    name: 'a one-off task starts a second server',
+    edits: [edit('safety/write-gate.ts', '!it.isDatabase && !it.isReplicaCommand', 'true')],
+    violation: /step.* corrupt/,
+    seed: 3,
+  },
+  {
+    name: 'a prune deletes the volume of a stopped service',
+    edits: [
+      edit('safety/needed-copies.ts', 'usesOfCopy(view, volume, nodeId).length > 0 ||', ''),
+      edit('safety/needed-copies.ts', 'isOfService(view, volume, nodeId) ||', ''),
+    ],
+    violation: /are deleted/,
+    seed: 1,
+  },
+  {
+    name: 'a service returns to the original of --keep-data',
+    edits: [
+      edit(
+        'operations/releases/effects.ts',
+        'withCarriedMounts(release, previousSpec, spec)',
+        'previousSpec',
+      ),
+      edit('safety/retired-data.ts', 'if (transferredData(view).length === 0)', 'if (true)'),
+    ],
+    violation: /db.* lacks acknowledged writes/,
+    seed: 58,
+  },
+  {
+    name: 'an environment writes the host path of another',
+    edits: [edit('safety/foreign-writers.ts', ', ...sameStorage(view, change, outside)', '')],
+    violation: /staging.* corrupt|lacks acknowledged writes in \/srv/,
+    seed: 16,
+  },
+  {
+    name: 'a service wakes on a node without its uploads',
+    edits: [
+      edit(
+        'scheduling/scheduler/group.ts',
+        'service && idleCopiesFor(store, service, tasks)',
+        'undefined',
+      ),
+    ],
+    violation: /lacks acknowledged writes in \w+_uploads/,
+    seed: 26,
+  },
+];
+
+/** Returns the first seed with which the search finds a fault. */
+export async function findFault({
+  name,
+  edits,
+  violation,
+  seed,
+}: Fault): Promise<number | undefined> {
+  const code = await loadCode(name, ...edits);
+  for (const next of new Set([
+    seed,
+    ...Array.from({ length: MAX_SEED }, (_, index) => index + 1),
+  ])) {
+    const { world } = await runDataSeed(next, code);
+    if (world.violations.some((one) => violation.test(one))) return next;
+  }
+  return undefined;
+}

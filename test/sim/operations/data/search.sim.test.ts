@@ -1,0 +1,18 @@
+// The tests are serial because the planted faults share the module loader.
+import test from 'ava';
+import { failureReport } from '../outcome.ts';
+import { FAULTS, findFault } from './faults.ts';
+import { runDataSeed } from './run.ts';
+
+const SEEDS = 24;
+
+test.serial('no sequence of commands loses a write without saying so', async (t) => {
+  for (let seed = 1; seed <= SEEDS; seed++)
+    t.is(failureReport(await runDataSeed(seed)), undefined, `seed ${seed}`);
+});
+
+for (const fault of FAULTS) {
+  test.serial(`the search finds the fault: ${fault.name}`, async (t) => {
+    t.truthy(await findFault(fault));
+  });
+}

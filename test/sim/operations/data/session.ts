@@ -1,0 +1,163 @@
+// A user with a project, who tells the oracle what the commands print.
+import type { ChangeBatch } from '../../../../manager/store/types.ts';
+import { NodeAvailability, type Release } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../../../shared/labels/names.ts';
+import { Client, type DeployOptions, STACK } from '../client.ts';
+import { isUp } from '../oracle/facts.ts';
+import type { World } from '../world/world.ts';
+import { type Project, sourceIn, specsOf } from './project.ts';
+import { sourceOf, Writes } from './writes.ts';
+
+export const STACKS = [STACK, 'staging'] as const;
+const TIMEOUT_MS = 30_000;
+
+type Request = Readonly<{ isDestructive: boolean; project?: Project }>;
+
+export class Session extends Client {
+  readonly world: World;
+  readonly writes: Writes;
+  project: Project;
+  /** The files whose deployment has succeeded. */
+  readonly deployed: Project[] = [];
+  /** The file of each deployment of the main stack, by the id of its release. */
+  readonly #files = new Map<string, Project>();
+  /** The releases whose plan has said that they give up data. */
+  readonly #destructive = new Set<string>();
+  #request: Request | undefined;
+  #names = 0;
+
+  constructor(world: World, project: Project) {
+    super(world);
+    this.world = world;
+    this.project = project;
+    this.writes = new Writes(world);
+    world.ledger.write = (host, task) => this.writes.write(host, task);
+    world.observers.push({ committed: (batch) => this.#read(batch) });
+  }
+
+  /** Returns a name that no volume, path or request has had. */
+  newName(prefix: string): string {
+    return `${prefix}${++this.#names}`;
+  }
+
+  /** Returns the name of a database of the main stack. */
+  database(): string {
+    return `${STACK}_${this.world.random.pick(Object.keys(this.project.sources))}`;
+  }
+
+  sourceOf(service: string): string {
+    return sourceOf(this.service(service)?.spec?.task);
+  }
+
+  /** Runs `shoal deploy`. The project keeps an edit only if its release is accepted. */
+  async deployFile(edit: Partial<Project>, options: DeployOptions = {}): Promise<void> {
+    const { store, random } = this.world;
+    const project = { ...this.project, isBroken: false, ...edit };
+    const { stack = STACK } = options;
+    const conversions = Object.values(project.sources)
+      .map((source) => sourceIn(stack, source))
+      .filter(
+        (volume) =>
+          store.countByKey('location', 'volume', volume) > 0 || store.byName('volume', volume),
+      )
+      .filter((volume) => (store.byName('volume', volume) !== undefined) !== project.isReplicated)
+      .map((volume) => ({
+        volume,
+        convertTo: project.isReplicated ? 'replicated' : 'local',
+        labels: { [STACK_LABEL]: stack },
+      }));
+    const defaults = { atomic: random.chance(0.5), allowDestructive: false, timeoutMs: TIMEOUT_MS };
+    const isDestructive = options.allowDestructive === true;
+    await this.#during({ isDestructive, ...(stack === STACK && { project }) }, () =>
+      this.deploy(specsOf(project, stack), { ...defaults, conversions, ...options }),
+    );
+    if (stack === STACK) this.project = project;
+  }
+
+  /** Runs `shoal rollback` to any release of the history. */
+  async rollBackStack(
+    flags: Readonly<{ keepData?: true; allowDestructive?: true }>,
+  ): Promise<void> {
+    const to = this.world.random.pick([0, ...this.history().map(({ number }) => number)]);
+    await this.#during({ isDestructive: flags.allowDestructive === true }, () =>
+      this.rollBack({ to, allowDestructive: false, timeoutMs: TIMEOUT_MS, ...flags }),
+    );
+  }
+
+  /** Changes a service as Docker's client does, and reads its warnings. */
+  async change(...request: Parameters<Client['update']>): Promise<void> {
+    const { kind } = await this.update(...request);
+    const warnings = (kind?.$case === 'service' && kind.value.warnings?.texts) || [];
+    if (warnings.some((text) => /writ/.test(text))) this.writes.warnOfWriters(request[0]);
+  }
+
+  /** Runs `shoal volume use`, which names the copy that it chooses. */
+  async useCopy(source: string, nodeId: string): Promise<void> {
+    await this.changeLocation('use', source, nodeId);
+    this.giveUp(source);
+  }
+
+  giveUp(source: string): void {
+    for (const stack of STACKS) this.writes.giveUp(stack, source);
+  }
+
+  /** The plan says that each node has its own uploads, so they stay behind if the server cannot use their node. */
+  leaveUploads(nodeId: string): void {
+    for (const stack of STACKS)
+      if (this.writes.nodeOf(stack, `${stack}_uploads`) === nodeId)
+        this.writes.giveUp(stack, `${stack}_uploads`);
+  }
+
+  /** Calls `leaveUploads` for each node that accepts no tasks now. */
+  checkNodes(): void {
+    for (const { id, isConnected } of this.world.hosts) {
+      const node = this.world.store.get('node', id);
+      const isActive = node?.spec?.availability === NodeAvailability.ACTIVE;
+      const isRestarting = !['done', undefined].includes(node?.maintenance?.phase);
+      if (!isConnected || !isUp(node) || !isActive || isRestarting) this.leaveUploads(id);
+    }
+  }
+
+  async #during(request: Request, send: () => Promise<unknown>): Promise<void> {
+    this.#request = request;
+    await send().finally(() => {
+      this.#request = undefined;
+    });
+  }
+
+  /** Follows the lines that `shoal stack history`, `volume empty` and `backup restore` print. */
+  #read({ changes }: ChangeBatch): void {
+    this.checkNodes();
+    const release = changes.findLast((one) => one.table === 'release')?.object as
+      | Release
+      | undefined;
+    for (const { table, action, object, previous } of changes) {
+      if (table === 'release') this.#readRelease(object, action === 'create');
+      if (table === 'service' && action === 'update' && release !== undefined) {
+        const [from, to] = [sourceOf(previous?.spec?.task), sourceOf(object.spec?.task)];
+        const isAnnounced =
+          this.#destructive.has(release.id) ||
+          release.warnings.some((text) =>
+            text.startsWith(`${object.spec?.name} returns to its earlier volume`),
+          );
+        if (from !== to && isAnnounced) this.writes.giveUp(release.stack, to);
+        else if (from !== to) this.writes.rename(release.stack, from, to);
+      }
+      if (table !== 'cluster') continue;
+      const wasDone = (id: string) =>
+        previous?.volumeReplacements.some((one) => one.id === id && one.phase === 'done');
+      for (const { id, phase, volumes } of object.volumeReplacements)
+        for (const { volume, isConversion } of phase === 'done' && !wasDone(id) ? volumes : [])
+          if (!isConversion) this.giveUp(volume);
+    }
+  }
+
+  #readRelease({ id, kind, state }: Release, isNew: boolean): void {
+    if (isNew && kind !== 'undo' && this.#request?.isDestructive) this.#destructive.add(id);
+    if (isNew && kind === 'deploy' && this.#request?.project)
+      this.#files.set(id, this.#request.project);
+    const project = this.#files.get(id);
+    if (state === 'deployed' && project && !this.deployed.includes(project))
+      this.deployed.push(project);
+  }
+}

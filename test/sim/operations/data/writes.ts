@@ -1,0 +1,146 @@
+// The oracle of the search for lost data. It knows the tasks' writes and what the commands have printed, and reads no
+// record of volumes. Each acknowledged write is visible to the next task, unless an output has said what is given up.
+import { type ServiceSpec, type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../../../shared/labels/names.ts';
+import { replicasOf } from '../../../../shared/model/service/replicas.ts';
+import { isOnNode } from '../../../../shared/model/service/task-state.ts';
+import type { Machine } from '../world/environment.ts';
+import { taskName } from '../world/journal.ts';
+import type { World } from '../world/world.ts';
+
+type Content = { lastWrite: number };
+/** What a user regards as one body of data, whatever its name is. `lastWrite` is 0 before the first write. */
+type Data = { lastWrite: number; nodeId: string };
+
+export const sourceOf = (spec: ServiceSpec['task']) => spec?.container?.mounts[0]?.source ?? '';
+
+export class Writes {
+  readonly #world: World;
+  /** By stack and source. */
+  readonly #data = new Map<string, Data>();
+  /** A task keeps writing to the data with which it has started, also after the operator has chosen other data. */
+  readonly #dataOfTask = new Map<string, Data>();
+  /** The services for which a command has warned about several writers. */
+  readonly #warned = new Set<string>();
+  #count = 0;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** Lets a running task write. A task with arguments is a client, which writes nothing itself. */
+  write(host: Machine, task: Task): void {
+    const content = this.#contentOf(host, task);
+    if (content === undefined || task.spec?.container?.args.length) return;
+    const [stack = '', source] = [task.serviceLabels[STACK_LABEL], sourceOf(task.spec)];
+    if (this.#hasSeveralWriters(task)) {
+      this.#dataAt(stack, source).lastWrite = 0;
+      this.#dataOfTask.delete(task.id);
+      return;
+    }
+    const second = host.tasks.running.find(
+      (other) =>
+        other.id !== task.id &&
+        !other.spec?.container?.args.length &&
+        this.#contentOf(host, other) === content,
+    );
+    if (second !== undefined && task.spec?.container?.image.startsWith('postgres'))
+      this.#world.fail(
+        'data',
+        `${taskName(task)} and ${taskName(second)} corrupt ${source} together`,
+      );
+    const data = this.#dataOfTask.get(task.id) ?? this.#dataAt(stack, source);
+    this.#dataOfTask.set(task.id, data);
+    if (data.lastWrite !== 0 && content.lastWrite !== data.lastWrite)
+      this.#world.fail(
+        'data',
+        `${taskName(task)} lacks acknowledged writes in ${source} on ${host.id}`,
+      );
+    content.lastWrite = ++this.#count;
+    Object.assign(data, { lastWrite: this.#count, nodeId: host.id });
+    this.#world.journal.count('acknowledged writes');
+  }
+
+  /** An output has said that a source continues without the writes that it had. */
+  giveUp(stack: string, source: string): void {
+    this.#data.delete(`${stack} ${source}`);
+  }
+
+  /** A command has deleted the copy with this write. That is no loss unless one of the `mounted` sources needs it. */
+  forget(lastWrite: number, mounted: readonly string[]): void {
+    const names = [...this.#data].flatMap(([key, data]) =>
+      data.lastWrite === lastWrite ? key : [],
+    );
+    if (names.some((key) => mounted.includes(key.split(' ')[1] ?? ''))) return;
+    for (const key of names) this.#data.delete(key);
+  }
+
+  /** A command has changed a service's source without saying that it gives anything up. */
+  rename(stack: string, from: string, to: string): void {
+    const data = this.#dataAt(stack, from);
+    const isCurrent = this.#copiesOf(from).some(({ lastWrite }) => lastWrite === data.lastWrite);
+    if (isCurrent && data.lastWrite !== 0) this.#data.set(`${stack} ${to}`, data);
+  }
+
+  warnOfWriters(service: string): void {
+    this.#warned.add(service);
+  }
+
+  /** Returns the node of the newest write to a source. */
+  nodeOf(stack: string, source: string): string {
+    return this.#dataAt(stack, source).nodeId;
+  }
+
+  /** Checks that the newest write of each service is still stored somewhere. */
+  checkStored(): void {
+    const { store, hosts } = this.#world;
+    const stored = [
+      ...hosts.flatMap(({ disk, isDestroyed }) =>
+        isDestroyed ? [] : [...disk.volumes.values(), ...disk.setAside],
+      ),
+      ...[...store.all('volume')].flatMap(({ spec }) => this.#copiesOf(spec?.name ?? '')),
+    ];
+    for (const { spec } of store.all('service')) {
+      const source = sourceOf(spec?.task);
+      const { lastWrite } = this.#dataAt(spec?.labels[STACK_LABEL] ?? '', source);
+      if (lastWrite !== 0 && !stored.some((one) => one.lastWrite === lastWrite))
+        this.#world.fail(
+          'data',
+          `the acknowledged writes of ${spec?.name} in ${source} are deleted`,
+        );
+    }
+  }
+
+  #hasSeveralWriters({ serviceId, serviceName }: Task): boolean {
+    const { store } = this.#world;
+    if (!this.#warned.has(serviceName)) return false;
+    return (
+      (replicasOf(store.get('service', serviceId)?.spec) ?? 0) > 1 ||
+      [...store.tasksOfService(serviceId)].some(
+        (one) => one.slot > 1 && (isOnNode(one) || one.desiredState <= TaskState.RUNNING),
+      )
+    );
+  }
+
+  #dataAt(stack: string, source: string): Data {
+    const key = `${stack} ${source}`;
+    const data = this.#data.get(key) ?? { lastWrite: 0, nodeId: '' };
+    this.#data.set(key, data);
+    return data;
+  }
+
+  #contentOf({ id, disk }: Machine, task: Task): Content | undefined {
+    const { replicated } = this.#world;
+    const [volume] = replicated.volumesOf(task);
+    if (volume !== undefined) return replicated.mounted(volume.id, id);
+    const source = sourceOf(task.spec);
+    if (source.startsWith('/') && !disk.volumes.has(source)) disk.put(source, 0);
+    return disk.volumes.get(source);
+  }
+
+  #copiesOf(source: string): Content[] {
+    const { store, hosts, replicated } = this.#world;
+    const content = replicated.contentOf(store.byName('volume', source)?.id ?? '');
+    return content ? [content] : hosts.flatMap(({ disk }) => disk.volumes.get(source) ?? []);
+  }
+}
