@@ -9,6 +9,7 @@ import test, { type ExecutionContext } from 'ava';
 import { releasedVersion } from '../../support/released-version.ts';
 import { askHosts } from './ask-hosts.ts';
 import { type Host, IMAGE, PAGE, TestCluster, until } from './cluster.ts';
+import { beginTransfers } from './upgrade-transfers.ts';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 
@@ -25,6 +26,8 @@ type Release = Readonly<{
   hasDowngrade: boolean;
   /** Whether the release's client deploys stacks. Otherwise Docker's client does. */
   hasStacks: boolean;
+  /** Whether the release has every kind of transfer. */
+  hasTransfers?: boolean;
 }>;
 
 const ALL_STEPS = { hasSchedules: true, hasDatabase: true, hasDowngrade: true, hasStacks: true };
@@ -37,7 +40,7 @@ export const RELEASES: readonly Release[] = [
   { commit: '2ad154a9', ...ALL_STEPS, hasDowngrade: false },
   { commit: '16ae15a1', ...ALL_STEPS },
   { commit: '7149fa48', ...ALL_STEPS },
-  { commit: 'b0dae96c', ...ALL_STEPS },
+  { commit: 'b0dae96c', ...ALL_STEPS, hasTransfers: true },
 ];
 
 const DATA = 'type=volume,src=data,dst=/data';
@@ -59,7 +62,7 @@ async function upgrade(
   t: ExecutionContext,
   cluster: TestCluster,
   released: string,
-  { hasSchedules, hasDatabase, hasDowngrade, hasStacks }: Release,
+  { hasSchedules, hasDatabase, hasDowngrade, hasStacks, hasTransfers }: Release,
 ) {
   await cluster.up(3, 3, '--root', released);
   const [h1, h2, h3] = [cluster.host(1), cluster.host(2), cluster.host(3)];
@@ -95,6 +98,7 @@ async function upgrade(
   await until('a request over the overlay', async () => (await overlayResults()).includes('ok'));
   const database = hasDatabase ? await createDatabase(cluster) : undefined;
   const redeployStack = await deployStack(t, cluster, released, { hasStacks, hasDatabase });
+  const endTransfers = hasTransfers ? await beginTransfers(t, cluster, released) : undefined;
 
   const restart = async (host: Host, root: string) => {
     const startedMs = Date.now();
@@ -154,6 +158,7 @@ async function upgrade(
     });
   });
 
+  await endTransfers?.();
   for (const host of cluster.hosts) {
     const kept = await cluster.ok(host, 'run --rm -v data:/data', IMAGE, 'cat', '/data/kept');
     t.is(kept, 'old', 'the image and the volume are kept');
