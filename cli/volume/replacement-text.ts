@@ -85,7 +85,7 @@ export function revertedContents(
     return last.Volumes.filter(isOwn).map(({ NodeID, NodeName, PreviousNodeName, SetAside }) => {
       if (PreviousNodeName !== '')
         throw new Error(
-          `volume ${name} was restored on ${NodeName}, and its previous content is on ${PreviousNodeName}: if that node is up, run "shoal volume use ${name} ${PreviousNodeName}"`,
+          `volume ${name} was restored on ${NodeName}, and its previous content is on ${PreviousNodeName}: if that node is up, run "shoal volume use ${name} ${PreviousNodeName}". If the volume has moved there since, revert its set-aside copy from "shoal volume ls" instead`,
         );
       return { Volume: name, Node: NodeID, FromVolume: SetAside };
     });

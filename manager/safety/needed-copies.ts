@@ -1,9 +1,13 @@
 // Decides which local volumes a node must not prune, although no container mounts them.
 
+import { replicasOf, withReplicas } from '../../shared/model/service/replicas.ts';
 import { isOpenPhase } from '../../shared/model/volume/replacement.ts';
 import { usesOfVolume, type VolumeUse } from '../../shared/model/volume/service-volumes.ts';
+import { nameBeforeSetAside } from '../../shared/model/volume/volume-name.ts';
 import { runningReleases } from '../model/services/releases.ts';
+import { hostnameOf } from '../model/volumes/claims.ts';
 import { identityOf } from '../model/volumes/locations/identity.ts';
+import { hasVolumeTemplates } from '../model/volumes/locations/slot-volumes.ts';
 import type { ReadView } from '../store/types.ts';
 import { mountsSource, retiredMounts } from './retired-data.ts';
 
@@ -21,6 +25,7 @@ export function isNeededCopy(view: ReadView, volume: string, nodeId: string): bo
     .some((one) => one.nodeId === nodeId && [one.from?.source, one.to?.source].includes(volume));
   return (
     usesOfCopy(view, volume, nodeId).length > 0 ||
+    isOfRemovedSlot(view, volume, nodeId) ||
     isLeft ||
     isCarried ||
     isOfService(view, volume, nodeId) ||
@@ -33,6 +38,17 @@ export function usesOfCopy(view: ReadView, volume: string, nodeId: string): Volu
   const locations = view.byKey('location', 'volume', volume);
   const facts = { services: view.all('service'), locations };
   return usesOfVolume(facts, volume, view.get('node', nodeId));
+}
+
+/** Reports whether a service returns to the copy if it is scaled up again. At zero replicas, every slot counts. */
+function isOfRemovedSlot(view: ReadView, volume: string, nodeId: string): boolean {
+  const services = [...view.all('service')].flatMap(({ spec, ...service }) =>
+    spec && replicasOf(spec) && hasVolumeTemplates(spec.task)
+      ? { ...service, spec: withReplicas(spec, 0) }
+      : [],
+  );
+  const locations = view.byKey('location', 'volume', volume);
+  return usesOfVolume({ services, locations }, volume, view.get('node', nodeId)).length > 0;
 }
 
 /** Reports whether the copy is that of a replica, or the current one of a service that waits at a retired copy. */
@@ -50,10 +66,16 @@ function isOfService(view: ReadView, volume: string, nodeId: string): boolean {
 }
 
 function isOfReplacement(view: ReadView, volume: string, nodeId: string): boolean {
-  const replaced = (view.cluster()?.volumeReplacements ?? [])
+  const all = (view.cluster()?.volumeReplacements ?? [])
     .filter(({ phase }) => phase !== 'failed')
-    .flatMap(({ phase, volumes }) => volumes.map((one) => ({ ...one, isOpen: isOpenPhase(phase) })))
-    .filter((one) => one.nodeId === nodeId);
+    .flatMap(({ phase, volumes }) =>
+      volumes.map((one) => ({ ...one, isOpen: isOpenPhase(phase) })),
+    );
+  // A restore on another node leaves the previous content here, and a later move to this node renames it.
+  const original = nameBeforeSetAside(volume) ?? volume;
+  const left = all.findLast((one) => one.volume === original)?.previousNodeName;
+  if (left === hostnameOf(view, nodeId)) return true;
+  const replaced = all.filter((one) => one.nodeId === nodeId);
   if (
     replaced.some(
       (one) => one.isOpen && [one.volume, one.fromVolume, one.setAside].includes(volume),

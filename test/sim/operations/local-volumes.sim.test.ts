@@ -449,6 +449,30 @@ test('a service waits if its volume was removed, until the operator starts it em
   t.deepEqual(await client.start(spec), [nodeId], 'a new service has no data to lose');
 });
 
+test('a prune keeps the volumes of the slots that were scaled down', async (t) => {
+  const { world, client } = await start();
+  const spec = serviceSpec('db', 'db:1', { data: ['data-{{.Task.Slot}}'], replicas: 3 });
+  const [, , third = ''] = await client.start(spec);
+  await world.run(1_000);
+  await scale(client, 1);
+  await world.until('one task', () => client.tasks('db').length === 1);
+  const keeping = () => NODES.filter((id) => isNeededCopy(world.store, 'data-3', id));
+  t.deepEqual(keeping(), [third]);
+  await client.remove('service', database(client).id);
+  t.deepEqual(keeping(), []);
+});
+
+test('a prune keeps the content that a replacement on another node has left', async (t) => {
+  const { world, client } = await start();
+  world.ledger.untracked.add('data');
+  const [first = ''] = await client.start(serviceSpec('db', 'db:1', { data: ['data'] }));
+  const node = NODES.findLast((id) => id !== first);
+  await client.replaceVolumes({ id: 'replacement1', volumes: [{ volume: 'data', node }] });
+  await world.until('the end', () => client.nodesOf('db')[0] === node);
+  for (const name of ['data', 'data-outdated-20270101-2125'])
+    t.true(isNeededCopy(world.store, name, first), name);
+});
+
 test('a replacement keeps the data that a failover has left, and the content for a revert', async (t) => {
   const { world, client } = await start();
   world.ledger.untracked.add('data');
