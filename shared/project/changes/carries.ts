@@ -18,7 +18,7 @@ export function withCarries(
   facts: Facts,
 ): Finding[] {
   const replacements = findings.filter(isReplacement);
-  return findings.map((finding): Finding => {
+  const all = findings.map((finding): Finding => {
     if (!isReplacement(finding)) return finding;
     const obstacle = obstacleTo(finding, replacements, transition, facts);
     if (obstacle !== undefined) return { ...finding, obstacle };
@@ -29,6 +29,28 @@ export function withCarries(
     const [from, stopped] = [sourceOf(finding), writers.map(({ name }) => name)];
     return { code: 'data-carried', service, former: formerOf(finding), path, from, to, stopped };
   });
+  const carried = all.filter((finding) => finding.code === 'data-carried');
+  return [...all, ...transition.after.flatMap((service) => originalInUse(service, carried))];
+}
+
+/** Returns a finding if a service stays on the original of a copy, without mounting that copy. */
+function originalInUse(
+  service: ServiceView,
+  carried: readonly Finding<'data-carried'>[],
+): Finding[] {
+  if (carried.length === 0) return [];
+  const places = placesOf(service);
+  const sees = (storage: Storage) =>
+    places.some((place) => {
+      const other = { ...place, storage };
+      return place.storage.name !== '/' && (contains(place, other) || contains(other, place));
+    });
+  const found = carried.find(
+    ({ from, to }) => from.kind !== 'temporary' && sees(from) && !sees(to),
+  );
+  return found
+    ? [{ code: 'original-in-use', service: service.name, from: found.from, to: found.to }]
+    : [];
 }
 
 /** Returns the services that stop for the last pass of a copy, because they write to its source. */

@@ -108,6 +108,8 @@ type Fields = {
     to: Storage;
     stopped: readonly string[];
   };
+  /** The data of `from` is copied to `to`, but `service` still mounts only `from`. */
+  'original-in-use': OfService & { from: Storage; to: Storage };
   /** `stopped` is set if a local volume is converted. Without `isMeasured`, the size is only a minimum. */
   'replication-started': {
     volume: string;
@@ -162,6 +164,7 @@ const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
   'other-env-files': 'surprising',
   'project-runs-elsewhere': 'surprising',
   'replication-ended': 'surprising',
+  'original-in-use': 'surprising',
   'data-carried': 'ordinary',
   'replication-started': 'ordinary',
   'replication-cost': 'ordinary',

@@ -118,6 +118,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     `the variables come from ${envFiles(after)}, but ${before ? `the last deployment used ${envFiles(before)}` : 'the last release has other values, and no record of its env files'}. Check that this is the right stack and directory`,
   'data-carried': ({ service, stopped, path, from, to }) =>
     `Copy the data of ${service} at ${path} from ${storageText(from)} to ${storageText(to)}. All tasks of ${list(stopped)} stop for the last changes${from.kind === 'temporary' ? '' : ', and the original stays until you remove it'}`,
+  'original-in-use': ({ service, from, to }) =>
+    `${service} keeps using ${storageText(from)}, and will not see later writes to its copy in ${storageText(to)}. If it needs them, change its mount too`,
   'replication-ended': ({ volume, services }) =>
     `volume ${volume} is no longer replicated, so its data depends on one server. The tasks of ${list(services)} stop while it is converted, and the replicated volume stays until you remove it`,
   'replication-started': ({ volume, sizeBytes, isMeasured, stopped }) =>

@@ -704,3 +704,15 @@ test('the plan omits a replica count that the autoscaler overrides', (t) => {
   t.regex(text, /web:1/);
   t.notRegex(text, /replicas|mode/);
 });
+
+test('a plan with --keep-data names the services that stay on the original', (t) => {
+  const stack = (own: string, ...others: string[]) => ({
+    ...db([`${own}:/data`]),
+    dump: { volumes: others.map((name) => `${name}:/${name}:ro`) },
+  });
+  const warning = /shop_dump keeps using volume shop_a, and will not see later writes/;
+  const text = (...others: string[]) =>
+    textOf(stack('a', 'a'), stack('b', ...others), { keepsData: true });
+  t.regex(text('a'), warning);
+  t.notRegex(text('b') + text('a', 'b'), /keeps using/);
+});
