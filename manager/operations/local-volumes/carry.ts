@@ -24,7 +24,7 @@ import { updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { activeCarries, carryActions, setAsideText } from '../releases/carries.ts';
 import { isOccupied, performStep } from '../releases/carry-client.ts';
-import { sitesOf } from '../releases/carry-sites.ts';
+import { sitesOf, storageAt } from '../releases/carry-sites.ts';
 import type { SourceDeps } from '../releases/sources.ts';
 import { type Attempt, type StoredDriver, TransferError } from './transfer.ts';
 
@@ -153,13 +153,17 @@ export class CarryDriver implements StoredDriver {
   }
 }
 
-/** Throws if the service has used data on another node since the release was planned, so that the copy is outdated. */
-function checkSites(view: ReadView, { carries }: Release, carry: DataCarry): void {
-  const service = view.byName('service', carry.from?.service ?? '');
+/** Throws if the service has used other data since the release was planned, so that the copy is outdated. */
+function checkSites(view: ReadView, { carries, services }: Release, carry: DataCarry): void {
+  const { service: name = '', source, slot = 1 } = carry.from ?? {};
+  const service = view.byName('service', name);
+  const isApplied = services.some((one) => one.name === name && one.applied > 0);
+  if (service?.spec && !isApplied && storageAt(service.spec, carry.path, slot).name !== source)
+    throw new CarryError(carry, `another command has changed the mounts of ${name}: try again`);
   const sites = service ? sitesOf(view, service, carry.path) : [];
   const isCovered = sites
-    .filter(({ source }) => source === carry.from?.source)
-    .every(({ nodeId, source }) =>
+    .filter((site) => site.source === source)
+    .every(({ nodeId }) =>
       carries.some((one) => one.nodeId === nodeId && one.from?.source === source),
     );
   if (!isCovered) throw new CarryError(carry, 'the data has moved to another node: try again');

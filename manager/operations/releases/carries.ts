@@ -164,11 +164,13 @@ export function reversedReplacements(view: ReadView, failed: Release): Replaceme
  */
 export function otherReturns(view: ReadView, failed: Release, entries: readonly Entry[]) {
   const changes = keptDataFindings(entries, {})
-    .filter((finding) => finding.code === 'data-carried')
+    .filter((finding) => finding.code === 'data-carried' || finding.code === 'data-replaced')
     .filter(({ from }) => !failed.carries.some(({ to }) => to?.source === from.name));
-  const replacements = changes.filter(({ from, to }) => isRetired(view, from.name, to.name));
+  const replacements = changes
+    .filter((finding) => finding.code === 'data-carried')
+    .filter(({ from, to }) => isRetired(view, from.name, to.name));
   const warnings = changes
-    .filter((one) => one.from.name !== '' && !replacements.includes(one))
+    .filter((one) => one.from.kind !== 'temporary' && !replacements.some((other) => other === one))
     .map(
       ({ service, path, from }) =>
         `${service} returns to its earlier volume at ${path}, and its later writes stay in ${from.name}`,
@@ -182,7 +184,7 @@ export function carryText(view: ReadView, { from, to, nodeId }: DataCarry): stri
 }
 
 export function setAsideText(view: ReadView, { to, nodeId }: DataCarry): string {
-  return `${to?.service}: the earlier content of ${placeText(to)} on ${hostnameOf(view, nodeId)} is kept as ${to?.source}-outdated-DATE until you remove it`;
+  return `${to?.service}: the earlier content of ${placeText(to)} on ${hostnameOf(view, nodeId)} is kept as ${to?.source}-outdated-TIME, with the time of the copy, until you remove it`;
 }
 
 export function placeText(place: DataPlace | undefined): string {

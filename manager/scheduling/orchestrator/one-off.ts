@@ -3,12 +3,16 @@
 import { type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { ONE_OFF_LEASE_MS } from '../../../shared/model/service/one-off.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { stopFields } from '../../../shared/reasons/write.ts';
+import { other } from '../../../shared/reasons/codes.ts';
+import { errorFields, stopFields } from '../../../shared/reasons/write.ts';
+import { outdatedHoldOf } from '../../safety/transfers.ts';
 import type { ClusterContext, ServiceContext } from './context.ts';
 import { type Entry, type ServiceDraft, Slot } from './draft.ts';
 import { lossReason } from './pre-start.ts';
 import { orphanLost, reapSlot } from './reap.ts';
 import { exitedOnItsOwn } from './restart.ts';
+
+const OUTDATED = other('its data has been copied to another volume: run the command again');
 
 /** Stops the one-off tasks that have lost their node or volume, and removes those that have lost their client or service. */
 export function superviseOneOffs(draft: ServiceDraft, context: ServiceContext): void {
@@ -34,7 +38,11 @@ function supervise(draft: ServiceDraft, entry: Entry, context: ServiceContext): 
   }
   draft.wakeAt(expiryMs);
   if (!isWanted(task.desiredState)) return;
-  if (!exitedOnItsOwn(task)) {
+  // A task that has waited for a transfer mounts the earlier data. It keeps a status, so that its client sees the cause.
+  if (task.status && task.nodeId === '' && outdatedHoldOf(context.cluster.view, service, task)) {
+    const status = { ...task.status, state: TaskState.REJECTED, ...errorFields(OUTDATED) };
+    entry.task = { ...task, status };
+  } else if (!exitedOnItsOwn(task)) {
     const reason = lossReason(service, task, context);
     if (reason === undefined) return;
     entry.task = { ...task, ...stopFields(reason) };

@@ -175,7 +175,7 @@ for (const [from, to] of [
     await world.client.rollBack({ to: 1, ...KEEP });
     const { state, warnings } = await world.untilEnded();
     t.deepEqual([state, sourcesOf(world)], ['deployed', [from]]);
-    t.regex(warnings.join(), /is kept as .*old-outdated-DATE/);
+    t.regex(warnings.join(), /is kept as .*old-outdated-TIME/);
   });
 }
 
@@ -288,7 +288,7 @@ test('a target with other data is renamed only with both flags', async (t) => {
     ...KEEP,
     allowDestructive: true,
   });
-  t.regex(warnings.join(), /kept as other-outdated-DATE/);
+  t.regex(warnings.join(), /kept as other-outdated-TIME/);
   t.deepEqual(sourcesOf(world), ['other']);
 });
 
@@ -524,6 +524,34 @@ test('the carry of a member waits until its group can spare it', async (t) => {
   t.is(world.ready('db')[0]?.id, before?.id);
   t.regex(world.history()[0]?.carries[0]?.obstacle ?? '', /--allow-downtime/);
   t.deepEqual([(await world.untilEnded()).state, sourcesOf(world)], ['deployed', ['new']]);
+});
+
+test('a carry fails if another command has changed the mount in the meantime', async (t) => {
+  const { world, files } = t.context;
+  await world.deploy([writer('db', 'old')]);
+  await world.submit([writer('db', 'new')], KEEP);
+  await world.client.update('shop_db', () => writer('db', 'other'));
+  const { state, message } = await world.untilEnded();
+  await untilReady(world);
+  t.deepEqual([state, sourcesOf(world)], ['failed', ['other']]);
+  t.regex(message, /another command has changed the mounts of shop_db/);
+  // The operator has chosen other data.
+  files.lost.length = 0;
+});
+
+test('a one-off task that has waited for a carry ends with advice', async (t) => {
+  const { world } = t.context;
+  await world.deploy([writer('db', 'old')]);
+  await world.submit([writer('db', 'new')], KEEP);
+  await untilPhase(world, CarryPhase.STOPPING);
+  const [taskId, spec] = ['a'.repeat(25), { service: 'shop_db', command: ['psql'] }];
+  const request = ChangeOneOffTaskRequest.fromPartial({ action: 'create', taskId, spec });
+  await world.client.call((control) => control.changeOneOffTask(request));
+  const task = () => world.store.get('task', taskId);
+  await world.cluster.until('its end', () => task()?.desiredState !== TaskState.READY, 20_000, 1);
+  await world.cluster.run(2_000);
+  t.is(task()?.desiredState, TaskState.SHUTDOWN);
+  t.regex(JSON.stringify(task()), /run the command again/);
 });
 
 test('a carry never stops a one-off task', async (t) => {
