@@ -34,8 +34,9 @@ export class Writes {
     if (content === undefined || task.spec?.container?.args.length) return;
     const [stack = '', source] = [task.serviceLabels[STACK_LABEL], sourceOf(task.spec)];
     if (this.#hasSeveralWriters(task)) {
-      this.#dataAt(stack, source).lastWrite = 0;
-      this.#dataOfTask.delete(task.id);
+      const shared = this.#dataOfTask.get(task.id) ?? this.#dataAt(stack, source);
+      shared.lastWrite = 0;
+      this.#dataOfTask.set(task.id, shared);
       return;
     }
     const second = host.tasks.running.find(
@@ -89,6 +90,13 @@ export class Writes {
   /** Returns the node of the newest write to a source. */
   nodeOf(stack: string, source: string): string {
     return this.#dataAt(stack, source).nodeId;
+  }
+
+  /** Reports whether a node's copy of a source has received its newest write. */
+  isNewest(stack: string, source: string, nodeId: string): boolean {
+    const data = this.#dataAt(stack, source);
+    const copy = this.#world.host(nodeId).disk.volumes.get(source);
+    return data.lastWrite !== 0 && data.nodeId === nodeId && copy?.lastWrite === data.lastWrite;
   }
 
   /** Checks that the newest write of each service is still stored somewhere. */
