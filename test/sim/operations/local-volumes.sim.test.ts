@@ -466,7 +466,7 @@ test('a prune keeps the content that a replacement on another node has left', as
   const { world, client } = await start();
   world.ledger.untracked.add('data');
   const [first = ''] = await client.start(serviceSpec('db', 'db:1', { data: ['data'] }));
-  const node = NODES.findLast((id) => id !== first);
+  const node = NODES.findLast((id) => id !== first) ?? '';
   await client.replaceVolumes({ id: 'replacement1', volumes: [{ volume: 'data', node }] });
   await world.until('the end', () => client.nodesOf('db')[0] === node);
   for (const name of ['data', 'data-outdated-20270101-2125'])
