@@ -25,7 +25,7 @@ static inline napi_value number(napi_env env, int32_t value) {
 }
 
 /* memory.c */
-addon_function collect_garbage, start_collection, map_source, trim_memory;
+addon_function collect_garbage, start_collection, map_source, release_source, trim_memory;
 /* Reports whether Node exports the V8 functions that collect_garbage() and start_collection() call. */
 bool can_collect(void);
 

@@ -15,6 +15,7 @@ __attribute__((visibility("default"))) napi_value napi_register_module_v1(napi_e
   }
   export_function(env, exports, "mallocTrim", trim_memory);
   export_function(env, exports, "mapSource", map_source);
+  export_function(env, exports, "releaseSource", release_source);
   export_function(env, exports, "takeDescriptor", take_descriptor);
   export_function(env, exports, "openSockets", open_sockets);
   export_function(env, exports, "startWatcher", start_watcher);

@@ -8,7 +8,7 @@
  * pressure, which starts an incremental one.
  *
  * mapSource(fd, length) returns the start of an ASCII file as a string that is backed by a mapping of the file, or
- * undefined. It works once per process. mallocTrim() also releases the resident pages of that mapping. */
+ * undefined. It works once per process. releaseSource() releases the resident pages of that mapping. */
 #include "addon.h"
 #include <malloc.h>
 #include <sys/mman.h>
@@ -65,6 +65,12 @@ napi_value trim_memory(napi_env env, napi_callback_info info) {
   (void)env;
   (void)info;
   malloc_trim(0);
+  return NULL; /* undefined */
+}
+
+napi_value release_source(napi_env env, napi_callback_info info) {
+  (void)env;
+  (void)info;
   if (source != NULL) madvise(source, source_length, MADV_DONTNEED);
   return NULL; /* undefined */
 }

@@ -62,7 +62,7 @@ test('non-ASCII text survives, with and without the addon that maps the source',
 import { join } from 'node:path';
 const addon = { exports: {} };
 if (process.env.SHOAL_LIB) process.dlopen(addon, join(process.env.SHOAL_LIB, 'shoal-native.node'));
-addon.exports.mallocTrim?.();
+addon.exports.releaseSource?.();
 // V8 compiles this function from the source after its pages were released.
 function late() { return ['µs → 🐟', /^[µ🐟]+$/u.test('🐟µ')]; }
 console.log(...late(), readFileSync('/proc/self/maps', 'utf8').includes('main.bundle'));`,

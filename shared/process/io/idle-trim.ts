@@ -13,7 +13,12 @@ import {
 import { threadTimes } from './thread-times.ts';
 
 /** The two functions that collect are missing if this build of Node does not export the V8 functions that they call. */
-type Addon = { mallocTrim(): void; collect?(): void; startCollection?(): void };
+type Addon = {
+  mallocTrim(): void;
+  releaseSource(): void;
+  collect?(): void;
+  startCollection?(): void;
+};
 
 /** Number of collections after which V8 discards the compiled code of an unused function. It stores the age in 16 bits. */
 const CODE_MAX_AGE = 60_000;
@@ -34,10 +39,12 @@ const EARLY_SCAVENGES = '--scavenger-max-new-space-capacity-mb=1';
  * collection would pause that work.
  */
 export function trimWhenIdle(isAtWork: () => boolean = () => false): void {
-  const { collect, startCollection, mallocTrim } = loadAddon<Addon>();
+  const { collect, startCollection, mallocTrim, releaseSource } = loadAddon<Addon>();
   let state = TRIM_START;
   let seen = usedTime();
   setInterval(() => {
+    // Each function that runs for the first time maps more of the program's source. A collection may not follow for hours.
+    if (isMainThread) releaseSource();
     const used = usedTime();
     const sample = {
       ...memoryUsage(),
