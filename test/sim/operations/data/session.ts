@@ -141,8 +141,9 @@ export class Session extends Client {
           release.warnings.some((text) =>
             text.startsWith(`${object.spec?.name} returns to its earlier volume`),
           );
-        if (from !== to && isAnnounced) this.writes.giveUp(release.stack, to);
-        else if (from !== to) this.writes.rename(release.stack, from, to);
+        if (from === to) continue;
+        if (!isAnnounced) this.writes.rename(release.stack, from, to);
+        else if (!this.writes.isCurrent(release.stack, to)) this.writes.giveUp(release.stack, to);
       }
       if (table !== 'cluster') continue;
       const wasDone = (id: string) =>

@@ -78,9 +78,13 @@ export class Writes {
 
   /** A command has changed a service's source without saying that it gives anything up. */
   rename(stack: string, from: string, to: string): void {
-    const data = this.#dataAt(stack, from);
-    const isCurrent = this.#copiesOf(from).some(({ lastWrite }) => lastWrite === data.lastWrite);
-    if (isCurrent && data.lastWrite !== 0) this.#data.set(`${stack} ${to}`, data);
+    if (this.isCurrent(stack, from)) this.#data.set(`${stack} ${to}`, this.#dataAt(stack, from));
+  }
+
+  /** Reports whether a copy with the name of a source has the newest write of its data. */
+  isCurrent(stack: string, source: string): boolean {
+    const { lastWrite } = this.#dataAt(stack, source);
+    return lastWrite !== 0 && this.#copiesOf(source).some((one) => one.lastWrite === lastWrite);
   }
 
   warnOfWriters(service: string): void {
