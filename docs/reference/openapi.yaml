@@ -8556,7 +8556,7 @@ components:
         Stack:
           type: string
         Servers:
-          description: The servers whose loss would stop the stack until someone acts, with the most data first.
+          description: The servers whose loss would stop the stack until someone acts or lose its data, with the most data first.
           type: array
           items:
             type: object
@@ -8566,6 +8566,7 @@ components:
               Hostname:
                 type: string
               Services:
+                description: The services that would stop. It can be empty if other replicas continue without the server's data.
                 type: array
                 items:
                   type: string
@@ -8588,6 +8589,11 @@ components:
               - Services
               - Data
               - WithoutBackup
+        Doubts:
+          description: What is not known to be safe, although `Servers` is empty. Absent if there is no such thing.
+          type: array
+          items:
+            type: string
         Advice:
           description: The step that improves the result most. Empty if there is none.
           type: string

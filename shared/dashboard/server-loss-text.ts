@@ -5,7 +5,7 @@ const MAX_NAMED = 3;
 
 /** Describes what the loss of a server would do to a stack, with one line for each such server and one for the advice. */
 export function serverLossLines(
-  { Stack, Servers, Advice }: ServerLossJson,
+  { Stack, Servers, Advice, Doubts = [] }: ServerLossJson,
   nowMs: number,
 ): string[] {
   const lines = Servers.slice(0, MAX_NAMED).map((server) => {
@@ -19,12 +19,17 @@ export function serverLossLines(
       const saved = Data.filter((name) => !WithoutBackup.includes(name));
       lost.push(`what was written since the backup ${age} ago (${listed(saved)})`);
     }
-    return `${stops}, and lose ${lost.join(' and ')}.`;
+    const start = Services.length > 0 ? `${stops}, and` : `Losing ${Hostname} would`;
+    return `${start} lose ${lost.join(' and ')}.`;
   });
   const more = Servers.length - MAX_NAMED;
+  const summary =
+    Doubts.length === 0
+      ? `Stack ${Stack} survives the loss of any one server.`
+      : `It is unknown whether stack ${Stack} would survive the loss of a server: ${Doubts.join('; ')}.`;
   return [
-    ...(Servers.length === 0 ? [`Stack ${Stack} survives the loss of any one server.`] : lines),
-    ...(more > 0 ? [`Further servers that would stop stack ${Stack}: ${more}.`] : []),
+    ...(Servers.length === 0 ? [summary] : lines),
+    ...(more > 0 ? [`Further servers that stack ${Stack} depends on: ${more}.`] : []),
     ...(Advice === '' ? [] : [`  -> ${Advice}`]),
   ];
 }

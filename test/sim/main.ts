@@ -9,6 +9,7 @@
  * - `--cluster [--agents N]` runs a whole cluster with services, on one thread (`cluster/`).
  * - `--operations` overlaps the operator's operations on all leader loops, on one thread (`operations/`).
  * - `--data` searches the same cluster for commands that lose data (`operations/data/`).
+ * - `--loss` compares the answer about the loss of a server with that loss (`operations/server-loss.ts`).
  */
 import { parseArgs } from 'node:util';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
@@ -67,11 +68,12 @@ async function main(): Promise<number> {
       cluster: { type: 'boolean', default: false },
       operations: { type: 'boolean', default: false },
       data: { type: 'boolean', default: false },
+      loss: { type: 'boolean', default: false },
       agents: { type: 'string', default: '100' },
       verbose: { type: 'boolean', default: false },
     },
   });
-  if (values.cluster || values.operations || values.data) {
+  if (values.cluster || values.operations || values.data || values.loss) {
     const { runMutantSeeds, runSeeds } = await (values.cluster
       ? import('./cluster/seeds.ts')
       : import('./operations/seeds.ts'));

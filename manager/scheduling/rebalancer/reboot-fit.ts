@@ -54,18 +54,18 @@ export function drainCheck(view: ReadView, nowMs: number): (node: Node) => strin
   };
 }
 
-function loaded(view: ReadView, nowMs: number): Mirror {
+export function loaded(view: ReadView, nowMs: number): Mirror {
   const mirror = new Mirror();
   mirror.load(view, nowMs);
   return mirror;
 }
 
-function othersOf(view: ReadView, node: Node): Node[] {
+export function othersOf(view: ReadView, node: Node): Node[] {
   return [...view.all('node')].filter(({ id }) => id !== node.id);
 }
 
 /** Returns the replacements of the node's tasks that move. */
-function groupsOn(
+export function groupsOn(
   view: ReadView,
   mirror: Mirror,
   node: Node,
@@ -86,7 +86,10 @@ function groupsOn(
   );
 }
 
-function warningOf(from: Node, { overfull: [first, ...others] }: Relocation): string | undefined {
+export function warningOf(
+  from: Node,
+  { overfull: [first, ...others] }: Relocation,
+): string | undefined {
   if (first === undefined) return undefined;
   const [expected, capacity] = [first.usage.expectedMemoryBytes, capacityOf(first.node)];
   const state =

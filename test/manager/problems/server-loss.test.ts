@@ -3,20 +3,27 @@ import test from 'ava';
 import { serverLossOf } from '../../../manager/problems/server-loss.ts';
 import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { serverLossLines } from '../../../shared/dashboard/server-loss-text.ts';
-import { type Service, TaskState, Volume } from '../../../shared/gen/shoal/v1/objects.ts';
+import { MIB } from '../../../shared/docker/units.ts';
+import {
+  type Service,
+  TaskState,
+  Volume,
+  VolumeLocation,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { AVAILABILITY_GROUP_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { clusterFixture, nodeFixture, serviceFixture, taskOf } from '../../support/objects.ts';
 import { storeFixture } from '../../support/store.ts';
 
 type Placed = readonly [Service, nodes: string];
-type Options = Partial<{ mounts: object[]; labels: object; constraints: string[] }>;
+type Options = Partial<{ mounts: object[]; labels: object; constraints: string[]; more: object }>;
 
 function service(
   name: string,
   nodes: string,
-  { mounts = [], labels, constraints = [] }: Options = {},
+  { mounts = [], labels, constraints = [], more }: Options = {},
 ): Placed {
-  const task = { container: { mounts }, placement: { constraints } };
+  const task = { container: { mounts }, placement: { constraints }, ...more };
   const mode = { $case: 'replicated', value: { replicas: nodes.length } } as const;
   return [
     serviceFixture({
@@ -32,6 +39,10 @@ const data = (source: string, driver = '') => ({
     { type: source.startsWith('/') ? 'bind' : 'volume', source, target: '/d', volume: { driver } },
   ],
 });
+const mounting = (driverOptions: object) => ({
+  mounts: [{ type: 'volume', source: 'pg', target: '/d', volume: { driverOptions } }],
+});
+const LARGE = { more: { resources: { reservations: { memoryBytes: 600 * MIB } } } };
 const member = (name: string, node: string) =>
   service(name, node, { ...data(name), labels: { [AVAILABILITY_GROUP_LABEL]: 'kv' } });
 
@@ -44,18 +55,28 @@ async function report(placed: readonly Placed[], managers: string, caller = SOCK
     node: [...'abc'].map((id) =>
       nodeFixture({
         id,
-        description: { hostname: id },
+        description: {
+          hostname: id,
+          features: [...FEATURES],
+          resources: { memoryBytes: 1_000 * MIB },
+        },
         ...(managers.includes(id) && { managerStatus: {} }),
       }),
     ),
     volume: [replicated('safe', ['a', 'b']), replicated('degraded', ['b'])],
+    location: [
+      ['idle', 'b'],
+      ['gone', 'removed'],
+    ].map(([volume = '', nodeId = '']) =>
+      VolumeLocation.fromPartial({ id: volume, volume, nodeId, services: ['db'] }),
+    ),
     service: placed.map(([one]) => one),
     task: placed.flatMap(([one, nodes]) =>
       [...nodes].map((nodeId, at) => taskOf(one, { nodeId, slot: at + 1, status })),
     ),
   });
-  return serverLossOf(store, caller)
-    .flatMap(({ stack, servers, advice }) => {
+  return serverLossOf(store, caller, 0)
+    .flatMap(({ stack, servers, advice, doubts }) => {
       const Servers = servers.map((one) => ({
         NodeID: one.nodeId,
         Hostname: one.hostname,
@@ -63,7 +84,7 @@ async function report(placed: readonly Placed[], managers: string, caller = SOCK
         Data: one.data,
         WithoutBackup: one.withoutBackup,
       }));
-      return serverLossLines({ Stack: stack, Servers, Advice: advice }, 0);
+      return serverLossLines({ Stack: stack, Servers, Advice: advice, Doubts: doubts }, 0);
     })
     .join('\n');
 }
@@ -80,6 +101,15 @@ const ROWS: readonly (readonly [title: string, placed: Placed[], expected: RegEx
   ['a constraint', [service('web', 'a', { constraints: ['node.hostname==a'] })], /^Losing a would stop web, but lose no data\.\n.*constraints of web$/],
   ['a group on three servers', [member('x', 'a'), member('y', 'b'), member('z', 'c')], SURVIVES],
   ['a group whose majority shares a server', [member('x', 'a'), member('y', 'a'), member('z', 'c')], /^Losing a would stop x, y, but lose no data\.\n.*separate nodes$/],
+  ['a volume for each replica', [service('db', 'ab', data('pg-{{.Task.Slot}}'))], /^Losing a would lose data that has no backup \(pg-1\)\.\nLosing b .*\(pg-2\)\.\n.*each replica of db/],
+  ['a service that is scaled to zero', [service('db', '', data('idle')), service('web', 'a')], /^Losing b would stop db, and lose data that has no backup \(idle\)/],
+  ['data on a lost server', [service('db', '', data('gone')), service('web', 'a')], /^It is unknown .*: gone is on .*, which is down\.$/],
+  ['a volume that binds a path', [service('db', 'c', mounting({ type: 'none', o: 'bind', device: '/srv/db' }))], /^Losing c .*\(\/srv\/db\)/],
+  ['a network share', [service('db', 'c', mounting({ type: 'nfs', device: ':/db' }))], /^It is unknown .*cannot see where pg is stored\.$/],
+  ['a volume in memory', [service('db', 'c', mounting({ type: 'tmpfs', device: 'tmpfs' }))], SURVIVES],
+  ['a task that is not restarted', [service('web', 'a', { more: { restart: { condition: 'none' } } })], /^Losing a would stop web, but .*\n.*restart policy/],
+  ['reservations that fit', [service('x', 'a', LARGE), service('y', 'b', LARGE)], SURVIVES],
+  ['reservations that fill every server', [service('x', 'a', LARGE), service('y', 'b', LARGE), service('z', 'c', LARGE)], /^Losing a would stop x, .*make room for x .*insufficient/s],
   ['the only manager', [service('web', 'a')], /^Losing a would stop web, but lose no data\.\n.*shoal node promote/, 'a'],
   ['data without three managers or backups', [service('db', 'b', data('pg'))], /shoal backup schedule/, 'a'],
 ];

@@ -1,10 +1,11 @@
-// The command line of `npm run sim -- --operations` and `--data`.
+// The command line of `npm run sim -- --operations`, `--data` and `--loss`.
 import { setImmediate } from 'node:timers/promises';
 import { FAULTS, findFault } from './data/faults.ts';
 import { runDataSeed } from './data/run.ts';
 import { findMutant, MUTANTS } from './mutants.ts';
 import { failureReport } from './outcome.ts';
 import { profileOf, runSeed } from './run.ts';
+import { runLossSeed } from './server-loss.ts';
 
 type Search = Readonly<{
   from: number;
@@ -13,6 +14,8 @@ type Search = Readonly<{
   events: number;
   /** Selects the search for lost data. */
   data: boolean;
+  /** Selects the test of the answer about the loss of a server. */
+  loss: boolean;
   /** Prints whole journals. */
   verbose: boolean;
   /** Selects the planted bugs whose name contains this string. */
@@ -27,21 +30,22 @@ export async function runSeeds({
   events,
   verbose,
   data,
+  loss,
   tell,
 }: Search): Promise<boolean> {
+  const search = data ? 'data' : loss ? 'loss' : 'operations';
+  const run = { data: runDataSeed, loss: runLossSeed, operations: runSeed }[search];
   const totals = new Map<string, number>();
   let failed = 0;
   for (let seed = from; seed < from + count; seed++) {
-    const outcome = await (data ? runDataSeed(seed) : runSeed(seed));
+    const outcome = await run(seed);
     if (verbose) tell(outcome.world.journal.lines().join('\n'));
     if (outcome.violation !== undefined) {
       failed += 1;
       tell(
-        `seed ${seed} (${data ? 'data' : profileOf(seed)}) FAILED: ${failureReport(outcome, verbose ? 0 : events)}`,
+        `seed ${seed} (${search === 'operations' ? profileOf(seed) : search}) FAILED: ${failureReport(outcome, verbose ? 0 : events)}`,
       );
-      tell(
-        `  repeat: npm run sim -- --${data ? 'data' : 'operations'} --from ${seed} --seeds 1 --verbose`,
-      );
+      tell(`  repeat: npm run sim -- --${search} --from ${seed} --seeds 1 --verbose`);
     }
     for (const [what, times] of Object.entries(outcome.world.journal.counts))
       totals.set(what, (totals.get(what) ?? 0) + times);

@@ -43,7 +43,7 @@ export function operationRoutes({ access }: Pick<EngineDeps, 'access'>): Route[]
   ];
 }
 
-function serverLossJson({ stack, servers, advice }: StackServerLoss): ServerLossJson {
+function serverLossJson({ stack, servers, advice, doubts }: StackServerLoss): ServerLossJson {
   return {
     Stack: stack,
     Servers: servers.map(({ nodeId, hostname, services, data, backupAtMs, withoutBackup }) => ({
@@ -55,6 +55,7 @@ function serverLossJson({ stack, servers, advice }: StackServerLoss): ServerLoss
       ...(backupAtMs > 0 && { BackupAt: new Date(backupAtMs).toISOString() }),
     })),
     Advice: advice,
+    ...(doubts.length > 0 && { Doubts: doubts }),
   };
 }
 

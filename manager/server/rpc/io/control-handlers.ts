@@ -298,7 +298,7 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
     listServerLoss: handleUnary(
       methods.here(ControlService.listServerLoss.path, async ({ stack }, signal, caller) => {
         await deps.consensus.readBarrier(signal);
-        return { stacks: serverLossOf(deps.store, caller.user, stack) };
+        return { stacks: serverLossOf(deps.store, caller.user, deps.clock.now(), stack) };
       }),
     ),
     listReleases: handleUnary(

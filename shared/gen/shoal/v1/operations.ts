@@ -54,10 +54,12 @@ export interface ListServerLossResponse {
 /** What the loss of one server would do to a stack. */
 export interface StackServerLoss {
   stack: string;
-  /** Empty if the stack survives the loss of any one server. */
+  /** The stack survives the loss of any one server if this and `doubts` are empty. */
   servers: CriticalServer[];
   /** The step that improves the result most. Empty if there is none. */
   advice: string;
+  /** What is not known to be safe. It is determined only if `servers` is empty. */
+  doubts: string[];
 }
 
 export interface CriticalServer {
@@ -586,7 +588,7 @@ export const ListServerLossResponse: MessageFns<ListServerLossResponse> = {
 };
 
 function createBaseStackServerLoss(): StackServerLoss {
-  return { stack: "", servers: [], advice: "" };
+  return { stack: "", servers: [], advice: "", doubts: [] };
 }
 
 export const StackServerLoss: MessageFns<StackServerLoss> = {
@@ -599,6 +601,9 @@ export const StackServerLoss: MessageFns<StackServerLoss> = {
     }
     if (message.advice !== "") {
       writer.uint32(26).string(message.advice);
+    }
+    for (const v of message.doubts) {
+      writer.uint32(34).string(v!);
     }
     return writer;
   },
@@ -640,6 +645,14 @@ export const StackServerLoss: MessageFns<StackServerLoss> = {
             message.advice = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.doubts.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -660,6 +673,7 @@ export const StackServerLoss: MessageFns<StackServerLoss> = {
     message.stack = object.stack ?? "";
     message.servers = object.servers?.map((e) => CriticalServer.fromPartial(e)) || [];
     message.advice = object.advice ?? "";
+    message.doubts = object.doubts?.map((e) => e) || [];
     return message;
   },
 };
