@@ -782,7 +782,9 @@ export class EngineHost {
       listImbalances: async ({ includesMinor }) => ({
         imbalances: imbalancesOf(store, SOCKET_CALLER, includesMinor, Date.now()),
       }),
-      listServerLoss: async ({ stack }) => ({ stacks: serverLossOf(store, SOCKET_CALLER, stack) }),
+      listServerLoss: async ({ stack }) => ({
+        stacks: serverLossOf(store, SOCKET_CALLER, 0, stack),
+      }),
       listOperations: async ({ stale }) => {
         if (!stale) await consensus.readBarrier();
         return { operations: listOperations(store, SOCKET_CALLER) };
