@@ -125,6 +125,22 @@ test.serial('a manager that returns from a snapshot rejoins, and names its volum
   await laptop.ok(`shoal node label ${host.name} --rm shoal.restored`);
 });
 
+test.serial(
+  'a follower rejoins after a snapshot that is too recent to be recognized',
+  async (t) => {
+    const leader = (await cluster.nodes(cluster.host(1))).find((one) => one.ManagerStatus?.Leader);
+    const host = cluster.host(leader?.Description.Hostname === 'h3' ? 1 : 3);
+    const saved = join(directory, 'recent');
+    await snapshot(host, saved);
+    await cluster.writeConfig(host, 'before-the-return');
+    await cluster.local('kill', '--host', host.name);
+    await run('bash', ['-c', 'rm -rf "$1" && mv "$0" "$1"', saved, stateOf(host)]);
+    await cluster.local('start', '--host', host.name);
+    await cluster.ready(host, 3);
+    t.regex(await cluster.ok(host, 'config ls'), /before-the-return/);
+  },
+);
+
 test.serial('a clone of a manager runs nothing', async (t) => {
   const original = cluster.host(2);
   const [before] = await cluster.running(original, 'shop_db', 1);

@@ -7,3 +7,11 @@ import { ShoalError } from '../../../shared/errors.ts';
 export function invariantViolation(message: string): ShoalError {
   return new ShoalError('internal', `raft: ${message}; this node must stop`);
 }
+
+/** The log lacks entries that this member has acknowledged, for example because its disk was restored from a snapshot. */
+export class LostEntriesError extends ShoalError {
+  constructor(index: number, lastIndex: number) {
+    const lost = `entry ${index} is committed but the log ends at ${lastIndex}`;
+    super('internal', invariantViolation(`${lost}: acknowledged entries are lost`).message);
+  }
+}

@@ -1,5 +1,5 @@
 import type { LogView } from './durable-log.ts';
-import { invariantViolation } from './invariant.ts';
+import { invariantViolation, LostEntriesError } from './invariant.ts';
 import type { Entry, SnapshotMeta } from './types.ts';
 
 /** Approximate size of an entry on the wire and in memory, excluding its payload. */
@@ -188,11 +188,7 @@ export class RaftLog {
 
   commitTo(index: number): void {
     if (index <= this.#commit) return;
-    if (index > this.lastIndex()) {
-      throw invariantViolation(
-        `entry ${index} is committed but the log ends at ${this.lastIndex()}: acknowledged entries are lost`,
-      );
-    }
+    if (index > this.lastIndex()) throw new LostEntriesError(index, this.lastIndex());
     this.#commit = index;
   }
 

@@ -4,6 +4,7 @@ import type { Log } from '../../../shared/log.ts';
 import type { Random } from '../../../shared/random.ts';
 import { EMPTY_CONF } from '../core/conf-change.ts';
 import { RaftCore } from '../core/core.ts';
+import { LostEntriesError } from '../core/invariant.ts';
 import { MemoryLog } from '../core/memory-log.ts';
 import type { Entry, Message, RaftId, Ready, SnapshotRequest } from '../core/types.ts';
 import { deferLateTimers } from './defer-late-timers.ts';
@@ -236,7 +237,15 @@ export class RaftNode {
     this.#peers.heard(message);
     if (this.#parked !== undefined) return; // while the disk is full, treat the message as lost
     if (message.type === 'heartbeat-reply') this.#sender.heartbeatReplied(message);
-    this.#turns.guard(() => this.#raft.step(message));
+    this.#turns.guard(() => {
+      try {
+        this.#raft.step(message);
+      } catch (error) {
+        // Such a member must never vote again. The leader has every committed entry, so the next start joins as a learner.
+        if (error instanceof LostEntriesError) recordRemoval(this.#ports.storage, error.message);
+        throw error;
+      }
+    });
   }
 
   #receiveSnapshot(message: SnapshotRequest): SnapshotSink {

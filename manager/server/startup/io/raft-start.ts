@@ -34,7 +34,7 @@ export async function prepareRaftStart(
   }
   if (owner !== undefined && !owner.removed) return { kind: 'restart' };
   if (owner !== undefined) {
-    deps.log.warn('this manager was removed from the cluster, deleting its Raft log', {
+    deps.log.warn('this manager was removed or has lost entries, deleting its Raft log', {
       raftId: owner.raftId,
     });
     await rm(directory, { recursive: true });

@@ -79,6 +79,7 @@ test("the node stops when a peer's message proves data loss", (t) => {
   const world = follower();
   world.hear({ type: 'heartbeat', from: id('b'), to: id('a'), term: 2, commit: 99, readSeq: 0 });
   t.regex(world.of('fatal')[0]?.error.message ?? '', /99 is committed/);
+  t.throws(() => new World({ kind: 'restart' }, world.disk), { message: /join as a new member/ });
 });
 
 test('a write at a follower fails with the identity of the leader', (t) => {
