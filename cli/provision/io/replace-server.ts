@@ -3,6 +3,7 @@
 import { type NamedBackup, parseBackupName } from '../../../shared/backups/names.ts';
 import type { BackupJson } from '../../../shared/docker/api/backup.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
+import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
 import type { StoredBackupJson } from '../../../shared/docker/api/volume-replacement.ts';
 import { PUBLIC_ADDRESS_LABEL, REPLACES_LABEL } from '../../../shared/labels/names.ts';
 import { inheritedLabels } from '../../../shared/model/node/server-labels.ts';
@@ -24,7 +25,7 @@ import { printLine, printNote } from '../../output/io/output.ts';
 import { confirm } from '../../terminal/io/confirm.ts';
 import { explainOldVersion } from '../../volume/io/replace.ts';
 import { boundServices, copiesOn, type Loss, lossOf } from '../lost-node.ts';
-import { findNode, quorumProblem } from '../removal.ts';
+import { findNode, quorumProblem, stayingBinds, stayingVolumes } from '../removal.ts';
 import { addNodes } from './add.ts';
 import { awaitCopies } from './copies.ts';
 import type { SetupOptions } from './install.ts';
@@ -91,6 +92,10 @@ export async function replaceServer(
     await rememberServer(context, { target }, await readNode(engine, id));
   }
   const left = loss === undefined ? [] : await recover(engine, old, loss, options);
+  if (loss !== undefined && isUp(await readNode(engine, old.ID)))
+    throw new Error(
+      `${name} has returned, and can have newer data than the backups. Compare the copies in "shoal volume ls", and then repeat the command`,
+    );
   const removal = { force: loss !== undefined, allowDowntime, withinMs: DATA_MS, context };
   const remaining = await removeNode(engine, old.ID, removal);
   await updateNode(remaining, id, (spec) => {
@@ -116,6 +121,7 @@ function readNode(engine: Engine, id: string): Promise<NodeJson> {
 async function review(engine: Engine, old: NodeJson, target: SshTarget, isAgreed: boolean) {
   const name = hostnameOf(old);
   if (isUp(old)) {
+    await checkMovable(engine, old);
     printNote(
       `${name} is up, so its tasks and volumes move to other nodes, and nothing is lost.\n`,
     );
@@ -124,23 +130,50 @@ async function review(engine: Engine, old: NodeJson, target: SshTarget, isAgreed
   const loss = await readLoss(engine, old);
   const title = `${name} is down. ${loss.isDataLost ? 'Without it:' : 'No recorded data is lost with it.'}`;
   printNote(`${[title, ...loss.lines.map(printable)].join('\n  ')}\n`);
+  if (loss.unknown.length > 0)
+    throw new Error(
+      `${name} was not replaced, because backups are missing. Check that the target is mounted and complete on the leader. If they are gone, run "shoal volume use ${loss.unknown[0]} --empty" for each such volume first`,
+    );
   const question = `Replace ${name} with ${nameOf(target)}?`;
   if (loss.isDataLost && !isAgreed && !(await confirm(question, '--yes')))
     throw new Error(`${name} was not replaced`);
   return loss;
 }
 
-async function readLoss(engine: Engine, node: NodeJson) {
-  const [{ Volumes: rows, HostPaths, Warnings }, locations, stored, tasks] = await Promise.all([
-    readCoverage(engine),
-    readLocations(engine, {}),
-    storedBackups(engine),
+/** Refuses a running node whose data no drain moves, before a server is added. `removeNode` repeats this with its containers. */
+async function checkMovable(engine: Engine, node: NodeJson): Promise<void> {
+  const [overview, locations, tasks] = await Promise.all([
+    engine.get<VolumeOverviewJson>('/cluster/volumes'),
+    readLocations(engine, { node: node.ID }),
     engine.get<TaskJson[]>('/tasks', { node: [node.ID] }),
   ]);
+  // The new server can take the copies of replicated volumes. A node that has just failed is reviewed again later.
+  const Volumes = overview.Volumes.filter(({ ID }) => ID === '');
+  const staying = [
+    ...stayingVolumes(node, { Volumes, Warnings: [] }, locations, []),
+    ...stayingBinds(tasks, []),
+  ];
+  if (staying.length === 0) return;
+  const name = hostnameOf(node);
+  const remedy = `Move, back up or remove this data. To give it up, run "shoal node add" and "shoal node rm --force ${name}" instead`;
+  throw new Error(
+    `${[`cannot replace ${name}, because the cluster would lose data:`, ...staying.map(printable)].join('\n  ')}\n${remedy}`,
+  );
+}
+
+async function readLoss(engine: Engine, node: NodeJson) {
+  const [{ Volumes: rows, HostPaths, Warnings }, locations, stored, tasks, services] =
+    await Promise.all([
+      readCoverage(engine),
+      readLocations(engine, {}),
+      storedBackups(engine),
+      engine.get<TaskJson[]>('/tasks', { node: [node.ID] }),
+      engine.get<ServiceJson[]>('/services?status=true'),
+    ]);
   if (HostPaths === undefined) throw new Error(Warnings.join('\n'));
   const copies = copiesOn(rows, node.ID).filter(({ Health }) => Health !== 'waiting');
   return {
-    ...lossOf({ node, rows, locations, stored, tasks }),
+    ...lossOf({ node, rows, locations, stored, tasks, services }),
     copied: copies.map(({ Name }) => Name),
     serviceIds: tasks.map(({ ServiceID }) => ServiceID),
   };
@@ -204,6 +237,10 @@ async function recover(
     ...loss.unrestored.map(
       (volume) =>
         `volume ${volume} has no backup. To start without its data, run "shoal volume use ${volume} --empty"`,
+    ),
+    ...loss.leftToGroup.map(
+      (volume) =>
+        `volume ${volume} belongs to a member of a group. Replace that member in the database's own membership, and run "shoal volume use ${volume} --empty"`,
     ),
     ...stopped.map((name) => `service ${name} does not run: see "shoal service explain ${name}"`),
     ...(await awaitCopies(engine, { nodeId: old.ID, names: loss.copied }, DATA_MS)),

@@ -21,6 +21,7 @@ const loss = (facts: object) =>
     locations: [],
     stored: [],
     tasks: [],
+    services: [],
     ...facts,
   } as unknown as LossFacts);
 
@@ -56,4 +57,37 @@ test('a renamed volume without a backup is restored from that of its former name
     stored: [backup('n2', 1000), backup('n2', 2000), backup('n1', 3000)],
   });
   t.deepEqual([restores, unrestored], [[backup('n2', 2000)], []]);
+});
+
+test('a backup that was written but is not listed makes the result unknown', (t) => {
+  const rows = [{ Name: 'data', Nodes: [{ ID: 'n2', Role: 'local' }], Backup: { LastAtMs: 1000 } }];
+  const { unknown, unrestored, lines } = loss({ rows, locations: [location('data')] });
+  t.deepEqual([unknown, unrestored], [['data'], []]);
+  t.regex(lines.join(), /the target lacks that backup/);
+});
+
+test('a member is restored only if no other member of its group runs', (t) => {
+  const member = (Name: string, RunningTasks: number) => ({
+    ID: Name,
+    Spec: { Name, Labels: { 'shoal.availability-group': 'kv' } },
+    ServiceStatus: { RunningTasks },
+  });
+  const planned = (running: number) =>
+    loss({
+      locations: [location('new', { FormerVolumes: ['old'] })],
+      stored: [{ volume: 'old', nodeKey: 'n2', atMs: 1000 }],
+      services: [member('db', 0), member('peer', running)],
+    });
+  t.deepEqual([planned(1).leftToGroup, planned(1).restores], [['new'], []]);
+  t.deepEqual([planned(0).leftToGroup, planned(0).restores.length], [[], 1]);
+});
+
+test('a volume without a record is named, together with its backup', (t) => {
+  const Mounts = ['uploads', 'cache'].map((Source) => ({ Type: 'volume', Source }));
+  const { lines, isDataLost } = loss({
+    tasks: [{ Spec: { ContainerSpec: { Mounts } } }],
+    stored: [{ name: 'b1', volume: 'uploads', nodeKey: 'n2', atMs: 1000 }],
+  });
+  t.true(isDataLost);
+  t.regex(lines.join('\n'), /uploads is lost. Its backup b1 is not restored\n.*cache is lost$/);
 });
