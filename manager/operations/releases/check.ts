@@ -24,7 +24,7 @@ import {
   readableEntries,
   sourcesInQuestion,
 } from './plan-facts.ts';
-import { withoutRetiredData } from './retirement.ts';
+import { retiredRefusals, withoutRetiredData } from './retirement.ts';
 import { localSources, type SourceDeps, storageStates } from './sources.ts';
 
 /**
@@ -62,6 +62,9 @@ export async function checkDeployment(
     ...startFirstWarnings(store, allowed),
   ];
   if (request.allowDestructive === undefined) return { refusals, warnings, facts: undefined };
+
+  for (const { entry, error } of request.allowDestructive ? [] : retiredRefusals(store, allowed))
+    refusals.push(refusalText(entry, error.message));
 
   const { watched, isEdit } = deployment;
   const readable = readableEntries(caller, entries);

@@ -66,7 +66,7 @@ import {
 } from './plan-facts.ts';
 import { Recorder } from './record.ts';
 import { collect, historyRemoval } from './retention.ts';
-import { withoutRetiredData } from './retirement.ts';
+import { retiredRefusals, withoutRetiredData } from './retirement.ts';
 import { planRollback, type RollbackRequest } from './rollback.ts';
 import {
   type FoundSources,
@@ -362,6 +362,7 @@ async function create(
     if (destructive.length > 0 && !storage) return { inQuestion: sourcesInQuestion(plan.entries) };
     const refusal = destructiveText(destructive);
     if (refusal) throw precondition([...destructive.map(findingText), refusal].join('\n'));
+    checkRefusals(retiredRefusals(store, plan.entries));
   }
   const statusFor = (id: string) => {
     const release = store.get('release', id);

@@ -27,7 +27,8 @@ import { mountsSource, retiredMounts, touches, waitsAt } from '../../safety/reti
 import { removeAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { specOf } from './history.ts';
-import type { Entry } from './plan.ts';
+import { type Entry, type Refusal, refusalOf } from './plan.ts';
+import { keptDataFindings } from './plan-facts.ts';
 import type { StorageStates } from './sources.ts';
 
 const MAX_RETIRED = 32;
@@ -153,15 +154,41 @@ function takenBy({ carries }: Release, name: string): DataCarry[] {
   return carries.filter(({ phase, takers }) => phase === CarryPhase.DONE && takers.includes(name));
 }
 
-/** Returns the retired copies to which a service returns on purpose, because the plan showed that it gives up the current one. */
-function chosenOriginals(view: ReadView, release: Release, { specId }: ReleaseService) {
+/**
+ * Refuses the services that would begin to mount a retired copy, and then wait. The plan judges a copy that takes the
+ * path of other data.
+ */
+export function retiredRefusals(view: ReadView, entries: readonly Entry[]): Refusal[] {
+  const added = entries.flatMap((entry) =>
+    (entry.action === 'keep' ? [] : retiredMounts(view, entry.spec))
+      .filter(({ copy }) => !waitsAt(view, { spec: entry.live?.spec }, copy.source))
+      .map((mount) => ({ entry, ...mount })),
+  );
+  if (added.length === 0) return [];
+  const judged = keptDataFindings(entries, {}).flatMap((one) =>
+    one.code === 'data-carried' || one.code === 'data-replaced' ? one.to.name : [],
+  );
+  return added
+    .filter(({ copy }) => !judged.includes(copy.source))
+    .map(({ entry, copy, identity: { name } }) =>
+      refusalOf(
+        entry,
+        `${copy.source} lacks later writes, because its data was copied to ${name}. Mount ${name} instead, or add --allow-destructive to use the earlier data`,
+      ),
+    );
+}
+
+/** Returns the retired copies to which a service returns on purpose, because the plan or a flag has allowed that. */
+function chosenOriginals(view: ReadView, release: Release, { specId, baseSpecId }: ReleaseService) {
   if (!release.isReviewed && kindOf(release) !== 'undo') return [];
-  return retiredMounts(view, specOf(view, specId)).filter(({ identity: { name } }) =>
-    release.services.some(
-      (one) =>
-        mountsSource(specOf(view, one.baseSpecId), name) &&
-        !mountsSource(specOf(view, one.specId), name),
-    ),
+  return retiredMounts(view, specOf(view, specId)).filter(
+    ({ copy, identity: { name } }) =>
+      (release.isReviewed && !touches(specOf(view, baseSpecId), copy)) ||
+      release.services.some(
+        (one) =>
+          mountsSource(specOf(view, one.baseSpecId), name) &&
+          !mountsSource(specOf(view, one.specId), name),
+      ),
   );
 }
 

@@ -392,6 +392,22 @@ test('only a release whose plan was checked returns to the original', async (t) 
   t.deepEqual(sourcesOf(world), ['old']);
 });
 
+test('a new mount of a retired copy is refused before any change, unless it is allowed', async (t) => {
+  const { world, files } = t.context;
+  await world.deploy([writer('db', 'old')]);
+  await world.deploy([writer('db', 'new')], KEEP);
+  const nodeId = world.ready('db')[0]?.nodeId ?? '';
+  await world.deploy([spec('db', 'db')], { allowDestructive: false });
+  await world.cluster.run(10_000);
+  const back = writer('db', 'old');
+  const message = /old lacks later writes.*--allow-destructive/;
+  t.regex(await refusalsOf(world, back), message);
+  await t.throwsAsync(world.submit([back], { allowDestructive: false }), { message });
+  files.returnTo(nodeId, 'old');
+  t.like(await world.deploy([back], { allowDestructive: true }), { state: 'deployed' });
+  t.deepEqual(sourcesOf(world), ['old']);
+});
+
 test('a retired copy is not carried over to a third volume', async (t) => {
   const { world } = t.context;
   await world.deploy([writer('db', 'old')]);
