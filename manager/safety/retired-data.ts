@@ -48,11 +48,15 @@ export function retiredMounts(
   const identities = transferredData(view);
   if (spec === undefined || identities.length === 0) return [];
   const mounted = mountedPaths(spec, slots);
+  // An original can have a current copy for each slot, and one of them is enough.
+  const chosen = identities
+    .filter(({ name }) => mounted.some((path) => isWithin(name, path)))
+    .flatMap(({ retired }) => retired.map(pathOf));
   return identities.flatMap((identity) => {
-    if (mounted.some((path) => isWithin(identity.name, path))) return [];
     const isOwner = identity.stack === (spec.labels[STACK_LABEL] ?? '');
     const isHeld = (copy: RetiredCopy) => {
       const retired = pathOf(copy);
+      if (chosen.includes(retired)) return false;
       if (copy.services.includes(spec.name)) return mounted.some((one) => intersects(retired, one));
       // The same path on another host can belong to another stack.
       const appliesToAll = !copy.isShared && (isOwner || !isHostPath(copy.source));

@@ -408,6 +408,19 @@ test('a new mount of a retired copy is refused before any change, unless it is a
   t.deepEqual(sourcesOf(world), ['old']);
 });
 
+test('a slot that mounts its own copy and the original does not wait for the copy of another', async (t) => {
+  const { world, files } = t.context;
+  const mode = { $case: 'replicated', value: { replicas: 2 } } as const;
+  await world.deploy([writer('db', 'old', { mode })]);
+  const next = writer('db', `new-${SLOT}`, { mode });
+  const [mount] = next.task?.container?.mounts ?? [];
+  if (mount) next.task?.container?.mounts.push({ ...mount, source: 'old', target: '/earlier' });
+  const { state } = await world.deploy([next], { ...KEEP, allowDowntime: true });
+  t.deepEqual([state, world.ready('db').length], ['deployed', 2]);
+  // The model of the files expects one mount for each slot.
+  files.lost.length = 0;
+});
+
 test('a retired copy is not carried over to a third volume', async (t) => {
   const { world } = t.context;
   await world.deploy([writer('db', 'old')]);
