@@ -63,9 +63,6 @@ export async function checkDeployment(
   ];
   if (request.allowDestructive === undefined) return { refusals, warnings, facts: undefined };
 
-  for (const { entry, error } of request.allowDestructive ? [] : retiredRefusals(store, allowed))
-    refusals.push(refusalText(entry, error.message));
-
   const { watched, isEdit } = deployment;
   const readable = readableEntries(caller, entries);
   // A caller who cannot make a change learns nothing about the sources that it would mount.
@@ -78,6 +75,9 @@ export async function checkDeployment(
   const sources = sourcesInQuestion(readable, { leftOver }).filter((one) => known.has(one));
   const states = await storageStates(deps, sources, signal);
   const storage = withoutRetiredData(store, entries, states);
+  const carryFacts = request.keepData ? { storage, leftOver } : undefined;
+  const retired = request.allowDestructive ? [] : retiredRefusals(store, allowed, carryFacts);
+  refusals.push(...retired.map(({ entry, error }) => refusalText(entry, error.message)));
   // Other refusals come first, so that no node is asked about a volume that the caller cannot mount.
   if (request.keepData && refusals.length === 0 && allowed.length === entries.length) {
     const carried = requestedCarries(store, readable, { storage, leftOver }, request);

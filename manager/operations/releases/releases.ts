@@ -66,7 +66,7 @@ import {
 } from './plan-facts.ts';
 import { Recorder } from './record.ts';
 import { collect, historyRemoval } from './retention.ts';
-import { retiredRefusals, withoutRetiredData } from './retirement.ts';
+import { retiredRefusals, retiredReturns, withoutRetiredData } from './retirement.ts';
 import { planRollback, type RollbackRequest } from './rollback.ts';
 import {
   type FoundSources,
@@ -339,15 +339,21 @@ async function create(
   const known = deployment ? factsOfDeployment(planned.entries, deployment) : {};
   const storage = states && withoutRetiredData(store, planned.entries, states);
   if (keepData && !storage) return { inQuestion: sourcesInQuestion(planned.entries, known) };
-  const carried =
-    keepData && storage
-      ? withCarries(store, caller, planned, { ...known, storage }, request)
-      : planned;
+  const carryFacts = keepData && storage ? { ...known, storage } : undefined;
+  const returns = request.allowDestructive
+    ? retiredReturns(store, planned.entries, carryFacts)
+    : [];
+  const warnings = [
+    ...planned.warnings,
+    ...returns.map(({ entry, text }) => `${entry.name}: ${text}`),
+  ];
+  const warned = { ...planned, warnings };
+  const carried = carryFacts ? withCarries(store, caller, warned, carryFacts, request) : warned;
   const recorder = new Recorder(files.store, random, stack);
   const plan = {
     ...(allowDowntime ? watchingUpdates(carried) : carried),
     conversions: plannedConversions(deps, caller, deployment?.conversions ?? []),
-    ...(deployment && (await sourceFields(files, actor, recorder, request, planned))),
+    ...(deployment && (await sourceFields(files, actor, recorder, request, warned))),
   };
   const timeoutMs = request.timeoutMs + (request.addsStepTimeouts ? stepsTimeoutMs(plan) : 0);
   checkAuthor(store, caller, plan, newest, expiresAtMs);
@@ -362,7 +368,7 @@ async function create(
     if (destructive.length > 0 && !storage) return { inQuestion: sourcesInQuestion(plan.entries) };
     const refusal = destructiveText(destructive);
     if (refusal) throw precondition([...destructive.map(findingText), refusal].join('\n'));
-    checkRefusals(retiredRefusals(store, plan.entries));
+    checkRefusals(retiredRefusals(store, plan.entries, carryFacts));
   }
   const statusFor = (id: string) => {
     const release = store.get('release', id);

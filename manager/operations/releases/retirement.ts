@@ -14,6 +14,7 @@ import {
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { isBindVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
+import type { Facts } from '../../../shared/project/changes/facts.ts';
 import { CONTENT_PATH } from '../../../shared/shipped/archive.ts';
 import { kindOf } from '../../model/services/releases.ts';
 import {
@@ -155,27 +156,41 @@ function takenBy({ carries }: Release, name: string): DataCarry[] {
 }
 
 /**
- * Refuses the services that would begin to mount a retired copy, and then wait. The plan judges a copy that takes the
- * path of other data.
+ * Returns why services should not begin to mount a retired copy. The plan itself judges one that takes the path of its
+ * current copy. `carried` has the facts of a release with `keepData`, whose targets get other content.
  */
-export function retiredRefusals(view: ReadView, entries: readonly Entry[]): Refusal[] {
+export function retiredReturns(view: ReadView, entries: readonly Entry[], carried?: Facts) {
   const added = entries.flatMap((entry) =>
     (entry.action === 'keep' ? [] : retiredMounts(view, entry.spec))
       .filter(({ copy }) => !waitsAt(view, { spec: entry.live?.spec }, copy.source))
       .map((mount) => ({ entry, ...mount })),
   );
   if (added.length === 0) return [];
-  const judged = keptDataFindings(entries, {}).flatMap((one) =>
-    one.code === 'data-carried' || one.code === 'data-replaced' ? one.to.name : [],
+  const replaced = keptDataFindings(entries, {}).filter(
+    (one) => one.code === 'data-carried' || one.code === 'data-replaced',
   );
-  return added
-    .filter(({ copy }) => !judged.includes(copy.source))
-    .map(({ entry, copy, identity: { name } }) =>
-      refusalOf(
-        entry,
-        `${copy.source} lacks later writes, because its data was copied to ${name}. Mount ${name} instead, or add --allow-destructive to use the earlier data`,
-      ),
-    );
+  const filled = (carried ? keptDataFindings(entries, carried) : []).flatMap((one) =>
+    one.code === 'data-carried' ? one.to.name : [],
+  );
+  return added.flatMap(({ entry, copy: { source }, identity: { name } }) =>
+    filled.includes(source) ||
+    replaced.some(({ from, to }) => from.name === name && to.name === source)
+      ? []
+      : {
+          entry,
+          name,
+          text: `${source} lacks later writes, because its data was copied to ${name}`,
+        },
+  );
+}
+
+export function retiredRefusals(...facts: Parameters<typeof retiredReturns>): Refusal[] {
+  return retiredReturns(...facts).map(({ entry, name, text }) =>
+    refusalOf(
+      entry,
+      `${text}. Mount ${name} instead, or add --allow-destructive to use the earlier data`,
+    ),
+  );
 }
 
 /** Returns the retired copies to which a service returns on purpose, because the plan or a flag has allowed that. */

@@ -404,8 +404,9 @@ test('a new mount of a retired copy is refused before any change, unless it is a
   t.regex(await refusalsOf(world, back), message);
   await t.throwsAsync(world.submit([back], { allowDestructive: false }), { message });
   files.returnTo(nodeId, 'old');
-  t.like(await world.deploy([back], { allowDestructive: true }), { state: 'deployed' });
-  t.deepEqual(sourcesOf(world), ['old']);
+  const { state, warnings } = await world.deploy([back], { allowDestructive: true });
+  t.deepEqual([state, sourcesOf(world)], ['deployed', ['old']]);
+  t.regex(warnings.join(), /old lacks later writes/);
 });
 
 test('a slot that mounts its own copy and the original does not wait for the copy of another', async (t) => {

@@ -134,6 +134,13 @@ export class Session extends Client {
       | undefined;
     for (const { table, action, object, previous } of changes) {
       if (table === 'release') this.#readRelease(object, action === 'create');
+      if (table === 'service' && action === 'create') {
+        const source = sourceOf(object.spec?.task);
+        const isAnnounced = release?.warnings.some((text) =>
+          text.includes(`${source} lacks later`),
+        );
+        if (release && isAnnounced) this.writes.giveUp(release.stack, source);
+      }
       if (table === 'service' && action === 'update' && release !== undefined) {
         const [from, to] = [sourceOf(previous?.spec?.task), sourceOf(object.spec?.task)];
         const isAnnounced =
