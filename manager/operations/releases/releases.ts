@@ -344,7 +344,7 @@ async function create(
     ? retiredReturns(store, planned.entries, carryFacts)
     : [];
   const warnings = [
-    ...planned.warnings,
+    ...(planned.warnings ?? []),
     ...returns.map(({ entry, text }) => `${entry.name}: ${text}`),
   ];
   const warned = { ...planned, warnings };
