@@ -1,5 +1,6 @@
 // Decides which local volumes a node must not prune, although no container mounts them.
 
+import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { replicasOf, withReplicas } from '../../shared/model/service/replicas.ts';
 import { isOpenPhase } from '../../shared/model/volume/replacement.ts';
 import { usesOfVolume, type VolumeUse } from '../../shared/model/volume/service-volumes.ts';
@@ -34,10 +35,14 @@ export function isNeededCopy(view: ReadView, volume: string, nodeId: string): bo
 }
 
 /** Returns the services whose specs mount a node's volume. */
-export function usesOfCopy(view: ReadView, volume: string, nodeId: string): VolumeUse[] {
+export function usesOfCopy(
+  view: ReadView,
+  volume: string,
+  nodeId: string,
+  services: Iterable<Service> = view.all('service'),
+): VolumeUse[] {
   const locations = view.byKey('location', 'volume', volume);
-  const facts = { services: view.all('service'), locations };
-  return usesOfVolume(facts, volume, view.get('node', nodeId));
+  return usesOfVolume({ services, locations }, volume, view.get('node', nodeId));
 }
 
 /** Reports whether a service returns to the copy if it is scaled up again. At zero replicas, every slot counts. */
@@ -47,8 +52,7 @@ function isOfRemovedSlot(view: ReadView, volume: string, nodeId: string): boolea
       ? { ...service, spec: withReplicas(spec, 0) }
       : [],
   );
-  const locations = view.byKey('location', 'volume', volume);
-  return usesOfVolume({ services, locations }, volume, view.get('node', nodeId)).length > 0;
+  return usesOfCopy(view, volume, nodeId, services).length > 0;
 }
 
 /** Reports whether the copy is that of a replica, or the current one of a service that waits at a retired copy. */
