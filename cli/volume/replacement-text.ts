@@ -20,9 +20,12 @@ export function replacementLines(
       : one.SetAside && ` The replaced content is kept as volume ${one.SetAside}.`;
     return `Volume ${one.Volume} on ${one.NodeName} ${describe(index)}.${previous}`;
   });
-  const revertible = requested.filter(({ Volume }) =>
-    Volumes.some((one) => one.Volume === Volume && one.PreviousNodeName === ''),
-  );
+  const nameOf = (node?: string) => Volumes.find(({ NodeID }) => NodeID === node)?.NodeName ?? node;
+  const revertible = requested
+    .filter(({ Volume }) =>
+      Volumes.some((one) => one.Volume === Volume && one.PreviousNodeName === ''),
+    )
+    .map(({ Volume, Node }) => ({ Volume, Node: nameOf(Node) }));
   const undo = `To undo this, run "${revertCommand(revertible)}".`;
   return revertible.length > 0 ? [...lines, undo] : lines;
 }

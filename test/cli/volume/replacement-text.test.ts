@@ -1,5 +1,9 @@
 import test from 'ava';
-import { revertCommand, revertedContents } from '../../../cli/volume/replacement-text.ts';
+import {
+  replacementLines,
+  revertCommand,
+  revertedContents,
+} from '../../../cli/volume/replacement-text.ts';
 import type { VolumeReplacementJson } from '../../../shared/docker/api/volume-replacement.ts';
 
 const onNode = (NodeName: string) =>
@@ -30,6 +34,10 @@ test('each copy of a volume can be reverted on its own', (t) => {
     { Volume: 'v', Node: 'id-h1', FromVolume: 'old-h1' },
   ]);
   t.like(revertedContents(all, ['v'], undefined), [{ Node: 'id-h2' }]);
+  t.is(
+    replacementLines(all[0], [{ Volume: 'v', Node: 'id-h1' }], () => 'is empty').at(-1),
+    'To undo this, run "shoal volume revert v --node h1".',
+  );
 });
 
 test('content that was set aside long ago is reverted by its own name', (t) => {
