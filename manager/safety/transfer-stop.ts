@@ -5,8 +5,10 @@ import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { other } from '../../shared/reasons/codes.ts';
 import type { Presence } from '../model/loop/presence.ts';
+import { isDown } from '../model/nodes/node-state.ts';
 import { availabilityGroupOf, otherMembersOf } from '../model/services/availability-group.ts';
 import { replicaTasks } from '../model/services/replica-tasks.ts';
+import { hostnameOf } from '../model/volumes/claims.ts';
 import { taskStopAction } from '../store/desired-state.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady } from './availability.ts';
@@ -56,6 +58,12 @@ export function unfinishedText(task: Task): string {
   return isOneOff(task)
     ? `"shoal run" has a task of ${task.serviceName} running. Wait until it has exited, or interrupt it`
     : `a task of ${task.serviceName} has not finished yet`;
+}
+
+export function overdueText(view: ReadView, { serviceName, nodeId }: Task): string {
+  return isDown(view.get('node', nodeId))
+    ? `node ${hostnameOf(view, nodeId)} is down, so it is unknown whether the task of ${serviceName} has exited`
+    : `a task of ${serviceName} did not exit in time`;
 }
 
 /**

@@ -7,7 +7,7 @@ import { reasonText } from '../../../shared/reasons/text.ts';
 import { contendedWrite } from '../../model/loop/contended-write.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import type { Grant } from '../../safety/grant.ts';
-import { remainingStops, unfinishedText } from '../../safety/transfer-stop.ts';
+import { overdueText, remainingStops, unfinishedText } from '../../safety/transfer-stop.ts';
 import type { Transfer } from '../../safety/transfers.ts';
 
 /** `again` continues immediately, `later` after a backoff, and `done` at the next request. */
@@ -120,9 +120,7 @@ async function awaitExit(
     const [task] = users();
     if (task === undefined) return;
     if (clock.monotonicMs() > endMs)
-      throw new TransferError(
-        awaits(task) ? unfinishedText(task) : `a task of ${task.serviceName} did not exit in time`,
-      );
+      throw new TransferError(awaits(task) ? unfinishedText(task) : overdueText(store, task));
     await sleep(clock, POLL_MS, attempt.signal);
   }
 }

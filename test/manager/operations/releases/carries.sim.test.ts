@@ -320,6 +320,22 @@ test('a release names the node that went down during its copy', async (t) => {
   t.regex(release?.waiting[0]?.notice ?? '', /has the data, and is down/);
 });
 
+test('a carry whose node goes down during the stop does not blame the task', async (t) => {
+  const { world } = t.context;
+  await world.deploy([writer('db', 'old')]);
+  const nodeId = world.ready('db')[0]?.nodeId ?? '';
+  await world.submit([writer('db', 'new')], { ...KEEP, timeoutMs: 60_000 });
+  await untilPhase(world, CarryPhase.STOPPING);
+  await world.cluster.cutOff(nodeId);
+  await world.cluster.until(
+    'the failure',
+    () => world.history()[0]?.state === 'failed',
+    600_000,
+    1_000,
+  );
+  t.regex(world.history()[0]?.message ?? '', /is down/);
+});
+
 const STOP_FIRST = { update: { parallelism: 1, order: 'stop-first', monitorNs: 100e6 } };
 const RENAMES = [
   ['old', 'new'],
