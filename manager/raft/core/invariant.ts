@@ -10,8 +10,7 @@ export function invariantViolation(message: string): ShoalError {
 
 /** The log lacks entries that this member has acknowledged, for example because its disk was restored from a snapshot. */
 export class LostEntriesError extends ShoalError {
-  constructor(index: number, lastIndex: number) {
-    const lost = `entry ${index} is committed but the log ends at ${lastIndex}`;
-    super('internal', invariantViolation(`${lost}: acknowledged entries are lost`).message);
+  constructor(evidence: string) {
+    super('internal', invariantViolation(`${evidence}: acknowledged entries are lost`).message);
   }
 }

@@ -188,7 +188,11 @@ export class RaftLog {
 
   commitTo(index: number): void {
     if (index <= this.#commit) return;
-    if (index > this.lastIndex()) throw new LostEntriesError(index, this.lastIndex());
+    if (index > this.lastIndex()) {
+      throw new LostEntriesError(
+        `entry ${index} is committed but the log ends at ${this.lastIndex()}`,
+      );
+    }
     this.#commit = index;
   }
 

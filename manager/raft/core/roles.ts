@@ -2,7 +2,7 @@ import type { Random } from '../../../shared/random.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import { Election } from './election.ts';
 import { Follower, OLD_TERM } from './follower.ts';
-import { invariantViolation } from './invariant.ts';
+import { invariantViolation, LostEntriesError } from './invariant.ts';
 import { Leadership } from './leadership.ts';
 import type { RaftLog } from './log.ts';
 import type { Membership } from './membership.ts';
@@ -248,6 +248,13 @@ export class Roles {
       return;
     }
     if (message.term > this.#term && !isGrantedPreVote(message)) {
+      // A heartbeat commits only what this member has acknowledged to its sender, and the term was synced before that.
+      // The log can be long enough and still end with entries that the leader has since replaced.
+      if (message.type === 'heartbeat' && message.commit > 0) {
+        throw new LostEntriesError(
+          `entry ${message.commit} is committed in term ${message.term} but the stored term is ${this.#term}`,
+        );
+      }
       this.#becomeFollower(message.term, comesFromLeader(message) ? message.from : undefined);
     }
     this.#dispatch(message);

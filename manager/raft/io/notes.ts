@@ -4,7 +4,7 @@ import { Reader, Writer } from '../core/wire.ts';
 import type { NoteReader } from '../node/ports.ts';
 import { type Disk, readWhole, replaceWhole } from './disk.ts';
 
-const FILE = 'notes';
+export const NOTES_FILE = 'notes';
 const FORMAT = 1;
 /** Minimum encoded size of a note: the lengths of its key and value. */
 const MIN_NOTE_BYTES = 2;
@@ -38,13 +38,13 @@ export class Notes implements NoteReader {
     const bytes = new Uint8Array(content.length + 4);
     bytes.set(content);
     new DataView(bytes.buffer).setUint32(content.length, crc32(content));
-    replaceWhole(this.#disk, FILE, bytes);
+    replaceWhole(this.#disk, NOTES_FILE, bytes);
   }
 }
 
 function read(disk: Disk): Map<string, Uint8Array> {
   const notes = new Map<string, Uint8Array>();
-  const bytes = readWhole(disk, FILE);
+  const bytes = readWhole(disk, NOTES_FILE);
   if (bytes === undefined) return notes;
   const end = bytes.length - 4;
   const crc = end < 0 ? undefined : new DataView(bytes.buffer, bytes.byteOffset).getUint32(end);
@@ -60,7 +60,7 @@ function read(disk: Disk): Map<string, Uint8Array> {
 function damaged(disk: Disk): ShoalError {
   return new ShoalError(
     'failed-precondition',
-    `the file "${FILE}" in ${disk.path} is damaged: the Raft member ID cannot be read. Remove this node ` +
+    `the file "${NOTES_FILE}" in ${disk.path} is damaged: the Raft member ID cannot be read. Remove this node ` +
       'from the managers, move the directory aside, and rejoin the node as a new member',
   );
 }

@@ -1,7 +1,7 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import type { LoadedState } from '../core/durable-log.ts';
-import { parseRaftId, type RaftId, type RaftOptions } from '../core/types.ts';
+import { type ConfState, parseRaftId, type RaftId, type RaftOptions } from '../core/types.ts';
 import { bootstrapState, forceNewCluster } from './bootstrap.ts';
 import type { CompactionPolicy } from './compaction.ts';
 import { type Directory, decodeDirectory, encodeDirectory, idOf } from './members.ts';
@@ -66,6 +66,15 @@ export function optionsOf({ timing }: NodeConfig, id: RaftId): RaftOptions {
 const IDENTITY_NOTE = 'identity';
 const DIRECTORY_NOTE = 'directory';
 const REMOVED_NOTE = 'removed';
+/** Holds a `LostEntries`. Notes cannot be deleted, so an empty one counts as absent. */
+const LOST_NOTE = 'lost-entries';
+
+/**
+ * The state of a member whose log lacks entries that it has acknowledged. Its vote could elect a leader that lacks them
+ * too, so it is `barred` from starting. One of two voters `may-restart`, because the other voter has every committed
+ * entry and is part of every majority.
+ */
+type LostEntries = 'barred' | 'may-restart';
 
 export type Prepared = Readonly<{ id: RaftId; state: LoadedState; directory: Directory }>;
 
@@ -83,12 +92,16 @@ export function prepare({ start, clusterId }: NodeConfig, storage: NodeStorage):
   }
   if (start.kind === 'restart' || start.kind === 'force-new') {
     if (stored === undefined) throw refusal('there is no Raft log to start from: join the cluster');
+    const lostEntries = lostEntriesOf(storage);
+    if (start.kind === 'restart' && lostEntries === 'barred')
+      throw refusal('this manager has lost acknowledged entries: it must join as a new member');
     if (start.kind === 'force-new') {
       if (idOf(start.member) !== stored.id)
         throw refusal(`the Raft log belongs to member ${stored.id}`);
       forceNewCluster(storage, state, start.member);
       state = storage.load();
     }
+    if (lostEntries !== undefined) storage.putNote(LOST_NOTE, encodeText(''));
     return { id: stored.id, state, directory: storedDirectory(storage) };
   }
   const id = idOf(start.member);
@@ -138,12 +151,35 @@ export function recordRemoval(storage: NodeStorage, why: string): void {
   storage.putNote(REMOVED_NOTE, encodeText(why));
 }
 
-export type LogOwner = Readonly<{ raftId: RaftId; clusterId: string; removed: boolean }>;
+/** Marks the log as lacking acknowledged entries, so that the next start joins as a new member. */
+export function recordLostEntries(storage: NodeStorage, { voters }: ConfState): void {
+  const state: LostEntries = voters.length === 2 ? 'may-restart' : 'barred';
+  storage.putNote(LOST_NOTE, encodeText(state));
+}
+
+function lostEntriesOf(storage: NoteReader): LostEntries | undefined {
+  const text = new TextDecoder().decode(storage.note(LOST_NOTE));
+  if (text === '') return undefined;
+  return text === 'may-restart' ? text : 'barred';
+}
+
+export type LogOwner = Readonly<{
+  raftId: RaftId;
+  clusterId: string;
+  removed: boolean;
+  lostEntries?: LostEntries;
+}>;
 
 /** Returns the identity of the log's member, or undefined if the log was never initialized. */
 export function ownerOf(storage: NoteReader): LogOwner | undefined {
   const stored = decodeIdentity(storage.note(IDENTITY_NOTE));
   if (stored === undefined) return undefined;
   const removed = storage.note(REMOVED_NOTE) !== undefined;
-  return { raftId: stored.id, clusterId: stored.clusterId, removed };
+  const lostEntries = lostEntriesOf(storage);
+  return {
+    raftId: stored.id,
+    clusterId: stored.clusterId,
+    removed,
+    ...(lostEntries && { lostEntries }),
+  };
 }

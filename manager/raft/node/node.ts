@@ -18,7 +18,13 @@ import { NodePeers } from './node-peers.ts';
 import { NodeProposals } from './node-proposals.ts';
 import { NodeSender } from './node-sender.ts';
 import { NodeSnapshots } from './node-snapshots.ts';
-import { type NodeConfig, optionsOf, prepare, recordRemoval } from './node-start.ts';
+import {
+  type NodeConfig,
+  optionsOf,
+  prepare,
+  recordLostEntries,
+  recordRemoval,
+} from './node-start.ts';
 import { hasStatusChanged, statusOf } from './node-status.ts';
 import { persistReady } from './persist.ts';
 import type { NodeStorage, PeerTransport, Pulse, SnapshotSink } from './ports.ts';
@@ -241,8 +247,8 @@ export class RaftNode {
       try {
         this.#raft.step(message);
       } catch (error) {
-        // Such a member must never vote again. The leader has every committed entry, so the next start joins as a learner.
-        if (error instanceof LostEntriesError) recordRemoval(this.#ports.storage, error.message);
+        if (error instanceof LostEntriesError)
+          recordLostEntries(this.#ports.storage, this.#raft.status().confState);
         throw error;
       }
     });

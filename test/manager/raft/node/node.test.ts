@@ -77,8 +77,19 @@ test('committed entries are delivered once, before new entries in the same appen
 
 test("the node stops when a peer's message proves data loss", (t) => {
   const world = follower();
+  world.hear(append(0, [entry(1)]));
   world.hear({ type: 'heartbeat', from: id('b'), to: id('a'), term: 2, commit: 99, readSeq: 0 });
   t.regex(world.of('fatal')[0]?.error.message ?? '', /99 is committed/);
+  t.throws(() => new World({ kind: 'restart' }, world.disk), { message: /join as a new member/ });
+});
+
+test('a log that is long enough commits nothing if its member has forgotten the term', (t) => {
+  const world = follower();
+  world.hear(append(0, [entry(1), entry(2)]));
+  // The leader of term 3 had replaced both entries before the disk returned to this state.
+  world.hear({ type: 'heartbeat', from: id('c'), to: id('a'), term: 3, commit: 2, readSeq: 0 });
+  t.regex(world.of('fatal')[0]?.error.message ?? '', /the stored term is 2/);
+  t.deepEqual(world.of('entries'), []);
   t.throws(() => new World({ kind: 'restart' }, world.disk), { message: /join as a new member/ });
 });
 
