@@ -2,6 +2,7 @@ import { causeText, objectText, operationText } from '../../shared/dashboard/pro
 import { serverLossLines } from '../../shared/dashboard/server-loss-text.ts';
 import type { OperationJson } from '../../shared/docker/api/operations.ts';
 import type { ProblemJson } from '../../shared/docker/api/problems.ts';
+import type { ServerLossJson } from '../../shared/docker/api/server-loss.ts';
 import { printable } from '../../shared/text/text.ts';
 import { ageText, table } from '../terminal/table.ts';
 import type { Health, NodeStatus, Status, WorkloadStatus } from './status.ts';
@@ -79,7 +80,9 @@ function unhealthyFirst<T extends Readonly<{ Health: Health }>>(entries: readonl
 }
 
 function exposedFirst({ ServerLoss }: Status) {
-  return (ServerLoss ?? []).toSorted((a, b) => Number(!a.Servers[0]) - Number(!b.Servers[0]));
+  const rank = ({ Servers, Doubts, MemoryDetail }: ServerLossJson) =>
+    Servers[0] ? 0 : Doubts || MemoryDetail ? 1 : 2;
+  return (ServerLoss ?? []).toSorted((a, b) => rank(a) - rank(b));
 }
 
 function noQuorumText({ KnownAt }: Status, nowMs: number): string {

@@ -1726,9 +1726,15 @@ paths:
           required: false
           schema:
             type: string
+        - name: unknown
+          in: query
+          description: Also return the stacks without `Servers` that are not known to survive.
+          required: false
+          schema:
+            type: boolean
       responses:
         '200':
-          description: The stacks in the caller's scope that have a running task.
+          description: The stacks in the caller's scope that run something or have data.
           content:
             application/json:
               schema:
@@ -8566,7 +8572,7 @@ components:
               Hostname:
                 type: string
               Services:
-                description: The services that would stop. It can be empty if other replicas continue without the server's data.
+                description: The services that would stop. It can be empty if the services continue without the server's data.
                 type: array
                 items:
                   type: string
@@ -8590,10 +8596,20 @@ components:
               - Data
               - WithoutBackup
         Doubts:
-          description: What is not known to be safe, although `Servers` is empty. Absent if there is no such thing.
+          description: What is not known to be safe. Absent if there is no such thing.
           type: array
           items:
             type: string
+        Memory:
+          description: The worst result for the memory of the stack's servers after the loss of any one. Absent if it is unknown.
+          type: string
+          enum:
+            - fits
+            - may-not-fit
+            - does-not-fit
+        MemoryDetail:
+          description: The loss and the server that cause a result other than `fits`.
+          type: string
         Advice:
           description: The step that improves the result most. Empty if there is none.
           type: string

@@ -1,204 +1,237 @@
-// Which single server would stop a stack. This is information and not a problem, so it is derived on request.
+// What the loss of one server would do, by stack and by node. This is information and not a problem, so it is derived on request.
 
 import type { Caller } from '../../shared/access/caller.ts';
 import { can } from '../../shared/access/can.ts';
-import type { Node, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
-import type { CriticalServer, StackServerLoss } from '../../shared/gen/shoal/v1/operations.ts';
-import { PLACE_VOLUME_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
+import { type Clock, sleep } from '../../shared/clock.ts';
+import type { MemoryGrade } from '../../shared/docker/api/server-loss.ts';
+import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
+import type {
+  CriticalServer,
+  ListServerLossRequest,
+  StackServerLoss,
+} from '../../shared/gen/shoal/v1/operations.ts';
+import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
-import { isJob } from '../../shared/model/jobs/jobs.ts';
-import { isRunning } from '../../shared/model/replica/task.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
-import { isDown, meets, takesNewTasks } from '../model/nodes/node-state.ts';
-import { activeDns } from '../model/routes/dns.ts';
-import { proxyNodeFilter } from '../model/routes/routes.ts';
-import { budgetKeyOf } from '../model/services/availability-group.ts';
-import { replicaTasks } from '../model/services/replica-tasks.ts';
-import { StoredTask } from '../model/services/replicas.ts';
-import { restartPolicyOf } from '../model/services/service-policy.ts';
+import { isDown } from '../model/nodes/node-state.ts';
+import { otherMembersOf } from '../model/services/availability-group.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
-import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
+import { nameOf } from '../model/volumes/locations/volume-set.ts';
 import { isConverting } from '../model/volumes/replacements.ts';
-import { type LossFit, lossCheck } from '../scheduling/rebalancer/loss-fit.ts';
+import { LossCheck, type LossFit } from '../scheduling/rebalancer/loss-fit.ts';
+import { type Shortage, worstOf } from '../scheduling/rebalancer/memory-grade.ts';
+import type { Mirror } from '../scheduling/scheduler/mirror.ts';
 import { labelFilterKey } from '../store/indexes.ts';
+import { ANY_ROUTE } from '../store/route-keys.ts';
 import type { ReadView } from '../store/types.ts';
-import { dataOfService, dataOfTask, foreignVolumes, type ServerData } from './server-data.ts';
+import { dataOfRecord, type ServerData, singleCopy } from './server-data.ts';
+import { CAUSES, type Cause, examine, type Facts, factsOf, type Tie } from './server-ties.ts';
 
-/** Why services would not continue elsewhere, in the order in which the advice addresses the causes. */
-const CAUSES = [
-  'quorum',
-  'copy',
-  'volume',
-  'path',
-  'replicas',
-  'members',
-  'placement',
-  'restart',
-  'room',
-  'proxy',
-] as const;
-type Cause = (typeof CAUSES)[number];
+/** `mirror` is the scheduler's account. Without it, whether tasks fit on the other nodes is unknown. */
+export type LossSource = Readonly<{ store: ReadView; mirror: Mirror | undefined }>;
 
-/** What ties a service to a node. With `continues`, its other replicas keep running. */
-type Tie = Readonly<{
-  nodeId: string;
-  service: string;
-  cause: Cause;
-  data?: ServerData | undefined;
-  continues?: boolean;
-  refusal?: string | undefined;
+/** What the loss of one node would do. */
+export type NodeLoss = Readonly<{
+  /** The names of the services that would stop until someone acts. */
+  services: readonly string[];
+  /** The volumes and host paths that only this node has, with their last backups. */
+  data: readonly ServerData[];
+  /** The causes of both, by service. The order is that of their importance. */
+  ties: readonly Tie[];
+  /** What is not known to be safe. */
+  doubts: readonly string[];
+  /** The grade of the nodes that would receive its tasks. Undefined if it is unknown. */
+  memory: Readonly<{ grade: MemoryGrade; detail: string }> | undefined;
 }>;
 
-/** A service and its running replicas. */
-type Member = Readonly<{ service: Service; tasks: readonly Task[]; data: readonly ServerData[] }>;
-
-type Cluster = ReturnType<typeof managersOf> &
-  Readonly<{
-    view: ReadView;
-    schedulable: readonly Node[];
-    proxies: readonly Node[];
-    fitOf: (node: Node) => LossFit | undefined;
-  }>;
+/** The planner's results for the nodes of one request. */
+type Plans = Readonly<{
+  fits: ReadonlyMap<string, LossFit>;
+  /** The worst lack of memory that any loss would cause, by service id. */
+  shortages: ReadonlyMap<string, Shortage>;
+  /** The highest priority that would preempt other tasks after any loss. */
+  preemptingPriority: number;
+  /** Why some nodes were not planned. */
+  gap: string | undefined;
+}>;
 
 const ROBUST_MANAGERS = 3;
 const MAX_DOUBTS = 3;
+/** In a larger cluster, a request for some stacks plans only the loss of the nodes on which they run. */
+const SMALL_CLUSTER_NODES = 100;
+/** A request lets other work run after this time. */
+const TURN_MS = 20;
+const LOADING = 'the new leader is still reading the tasks';
 
-/** Returns the result for one stack, or for all that have a running task, without the services that the caller cannot read. */
-export function serverLossOf(
-  view: ReadView,
+/** Returns the result for one stack, or for all that run something or have data, without the services that the caller cannot read. */
+export async function serverLossOf(
+  { clock, ...source }: LossSource & Readonly<{ clock: Clock }>,
   caller: Caller,
-  nowMs: number,
-  stack = '',
-): StackServerLoss[] {
-  const key = labelFilterKey(stack === '' ? STACK_LABEL : `${STACK_LABEL}=${stack}`);
-  const services = view
-    .byKey('service', 'label', key)
-    .filter(
-      ({ spec }) => spec && !isJob(spec) && can(caller, 'read', { kind: 'service', ...spec }),
-    );
-  const nodes = [...view.all('node')];
-  const waitsForData = ({ spec }: Service, task: Task) =>
-    ['follow', 'require'].includes(spec?.labels[PLACE_VOLUME_LABEL] ?? '') &&
-    dataOfTask(view, task).some(({ kind }) => kind === 'volume');
-  const cluster = {
-    view,
-    schedulable: nodes.filter(takesNewTasks),
-    proxies: nodes.filter((node) => !isDown(node)).filter(proxyNodeFilter(view)),
-    fitOf: lossCheck(view, nowMs, (one, task) => task.slot > 0 && !waitsForData(one, task)),
-    ...managersOf(nodes),
+  { stack, includesUnknown }: ListServerLossRequest,
+  signal?: AbortSignal,
+): Promise<StackServerLoss[]> {
+  let turnAtMs = clock.monotonicMs();
+  const pause = async () => {
+    if (clock.monotonicMs() - turnAtMs < TURN_MS) return;
+    await sleep(clock, 0, signal);
+    turnAtMs = clock.monotonicMs();
   };
-  return [...Map.groupBy(services, ({ spec }) => spec?.labels[STACK_LABEL] ?? '')]
-    .filter(([name]) => stack === '' || name === stack)
-    .sort(([a], [b]) => (a < b ? -1 : 1))
-    .flatMap(([name, members]) => ofStack(cluster, name, members) ?? []);
+  const key = labelFilterKey(stack === '' ? STACK_LABEL : `${STACK_LABEL}=${stack}`);
+  const stackOf = ({ spec }: Service) => spec?.labels[STACK_LABEL] ?? '';
+  const services = source.store
+    .byKey('service', 'label', key)
+    .filter((service) => stack === '' || stackOf(service) === stack)
+    .filter(({ spec }) => spec && can(caller, 'read', { kind: 'service', ...spec }));
+  if (services.length === 0) return [];
+  const plans = await plansFor(source, services, pause);
+  const facts = factsOf(source.store, plans.fits);
+  const results: StackServerLoss[] = [];
+  for (const [name, members] of Map.groupBy(services, stackOf)) {
+    await pause();
+    const result = ofStack(facts, plans, source.mirror, members);
+    // Clients and agents of 0.5.0 take a result without servers to mean that the stack survives.
+    if (result && (includesUnknown || result.servers.length > 0 || survives(result)))
+      results.push({ stack: name, ...result });
+  }
+  return results.sort((a, b) => (a.stack < b.stack ? -1 : 1));
 }
 
-/** `needed` has the managers without which the others are no majority. */
-function managersOf(nodes: readonly Node[]) {
-  const voters = nodes.filter(({ managerStatus }) => managerStatus !== undefined);
-  const alive = voters.filter((node) => !isDown(node));
-  const needed = alive.length - 1 > voters.length / 2 ? [] : alive.map(({ id }) => id);
-  return { voters: voters.length, needed };
+function survives({ doubts, memory }: Omit<StackServerLoss, 'stack'>): boolean {
+  return doubts.length === 0 && memory === 'fits';
+}
+
+/**
+ * Returns what the loss of a node would do, or has done if the node is down. It covers all services and volumes, whether or not
+ * they belong to a stack. To ask about several nodes in one turn, pass the same `check`.
+ */
+export function nodeLossOf(
+  { store, mirror }: LossSource,
+  nodeId: string,
+  check = mirror && new LossCheck(store, mirror),
+): NodeLoss {
+  const node = store.get('node', nodeId);
+  const fit = node && check?.fitOf(node);
+  const facts = factsOf(store, new Map(fit && [[nodeId, fit]]));
+  const records = store.byKey('location', 'node', nodeId);
+  const volumes = store.byKey('volume', 'copy', nodeId).map(({ spec }) => spec?.name ?? '');
+  const related = [
+    ...[...store.tasksOfNode(nodeId)].flatMap(
+      ({ serviceId }) => store.get('service', serviceId) ?? [],
+    ),
+    ...records.flatMap(({ services }) =>
+      services.flatMap((name) => store.byName('service', name) ?? []),
+    ),
+    ...volumes.flatMap((name) => store.byKey('service', 'volume', name)),
+    ...(Math.min(facts.proxies.length, facts.dns?.nodes.length ?? 2) === 1
+      ? store.byKey('service', 'route', ANY_ROUTE)
+      : []),
+  ];
+  const services = [...new Set(related)].flatMap((one) => [one, ...otherMembersOf(store, one)]);
+  const found = examine(facts, [...new Set(services)]);
+  const ties = byImportance(found.ties.filter((tie) => tie.nodeId === nodeId));
+  const used = new Set(found.members.flatMap(({ data }) => data.map(({ name }) => name)));
+  const unused = [
+    ...records.flatMap((record) => dataOfRecord(store, record)),
+    ...volumes.flatMap((name) => singleCopy(store, name)),
+  ].filter((one) => one.nodeId === nodeId && !used.has(one.name));
+  const data = [...ties.flatMap((tie) => tie.data ?? []), ...unused];
+  const doubts = [
+    ...found.doubts.filter((one) => (one.nodeId ?? nodeId) === nodeId).map(({ text }) => text),
+    ...(mirror === undefined ? [LOADING] : []),
+    ...((fit?.preemptingPriority ?? -Infinity) > -Infinity
+      ? ['its tasks could preempt others']
+      : []),
+  ];
+  const { grade = 'fits', detail = '' } = worstOf(fit?.shortages ?? []) ?? {};
+  return {
+    services: stoppedBy(ties),
+    data: [...new Map(data.map((one) => [one.name, one])).values()],
+    ties,
+    doubts: [...new Set(doubts)],
+    memory: fit && { grade, detail },
+  };
+}
+
+async function plansFor(
+  { store, mirror }: LossSource,
+  services: readonly Service[],
+  pause: () => Promise<void>,
+): Promise<Plans> {
+  const [fits, shortages] = [new Map<string, LossFit>(), new Map<string, Shortage>()];
+  const plans = { fits, shortages, preemptingPriority: -Infinity, gap: undefined };
+  if (mirror === undefined) return { ...plans, gap: LOADING };
+  const nodeIds = new Set<string>();
+  for (const { id } of services) {
+    await pause();
+    for (const { nodeId } of store.tasksOfService(id)) nodeIds.add(nodeId);
+  }
+  if (store.count('node') <= SMALL_CLUSTER_NODES || mirror.hasPriorities)
+    for (const { id } of store.all('node')) nodeIds.add(id);
+  const check = new LossCheck(store, mirror);
+  for (const nodeId of nodeIds) {
+    await pause();
+    const node = store.get('node', nodeId);
+    if (node === undefined || isDown(node)) continue;
+    const fit = check.fitOf(node);
+    if (fit === undefined) return { ...plans, gap: 'the cluster is too large to check for room' };
+    fits.set(nodeId, fit);
+    plans.preemptingPriority = Math.max(plans.preemptingPriority, fit.preemptingPriority);
+    for (const shortage of [check.presentShortage(node) ?? [], fit.shortages].flat())
+      for (const id of shortage.serviceIds)
+        shortages.set(id, worstOf([shortages.get(id), shortage]) ?? shortage);
+  }
+  return plans;
 }
 
 function ofStack(
-  cluster: Cluster,
-  stack: string,
+  facts: Facts,
+  { shortages, preemptingPriority, gap }: Plans,
+  mirror: Mirror | undefined,
   services: readonly Service[],
-): StackServerLoss | undefined {
-  const { view } = cluster;
-  const members = services.map((service): Member => {
-    const tasks = replicaTasks(view, service.id).filter(
-      (task) => isActive(task) && isRunning(new StoredTask(view, task)),
-    );
-    return { service, tasks, data: dataOfService(view, service, tasks) };
-  });
-  if (members.every(({ tasks }) => tasks.length === 0)) return undefined;
-  const groups = [...Map.groupBy(members, ({ service }) => budgetKeyOf(service)).values()];
-  const ties = [
-    ...groups.flatMap((group) => tiesOf(cluster, group)),
-    ...services.flatMap((service) => proxyTie(cluster, service)),
-  ].filter(({ nodeId }) => !isDown(view.get('node', nodeId)));
+): Omit<StackServerLoss, 'stack'> | undefined {
+  const { view, needed } = facts;
+  const { members, ...found } = examine(facts, services);
+  const running = members.filter(({ tasks }) => tasks.length > 0).map(({ service }) => service);
+  const isIdle = running.length === 0 && members.every(({ data }) => data.length === 0);
+  if (isIdle && found.doubts.length === 0) return undefined;
+  const ties = byImportance(found.ties.filter(({ nodeId }) => !isDown(view.get('node', nodeId))));
   const servers = [...Map.groupBy(ties, ({ nodeId }) => nodeId)]
     .map(([nodeId, own]) => serverOf(view, nodeId, own))
     .sort((a, b) => b.data.length - a.data.length || (a.hostname < b.hostname ? -1 : 1));
-  const doubts = ties.length > 0 ? [] : doubtsOf(cluster, members);
-  return { stack, servers, doubts, advice: adviceOf(cluster, services, ties) };
-}
-
-/** `group` is one service or one availability group. */
-function tiesOf(cluster: Cluster, group: readonly Member[]): Tie[] {
-  const running = group.flatMap(({ tasks }) => tasks);
-  const isGroup = group.filter(({ tasks }) => tasks.length > 0).length > 1;
-  const byNode = Map.groupBy(running, ({ nodeId }) => nodeId);
-  // The members of a group need a majority, unless there are only two.
-  const fatalCount = isGroup && running.length > 2 ? running.length / 2 : running.length;
-  const stops = (nodeId: string) => (byNode.get(nodeId)?.length ?? 0) >= fatalCount;
-  return group.flatMap((member) => {
-    const service = nameOf(member.service);
-    const ofData = member.data.flatMap((data): Tie[] => {
-      const { kind, nodeId } = data;
-      if (kind === 'copy') return [{ nodeId, service, cause: kind, data }];
-      // The members of a group copy their data to each other.
-      if (isGroup) {
-        const own = byNode.size > 1 ? undefined : data;
-        return stops(nodeId) ? [{ nodeId, service, cause: 'members', data: own }] : [];
-      }
-      const cause = kind === 'volume' && running.length > 1 ? 'replicas' : kind;
-      return [{ nodeId, service, cause, data, continues: !stops(nodeId) }];
-    });
-    const alone = new Map(member.tasks.map((task) => [task.nodeId, task]));
-    const ofTasks = [...alone.values()]
-      .filter(({ nodeId }) => stops(nodeId))
-      .flatMap((task) => taskTies(cluster, member, task));
-    return [...ofData, ...ofTasks];
-  });
-}
-
-/** Returns why a task that its service cannot spare would not be replaced on another node. */
-function taskTies(cluster: Cluster, { service, data }: Member, task: Task): Tie[] {
-  const { view, needed, schedulable, fitOf } = cluster;
-  const { nodeId } = task;
-  const constraints = service.spec?.task?.placement?.constraints ?? [];
-  // A global service already runs on every node that it can use.
-  const canMove =
-    task.slot > 0 && schedulable.some((node) => node.id !== nodeId && meets(constraints, node));
-  const causes = [
-    ...(needed.includes(nodeId) ? (['quorum'] as const) : []),
-    ...(canMove ? [] : (['placement'] as const)),
-    ...(restartPolicyOf(task).condition === 'none' ? (['restart'] as const) : []),
+  const shortage = worstOf(services.map(({ id }) => shortages.get(id)));
+  const unmeasured = running.find(
+    ({ id, spec }) =>
+      !mirror?.sizes.isMeasured(id) && !spec?.task?.resources?.reservations?.memoryBytes,
+  );
+  const preempted = running.find(({ id }) => (mirror?.priorityOf(id) ?? 0) < preemptingPriority);
+  const doubts = [
+    ...found.doubts.map(({ text }) => text),
+    ...(gap ? [gap] : []),
+    ...(preempted ? [`a task with a higher priority could preempt ${nameOf(preempted)}`] : []),
   ];
-  const tie = { nodeId, service: nameOf(service) };
-  const node = view.get('node', nodeId);
-  if (node === undefined || causes.length > 0 || data.some((one) => one.nodeId === nodeId))
-    return causes.map((cause) => ({ ...tie, cause }));
-  const refusal = fitOf(node)?.refusals.get(service.id);
-  return refusal === undefined ? [] : [{ ...tie, cause: 'room', refusal }];
+  // These doubts would only distract from a definite result.
+  if (servers.length + doubts.length === 0 && shortage === undefined) {
+    if (needed[0])
+      doubts.push(`without ${hostnameOf(view, needed[0])}, the managers have no quorum`);
+    else if (unmeasured) doubts.push(`the memory use of ${nameOf(unmeasured)} is not measured yet`);
+  }
+  return {
+    servers,
+    doubts: [...new Set(doubts)].slice(0, MAX_DOUBTS),
+    memory: shortage?.grade ?? (gap || unmeasured ? 'unknown' : 'fits'),
+    memoryDetail: shortage?.detail ?? '',
+    advice: ties[0]
+      ? adviceFor(facts, services, ties, ties[0])
+      : generalAdvice(facts, services, shortage),
+  };
 }
 
-function proxyTie({ proxies: [only, second] }: Cluster, service: Service): Tie[] {
-  const isTied = only && !second && routesOfSpec(service.spec).length > 0;
-  return isTied ? [{ nodeId: only.id, service: nameOf(service), cause: 'proxy' }] : [];
+function byImportance(ties: readonly Tie[]): Tie[] {
+  return ties.toSorted((a, b) => CAUSES.indexOf(a.cause) - CAUSES.indexOf(b.cause));
 }
 
-/** Returns what is not known to be safe, although no server is known to stop the stack. */
-function doubtsOf({ view, fitOf }: Cluster, members: readonly Member[]): string[] {
-  const ofServices = members.flatMap(({ service, tasks, data }) => {
-    const lost = data.filter(({ nodeId }) => isDown(view.get('node', nodeId)));
-    const isMissing = tasks.length === 0 && replicaTasks(view, service.id).some(isActive);
-    return [
-      ...lost.map(({ name, nodeId }) => `${name} is on ${hostnameOf(view, nodeId)}, which is down`),
-      ...(isMissing ? [`${nameOf(service)} has no running task`] : []),
-      ...foreignVolumes(view, service).map((name) => `Shoal cannot see where ${name} is stored`),
-    ];
-  });
-  const nodeIds = new Set(members.flatMap(({ tasks }) => tasks.map(({ nodeId }) => nodeId)));
-  const ofRoom = nodeIds
-    .values()
-    .flatMap((id) => [view.get('node', id) ?? []].flat())
-    .map((node) => fitOf(node) ?? { warning: 'the cluster is too large to check for room' })
-    .find(({ warning }) => warning !== undefined)?.warning;
-  return [...new Set([...ofServices, ...(ofRoom ? [ofRoom] : [])])].slice(0, MAX_DOUBTS);
+function stoppedBy(ties: readonly Tie[]): string[] {
+  return [...new Set(ties.flatMap(({ service, continues }) => (continues ? [] : service)))].sort();
 }
 
 function serverOf(view: ReadView, nodeId: string, ties: readonly Tie[]): CriticalServer {
@@ -209,32 +242,29 @@ function serverOf(view: ReadView, nodeId: string, ties: readonly Tie[]): Critica
   return {
     nodeId,
     hostname: hostnameOf(view, nodeId),
-    services: [
-      ...new Set(ties.flatMap(({ service, continues }) => (continues ? [] : service))),
-    ].sort(),
+    services: stoppedBy(ties),
     data: namesOf(data),
     withoutBackup: namesOf(data.filter(({ backupAtMs }) => backupAtMs === 0)),
     backupAtMs: times.length === 0 ? 0 : Math.min(...times),
   };
 }
 
-function adviceOf(cluster: Cluster, services: readonly Service[], ties: readonly Tie[]): string {
-  const { view, voters } = cluster;
-  const [first] = CAUSES.flatMap((cause) => ties.filter((tie) => tie.cause === cause));
-  if (first === undefined) return dnsAdvice(view, services);
-  if (voters < ROBUST_MANAGERS) {
-    const lacksBackups = !view.cluster()?.spec?.backupSchedule?.target;
-    if (lacksBackups && ties.some(({ cause }) => cause === 'volume'))
-      return 'schedule backups with "shoal backup schedule"';
-    return view.count('node') < ROBUST_MANAGERS
-      ? 'grow the cluster to three managers with "shoal node add --manager"'
-      : 'make three nodes managers with "shoal node promote"';
-  }
-  const { service, cause, data, refusal } = first;
+function adviceFor(
+  facts: Facts,
+  services: readonly Service[],
+  ties: readonly Tie[],
+  { service, cause, data, refusal }: Tie,
+): string {
+  const { view, voters } = facts;
+  const lacksBackups = !view.cluster()?.spec?.backupSchedule?.target;
+  if (voters < ROBUST_MANAGERS)
+    return lacksBackups && ties.some((tie) => tie.cause === 'volume')
+      ? 'schedule backups with "shoal backup schedule"'
+      : quorumAdvice(facts);
   if (cause === 'volume' && isConverting(view)) return 'wait for the conversion of volumes';
   const isReplicating = services.some(({ spec }) => clusterMounts(spec?.task).length > 0);
   const advice: Record<Cause, string> = {
-    quorum: 'start the managers that are down, or replace them with "shoal node replace"',
+    quorum: quorumAdvice(facts),
     copy: `see in "shoal volume ls" why volume ${data?.name} lacks its second copy`,
     volume: isReplicating
       ? `see in "shoal stack diff" why volume ${data?.name} is not replicated`
@@ -242,26 +272,34 @@ function adviceOf(cluster: Cluster, services: readonly Service[], ties: readonly
     path: `use a named volume instead of the host path that ${service} writes to`,
     replicas: `each replica of ${service} has its own data, so schedule backups or run one replica with "x-replicate: true"`,
     restart: `give ${service} a restart policy, so that its task is replaced`,
+    image: `wait until a second node has the image of ${service}, or push it to a registry`,
     room: `make room for ${service} on another node: ${refusal}`,
     proxy:
       'run the proxy on more nodes, by changing its constraints with "shoal route proxy update"',
+    address: 'see in "shoal dns ls" why the records have the address of only one server',
     members: `run the replicas of ${service} on separate nodes`,
     placement: `let another active node meet the constraints of ${service}`,
   };
   return advice[cause];
 }
 
-/** Visitors keep going to a lost server unless Shoal keeps the records of all of the stack's host names. */
-function dnsAdvice(view: ReadView, services: readonly Service[]): string {
-  const routes = services.flatMap(({ spec }) => routesOfSpec(spec));
-  if (routes.length === 0) return '';
-  if (activeDns(view) === undefined)
-    return 'unless a load balancer checks the servers, run "shoal dns enable" to keep visitors away from a lost one';
-  const names = view.cluster()?.dns?.names ?? [];
-  const unkept = routes
-    .flatMap(({ hosts }) => hosts)
-    .find((host) => !names.some((one) => one.host === host && (one.origin || one.isAlias)));
-  return unkept === undefined
-    ? ''
-    : `Shoal does not keep the records of ${unkept}, so its visitors can still reach a lost server: see "shoal dns ls"`;
+function quorumAdvice({ view, voters }: Facts): string {
+  if (voters >= ROBUST_MANAGERS)
+    return 'start the managers that are down, or replace them with "shoal node replace"';
+  return view.count('node') < ROBUST_MANAGERS
+    ? 'grow the cluster to three managers with "shoal node add --manager"'
+    : 'make three nodes managers with "shoal node promote"';
+}
+
+/** Returns the advice for a stack that depends on no single server. */
+function generalAdvice(
+  facts: Facts,
+  services: readonly Service[],
+  shortage: Shortage | undefined,
+): string {
+  if (facts.needed.length > 0) return quorumAdvice(facts);
+  if (shortage !== undefined) return 'add a node, or scale a service down';
+  return facts.dns === undefined && services.some(({ spec }) => routesOfSpec(spec).length > 0)
+    ? 'unless a load balancer checks the servers, run "shoal dns enable" to keep visitors away from a lost one'
+    : '';
 }

@@ -2,10 +2,14 @@ import type { ServerLossJson } from '../docker/api/server-loss.ts';
 import { humanDuration } from '../docker/duration.ts';
 
 const MAX_NAMED = 3;
+const SHORTAGES = {
+  'may-not-fit': 'may not fit at peaks',
+  'does-not-fit': 'does not fit in memory',
+};
 
-/** Describes what the loss of a server would do to a stack, with one line for each such server and one for the advice. */
+/** Describes what the loss of a server would do to a stack, with a line for each such server, the memory, the doubts and the advice. */
 export function serverLossLines(
-  { Stack, Servers, Advice, Doubts = [] }: ServerLossJson,
+  { Stack, Servers, Advice, Doubts = [], Memory, MemoryDetail }: ServerLossJson,
   nowMs: number,
 ): string[] {
   const lines = Servers.slice(0, MAX_NAMED).map((server) => {
@@ -23,13 +27,20 @@ export function serverLossLines(
     return `${start} lose ${lost.join(' and ')}.`;
   });
   const more = Servers.length - MAX_NAMED;
-  const summary =
-    Doubts.length === 0
-      ? `Stack ${Stack} survives the loss of any one server.`
-      : `It is unknown whether stack ${Stack} would survive the loss of a server: ${Doubts.join('; ')}.`;
+  const shortage = (Memory === 'may-not-fit' || Memory === 'does-not-fit') && SHORTAGES[Memory];
+  const survives = Servers.length + Doubts.length === 0 && !shortage;
+  const unknown =
+    Servers.length > 0 || shortage
+      ? 'Also unknown'
+      : `It is unknown whether stack ${Stack} would survive the loss of a server`;
+  const fits = Memory === 'fits' ? ' It fits in the memory of the others.' : '';
   return [
-    ...(Servers.length === 0 ? [summary] : lines),
+    ...(survives ? [`Stack ${Stack} survives the loss of any one server.${fits}`] : lines),
     ...(more > 0 ? [`Further servers that stack ${Stack} depends on: ${more}.`] : []),
+    ...(shortage
+      ? [`After the loss of a server, stack ${Stack} ${shortage}: ${MemoryDetail}.`]
+      : []),
+    ...(Doubts.length > 0 ? [`${unknown}: ${Doubts.join('; ')}.`] : []),
     ...(Advice === '' ? [] : [`  -> ${Advice}`]),
   ];
 }

@@ -97,7 +97,6 @@ import { localRoots } from '../../manager/nodes/ca/io/roots.ts';
 import { listOperations } from '../../manager/operations/progress/list-operations.ts';
 import { Releases } from '../../manager/operations/releases/releases.ts';
 import { runReleases } from '../../manager/operations/releases/runner.ts';
-import { serverLossOf } from '../../manager/problems/server-loss.ts';
 import { runAllocator } from '../../manager/scheduling/allocator/runner.ts';
 import { runOrchestrator } from '../../manager/scheduling/orchestrator/runner.ts';
 import { imbalancesOf } from '../../manager/scheduling/rebalancer/requests.ts';
@@ -145,6 +144,7 @@ import { FakeBuilder } from './fake-builder.ts';
 import { FakeImages, FakeRuntime, imageFixture } from './fake-host.ts';
 import { clusterFixture, networkFixture, nodeFixture } from './objects.ts';
 import { LIMIT_FACTS, OPTIONS_HOST } from './options-host.ts';
+import { askServerLoss } from './server-loss.ts';
 import { signedByServerRoot } from './server-root.ts';
 import { InMemoryConsensus } from './store.ts';
 import { TaskLogFiles } from './task-log-files.ts';
@@ -782,8 +782,8 @@ export class EngineHost {
       listImbalances: async ({ includesMinor }) => ({
         imbalances: imbalancesOf(store, SOCKET_CALLER, includesMinor, Date.now()),
       }),
-      listServerLoss: async ({ stack }) => ({
-        stacks: serverLossOf(store, SOCKET_CALLER, 0, stack),
+      listServerLoss: async (request) => ({
+        stacks: await askServerLoss(store, request),
       }),
       listOperations: async ({ stale }) => {
         if (!stale) await consensus.readBarrier();

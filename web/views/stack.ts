@@ -38,7 +38,9 @@ export function Stack({ stack, shared, tab, show, close }: Props) {
   });
   const releases = useWatched<ReleaseJson[]>(`${stackPath(name)}/releases`);
   const [loss] =
-    useWatched<ServerLossJson[]>(`/cluster/server-loss?stack=${encodeURIComponent(name)}`) ?? [];
+    useWatched<ServerLossJson[]>(
+      `/cluster/server-loss?unknown=true&stack=${encodeURIComponent(name)}`,
+    ) ?? [];
   const newest = releases?.[0];
   const addresses = services.flatMap((service) => service.addresses);
   const [isRollingBack, setRollingBack] = useState(false);

@@ -13,8 +13,10 @@ export function readServerLoss(
   engine: Pick<Engine, 'get'>,
   stack?: string,
 ): Promise<ServerLossJson[] | undefined> {
-  const query = stack === undefined ? '' : `?stack=${encodeURIComponent(stack)}`;
-  return engine.get<ServerLossJson[]>(`/cluster/server-loss${query}`).catch(ifUnsupported);
+  const query = stack === undefined ? '' : `&stack=${encodeURIComponent(stack)}`;
+  return engine
+    .get<ServerLossJson[]>(`/cluster/server-loss?unknown=true${query}`)
+    .catch(ifUnsupported);
 }
 
 /** Returns the services of which a rebalance would move a task, or undefined if the manager is too old. */

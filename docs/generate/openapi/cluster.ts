@@ -172,9 +172,14 @@ export const CLUSTER: Section = {
       id: 'ClusterServerLoss',
       summary: 'List the servers whose loss would stop each stack',
       role: 'viewer',
-      query: { 'stack?': string('Return only this stack.') },
+      query: {
+        'stack?': string('Return only this stack.'),
+        'unknown?': boolean(
+          'Also return the stacks without `Servers` that are not known to survive.',
+        ),
+      },
       responses: returns(
-        "The stacks in the caller's scope that have a running task.",
+        "The stacks in the caller's scope that run something or have data.",
         array(ref('ServerLoss')),
       ),
     },

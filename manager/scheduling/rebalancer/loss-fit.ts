@@ -1,42 +1,262 @@
 // Predicts with the scheduler's planner whether the tasks of a lost node would start on the others.
-import type { Node, Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Node, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
+import { partitionPolicyOf } from '../../../shared/model/service/partition.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
+import type { Reason } from '../../../shared/reasons/codes.ts';
+import { displayName } from '../../model/find.ts';
+import { NodeFinder } from '../../model/nodes/node-finder.ts';
+import { restartPolicyOf } from '../../model/services/service-policy.ts';
+import { localVolumes } from '../../model/volumes/local-volume.ts';
 import type { ReadView } from '../../store/types.ts';
+import { hypotheticalReplacement } from '../orchestrator/next-task.ts';
+import type { ClusterView } from '../scheduler/cluster-view.ts';
+import { groupOf } from '../scheduler/group.ts';
 import type { Mirror } from '../scheduler/mirror.ts';
-import { relocate } from '../scheduler/relocation.ts';
-import { groupsOn, loaded, othersOf, warningOf } from './reboot-fit.ts';
+import { inPlacementOrder } from '../scheduler/order.ts';
+import { type Decision, type Group, groupKey, Planner } from '../scheduler/plan.ts';
+import { LearnedSizes } from '../scheduler/sizes.ts';
+import { claimOf, isOnNode, NO_USAGE } from '../scheduler/usage.ts';
+import { VolumeLedger } from '../scheduler/volume-ledger.ts';
+import { viewWithout } from './lost-view.ts';
+import { type Shortage, shortageOn } from './memory-grade.ts';
 
 export type LossFit = Readonly<{
-  /** Why no task of a service would get a node, by the service's id. */
+  /** Why none of the node's tasks of a service would get another node, by the service's id. */
   refusals: ReadonlyMap<string, string>;
-  /** Set if the tasks that move are expected to exhaust the memory of another node. */
-  warning: string | undefined;
+  /** The services for which that depends on the order of the replacements, or on a preemption. */
+  uncertain: ReadonlySet<string>;
+  /** The highest priority that would preempt other tasks, or -Infinity. */
+  preemptingPriority: number;
+  /** The nodes that receive a task and then lack memory, and the reservations for which no node has memory. */
+  shortages: readonly Shortage[];
 }>;
 
-/** One request loads at most this many tasks, and lets the planner examine at most this many nodes in total. */
-const MAX_TASKS = 20_000;
-const MAX_EVALUATIONS = 20_000;
+type Refused = Extract<Decision, { kind: 'wait' }>;
+type Outcome = Readonly<{ refused: Refused[]; placed: Set<string>; shortages: Shortage[] }>;
 
-/** Returns a function that predicts the loss of a node. Its result is undefined if that would take too long. */
-export function lossCheck(
-  view: ReadView,
-  nowMs: number,
-  moves: (service: Service, task: Task) => boolean,
-): (node: Node) => LossFit | undefined {
-  const fits = new Map<string, LossFit>();
-  let mirror: Mirror | undefined;
-  return (node) => {
-    const isAffordable =
-      view.count('task') <= MAX_TASKS && fits.size * view.count('node') < MAX_EVALUATIONS;
-    if (fits.has(node.id) || !isAffordable) return fits.get(node.id);
-    mirror ??= loaded(view, nowMs);
-    const groups = groupsOn(view, mirror, node, moves);
-    const relocation = relocate(mirror, othersOf(view, node), groups, mirror);
-    const refusals = new Map<string, string>();
-    for (const [id, own] of Map.groupBy(relocation.decisions, ({ task }) => task.serviceId)) {
-      const waiting = own.filter((decision) => decision.kind === 'wait');
-      if (waiting[0] && waiting.length === own.length) refusals.set(id, waiting[0].err);
+/** The limit for one check, in node evaluations. It allows the loss of each of 5,000 nodes with 20 tasks. */
+const MAX_EVALUATIONS = 5_000_000;
+/** The cost of preparing a group and its filters, in node evaluations. */
+const GROUP_EVALUATIONS = 25;
+/** A group with at most this many possible nodes is planned on those alone, because an index of all nodes would cost more. */
+const FEW_NODES = 32;
+
+/** Plans the loss of one node after another. The plans share the indexes of one planner, and change nothing. */
+export class LossCheck {
+  readonly #finder: NodeFinder;
+  readonly #view: ReadView;
+  readonly #mirror: Mirror;
+  readonly #nodes: Map<string, Node>;
+  readonly #planner: Planner;
+  readonly #rules: Pick<Mirror, 'rules' | 'rulesOf'>;
+  readonly #typical = new LearnedSizes('typicalBytes');
+  /** The groups that are the same for every node, by group key. */
+  readonly #templates = new Map<string, Group>();
+  #lostId = '';
+  #evaluations = 0;
+
+  constructor(view: ReadView, mirror: Mirror) {
+    this.#view = view;
+    this.#mirror = mirror;
+    this.#nodes = new Map(Array.from(view.all('node'), (node) => [node.id, node]));
+    this.#finder = new NodeFinder([...this.#nodes.values()]);
+    this.#typical.load(view);
+    // Each group searches the rules of all services for anti-affinities.
+    const apart = [...mirror.rules()].filter(([, rules]) => rules.apart.length > 0);
+    this.#rules = { rules: () => apart, rulesOf: (id) => mirror.rulesOf(id) };
+    const cluster: ClusterView = {
+      nodes: () => this.#nodes.values(),
+      node: (id) => this.#nodes.get(id),
+      usage: (id) => (id === this.#lostId ? NO_USAGE : mirror.usage(id)),
+      failures: (id, key) => mirror.failures(id, key),
+    };
+    this.#planner = new Planner(cluster, (id) => view.tasksOfService(id));
+  }
+
+  /** Returns the lack of memory that a node has without any loss. */
+  presentShortage(node: Node): Shortage | undefined {
+    return shortageOn({ node, usage: this.#mirror.usage(node.id) }, this.#typical);
+  }
+
+  /** Predicts the loss of a node. Returns undefined once the check has reached its limit of work. */
+  fitOf(node: Node): LossFit | undefined {
+    if (this.#evaluations + this.#planner.evaluations > MAX_EVALUATIONS) return undefined;
+    const view = viewWithout(this.#view, node);
+    this.#replace(view.get('node', node.id) ?? node, node.id);
+    const orders = ordersOf(this.#groupsOn(view, node), this.#mirror);
+    const outcomes = orders.map((groups) => this.#plan(view, groups));
+    this.#replace(node, '');
+    return this.#summary(node, outcomes);
+  }
+
+  #replace(node: Node, lostId: string): void {
+    this.#lostId = lostId;
+    this.#nodes.set(node.id, node);
+    this.#planner.nodeChanged(node.id);
+  }
+
+  /** Returns the replacements that the orchestrator would create. */
+  #groupsOn(view: ReadView, node: Node): Group[] {
+    const moving = [...this.#view.tasksOfNode(node.id)].filter(
+      (task) =>
+        task.slot > 0 &&
+        isOnNode(task) &&
+        isWanted(task.desiredState) &&
+        !runsToCompletion(task) &&
+        restartPolicyOf(task).condition !== 'none' &&
+        this.#view.get('service', task.serviceId) !== undefined,
+    );
+    const isPlain = ({ spec, serviceId }: Task) =>
+      localVolumes(spec).length + clusterMounts(spec).length === 0 &&
+      !this.#mirror.rulesOf(serviceId)?.group;
+    const keyOf = (task: Task) => (isPlain(task) ? groupKey(task) : task.id);
+    return Array.from(Map.groupBy(moving, keyOf), ([key, tasks]) => {
+      const [first] = tasks as [Task];
+      const group = this.#templates.get(key) ?? this.#groupOf(view, first);
+      if (isPlain(first)) this.#templates.set(key, group);
+      // The filters cannot distinguish the tasks of a group.
+      return { ...group, tasks: tasks.flatMap(() => group.tasks) };
+    });
+  }
+
+  /** Holds end, and the tasks then need their room. The plan therefore ignores them. */
+  #groupOf(view: ReadView, task: Task): Group {
+    const next = hypotheticalReplacement(view, task);
+    const volumeNodeId = localVolumes(next.spec).length > 0 ? task.nodeId : undefined;
+    const group = groupOf(view, this.#rules, [{ ...next, volumeNodeId }]);
+    return { ...group, transfers: undefined, dataHold: undefined, hold: undefined };
+  }
+
+  /** Places the groups, and retries those that can be waiting for a later one, as the scheduler does. */
+  #plan(view: ReadView, groups: readonly Group[]): Outcome {
+    const ledger = new VolumeLedger(view);
+    /** The node of each placed slot. The other members of its set have to follow. */
+    const homes = new Map<string, string>();
+    const [placed, receiving] = [new Set<string>(), new Set<string>()];
+    let [waiting, refused]: [readonly Group[], Refused[]] = [groups, []];
+    for (let hasProgress = true; hasProgress && waiting.length > 0; ) {
+      const decisions = waiting.flatMap((group) => {
+        const own = this.#place({ ...atHome(group, homes), ledger });
+        for (const one of own) {
+          if (one.kind === 'wait') continue;
+          homes.set(`${one.task.serviceId}/${one.task.slot}`, one.nodeId);
+          placed.add(group.serviceId);
+          receiving.add(one.nodeId);
+        }
+        return own;
+      });
+      refused = decisions.filter((one) => one.kind === 'wait');
+      hasProgress = refused.length < decisions.length;
+      waiting = Array.from(
+        Map.groupBy(refused, ({ group }) => group),
+        ([group, own]) => ({ ...group, tasks: own.map(({ task }) => task) }),
+      );
     }
-    fits.set(node.id, { refusals, warning: warningOf(node, relocation) });
-    return fits.get(node.id);
-  };
+    const shortages = [...receiving]
+      .flatMap((id) => this.#planner.seen(id) ?? [])
+      .flatMap((seen) => shortageOn(seen, this.#typical) ?? []);
+    this.#planner.endRound();
+    return { refused, placed, shortages };
+  }
+
+  #place(group: Group): Decision[] {
+    const planner = this.#planner;
+    const few = this.#fewNodesFor(group);
+    this.#evaluations += GROUP_EVALUATIONS + (few?.length ?? 0);
+    if (few === undefined) return planner.place(group);
+    const decisions = new Planner({
+      nodes: () => few.flatMap((id) => this.#nodes.get(id) ?? []),
+      node: (id) => this.#nodes.get(id),
+      usage: (id) => planner.seen(id)?.usage ?? NO_USAGE,
+      failures: (id, key) => this.#mirror.failures(id, key),
+    }).place(group);
+    for (const one of decisions) if (one.kind === 'assign') planner.reserve(one.nodeId, one.task);
+    return decisions;
+  }
+
+  /** Returns the ids of the only nodes that can take a group, if they are few. An affinity has to see all nodes. */
+  #fewNodesFor({ tasks: [task], neighbours, storage }: Group): readonly string[] | undefined {
+    if (neighbours?.length) return undefined;
+    const copies = (storage ? clusterMounts(task?.spec) : [])
+      .map(({ source }) => this.#view.byName('volume', source)?.replication?.copies)
+      .find(Boolean);
+    const constraints = task?.spec?.placement?.constraints ?? [];
+    if (copies !== undefined || constraints.length === 0) return copies;
+    const nodes = this.#finder.candidates(constraints);
+    return nodes.length > FEW_NODES ? undefined : nodes.map(({ id }) => id);
+  }
+
+  #summary(node: Node, outcomes: readonly Outcome[]): LossFit {
+    const refusals = new Map<string, string>();
+    const uncertain = new Set<string>();
+    const shortages = outcomes.flatMap((outcome) => outcome.shortages);
+    let preemptingPriority = Number.NEGATIVE_INFINITY;
+    for (const { refused, placed } of outcomes) {
+      for (const { group, task, reason, err } of refused) {
+        const { serviceId, rules } = group;
+        const priority = rules?.priority ?? 0;
+        const canPreempt =
+          reason.code !== 'awaits-volumes' &&
+          rules?.displaces !== 0 &&
+          this.#mirror.leastPriority < priority;
+        if (canPreempt) preemptingPriority = Math.max(preemptingPriority, priority);
+        const isCertain = !canPreempt && !outcomes.some((one) => one.placed.has(serviceId));
+        if (isCertain) refusals.set(serviceId, err);
+        else if (!placed.has(serviceId)) uncertain.add(serviceId);
+        if (!lacksMemory(reason) || (!isCertain && !placed.has(serviceId))) continue;
+        const detail = `no server would have the memory that ${task.serviceName} reserves`;
+        shortages.push({ grade: 'does-not-fit', detail, serviceIds: [serviceId] });
+      }
+    }
+    const without = `without ${displayName('node', node)}`;
+    return {
+      refusals,
+      uncertain,
+      preemptingPriority,
+      shortages: shortages.map((one) => ({ ...one, detail: `${without}, ${one.detail}` })),
+    };
+  }
+}
+
+/**
+ * Returns the orders in which the groups can be placed. A task that waits for a failover or a partition policy is replaced
+ * last. The others can reach the scheduler in separate rounds, which matters only if they compete for something.
+ */
+function ordersOf(groups: readonly Group[], mirror: Mirror): (readonly Group[])[] {
+  const sorted = inPlacementOrder(groups, mirror);
+  const isLate = ({ storage, tasks: [task] }: Group) =>
+    storage !== undefined || partitionPolicyOf(task?.serviceLabels ?? {}).kind !== 'keep';
+  const [early, late] = [sorted.filter((group) => !isLate(group)), sorted.filter(isLate)];
+  const likely = [...early, ...late];
+  if (groups.filter(competes).length < 2 || Math.max(early.length, late.length) < 2)
+    return [likely];
+  return [likely, [...early.toReversed(), ...late.toReversed()]];
+}
+
+function competes({ tasks: [task], neighbours, rules }: Group): boolean {
+  if (task === undefined || neighbours?.length || rules?.group) return true;
+  const { nanoCpus, memoryBytes, generic, hostPorts } = claimOf(task);
+  return nanoCpus + memoryBytes + generic.length + hostPorts.length > 0;
+}
+
+/** Binds a group to the node that another member of its volume set has got. */
+function atHome(group: Group, homes: ReadonlyMap<string, string>): Group {
+  const { local } = group;
+  if (local?.home.kind !== 'anywhere') return group;
+  const nodeId = local.set.members
+    .map(({ service, slot }) => homes.get(`${service.id}/${slot}`))
+    .find(Boolean);
+  if (nodeId === undefined) return group;
+  const reason = 'its group runs on one node';
+  const home = { kind: 'node', nodeId, reason, ignoresDrain: false } as const;
+  return { ...group, local: { ...local, home }, setFilters: () => [] };
+}
+
+function lacksMemory(reason: Reason): boolean {
+  if (reason.code === 'no-suitable-node') return reason.details.some(lacksMemory);
+  return 'cause' in reason && typeof reason.cause === 'object'
+    ? lacksMemory(reason.cause)
+    : reason.code === 'insufficient-memory';
 }

@@ -1,3 +1,6 @@
+/** Whether the tasks fit in the memory of the remaining servers. With `may-not-fit`, their usual use does, but their peaks do not. */
+export type MemoryGrade = 'fits' | 'may-not-fit' | 'does-not-fit';
+
 /** An entry in the response of `GET /cluster/server-loss`. */
 export type ServerLossJson = Readonly<{
   Stack: string;
@@ -5,7 +8,7 @@ export type ServerLossJson = Readonly<{
   Servers: readonly Readonly<{
     NodeID: string;
     Hostname: string;
-    /** The services that would stop. It can be empty if other replicas continue without the server's data. */
+    /** The services that would stop. It can be empty if the services continue without the server's data. */
     Services: readonly string[];
     /** The volumes and host paths that only this server has. */
     Data: readonly string[];
@@ -14,8 +17,12 @@ export type ServerLossJson = Readonly<{
     /** The part of `Data` that has no backup. */
     WithoutBackup: readonly string[];
   }>[];
-  /** What is not known to be safe, although `Servers` is empty. Absent if there is no such thing. */
+  /** What is not known to be safe. Absent if there is no such thing. */
   Doubts?: readonly string[];
+  /** The worst result for the memory of the stack's servers after the loss of any one. Absent if it is unknown. */
+  Memory?: MemoryGrade;
+  /** The loss and the server that cause a result other than `fits`. */
+  MemoryDetail?: string;
   /** The step that improves the result most. Empty if there is none. */
   Advice: string;
 }>;

@@ -1,18 +1,24 @@
 // Each row is a stack on three servers, and what the status says about it.
 import test from 'ava';
-import { serverLossOf } from '../../../manager/problems/server-loss.ts';
+import { serverLossJson } from '../../../agent/api/engine/routes/operations.ts';
 import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { serverLossLines } from '../../../shared/dashboard/server-loss-text.ts';
 import { MIB } from '../../../shared/docker/units.ts';
 import {
+  Autoscaling,
   type Service,
   TaskState,
   Volume,
   VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { AVAILABILITY_GROUP_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
+import {
+  AVAILABILITY_GROUP_LABEL,
+  PLACE_VOLUME_LABEL,
+  STACK_LABEL,
+} from '../../../shared/labels/names.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { clusterFixture, nodeFixture, serviceFixture, taskOf } from '../../support/objects.ts';
+import { askServerLoss } from '../../support/server-loss.ts';
 import { storeFixture } from '../../support/store.ts';
 
 type Placed = readonly [Service, nodes: string];
@@ -28,7 +34,12 @@ function service(
   return [
     serviceFixture({
       id: name,
-      spec: { name, task, mode, labels: { [STACK_LABEL]: 'shop', ...labels } },
+      spec: {
+        name,
+        task,
+        mode,
+        labels: { [STACK_LABEL]: 'shop', [PLACE_VOLUME_LABEL]: 'follow', ...labels },
+      },
     }),
     nodes,
   ];
@@ -48,7 +59,11 @@ const member = (name: string, node: string) =>
 
 async function report(placed: readonly Placed[], managers: string, caller = SOCKET_CALLER) {
   const replicated = (name: string, current: string[]) =>
-    Volume.fromPartial({ id: name, spec: { name }, replication: { copies: ['a', 'b'], current } });
+    Volume.fromPartial({
+      id: name,
+      spec: { name, driver: 'replicated' },
+      replication: { copies: ['a', 'b'], current, formatted: true },
+    });
   const status = { state: TaskState.RUNNING, healthy: true };
   const { store } = await storeFixture({
     cluster: [clusterFixture()],
@@ -70,26 +85,20 @@ async function report(placed: readonly Placed[], managers: string, caller = SOCK
     ].map(([volume = '', nodeId = '']) =>
       VolumeLocation.fromPartial({ id: volume, volume, nodeId, services: ['db'] }),
     ),
+    autoscaling: placed.map(([{ id }]) =>
+      Autoscaling.fromPartial({ id, size: { typicalBytes: MIB, peakBytes: MIB } }),
+    ),
     service: placed.map(([one]) => one),
     task: placed.flatMap(([one, nodes]) =>
       [...nodes].map((nodeId, at) => taskOf(one, { nodeId, slot: at + 1, status })),
     ),
   });
-  return serverLossOf(store, caller, 0)
-    .flatMap(({ stack, servers, advice, doubts }) => {
-      const Servers = servers.map((one) => ({
-        NodeID: one.nodeId,
-        Hostname: one.hostname,
-        Services: one.services,
-        Data: one.data,
-        WithoutBackup: one.withoutBackup,
-      }));
-      return serverLossLines({ Stack: stack, Servers, Advice: advice, Doubts: doubts }, 0);
-    })
-    .join('\n');
+  const stacks = await askServerLoss(store, {}, caller);
+  return stacks.flatMap((one) => serverLossLines(serverLossJson(one), 0)).join('\n');
 }
 
-const SURVIVES = /^Stack shop survives the loss of any one server\.$/;
+const SURVIVES =
+  /^Stack shop survives the loss of any one server\. It fits in the memory of the others\.$/;
 // biome-ignore format: one row per line
 const ROWS: readonly (readonly [title: string, placed: Placed[], expected: RegExp, managers?: string])[] = [
   ['a stateless service', [service('web', 'a')], SURVIVES],

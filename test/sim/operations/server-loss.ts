@@ -1,10 +1,10 @@
 // Tests the answer about the loss of a server by doing it: draws a stack, asks, cuts the power of a node, and compares.
-import { serverLossOf } from '../../../manager/problems/server-loss.ts';
-import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
+
 import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
 import { isRedundant } from '../../../shared/replication/record.ts';
+import { askServerLoss } from '../../support/server-loss.ts';
 import { Client, STACK } from './client.ts';
 import { type Outcome, outcomeOf } from './outcome.ts';
 import { FOLLOW } from './scripts/story.ts';
@@ -45,10 +45,11 @@ export async function runLossSeed(seed: number): Promise<Outcome> {
   world.ledger.write = () => undefined;
   return await outcomeOf(world, async () => {
     const specs = [...'abcd'].slice(0, random.between(1, 4)).map((key) => drawSpec(world, key));
+    for (const { name } of specs) world.usage.bytes.set(name, GIB / 8);
     await startStack(world, client, specs);
     const names = specs.map(({ name }) => name);
     const running = names.filter((name) => client.ready(name).length > 0);
-    const [answer] = serverLossOf(world.store, SOCKET_CALLER, world.clock.now());
+    const [answer] = await askServerLoss(world.store);
     if (answer === undefined) return;
     const host = random.pick(world.hosts);
     const { services = [], data = [] } = answer.servers.find((one) => one.nodeId === host.id) ?? {};

@@ -1,6 +1,6 @@
 import type { ImbalanceJson } from '../../../../shared/docker/api/imbalances.ts';
 import type { OperationJson } from '../../../../shared/docker/api/operations.ts';
-import type { ServerLossJson } from '../../../../shared/docker/api/server-loss.ts';
+import type { MemoryGrade, ServerLossJson } from '../../../../shared/docker/api/server-loss.ts';
 import type { Operation, StackServerLoss } from '../../../../shared/gen/shoal/v1/operations.ts';
 import { isTrue, json } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
@@ -35,7 +35,10 @@ export function operationRoutes({ access }: Pick<EngineDeps, 'access'>): Route[]
     [
       'GET /cluster/server-loss',
       async ({ caller, query, signal }) => {
-        const request = { stack: query.get('stack') ?? '' };
+        const request = {
+          stack: query.get('stack') ?? '',
+          includesUnknown: isTrue(query.get('unknown')),
+        };
         const { stacks } = await access.control(caller).listServerLoss(request, signal);
         return json(stacks.map(serverLossJson));
       },
@@ -43,7 +46,15 @@ export function operationRoutes({ access }: Pick<EngineDeps, 'access'>): Route[]
   ];
 }
 
-function serverLossJson({ stack, servers, advice, doubts }: StackServerLoss): ServerLossJson {
+const GRADES: readonly MemoryGrade[] = ['fits', 'may-not-fit', 'does-not-fit'];
+
+export function serverLossJson(loss: StackServerLoss): ServerLossJson {
+  const { stack, servers, advice, memory, memoryDetail } = loss;
+  const grade = GRADES.find((one) => one === memory);
+  const isOutdated = memory === '' && servers.length === 0;
+  const doubts = isOutdated
+    ? ['the leader runs an earlier version, which checks less']
+    : loss.doubts;
   return {
     Stack: stack,
     Servers: servers.map(({ nodeId, hostname, services, data, backupAtMs, withoutBackup }) => ({
@@ -56,6 +67,8 @@ function serverLossJson({ stack, servers, advice, doubts }: StackServerLoss): Se
     })),
     Advice: advice,
     ...(doubts.length > 0 && { Doubts: doubts }),
+    ...(grade && { Memory: grade }),
+    ...(memoryDetail !== '' && { MemoryDetail: memoryDetail }),
   };
 }
 

@@ -296,9 +296,10 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
       ),
     ),
     listServerLoss: handleUnary(
-      methods.here(ControlService.listServerLoss.path, async ({ stack }, signal, caller) => {
+      methods.onLeader(ControlService.listServerLoss, async (request, signal, caller) => {
         await deps.consensus.readBarrier(signal);
-        return { stacks: serverLossOf(deps.store, caller.user, deps.clock.now(), stack) };
+        const source = { store: deps.store, clock: deps.clock, mirror: deps.account.mirror };
+        return { stacks: await serverLossOf(source, caller.user, request, signal) };
       }),
     ),
     listReleases: handleUnary(

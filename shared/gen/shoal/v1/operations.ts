@@ -45,6 +45,8 @@ export interface Imbalance {
 export interface ListServerLossRequest {
   /** Empty for all stacks. */
   stack: string;
+  /** Without it, a stack that has no critical server is returned only if it survives. */
+  includesUnknown: boolean;
 }
 
 export interface ListServerLossResponse {
@@ -54,12 +56,16 @@ export interface ListServerLossResponse {
 /** What the loss of one server would do to a stack. */
 export interface StackServerLoss {
   stack: string;
-  /** The stack survives the loss of any one server if this and `doubts` are empty. */
+  /** The stack survives the loss of any one server if this and `doubts` are empty, and `memory` is `fits`. */
   servers: CriticalServer[];
   /** The step that improves the result most. Empty if there is none. */
   advice: string;
-  /** What is not known to be safe. It is determined only if `servers` is empty. */
+  /** What is not known to be safe. */
   doubts: string[];
+  /** The worst result of any loss: `fits`, `may-not-fit`, `does-not-fit` or `unknown`. A manager of 0.5.0 leaves it empty. */
+  memory: string;
+  /** The loss and the node that cause a result other than `fits`. */
+  memoryDetail: string;
 }
 
 export interface CriticalServer {
@@ -478,13 +484,16 @@ export const Imbalance: MessageFns<Imbalance> = {
 };
 
 function createBaseListServerLossRequest(): ListServerLossRequest {
-  return { stack: "" };
+  return { stack: "", includesUnknown: false };
 }
 
 export const ListServerLossRequest: MessageFns<ListServerLossRequest> = {
   encode(message: ListServerLossRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.stack !== "") {
       writer.uint32(10).string(message.stack);
+    }
+    if (message.includesUnknown !== false) {
+      writer.uint32(16).bool(message.includesUnknown);
     }
     return writer;
   },
@@ -510,6 +519,14 @@ export const ListServerLossRequest: MessageFns<ListServerLossRequest> = {
             message.stack = reader.string();
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.includesUnknown = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -528,6 +545,7 @@ export const ListServerLossRequest: MessageFns<ListServerLossRequest> = {
   fromPartial(object: DeepPartial<ListServerLossRequest>): ListServerLossRequest {
     const message = createBaseListServerLossRequest();
     message.stack = object.stack ?? "";
+    message.includesUnknown = object.includesUnknown ?? false;
     return message;
   },
 };
@@ -588,7 +606,7 @@ export const ListServerLossResponse: MessageFns<ListServerLossResponse> = {
 };
 
 function createBaseStackServerLoss(): StackServerLoss {
-  return { stack: "", servers: [], advice: "", doubts: [] };
+  return { stack: "", servers: [], advice: "", doubts: [], memory: "", memoryDetail: "" };
 }
 
 export const StackServerLoss: MessageFns<StackServerLoss> = {
@@ -604,6 +622,12 @@ export const StackServerLoss: MessageFns<StackServerLoss> = {
     }
     for (const v of message.doubts) {
       writer.uint32(34).string(v!);
+    }
+    if (message.memory !== "") {
+      writer.uint32(42).string(message.memory);
+    }
+    if (message.memoryDetail !== "") {
+      writer.uint32(50).string(message.memoryDetail);
     }
     return writer;
   },
@@ -653,6 +677,22 @@ export const StackServerLoss: MessageFns<StackServerLoss> = {
             message.doubts.push(reader.string());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.memory = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.memoryDetail = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -674,6 +714,8 @@ export const StackServerLoss: MessageFns<StackServerLoss> = {
     message.servers = object.servers?.map((e) => CriticalServer.fromPartial(e)) || [];
     message.advice = object.advice ?? "";
     message.doubts = object.doubts?.map((e) => e) || [];
+    message.memory = object.memory ?? "";
+    message.memoryDetail = object.memoryDetail ?? "";
     return message;
   },
 };
