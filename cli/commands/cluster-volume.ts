@@ -242,12 +242,33 @@ export const promote = command({
   takes: 'VOLUME NODE',
   flags: {
     'accept-data-loss': { about: 'Confirm the loss of the writes that only the other copy has' },
+    timeout: { ...WAIT_FLAGS.timeout, about: 'Maximum time to wait for the node (default: 2m)' },
   },
+  waits: true,
   examples: ['shoal volume promote pgdata h2 --accept-data-loss'],
   async run({ engine, flags, rest }) {
     const [name, node] = twoArguments(rest, 'a volume and a node');
     const body = { Node: node, AcceptDataLoss: flags['accept-data-loss'] === true };
-    await engine.post(`${volumePath(name)}/promote`, body);
+    const wait = waiter(engine, flags);
+    const nodeId = await repeat(() => nodeIdOf(engine, node));
+    const stored = await repeat(async (isRetry) => {
+      const current = isRetry ? await read(engine, name) : undefined;
+      if (current?.ClusterVolume?.Replication?.Current.includes(nodeId)) return current;
+      return engine.post<VolumeJson>(`${volumePath(name)}/promote`, body);
+    });
+    let result = clusterPartOf(stored);
+    await wait(result.ID, {
+      subject: `${node} to check its copy of volume ${name}`,
+      isDone(volume) {
+        result = volume ?? result;
+        return volume !== undefined && volume.Replication?.Promoting !== nodeId;
+      },
+    });
+    if (!result.Replication?.Current.includes(nodeId)) {
+      throw new Error(
+        `the copy of volume ${name} on ${node} was not promoted, because it is inconsistent or unavailable, or because a current copy has returned${result.Problem ? `\nState of the volume: ${result.Problem}` : ''}`,
+      );
+    }
     printLine(`the copy of volume ${name} on ${node} is now the current one`);
   },
 });

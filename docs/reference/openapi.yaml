@@ -7670,10 +7670,59 @@ components:
                 Primary:
                   description: The node that can mount the volume, or empty.
                   type: string
+                Promoting:
+                  description: The node that has yet to check and apply the promotion of its copy.
+                  type: string
+                States:
+                  description: The last reported state of each copy. It is unknown while the copy's node is down, and before Shoal 0.6.0.
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      NodeID:
+                        type: string
+                      Disk:
+                        type: string
+                        enum:
+                          - Unconfigured
+                          - Diskless
+                          - Inconsistent
+                          - Outdated
+                          - Consistent
+                          - UpToDate
+                          - unknown
+                      Link:
+                        type: string
+                        enum:
+                          - connected
+                          - connecting
+                          - unreachable
+                          - unknown
+                      SizeBytes:
+                        description: The size of the device.
+                        type: integer
+                        format: int64
+                      Resync:
+                        type: object
+                        properties:
+                          RemainingBytes:
+                            type: integer
+                            format: int64
+                          TotalBytes:
+                            type: integer
+                            format: int64
+                        required:
+                          - RemainingBytes
+                          - TotalBytes
+                    required:
+                      - NodeID
+                      - Disk
+                      - Link
               required:
                 - Copies
                 - Current
                 - Primary
+                - States
           required:
             - Spec
           additionalProperties: true

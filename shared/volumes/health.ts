@@ -1,9 +1,8 @@
 import type { VolumeHealth } from '../docker/api/volume-overview.ts';
-import type { Node, Volume, VolumeClaim } from '../gen/shoal/v1/objects.ts';
+import type { Volume, VolumeClaim } from '../gen/shoal/v1/objects.ts';
 import type { Replication } from '../gen/shoal/v1/replication.ts';
 import { isDown } from '../model/node/down.ts';
-
-type NodeLookup = (id: string) => Node | undefined;
+import { isLinkBlocked, type NodeLookup } from '../model/volume/copy-state.ts';
 
 /** Classifies a cluster volume. Tasks can use a `degraded` volume, but not a `waiting` one. */
 export function volumeHealth(
@@ -34,7 +33,8 @@ export function volumeHealth(
 function healthOfCopies(record: Replication, nodeOf: NodeLookup): VolumeHealth {
   const usable = record.current.filter((id) => !isDown(nodeOf(id)));
   const isPrimaryDown = record.primary !== '' && isDown(nodeOf(record.primary));
-  if (record.unverified || usable.length === 0 || isPrimaryDown) return 'waiting';
+  if (record.unverified || record.beforePromotion || usable.length === 0 || isPrimaryDown)
+    return 'waiting';
   const hasErrors = record.failed.length > 0 || Object.keys(record.errors).length > 0;
-  return usable.length < 2 || hasErrors ? 'degraded' : 'healthy';
+  return usable.length < 2 || hasErrors || isLinkBlocked(record, nodeOf) ? 'degraded' : 'healthy';
 }

@@ -76,7 +76,7 @@ function clusterRow(
     Hostname: nodes.get(ID)?.description?.hostname || ID,
     Role,
   });
-  const SizeBytes = replication?.sizeBytes || info?.capacityBytes || usage?.sizeBytes;
+  const SizeBytes = info?.capacityBytes || replication?.sizeBytes || usage?.sizeBytes;
   return {
     ID: id,
     Name: spec?.name ?? '',

@@ -4,6 +4,7 @@ import {
   promoteRequest,
   snapshotRequest,
 } from '../../../agent/api/engine/routes/cluster-volumes.ts';
+import { COPY_DISKS, COPY_LINKS } from '../../../shared/model/volume/copy-state.ts';
 import { DONE, type Operation, returns, type Section } from './operation.ts';
 import {
   array,
@@ -11,6 +12,7 @@ import {
   fromCodec,
   integer,
   object,
+  oneOf,
   openObject,
   ref,
   string,
@@ -65,6 +67,19 @@ export const CLUSTER_VOLUMES: Section = {
           Copies: array(string(), 'IDs of the nodes that hold a copy.'),
           Current: array(string(), 'The copies that are known to have every acknowledged write.'),
           Primary: string('The node that can mount the volume, or empty.'),
+          'Promoting?': string(
+            'The node that has yet to check and apply the promotion of its copy.',
+          ),
+          States: array(
+            object({
+              NodeID: string(),
+              Disk: oneOf([...COPY_DISKS, 'unknown']),
+              Link: oneOf([...COPY_LINKS, 'unknown']),
+              'SizeBytes?': integer('The size of the device.'),
+              'Resync?': object({ RemainingBytes: integer(), TotalBytes: integer() }),
+            }),
+            "The last reported state of each copy. It is unknown while the copy's node is down, and before Shoal 0.6.0.",
+          ),
         }),
       }),
     }),

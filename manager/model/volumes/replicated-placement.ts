@@ -5,6 +5,7 @@ export function replicatedRefusal(volume: Volume, nodeId: string): string | unde
   const { replication, spec } = volume;
   if (!replication?.copies.includes(nodeId)) return `no copy of volume ${spec?.name}`;
   if (!replication.formatted) return `volume ${spec?.name} is being created`;
+  if (replication.beforePromotion) return `a copy of volume ${spec?.name} is being promoted`;
   if (replication.unverified) {
     return `its copy of volume ${spec?.name} might lack acknowledged writes (see "shoal volume inspect ${spec?.name}")`;
   }

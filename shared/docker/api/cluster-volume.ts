@@ -50,4 +50,5 @@ export type ClusterVolumeJson = Readonly<{
   PendingDelete?: boolean;
   Expanding?: boolean;
   Snapshots?: readonly SnapshotJson[];
+  Replication?: Readonly<{ Current: readonly string[]; Promoting?: string }>;
 }>;

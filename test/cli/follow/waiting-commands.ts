@@ -8,9 +8,9 @@ import { updateNode, waitFor } from '../../../cli/provision/io/nodes.ts';
 import { sha256 } from '../../../cli/provision/io/package-files.ts';
 import { converge } from '../../../cli/service/io/converge.ts';
 import { OneOffTask } from '../../../cli/task/io/one-off-task.ts';
-import { removeAction, updateAction } from '../../../manager/store/tables.ts';
+import { createAction, removeAction, updateAction } from '../../../manager/store/tables.ts';
 import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
-import { BackupStatus, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { BackupStatus, TaskState, Volume } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { EngineHost } from '../../support/engine-host.ts';
 import type { Script } from '../../support/failing-managers.ts';
 import { provision, publishOn, storedVolume } from '../../support/volumes.ts';
@@ -519,6 +519,33 @@ export const SCENARIOS: readonly Scenario[] = [
     drive: ({ store, writer }) =>
       writer.write([...store.all('claim')].map((claim) => removeAction('claim', claim.id))),
     isDone: (host) => host.store.count('claim') === 0,
+  },
+  {
+    line: 'volume promote data h1 --accept-data-loss',
+    prepare({ host }) {
+      const replication = {
+        copies: [nodeId(host, 'h1'), 'lost'],
+        current: ['lost'],
+        formatted: true,
+      };
+      const spec = { name: 'data', driver: 'replicated' };
+      return host.writer.write([
+        createAction('volume', Volume.fromPartial({ id: 'v', spec, replication })),
+      ]);
+    },
+    drive(host) {
+      const volume = storedVolume(host, 'data');
+      const replication = volume.replication && {
+        ...volume.replication,
+        forced: '',
+        beforePromotion: undefined,
+      };
+      return host.writer.write([updateAction('volume', { ...volume, replication })]);
+    },
+    once: /\/promote$/,
+    isDone: (host) =>
+      storedVolume(host, 'data').replication?.primary === nodeId(host, 'h1') &&
+      storedVolume(host, 'data').replication?.forced === '',
   },
   {
     line: 'volume rm data',

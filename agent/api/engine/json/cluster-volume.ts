@@ -1,6 +1,9 @@
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Volume, VolumeClaim } from '../../../../shared/gen/shoal/v1/objects.ts';
-import type { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
+import type {
+  Replication,
+  ReplicationCopyState,
+} from '../../../../shared/gen/shoal/v1/replication.ts';
 import {
   ClaimState,
   type CsiDriver,
@@ -197,8 +200,33 @@ function snapshotJson(snapshot: VolumeSnapshot) {
   };
 }
 
-function replicationJson({ copies, current, primary, unverified }: Replication) {
-  return { Copies: copies, Current: unverified ? [] : current, Primary: primary };
+function replicationJson({ copies, current, primary, unverified, forced, states }: Replication) {
+  return {
+    Copies: copies,
+    Current: unverified ? [] : current,
+    Primary: primary,
+    ...(forced !== '' && { Promoting: forced }),
+    States: copies.map((id) => copyStateJson(id, states[id])),
+  };
+}
+
+function copyStateJson(NodeID: string, state: ReplicationCopyState | undefined) {
+  const {
+    disk = 'unknown',
+    link = 'unknown',
+    sizeBytes = 0,
+    resyncBytes = 0,
+    resyncTotalBytes = 0,
+  } = state ?? {};
+  return {
+    NodeID,
+    Disk: disk,
+    Link: link,
+    ...(sizeBytes > 0 && { SizeBytes: sizeBytes }),
+    ...(resyncTotalBytes > 0 && {
+      Resync: { RemainingBytes: resyncBytes, TotalBytes: resyncTotalBytes },
+    }),
+  };
 }
 
 function redacted(options: Readonly<Record<string, string>>): Record<string, string> {

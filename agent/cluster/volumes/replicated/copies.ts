@@ -5,9 +5,9 @@ import { ClaimState } from '../../../../shared/gen/shoal/v1/storage.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { VolumeBackend } from '../backend.ts';
 import { Copy } from './copy.ts';
-import type { KernelState } from './kernel-state.ts';
 import { isVolumeId } from './names.ts';
 import type { CopyDevice, DeviceMeter, Propose } from './ports.ts';
+import { StateReporter } from './state-reporter.ts';
 import { UsageMonitor } from './usage-monitor.ts';
 
 export type CopiesDeps = Readonly<{
@@ -57,11 +57,6 @@ export class Copies implements VolumeBackend {
     return this.#copies.get(volumeId)?.copy.mountpoint ?? { waiting: '' };
   }
 
-  /** Returns the last observed state of a copy, which includes the progress of a resync. */
-  kernelState(volumeId: string): KernelState | undefined {
-    return this.#copies.get(volumeId)?.copy.kernel;
-  }
-
   /** Observes a copy again after an event of the kernel. */
   wake(volumeId: string): void {
     this.#copies.get(volumeId)?.copy.wake();
@@ -97,6 +92,7 @@ export class Copies implements VolumeBackend {
     const ended = new AbortController();
     const mounted = () => copy.mountedRecord;
     void new UsageMonitor({ ...deps, meter: meter(volumeId), mounted }).run(ended.signal);
+    void new StateReporter({ ...deps, copy }).run(ended.signal);
     // The loop starts after the caller has assigned the record.
     const done = Promise.resolve().then(() =>
       copy.run(() => {

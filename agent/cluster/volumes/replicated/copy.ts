@@ -73,6 +73,10 @@ export class Copy {
     return 'path' in this.mountpoint ? this.#record : undefined;
   }
 
+  get record(): Replication {
+    return this.#currentRecord();
+  }
+
   /** The last observed state of the DRBD resource. */
   get kernel(): KernelState | undefined {
     return this.#kernel;

@@ -3,16 +3,12 @@
 import type { Node, Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
 import type { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
-import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import {
   isAutoReplicated,
   managersRefusal,
 } from '../../../../shared/model/volume/auto-replication.ts';
 import type { Random } from '../../../../shared/random.ts';
-import { isTrusted } from '../../../../shared/replication/record.ts';
-import { override } from '../../../../shared/replication/transitions.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
-import { isDown } from '../../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { misfitOf, NO_MISFIT } from './companions.ts';
@@ -24,7 +20,7 @@ import {
   type Needs,
   spaceRefusal,
 } from './placement.ts';
-import { MAX_SIZE_BYTES, newSecret, recordActions, roundSize } from './records.ts';
+import { MAX_SIZE_BYTES, newSecret, roundSize } from './records.ts';
 
 /** Lower minor numbers are left to DRBD resources that Shoal does not manage. */
 const FIRST_MINOR = 100;
@@ -88,29 +84,6 @@ export function checkGrowth(
         `cannot expand volume ${spec?.name} on ${hostnameOf(view, id)}: ${refusal}`,
       );
   }
-}
-
-/** Returns the writes that declare a node's copy current. The caller has accepted the possible loss of data. */
-export function overrideActions(
-  view: ReadView,
-  volume: Volume,
-  nodeId: string,
-  random: Random,
-): StoreAction[] {
-  const { spec, replication: record } = volume;
-  if (record === undefined) throw invalid(`${spec?.name} is not a replicated volume`);
-  const refuse = (reason: string) =>
-    precondition(
-      `cannot promote the copy of volume ${spec?.name} on ${hostnameOf(view, nodeId)}: ${reason}`,
-    );
-  if (!record.formatted) throw refuse('the volume has not been created yet');
-  if (isDown(view.get('node', nodeId))) throw refuse('the node is down');
-  if (isTrusted(record, nodeId)) throw refuse('it is already current');
-  const peer = record.copies.find((id) => isTrusted(record, id) && !isDown(view.get('node', id)));
-  if (peer !== undefined) {
-    throw refuse(`the current copy on ${hostnameOf(view, peer)} is available`);
-  }
-  return recordActions(view, volume, override(record, nodeId, newSecret(random)));
 }
 
 function checkedSize(bytes: number): number {

@@ -2,16 +2,20 @@
 import { isChangedOrRemoved, retryConflicts } from '../../../../shared/async/retry-conflicts.ts';
 import type {
   Replication,
+  ReplicationCopyState,
   ReplicationProposal,
   ReplicationVerdict,
 } from '../../../../shared/gen/shoal/v1/replication.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
+import { COPY_DISKS, COPY_LINKS } from '../../../../shared/model/volume/copy-state.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { holdersOf } from '../../../../shared/replication/record.ts';
 import { applyProposal, type Outcome } from '../../../../shared/replication/transitions.ts';
 import { PROPOSALS } from '../../../../shared/replication/types.ts';
 import { invalid } from '../../../model/errors.ts';
 import type { ReadView, Writer } from '../../../store/types.ts';
-import { newSecret, recordActions } from './records.ts';
+import { settlePromotion } from './promotion.ts';
+import { knownStates, newSecret, recordActions } from './records.ts';
 
 const MAX_ERROR_CHARACTERS = 500;
 
@@ -32,7 +36,7 @@ export async function proposeReplication(
       if (volume === undefined || record === undefined || !holdersOf(record).includes(nodeId)) {
         return { accepted: false, reason: 'the node has no copy of the volume' };
       }
-      const outcome = outcomeOf(record, nodeId, proposal, random);
+      const outcome = outcomeOf(store, record, nodeId, proposal, random);
       if ('rejected' in outcome) {
         return {
           accepted: false,
@@ -50,6 +54,7 @@ export async function proposeReplication(
 }
 
 function outcomeOf(
+  view: ReadView,
   record: Replication,
   nodeId: string,
   proposal: ReplicationProposal,
@@ -63,9 +68,36 @@ function outcomeOf(
     const usage = { nodeId, usedBytes: Math.min(usedBytes, record.sizeBytes), isStalled };
     return { record: { ...record, usage } };
   }
+  if (proposal.kind === 'state') return withState(view, record, nodeId, proposal.state);
   const kind = PROPOSALS.find((known) => known === proposal.kind);
   if (kind === undefined) throw invalid('unknown kind of replication proposal');
-  return applyProposal(record, { kind, nodeId, epoch: proposal.epoch }, () => newSecret(random));
+  const request = { kind, nodeId, epoch: proposal.epoch };
+  const outcome = applyProposal(record, request, () => newSecret(random));
+  if ('rejected' in outcome) return outcome;
+  return { record: settlePromotion(record, outcome.record, request, random) };
+}
+
+function withState(
+  view: ReadView,
+  record: Replication,
+  nodeId: string,
+  state: ReplicationCopyState | undefined,
+): Outcome {
+  if (state === undefined || !isValidState(state)) throw invalid('invalid state of a copy');
+  if (sameValue(record.states[nodeId], state)) return { record };
+  const next = { ...record, states: { ...record.states, [nodeId]: state } };
+  return nodeId in knownStates(view, next)
+    ? { record: next }
+    : { rejected: 'the node is down, or has no such copy' };
+}
+
+function isValidState(state: ReplicationCopyState): boolean {
+  const { disk, link, sizeBytes, resyncBytes, resyncTotalBytes } = state;
+  return (
+    COPY_DISKS.some((known) => known === disk) &&
+    COPY_LINKS.some((known) => known === link) &&
+    Math.min(sizeBytes, resyncBytes, resyncTotalBytes - resyncBytes) >= 0
+  );
 }
 
 function withError(record: Replication, nodeId: string, error: string): Replication {

@@ -4,6 +4,7 @@ import type { Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { NodeAvailability } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
 import { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
 import {
   GROWTH_THRESHOLD,
   isAutoReplicated,
@@ -22,16 +23,22 @@ import type { ReadView } from '../../../store/types.ts';
 import { misfitOf, NO_MISFIT } from './companions.ts';
 import { addressOf, bestNode, freeBytes, hasWireguard } from './placement.ts';
 import { problemOf } from './problem.ts';
-import { MAX_SIZE_BYTES, newSecret, recordActions, roundSize } from './records.ts';
+import { cancelPromotion } from './promotion.ts';
+import { knownStates, MAX_SIZE_BYTES, newSecret, recordActions, roundSize } from './records.ts';
 
 /** Each step of growth resizes both backing stores and the file system, so smaller ones are not worthwhile. */
 const MIN_GROWTH = 256 * 2 ** 20;
+
+/** A blocked link causes no further replacement once this many former copies occupy space. */
+const MAX_RETIRED_FOR_LINK = 2;
 
 export type Context = Readonly<{
   view: ReadView;
   random: Random;
   /** The copies that have been unavailable for longer than the replacement delay. */
   overdue: readonly string[];
+  /** The copies that have been behind a blocked link for that long. */
+  unlinked: readonly string[];
 }>;
 
 /** Returns an empty unit if the volume needs no change. */
@@ -44,6 +51,11 @@ export function reconcile(context: Context, volume: Volume, record: Replication)
   if (deleting && holdersOf(record).length === 0) {
     return [removeAction('volume', volume.id, volume.meta?.version)];
   }
+  if (!deleting && record.beforePromotion !== undefined) {
+    // Nothing else changes until the node has checked its copy, because a replacement could delete the other copy.
+    const cancelled = cancelPromotion(view, record, context.random);
+    return cancelled ? recordActions(view, volume, cancelled) : [];
+  }
   const next = deleting
     ? planDeletion(record, facts)
     : (plan(record, facts) ?? grow(volume, record) ?? relink(context, record));
@@ -51,11 +63,14 @@ export function reconcile(context: Context, volume: Volume, record: Replication)
   const requiredBytes = automaticSize(view, volume, record);
   if (requiredBytes !== undefined && volume.spec !== undefined)
     return [updateAction('volume', { ...volume, spec: { ...volume.spec, requiredBytes } })];
-  if (problemOf(view, volume) !== volume.problem) return recordActions(view, volume, record);
+  const hasStaleState = !sameValue(knownStates(view, record), record.states);
+  if (hasStaleState || problemOf(view, volume) !== volume.problem)
+    return recordActions(view, volume, record);
   return evictDisklessPrimary(context, volume, record);
 }
 
-function factsOf({ view, random, overdue }: Context, volume: Volume, record: Replication): Facts {
+function factsOf(context: Context, volume: Volume, record: Replication): Facts {
+  const { view, random, overdue, unlinked } = context;
   const { sizeBytes, encrypted, copies } = record;
   const { spec = VolumeSpec.fromPartial({}) } = volume;
   const misfit = isAutoReplicated(spec.labels) ? misfitOf(view, spec.name) : NO_MISFIT;
@@ -70,12 +85,18 @@ function factsOf({ view, random, overdue }: Context, volume: Volume, record: Rep
     const better = node && misfit(node) > 0 && candidate(peerOf(record, id) ?? '');
     return Boolean(better && misfit(better) < misfit(node));
   };
+  // The remaining node can be the one that blocks the link. No former copy is deleted for another attempt.
+  const canTryAnotherLink = (id: string) =>
+    record.retired.length < MAX_RETIRED_FOR_LINK &&
+    bestNode(view, needs, view.get('node', peerOf(record, id) ?? ''), holdersOf(record)) !==
+      undefined;
   return {
     claimant: view.byKey('claim', 'volume', volume.id).find((claim) => !isReleased(claim))?.nodeId,
     isLost: (id) => isDown(view.get('node', id)),
     isRemoved: (id) => view.get('node', id) === undefined,
     isDue: (id) =>
       overdue.includes(id) ||
+      (unlinked.includes(id) && canTryAnotherLink(id)) ||
       view.get('node', id)?.spec?.availability === NodeAvailability.DRAIN ||
       isMisplaced(id),
     candidate: (remaining) => candidate(remaining)?.id,

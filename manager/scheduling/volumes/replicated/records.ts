@@ -3,6 +3,7 @@ import type { Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
 import { VolumeInfo } from '../../../../shared/gen/shoal/v1/storage.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
+import { copyStateOf } from '../../../../shared/model/volume/copy-state.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { holdersOf } from '../../../../shared/replication/record.ts';
 import { claimId } from '../../../model/volumes/claims.ts';
@@ -23,6 +24,16 @@ export function roundSize(bytes: number): number {
   return Math.ceil(bytes / MIB) * MIB;
 }
 
+/** Returns the reported states that still apply. The state of a node that returns is unknown until its next report. */
+export function knownStates(view: ReadView, record: Replication): Replication['states'] {
+  return Object.fromEntries(
+    record.copies.flatMap((id) => {
+      const state = copyStateOf(record, id, (nodeId) => view.get('node', nodeId));
+      return state ? [[id, state]] : [];
+    }),
+  );
+}
+
 /**
  * Returns the transaction that stores a record. The volume's version makes it a compare-and-swap. A failover also deletes
  * the claim of the deposed node.
@@ -35,6 +46,8 @@ export function recordActions(view: ReadView, volume: Volume, next: Replication)
       next.copies.map((id) => [id, next.addresses[id] ?? addressOf(view.get('node', id))]),
     ),
     usage: next.usage?.nodeId === next.primary ? next.usage : undefined,
+    states: knownStates(view, next),
+    beforePromotion: next.forced === '' ? undefined : next.beforePromotion,
     errors: Object.fromEntries(Object.entries(next.errors).filter(([id]) => holders.includes(id))),
   };
   const info = next.formatted

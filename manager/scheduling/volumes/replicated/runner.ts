@@ -1,5 +1,6 @@
 import type { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
 import { REPLICATED_DRIVER } from '../../../../shared/model/volume/cluster-mounts.ts';
+import { isLinkBlocked } from '../../../../shared/model/volume/copy-state.ts';
 import {
   type LeaderDeps,
   type LoopBody,
@@ -50,15 +51,17 @@ class ReplicationLoop implements LoopBody {
       const record = volume.replication;
       if (record === undefined) continue;
       const overdue: string[] = [];
-      for (const nodeId of this.#unavailable(record)) {
+      const unlinked: string[] = [];
+      const unavailable = this.#unavailable(record);
+      for (const nodeId of new Set([...unavailable, ...this.#unlinked(record)])) {
         const key = `${volume.id}/${nodeId}`;
         const sinceMs = this.#unavailableSinceMs.get(key) ?? nowMs;
         since.set(key, sinceMs);
         const leftMs = sinceMs + REPLACE_AFTER_MS - nowMs;
-        if (leftMs <= 0) overdue.push(nodeId);
+        if (leftMs <= 0) (unavailable.includes(nodeId) ? overdue : unlinked).push(nodeId);
         else wakeInMs = Math.min(wakeInMs ?? leftMs, leftMs);
       }
-      const unit = reconcile({ view, random, overdue }, volume, record);
+      const unit = reconcile({ view, random, overdue, unlinked }, volume, record);
       if (unit.length > 0) units.push(unit);
     }
     this.#unavailableSinceMs = since;
@@ -67,6 +70,11 @@ class ReplicationLoop implements LoopBody {
 
   failed(): void {
     // The next round computes everything again.
+  }
+
+  #unlinked(record: Replication): string[] {
+    if (!isLinkBlocked(record, (id) => this.#deps.store.get('node', id))) return [];
+    return record.copies.filter((id) => !record.current.includes(id));
   }
 
   /** A copy that is only resynchronizing is available, however long that takes. */

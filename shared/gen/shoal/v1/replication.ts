@@ -46,7 +46,13 @@ export interface Replication {
   /** True if the link runs through WireGuard. It never changes back to false. */
   encrypted: boolean;
   /** The primary's last report. A change does not increment `epoch`. */
-  usage?: ReplicationUsage | undefined;
+  usage?:
+    | ReplicationUsage
+    | undefined;
+  /** The last state that the node of each copy has reported. A change does not increment `epoch`. */
+  states: { [key: string]: ReplicationCopyState };
+  /** The record before an operator's promotion, without its secret. It is restored unless the node in `forced` accepts. */
+  beforePromotion?: Replication | undefined;
 }
 
 export interface Replication_AddressesEntry {
@@ -57,6 +63,22 @@ export interface Replication_AddressesEntry {
 export interface Replication_ErrorsEntry {
   key: string;
   value: string;
+}
+
+export interface Replication_StatesEntry {
+  key: string;
+  value: ReplicationCopyState | undefined;
+}
+
+/** The state of a copy in its node's kernel. shared/model/volume/copy-state.ts lists the values. */
+export interface ReplicationCopyState {
+  disk: string;
+  link: string;
+  /** The size of the device. */
+  sizeBytes: number;
+  /** The bytes that the copy still has to receive in a running resync, and the most that it had to receive. */
+  resyncBytes: number;
+  resyncTotalBytes: number;
 }
 
 export interface ReplicationUsage {
@@ -75,7 +97,11 @@ export interface ReplicationSupport {
   /** True if the node can encrypt the link with WireGuard. */
   wireguard: boolean;
   /** Set if the copies are files. The value is the part of `free_bytes` that automatic sizes leave unused. */
-  reservedBytes?: number | undefined;
+  reservedBytes?:
+    | number
+    | undefined;
+  /** True if the node keeps its entries in `Replication.states` up to date. */
+  reportsCopies?: boolean | undefined;
 }
 
 /** A change that the calling node proposes. See shared/replication/README.md. */
@@ -83,12 +109,16 @@ export interface ReplicationProposal {
   volumeId: string;
   /** The epoch that the node read before it observed its copy. */
   epoch: number;
-  /** A `Proposal` of shared/replication/types.ts, `error` to set only the node's entry in `Replication.errors`, or `usage`. */
+  /** A `Proposal` of shared/replication/types.ts, `error` to set only the node's entry in `Replication.errors`, `usage` or `state`. */
   kind: string;
   /** For the kind `error`. An empty string clears the entry. */
   error: string;
   /** For the kind `usage`. */
-  usage?: ReplicationUsage | undefined;
+  usage?:
+    | ReplicationUsage
+    | undefined;
+  /** For the kind `state`. */
+  state?: ReplicationCopyState | undefined;
 }
 
 export interface ReplicationVerdict {
@@ -124,6 +154,8 @@ function createBaseReplication(): Replication {
     errors: {},
     encrypted: false,
     usage: undefined,
+    states: {},
+    beforePromotion: undefined,
   };
 }
 
@@ -194,6 +226,12 @@ export const Replication: MessageFns<Replication> = {
     }
     if (message.usage !== undefined) {
       ReplicationUsage.encode(message.usage, writer.uint32(178).fork()).join();
+    }
+    globalThis.Object.entries(message.states).forEach(([key, value]: [string, ReplicationCopyState]) => {
+      Replication_StatesEntry.encode({ key: key as any, value }, writer.uint32(242).fork()).join();
+    });
+    if (message.beforePromotion !== undefined) {
+      Replication.encode(message.beforePromotion, writer.uint32(250).fork()).join();
     }
     return writer;
   },
@@ -393,6 +431,25 @@ export const Replication: MessageFns<Replication> = {
             message.usage = ReplicationUsage.decode(reader, reader.uint32());
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            const entry30 = Replication_StatesEntry.decode(reader, reader.uint32());
+            if (entry30.value !== undefined) {
+              message.states[entry30.key] = entry30.value;
+            }
+            continue;
+          }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.beforePromotion = Replication.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -449,6 +506,18 @@ export const Replication: MessageFns<Replication> = {
     message.encrypted = object.encrypted ?? false;
     message.usage = (object.usage !== undefined && object.usage !== null)
       ? ReplicationUsage.fromPartial(object.usage)
+      : undefined;
+    message.states = (globalThis.Object.entries(object.states ?? {}) as [string, ReplicationCopyState][]).reduce(
+      (acc: { [key: string]: ReplicationCopyState }, [key, value]: [string, ReplicationCopyState]) => {
+        if (value !== undefined) {
+          acc[key] = ReplicationCopyState.fromPartial(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.beforePromotion = (object.beforePromotion !== undefined && object.beforePromotion !== null)
+      ? Replication.fromPartial(object.beforePromotion)
       : undefined;
     return message;
   },
@@ -588,6 +657,178 @@ export const Replication_ErrorsEntry: MessageFns<Replication_ErrorsEntry> = {
   },
 };
 
+function createBaseReplication_StatesEntry(): Replication_StatesEntry {
+  return { key: "", value: undefined };
+}
+
+export const Replication_StatesEntry: MessageFns<Replication_StatesEntry> = {
+  encode(message: Replication_StatesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== undefined) {
+      ReplicationCopyState.encode(message.value, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Replication_StatesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReplication_StatesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = ReplicationCopyState.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Replication_StatesEntry>): Replication_StatesEntry {
+    return Replication_StatesEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Replication_StatesEntry>): Replication_StatesEntry {
+    const message = createBaseReplication_StatesEntry();
+    message.key = object.key ?? "";
+    message.value = (object.value !== undefined && object.value !== null)
+      ? ReplicationCopyState.fromPartial(object.value)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseReplicationCopyState(): ReplicationCopyState {
+  return { disk: "", link: "", sizeBytes: 0, resyncBytes: 0, resyncTotalBytes: 0 };
+}
+
+export const ReplicationCopyState: MessageFns<ReplicationCopyState> = {
+  encode(message: ReplicationCopyState, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.disk !== "") {
+      writer.uint32(10).string(message.disk);
+    }
+    if (message.link !== "") {
+      writer.uint32(18).string(message.link);
+    }
+    if (message.sizeBytes !== 0) {
+      writer.uint32(24).int64(message.sizeBytes);
+    }
+    if (message.resyncBytes !== 0) {
+      writer.uint32(32).int64(message.resyncBytes);
+    }
+    if (message.resyncTotalBytes !== 0) {
+      writer.uint32(40).int64(message.resyncTotalBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReplicationCopyState {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReplicationCopyState();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.disk = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.link = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.sizeBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.resyncBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.resyncTotalBytes = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReplicationCopyState>): ReplicationCopyState {
+    return ReplicationCopyState.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReplicationCopyState>): ReplicationCopyState {
+    const message = createBaseReplicationCopyState();
+    message.disk = object.disk ?? "";
+    message.link = object.link ?? "";
+    message.sizeBytes = object.sizeBytes ?? 0;
+    message.resyncBytes = object.resyncBytes ?? 0;
+    message.resyncTotalBytes = object.resyncTotalBytes ?? 0;
+    return message;
+  },
+};
+
 function createBaseReplicationUsage(): ReplicationUsage {
   return { nodeId: "", usedBytes: 0, isStalled: false };
 }
@@ -668,7 +909,7 @@ export const ReplicationUsage: MessageFns<ReplicationUsage> = {
 };
 
 function createBaseReplicationSupport(): ReplicationSupport {
-  return { problem: "", freeBytes: 0, wireguard: false, reservedBytes: undefined };
+  return { problem: "", freeBytes: 0, wireguard: false, reservedBytes: undefined, reportsCopies: undefined };
 }
 
 export const ReplicationSupport: MessageFns<ReplicationSupport> = {
@@ -684,6 +925,9 @@ export const ReplicationSupport: MessageFns<ReplicationSupport> = {
     }
     if (message.reservedBytes !== undefined) {
       writer.uint32(32).int64(message.reservedBytes);
+    }
+    if (message.reportsCopies !== undefined) {
+      writer.uint32(80).bool(message.reportsCopies);
     }
     return writer;
   },
@@ -733,6 +977,14 @@ export const ReplicationSupport: MessageFns<ReplicationSupport> = {
             message.reservedBytes = longToNumber(reader.int64());
             continue;
           }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.reportsCopies = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -754,12 +1006,13 @@ export const ReplicationSupport: MessageFns<ReplicationSupport> = {
     message.freeBytes = object.freeBytes ?? 0;
     message.wireguard = object.wireguard ?? false;
     message.reservedBytes = object.reservedBytes ?? undefined;
+    message.reportsCopies = object.reportsCopies ?? undefined;
     return message;
   },
 };
 
 function createBaseReplicationProposal(): ReplicationProposal {
-  return { volumeId: "", epoch: 0, kind: "", error: "", usage: undefined };
+  return { volumeId: "", epoch: 0, kind: "", error: "", usage: undefined, state: undefined };
 }
 
 export const ReplicationProposal: MessageFns<ReplicationProposal> = {
@@ -778,6 +1031,9 @@ export const ReplicationProposal: MessageFns<ReplicationProposal> = {
     }
     if (message.usage !== undefined) {
       ReplicationUsage.encode(message.usage, writer.uint32(42).fork()).join();
+    }
+    if (message.state !== undefined) {
+      ReplicationCopyState.encode(message.state, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -835,6 +1091,14 @@ export const ReplicationProposal: MessageFns<ReplicationProposal> = {
             message.usage = ReplicationUsage.decode(reader, reader.uint32());
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.state = ReplicationCopyState.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -858,6 +1122,9 @@ export const ReplicationProposal: MessageFns<ReplicationProposal> = {
     message.error = object.error ?? "";
     message.usage = (object.usage !== undefined && object.usage !== null)
       ? ReplicationUsage.fromPartial(object.usage)
+      : undefined;
+    message.state = (object.state !== undefined && object.state !== null)
+      ? ReplicationCopyState.fromPartial(object.state)
       : undefined;
     return message;
   },

@@ -6,7 +6,6 @@ import { sameValue } from '../../../../../shared/model/equal.ts';
 import { REPLICATED_DRIVER } from '../../../../../shared/model/volume/cluster-mounts.ts';
 import { namesIn } from '../../../../host/process/io/processes.ts';
 import type { BackendLoader } from '../../backend.ts';
-import type { Copies } from '../copies.ts';
 import { METADATA_BYTES } from '../names.ts';
 import type { StandbyImages } from '../standby-images.ts';
 import type { ReplicationDeps } from './replication-deps.ts';
@@ -19,7 +18,6 @@ const UNPREPARED_MS = 10_000;
 export class HostReplication {
   readonly #deps: ReplicationDeps;
   #support: ReplicationSupport;
-  #copies: Copies | undefined;
   #standby: StandbyImages | undefined;
   #refresh = new AbortController();
 
@@ -27,7 +25,7 @@ export class HostReplication {
     this.#deps = deps;
     const problem =
       hostProblem(deps.settings, deps.paths) || 'the backing store has not been checked yet';
-    this.#support = { problem, freeBytes: 0, wireguard: false };
+    this.#support = { problem, freeBytes: 0, wireguard: false, reportsCopies: true };
   }
 
   get support(): ReplicationSupport {
@@ -46,16 +44,10 @@ export class HostReplication {
       open: async (onChange) => {
         const { openCopies } = await import('./open-copies.ts');
         const { copies, standby } = openCopies(this.#deps, onChange, () => this.#refresh.abort());
-        this.#copies = copies;
         this.#standby = standby;
         return copies;
       },
     };
-  }
-
-  /** Returns the last observed state of this node's copy of a volume, including the progress of a resync. */
-  copyState(volumeId: string) {
-    return this.#copies?.kernelState(volumeId);
   }
 
   /** Keeps `support` up to date until the signal aborts. A host without a backing store only waits for one. */
@@ -81,6 +73,7 @@ export class HostReplication {
       problem: hostProblem(settings, paths),
       freeBytes: 0,
       wireguard: canEncrypt(),
+      reportsCopies: true,
     };
     if (support.problem !== '') return support;
     try {

@@ -5,8 +5,8 @@ import { distrustActions } from '../../../../../manager/scheduling/volumes/recov
 import {
   checkGrowth,
   newReplication,
-  overrideActions,
 } from '../../../../../manager/scheduling/volumes/replicated/admission.ts';
+import { overrideActions } from '../../../../../manager/scheduling/volumes/replicated/promotion.ts';
 import { proposeReplication } from '../../../../../manager/scheduling/volumes/replicated/proposals.ts';
 import {
   REPLACE_AFTER_MS,
@@ -20,14 +20,16 @@ import {
   Volume,
   VolumeClaim,
 } from '../../../../../shared/gen/shoal/v1/objects.ts';
-import type {
-  Replication,
-  ReplicationSupport,
+import {
+  type Replication,
+  ReplicationCopyState,
+  type ReplicationSupport,
 } from '../../../../../shared/gen/shoal/v1/replication.ts';
 import { VolumeSpec } from '../../../../../shared/gen/shoal/v1/storage.ts';
 import type { StoreAction } from '../../../../../shared/gen/shoal/v1/store.ts';
 import { VOLUME_REPLICATE_LABEL } from '../../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../../shared/log.ts';
+import { decide } from '../../../../../shared/replication/decide.ts';
 import { afterRollback } from '../../../../../shared/replication/transitions.ts';
 import { settle } from '../../../../support/manual-clock.ts';
 import { storeFixture } from '../../../../support/store.ts';
@@ -39,7 +41,10 @@ function node(id: string, support: Partial<ReplicationSupport> = {}, zone = ''):
   return Node.fromPartial({
     id,
     spec: { labels: { zone } },
-    description: { hostname: id, storage: { replication: { freeBytes: 10 * GIB, ...support } } },
+    description: {
+      hostname: id,
+      storage: { replication: { freeBytes: 10 * GIB, reportsCopies: true, ...support } },
+    },
     status: { state: NodeState.READY, address: `10.0.0.${id.charCodeAt(0)}` },
   });
 }
@@ -76,10 +81,22 @@ async function start(t: ExecutionContext, nodes = [node('a'), node('b'), node('c
     await run();
     return verdict;
   };
+  const report = async (nodeId: string, fields: Partial<ReplicationCopyState>) => {
+    const state = ReplicationCopyState.fromPartial({
+      disk: 'UpToDate',
+      link: 'connected',
+      ...fields,
+    });
+    const proposal = { volumeId: 'v', kind: 'state', epoch: 0, error: '', state };
+    const verdict = await proposeReplication(fixture, nodeId, proposal, stop.signal);
+    await run();
+    return verdict;
+  };
   const change = (id: string, fields: Partial<Node>) =>
     write(updateAction('node', { ...(store.get('node', id) as Node), ...fields }));
   const down = (id: string) =>
     change(id, { status: { state: NodeState.DOWN, address: '', message: '' } });
+  const up = (id: string) => change(id, { status: node(id).status });
   const claim = (nodeId: string) =>
     write(
       createAction(
@@ -98,7 +115,7 @@ async function start(t: ExecutionContext, nodes = [node('a'), node('b'), node('c
     info: { capacityBytes: GIB },
     replication: { current: ['a', 'b'], primary: '' },
   });
-  return { ...fixture, run, write, volume, record, propose, change, down, claim };
+  return { ...fixture, run, write, volume, record, propose, report, change, down, up, claim };
 }
 
 test('creation prefers different zones, honors the topology, and encrypts where it can', async (t) => {
@@ -213,7 +230,8 @@ test('the tasks leave a primary whose disk has failed after the delay', async (t
 });
 
 test('a volume whose only current copy is down waits, until an operator overrides that', async (t) => {
-  const { store, random, record, volume, propose, claim, down, write, run } = await start(t);
+  const { store, random, record, volume, propose, report, claim, down, write, run } =
+    await start(t);
   await claim('a');
   await propose('a', 'fence');
   t.throws(() => overrideActions(store, volume(), 'b', random), {
@@ -222,10 +240,147 @@ test('a volume whose only current copy is down waits, until an operator override
   await down('a');
   await run(REPLACE_AFTER_MS);
   t.like(record(), { primary: 'a', successor: '', leaving: '' });
-  t.regex(volume().problem, /waiting for a, .*shoal volume promote data/);
+  t.regex(volume().problem, /^waiting for a, .*copy on b is unknown$/);
+  await report('b', { link: 'connected' });
+  t.regex(volume().problem, /copy on b is unknown$/, 'the report predates the loss of a');
+  await report('b', { link: 'unreachable' });
+  t.regex(volume().problem, /shoal volume promote data b/);
   await write(...overrideActions(store, volume(), 'b', random));
   t.like(record(), { primary: 'b', current: ['b'], forced: 'b' });
   t.is(store.count('claim'), 0);
+  t.regex(replicatedRefusal(volume(), 'b') ?? '', /being promoted/);
+  await propose('b', 'confirm');
+  t.is(replicatedRefusal(volume(), 'b'), undefined);
+  await down('b');
+  t.like(record(), { current: ['b'], beforePromotion: undefined });
+});
+
+/** Starts a volume whose only current copy, on the primary a, is down. */
+async function startWithoutCurrentCopy(t: ExecutionContext) {
+  const the = await start(t);
+  await the.claim('a');
+  await the.propose('a', 'fence');
+  await the.down('a');
+  const promote = (id: string) =>
+    the.write(...overrideActions(the.store, the.volume(), id, the.random));
+  return { ...the, promote };
+}
+
+test('a copy that is reported as inconsistent is neither suggested nor promoted', async (t) => {
+  const { volume, report, promote } = await startWithoutCurrentCopy(t);
+  await report('b', { disk: 'Inconsistent', link: 'unreachable' });
+  t.regex(volume().problem, /The copy on b cannot be used, because its resync has not finished$/);
+  t.throws(() => promote('b'), { message: /on b: it is inconsistent/ });
+});
+
+for (const disk of ['Inconsistent', 'Diskless'] as const) {
+  test(`a node cancels the promotion of a copy that is ${disk} despite its last report`, async (t) => {
+    const { record, volume, propose, report, promote, claim, up } =
+      await startWithoutCurrentCopy(t);
+    await report('b', { link: 'unreachable' });
+    const before = record();
+    await promote('b');
+    t.is(record().beforePromotion?.secret, '');
+    const resource = {
+      role: 'Secondary',
+      disk,
+      connection: 'Connecting',
+      secret: before.secret,
+      peerRole: 'Unknown',
+      peerDisk: 'DUnknown',
+      suspended: false,
+    } as const;
+    const observed = {
+      backingBytes: GIB,
+      resource,
+      mounted: false,
+      inUse: false,
+      abandoned: false,
+      lastPeer: { nodeId: 'a', epoch: 1 },
+    };
+    const { ask = '', command } = decide({
+      nodeId: 'b',
+      record: record(),
+      claimed: false,
+      observed,
+    });
+    t.is(command, undefined);
+    t.true((await propose('b', ask)).accepted);
+    t.deepEqual(record(), { ...before, epoch: before.epoch + 2, secret: record().secret });
+    await up('a');
+    await claim('a');
+    t.is(replicatedRefusal(volume(), 'a'), undefined);
+    t.true((await propose('a', 'confirm')).accepted);
+  });
+}
+
+test('an unchecked promotion ends when its node is lost or the current copy returns', async (t) => {
+  const { record, propose, promote, down, up } = await startWithoutCurrentCopy(t);
+  await promote('b');
+  await promote('b');
+  const { epoch } = record();
+  await down('b');
+  t.like(record(), { current: ['a'], forced: '' });
+  await up('b');
+  t.false((await propose('b', 'confirm', epoch)).accepted);
+  await promote('b');
+  await up('a');
+  t.like(record(), { current: ['a'], primary: 'a', forced: '' });
+});
+
+test('the promotion of a former copy deletes no other copy before its node has checked it', async (t) => {
+  const { store, random, record, volume, propose, claim, down, up, write, run } = await start(t);
+  await claim('a');
+  await down('b');
+  await run(REPLACE_AFTER_MS);
+  await propose('a', 'retire');
+  await down('a');
+  await up('b');
+  t.regex(volume().problem, /former copy on b is unknown/);
+  await write(...overrideActions(store, volume(), 'b', random));
+  t.like(record(), { copies: ['b'], retired: ['a', 'c'] });
+  await propose('b', 'stale');
+  t.like(record(), { copies: ['a', 'c'], current: ['a'], retired: ['b'], unverified: false });
+});
+
+test('the problem distinguishes a resync from a blocked link, and only the latter ends in a replacement', async (t) => {
+  const { store, record, volume, propose, report, claim, run } = await start(t);
+  await claim('a');
+  await propose('a', 'fence');
+  t.regex(volume().problem, /its state is unknown$/);
+  await report('a', { link: 'unreachable' });
+  await report('b', { disk: 'Unconfigured', link: 'connecting' });
+  await run(REPLACE_AFTER_MS);
+  t.is(volume().problem, 'degraded: the copy on b is being prepared');
+  await report('a', {});
+  const resync = { disk: 'Inconsistent', resyncBytes: GIB / 4, resyncTotalBytes: GIB };
+  await report('b', resync);
+  const { index } = store;
+  await report('b', resync);
+  await run(REPLACE_AFTER_MS);
+  t.is(store.index, index);
+  t.is(volume().problem, 'degraded: the copy on b is synchronizing (75% done, 256MiB left)');
+  for (const id of ['a', 'b']) await report(id, { link: 'unreachable' });
+  t.regex(volume().problem, /on a and b cannot connect to each other: .* port \d+\/tcp/);
+  t.is(record().leaving, '');
+  await run(REPLACE_AFTER_MS);
+  await propose('a', 'retire');
+  t.like(record(), { copies: ['a', 'c'], retired: ['b'] });
+  await report('c', { disk: 'Inconsistent', link: 'unreachable' });
+  await run(REPLACE_AFTER_MS);
+  t.is(record().leaving, '', 'the data on b is not deleted for another attempt');
+});
+
+test('a state is forgotten when its node is down or downgraded, and an invalid one is rejected', async (t) => {
+  const { record, report, change, down } = await start(t);
+  for (const id of ['a', 'b']) await report(id, {});
+  t.deepEqual(Object.keys(record().states), ['a', 'b']);
+  await down('a');
+  await change('b', { description: node('b', { reportsCopies: undefined }).description });
+  t.deepEqual(record().states, {});
+  t.false((await report('a', {})).accepted);
+  for (const fields of [{ disk: 'New' }, { link: '' }, { resyncBytes: 1 }, { sizeBytes: -1 }])
+    await t.throwsAsync(report('b', fields), { code: 'invalid-argument' });
 });
 
 test('a restored record grants nothing until the copies have synchronized', async (t) => {

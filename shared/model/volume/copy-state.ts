@@ -1,0 +1,40 @@
+// Interprets the states that the nodes have reported for the copies of a replicated volume.
+import type { Node } from '../../gen/shoal/v1/objects.ts';
+import type { Replication, ReplicationCopyState } from '../../gen/shoal/v1/replication.ts';
+import { isDown } from '../node/down.ts';
+
+/** DRBD's disk states. `Unconfigured` is a copy that its node is still creating or attaching. */
+export const COPY_DISKS = [
+  'Unconfigured',
+  'Diskless',
+  'Inconsistent',
+  'Outdated',
+  'Consistent',
+  'UpToDate',
+] as const;
+/** `unreachable` is a link that has been `connecting` for longer than a connection takes. */
+export const COPY_LINKS = ['connected', 'connecting', 'unreachable'] as const;
+
+export type NodeLookup = (id: string) => Node | undefined;
+
+/** Returns a copy's state, or undefined if it is unknown because the node is down, is too old or has not reported yet. */
+export function copyStateOf(
+  record: Replication,
+  nodeId: string,
+  nodeOf: NodeLookup,
+): ReplicationCopyState | undefined {
+  const node = nodeOf(nodeId);
+  const isLive = !isDown(node) && node?.description?.storage?.replication?.reportsCopies;
+  return isLive ? record.states[nodeId] : undefined;
+}
+
+/** Reports whether both nodes are up and have attached their copies, but cannot connect to each other. */
+export function isLinkBlocked(record: Replication, nodeOf: NodeLookup): boolean {
+  const { copies, extended } = record;
+  if (copies.length < 2 || copies.some((id) => isDown(nodeOf(id)))) return false;
+  const links = copies.map((id) => copyStateOf(record, id, nodeOf)?.link);
+  // A node that reports no state has attached its copy once it is in `extended`.
+  const isWaiting = (id: string, at: number) =>
+    links[at] === undefined ? extended.includes(id) : links[at] === 'unreachable';
+  return links.includes('unreachable') && copies.every(isWaiting);
+}
