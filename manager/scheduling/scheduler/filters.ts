@@ -57,6 +57,8 @@ export type FilterOptions = Readonly<{
   drillObstacle?: string | undefined;
   /** True if the task can start on its node although the node is drained. */
   ignoresDrain?: boolean;
+  /** The nodes on which the task can start despite disk pressure. */
+  ignoresPressureOn?: readonly string[];
   /** True if the task needs room for its expected size. Only hypothetical tasks do, because an estimate refuses no real one. */
   needsRoom?: boolean;
   /** Why a recovery keeps the task from starting on any node. */
@@ -71,7 +73,9 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   const claim = claimOf(task);
   const { constraints = [], platforms = [], maxReplicasPerNode = 0 } = task.spec?.placement ?? {};
   const { plugins = [], networkNeeds = [] } = options;
-  const filters: Filter[] = options.ignoresDrain ? [upFilter] : [readyFilter, diskFilter];
+  const filters: Filter[] = options.ignoresDrain
+    ? [upFilter]
+    : [readyFilter, diskFilter(options.ignoresPressureOn)];
   const { drillObstacle: obstacle, hold } = options;
   if (obstacle !== undefined)
     filters.unshift(rejectAll(`drill ${obstacle}`, { code: 'not-in-drill', obstacle }));
@@ -137,14 +141,19 @@ const upFilter: Filter = {
   passes: ({ node }) => node.status?.state === NodeState.READY && !isJoining(node),
 };
 
-const diskFilter: Filter = {
-  key: 'disk',
-  isStatic: true,
-  changes: false,
-  passes: ({ node }) => !node.description?.diskPressure,
-  explain: unmet('disk'),
-  detail: ({ node }) => ({ code: 'disk-pressure', pressure: node.description?.diskPressure ?? '' }),
-};
+function diskFilter(exempt: readonly string[] = []): Filter {
+  return {
+    key: ['disk', ...exempt].join(' '),
+    isStatic: true,
+    changes: false,
+    passes: ({ node }) => !node.description?.diskPressure || exempt.includes(node.id),
+    explain: unmet('disk'),
+    detail: ({ node }) => ({
+      code: 'disk-pressure',
+      pressure: node.description?.diskPressure ?? '',
+    }),
+  };
+}
 
 export function resourceFilter(claim: Pick<Claim, 'nanoCpus' | 'memoryBytes'>): Filter {
   const lacksCpu = ({ node, usage }: NodeInfo) =>

@@ -33,6 +33,7 @@ import { holdingTransfers, outdatedHoldOf } from '../../safety/transfers.ts';
 import { labelFilterKey } from '../../store/indexes.ts';
 import type { ReadView } from '../../store/types.ts';
 import { affinityRulesOf } from './affinity.ts';
+import { failoverNodes } from './failover-nodes.ts';
 import type { FilterOptions } from './filters.ts';
 import type { Mirror } from './mirror.ts';
 import { type Group, groupKey } from './plan.ts';
@@ -113,6 +114,7 @@ export function separateGroupOf(
 ): Group {
   const [first] = tasks;
   const members = service === undefined ? [] : otherMembersOf(store, service);
+  const ignoresPressureOn = failoverNodes(store, service, first);
   return {
     key: groupKey(first),
     serviceId: first.serviceId,
@@ -149,6 +151,7 @@ export function separateGroupOf(
       storage: store,
       isMoving: store.get('service', first.serviceId)?.moves !== undefined,
     }),
+    ...(ignoresPressureOn.length > 0 && { ignoresPressureOn }),
     ...(needsPlugin(store, first.nodeId, first.serviceLabels) && { ignoresDrain: true }),
     tasks,
   };
