@@ -5,6 +5,8 @@ const BLOCK = 512;
 const MAX_EXTENDED_HEADER_BYTES = 1 << 20;
 /** The types that a volume's backup has: file, hard link, symlink, character and block device, directory and FIFO. */
 const ENTRY_TYPES = /^[0-6]$/;
+/** The block size of a replicated volume, and the bytes for which it has one inode. */
+const EXT4 = { blockBytes: 4096, bytesPerInode: 8192 };
 const TOP = 'data/';
 
 /**
@@ -21,6 +23,12 @@ export class TarStructureCheck {
   #contentLeft = 0;
   #entries = 0;
   #zeroBlocks = 0;
+  #blocks = 0;
+
+  /** The part of a replicated volume that the entries so far would use, by their blocks or by their inodes. */
+  get spaceBytes(): number {
+    return Math.max(this.#blocks * EXT4.blockBytes, this.#entries * EXT4.bytesPerInode);
+  }
 
   add(chunk: Uint8Array): void {
     for (let at = 0; at < chunk.length; ) {
@@ -78,6 +86,7 @@ export class TarStructureCheck {
     if (this.#entries === 0 ? name !== TOP : !isInside)
       throw this.#invalid(`is not under "${TOP}"`);
     this.#entries++;
+    this.#blocks += Math.ceil(size / EXT4.blockBytes);
     this.#records.clear();
     this.#contentLeft = padded(size);
   }

@@ -6,7 +6,7 @@ type Progress = Readonly<{
   phase: string;
   problem: string;
   readBytes: number;
-  volumes: readonly Readonly<{ volume: string; isFilled: boolean }>[];
+  volumes: readonly Readonly<{ volume: string; isFilled: boolean; stagedId?: string }>[];
 }>;
 
 export const isOpenPhase = (phase: string) => phase !== 'done' && phase !== 'failed';
@@ -21,7 +21,8 @@ export function replacementProgress({ phase, problem, readBytes, volumes }: Prog
   if (next === undefined)
     return phase === 'swapping' ? 'putting the new content in place' : 'stopping the tasks';
   const read = readBytes > 0 ? ` (${formatBinarySize(readBytes, ' ')} read)` : '';
-  return `preparing the new content of ${next.volume}${read}`;
+  const wait = next.stagedId && !read ? ' in two new copies, which can take minutes' : '';
+  return `preparing the new content of ${next.volume}${read}${wait}`;
 }
 
 type Replaced = Readonly<{ spec?: unknown; isConversion: boolean }>;

@@ -29,6 +29,16 @@ test('TarStructureCheck accepts a complete archive in chunks of any size, and no
     t.regex(check(GOOD.subarray(0, length)), /truncated/);
 });
 
+test('TarStructureCheck measures the blocks of large files, and the inodes of small ones', (t) => {
+  const spaceOf = (archive: Buffer) => {
+    const structure = new TarStructureCheck();
+    structure.add(archive);
+    return structure.spaceBytes;
+  };
+  t.is(spaceOf(tar([TOP, { ...FILE, data: Buffer.alloc(100_000) }])), 102_400);
+  t.is(spaceOf(tar([TOP, FILE, FILE])), 3 * 8192);
+});
+
 test('TarStructureCheck names the defect of an archive', (t) => {
   const rows: [Buffer, RegExp][] = [
     [tar([]), /no entries/],

@@ -8,6 +8,7 @@ import type {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import { VOLUME_REPLICATE_LABEL } from '../../../../shared/labels/names.ts';
+import { isAutoReplicated } from '../../../../shared/model/volume/auto-replication.ts';
 import { REPLICATED_DRIVER } from '../../../../shared/model/volume/cluster-mounts.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { isTrusted } from '../../../../shared/replication/record.ts';
@@ -17,7 +18,11 @@ import { checkFeature } from '../../../model/version-gates.ts';
 import { isReplicated } from '../../../model/volumes/claims.ts';
 import { hasOneSlot } from '../../../model/volumes/locations/slot-volumes.ts';
 import { volumesOf } from '../../../safety/written-data.ts';
-import { checkManagers, newReplication } from '../../../scheduling/volumes/replicated/admission.ts';
+import {
+  canPlace,
+  checkManagers,
+  newReplication,
+} from '../../../scheduling/volumes/replicated/admission.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { checkVolumeSpec, completeVolumeSpec } from '../validation/volume-spec.ts';
 
@@ -91,14 +96,19 @@ function toReplicated(view: ReadView, { content, location, random }: Request): R
 /** The new content gets a volume of its own, so that one transaction can exchange the two. */
 function withContent(
   view: ReadView,
-  { given, random }: Request,
+  { content, given, random }: Request,
   present: Volume,
   source: Volume | undefined,
 ): ReplicatedTarget {
   const { spec = VolumeSpec.create() } = present;
   if (source === undefined) {
-    const node = firstNode(view, spec, random, given ?? currentNode(view, present));
-    return { node, fields: { spec } };
+    const home = given ?? currentNode(view, present);
+    // Measuring a backup means reading it twice, so a restore keeps the present size if the nodes have the space.
+    const keepsSize =
+      !isAutoReplicated(spec.labels) || (content.backup !== '' && canPlace(view, spec, home));
+    if (keepsSize) return { node: firstNode(view, spec, random, home), fields: { spec } };
+    const node = firstNode(view, { ...spec, requiredBytes: 1 }, random, home);
+    return { node, fields: { spec: { ...spec, requiredBytes: 0 } } };
   }
   const { name = '' } = source.spec ?? {};
   const [user] = view.byKey('service', 'volume', name);

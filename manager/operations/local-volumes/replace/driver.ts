@@ -150,8 +150,14 @@ export class ReplacementDriver implements StoredDriver {
     target: ReplacedVolume,
     spec: VolumeSpec,
   ): Promise<void> {
-    const { store, random } = this.#deps;
-    const usedBytes = (await this.#localSource(target, attempt.signal))?.usedBytes ?? 0;
+    const { store, random, replacer } = this.#deps;
+    const usedBytes =
+      target.backup !== '' && spec.requiredBytes === 0
+        ? await attempt.withProgress(
+            (readBytes) => this.#changed({ readBytes, problem: '' }),
+            (onProgress) => replacer.measure(target.backup, onProgress, attempt.signal),
+          )
+        : ((await this.#localSource(target, attempt.signal))?.usedBytes ?? 0);
     await attempt.write(() => {
       const { volumes } = this.#stored;
       if (volumes[at]?.stagedId !== '') return [];
@@ -162,7 +168,10 @@ export class ReplacementDriver implements StoredDriver {
         random,
       );
       return [
-        ...this.#changed({ volumes: volumes.with(at, { ...target, stagedId: staged.id }) }),
+        ...this.#changed({
+          readBytes: 0,
+          volumes: volumes.with(at, { ...target, stagedId: staged.id }),
+        }),
         requireAction('cluster-volumes'),
         createAction('volume', staged),
       ];

@@ -3,6 +3,12 @@ import type { SwapResult } from '../../../../shared/volumes/copy-protocol.ts';
 
 /** The leader's calls to nodes for replacing a volume's content. Every call can be repeated. */
 export interface VolumeReplacer {
+  /** Reads a backup, and returns the space that its files need. Throws a TransferError if it cannot be read. */
+  measure(
+    backup: string,
+    onProgress: (bytes: number) => void,
+    signal: AbortSignal,
+  ): Promise<number>;
   /** Prepares the new content as the copy `copyId`. Returns warnings. Throws a TransferError if there is no such content. */
   fill(
     target: ReplacedVolume,

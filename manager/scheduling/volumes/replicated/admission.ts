@@ -38,21 +38,13 @@ export function newReplication(
   random: Random,
   home?: Node,
 ): Replication {
-  const misfit = isAutoReplicated(spec.labels) ? misfitOf(view, spec.name) : NO_MISFIT;
-  const needs = { spec, sizeBytes: checkedSize(spec.requiredBytes), encrypted: false, misfit };
-  const refusal = home && copyRefusal(view, home, needs);
-  if (refusal)
-    throw precondition(
-      `${hostnameOf(view, home.id)} cannot hold a copy of ${spec.name}: ${refusal}`,
-    );
-  const first = home ?? bestNode(view, needs, undefined, []);
-  const second = first && bestNode(view, needs, first, [first.id]);
-  if (first === undefined || second === undefined)
-    throw precondition(shortage(view, needs, first ? 1 : 0));
+  const placed = place(view, spec, home);
+  if (typeof placed === 'string') throw precondition(placed);
+  const [first, second] = placed;
   const slot = freeSlot(view, random);
   return Replication.fromPartial({
     epoch: 1,
-    sizeBytes: needs.sizeBytes,
+    sizeBytes: checkedSize(spec.requiredBytes),
     minor: FIRST_MINOR + slot,
     port: FIRST_PORT + slot,
     secret: newSecret(random),
@@ -61,6 +53,22 @@ export function newReplication(
     addresses: { [first.id]: addressOf(first), [second.id]: addressOf(second) },
     encrypted: hasWireguard(first) && hasWireguard(second),
   });
+}
+
+/** Reports whether `newReplication` would find two nodes. */
+export function canPlace(view: ReadView, spec: VolumeSpec, home: Node | undefined): boolean {
+  return typeof place(view, spec, home) !== 'string';
+}
+
+/** Returns the nodes for the copies of a new volume, or why there are none. */
+function place(view: ReadView, spec: VolumeSpec, home: Node | undefined): [Node, Node] | string {
+  const misfit = isAutoReplicated(spec.labels) ? misfitOf(view, spec.name) : NO_MISFIT;
+  const needs = { spec, sizeBytes: checkedSize(spec.requiredBytes), encrypted: false, misfit };
+  const refusal = home && copyRefusal(view, home, needs);
+  if (refusal) return `${hostnameOf(view, home.id)} cannot hold a copy of ${spec.name}: ${refusal}`;
+  const first = home ?? bestNode(view, needs, undefined, []);
+  const second = first && bestNode(view, needs, first, [first.id]);
+  return first && second ? [first, second] : shortage(view, needs, first ? 1 : 0);
 }
 
 /** Throws a ShoalError unless the cluster keeps its quorum after the loss of any node. */

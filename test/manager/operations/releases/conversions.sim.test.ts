@@ -1,6 +1,8 @@
 // Tests conversions as steps of a release. The simulation's oracle checks every write and every stop.
 import test, { type ExecutionContext } from 'ava';
+import { updateAction } from '../../../../manager/store/tables.ts';
 import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
+import { ClusterSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { AVAILABILITY_GROUP_LABEL } from '../../../../shared/labels/names.ts';
 import { type DeployOptions, STACK } from '../../../sim/operations/client.ts';
 import { failureReport } from '../../../sim/operations/outcome.ts';
@@ -59,6 +61,37 @@ for (const kind of ['replicated', 'local']) {
       [summary(shop, 2), shop.records.length],
       [['deploy failed', 'undo deployed'], before],
     );
+  });
+}
+
+for (const [title, backup, expectedGib] of [
+  ['emptying', '', 1],
+  ['restoring', 'shoal-volume-k3x9-data-20260105T030000Z.backup', 2],
+] as const) {
+  story(`${title} a replicated volume needs no space for its former size`, async (t, shop) => {
+    const { world } = shop;
+    await shop.convert('replicated').then(() => shop.untilSettled());
+    const [volume, cluster] = [world.store.byName('volume', 'data'), world.store.cluster()];
+    if (!volume?.spec || !volume.replication || !cluster) throw new Error('the volume is missing');
+    const sizeBytes = 2 ** 42;
+    const spec = { ...volume.spec, requiredBytes: sizeBytes };
+    const replication = { ...volume.replication, sizeBytes, capacityBytes: sizeBytes };
+    const backupSchedule = { target: '/backups', schedule: '0 0 29 2 *' };
+    world.commit('test', [
+      updateAction('volume', { ...volume, spec, replication }),
+      updateAction('cluster', {
+        ...cluster,
+        spec: ClusterSpec.fromPartial({ ...cluster.spec, backupSchedule }),
+      }),
+    ]);
+    // The ledger would report the replaced content as lost writes.
+    await shop.update('shop_db', (old) => ({
+      ...old,
+      mode: { $case: 'replicated', value: { replicas: 0 } },
+    }));
+    await shop.replaceVolumes({ id: 'replacement', volumes: [{ volume: 'data', backup }] });
+    await world.until('the replacement', () => shop.conversion?.phase === 'done');
+    t.is(world.store.byName('volume', 'data')?.replication?.sizeBytes, expectedGib * 2 ** 30);
   });
 }
 

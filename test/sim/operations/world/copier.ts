@@ -34,10 +34,14 @@ function callerIn(world: Environment) {
   };
 }
 
+/** The measured size of every backup. */
+const BACKUP_BYTES = 700 * 2 ** 20;
+
 /** Content from a backup is always empty, because the model has no files. */
 export function modelReplacer(world: Environment): VolumeReplacer {
   const call = callerIn(world);
   return {
+    measure: (_backup, _onProgress, signal) => call('fill', signal, () => BACKUP_BYTES),
     fill: ({ nodeId, volume }, copyId, _onProgress, signal) =>
       call('fill', signal, () => {
         const { staged, volumes } = world.reach(nodeId).disk;

@@ -1,4 +1,5 @@
 import { parseBackupName } from '../../../../../shared/backups/names.ts';
+import { TarStructureCheck } from '../../../../../shared/backups/tar-structure.ts';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import type { ReplacedVolume } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { texts } from '../../../../../shared/json/codec.ts';
@@ -72,6 +73,27 @@ export function openVolumeReplacer(deps: Deps): VolumeReplacer {
     return swapResultJson.decode(parseJson(await bodyOf(response)), '');
   };
   return {
+    async measure(backup, onProgress, signal) {
+      const done = new AbortController();
+      try {
+        const { archive } = await openBackup(deps, backup, AbortSignal.any([signal, done.signal]));
+        const check = new TarStructureCheck();
+        let bytes = 0;
+        for await (const chunk of archive) {
+          check.add(chunk);
+          bytes += chunk.length;
+          onProgress(bytes);
+        }
+        check.end();
+        return check.spaceBytes;
+      } catch (cause) {
+        signal.throwIfAborted();
+        throw new TransferError(`cannot read ${backup}: ${messageOf(cause)}`, { cause });
+      } finally {
+        done.abort();
+      }
+    },
+
     async fill(target, copyId, onProgress, signal) {
       if (target.backup === '') return fill(target, { copyId, from: target.fromVolume }, signal);
       const done = new AbortController();
