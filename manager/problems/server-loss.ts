@@ -24,6 +24,7 @@ import type { Mirror } from '../scheduling/scheduler/mirror.ts';
 import { labelFilterKey } from '../store/indexes.ts';
 import { ANY_ROUTE } from '../store/route-keys.ts';
 import type { ReadView } from '../store/types.ts';
+import { adviceBeforeReplication } from './replication-advice.ts';
 import { dataOfRecord, type ServerData, singleCopy } from './server-data.ts';
 import { CAUSES, type Cause, examine, type Facts, factsOf, type Tie } from './server-ties.ts';
 
@@ -262,6 +263,9 @@ function adviceFor(
       ? 'schedule backups with "shoal backup schedule"'
       : quorumAdvice(facts);
   if (cause === 'volume' && isConverting(view)) return 'wait for the conversion of volumes';
+  const user = services.find((one) => nameOf(one) === service);
+  const obstacle = cause === 'volume' && adviceBeforeReplication(view, user, data?.name ?? '');
+  if (obstacle) return obstacle;
   const isReplicating = services.some(({ spec }) => clusterMounts(spec?.task).length > 0);
   const advice: Record<Cause, string> = {
     quorum: quorumAdvice(facts),
@@ -270,7 +274,7 @@ function adviceFor(
       ? `see in "shoal stack diff" why volume ${data?.name} is not replicated`
       : 'add "x-replicate: true" to the Compose file, and deploy it',
     path: `use a named volume instead of the host path that ${service} writes to`,
-    replicas: `each replica of ${service} has its own data, so schedule backups or run one replica with "x-replicate: true"`,
+    replicas: `each replica of ${service} has its own data, so schedule backups${cause === 'replicas' && !adviceBeforeReplication(view, user, data?.name ?? '') ? ' or run one replica with "x-replicate: true"' : ''}`,
     restart: `give ${service} a restart policy, so that its task is replaced`,
     image: `wait until a second node has the image of ${service}, or push it to a registry`,
     room: `make room for ${service} on another node: ${refusal}`,

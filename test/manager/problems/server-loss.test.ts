@@ -47,7 +47,12 @@ function service(
 
 const data = (source: string, driver = '') => ({
   mounts: [
-    { type: source.startsWith('/') ? 'bind' : 'volume', source, target: '/d', volume: { driver } },
+    {
+      type: source.startsWith('/') ? 'bind' : 'volume',
+      source,
+      target: '/d',
+      volume: { driver, labels: { [STACK_LABEL]: 'shop' } },
+    },
   ],
 });
 const mounting = (driverOptions: object) => ({
@@ -57,7 +62,12 @@ const LARGE = { more: { resources: { reservations: { memoryBytes: 600 * MIB } } 
 const member = (name: string, node: string) =>
   service(name, node, { ...data(name), labels: { [AVAILABILITY_GROUP_LABEL]: 'kv' } });
 
-async function report(placed: readonly Placed[], managers: string, caller = SOCKET_CALLER) {
+async function report(
+  placed: readonly Placed[],
+  managers: string,
+  caller = SOCKET_CALLER,
+  prepared = 'abc',
+) {
   const replicated = (name: string, current: string[]) =>
     Volume.fromPartial({
       id: name,
@@ -73,6 +83,7 @@ async function report(placed: readonly Placed[], managers: string, caller = SOCK
         description: {
           hostname: id,
           features: [...FEATURES],
+          storage: { replication: { problem: prepared.includes(id) ? '' : 'install drbd-utils' } },
           resources: { memoryBytes: 1_000 * MIB },
         },
         ...(managers.includes(id) && { managerStatus: {} }),
@@ -126,6 +137,16 @@ const ROWS: readonly (readonly [title: string, placed: Placed[], expected: RegEx
 for (const [title, placed, expected, managers = 'abc'] of ROWS)
   test(`the loss of a server: ${title}`, async (t) =>
     t.regex(await report(placed, managers), expected));
+
+test('x-replicate is not advised where a deployment would refuse it or leave the volume local', async (t) => {
+  const advice = async (options: Options, prepared = 'abc') =>
+    (await report([service('db', 'a', options)], 'abc', SOCKET_CALLER, prepared))
+      .split('\n')
+      .at(-1) ?? '';
+  t.regex(await advice(data('pg'), 'a'), /shoal cluster prepare" \(b: install drbd-utils\)$/);
+  t.regex(await advice({ ...data('pg'), constraints: ['node.hostname==a'] }), /second node meet/);
+  t.regex(await advice(mounting({})), /keep a backup of volume pg/);
+});
 
 test('a user with a scope learns nothing about other stacks', async (t) => {
   const scope = [{ prefixes: ['blog_'], labels: [] }];
