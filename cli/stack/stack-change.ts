@@ -57,6 +57,7 @@ import {
 } from '../../shared/project/stack/file-version.ts';
 import { heldImagesOf, type ImageRules } from '../../shared/project/stack/image-choice.ts';
 import { withLiveSettings } from '../../shared/project/stack/live-settings.ts';
+import { separateCopyNotes } from '../../shared/project/stack/place-groups.ts';
 import { publishedServices, withoutBuilds } from '../../shared/project/stack/published-images.ts';
 import { withDeclaredMounts } from '../../shared/project/stack/replicated-mounts.ts';
 import { planReplication, type ReplicationPlan } from '../../shared/project/stack/replication.ts';
@@ -279,6 +280,7 @@ export async function stackChange(
       ),
       ...files.notes,
       ...storage.notes,
+      ...separateCopyNotes(storage.separate, replication.names),
       ...socketNotes(wanted.services).map(printable),
       ...groupSuggestions(stack, wanted.services, new Set(steps.map(({ name }) => name))).map(
         printable,

@@ -9918,6 +9918,10 @@ components:
         Problem:
           description: The reason why the node did not respond.
           type: string
+        Down:
+          description: Set if the node is down.
+          type: boolean
+          const: true
         Outdated:
           description: Set if the node's version cannot look up sources.
           type: boolean

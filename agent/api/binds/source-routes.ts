@@ -73,7 +73,7 @@ async function nodeSources(
   if (node.id === deps.nodeId()) return { ...base, Sources: await deps.probe.states(sources) };
   if (!supports(node.description?.features, 'stack-binds'))
     return { ...base, Problem: 'it runs an older version of Shoal', Outdated: true };
-  if (isDown(node)) return { ...base, Problem: 'it is down' };
+  if (isDown(node)) return { ...base, Problem: 'it is down', Down: true };
   try {
     const states = await withDeadline(deps.clock, NODE_TIMEOUT_MS, call.signal, async (signal) => {
       const relayed = toRelayedCall({ ...call, signal }, '', NODE_SOURCES_PATH, undefined);

@@ -11,6 +11,8 @@ export type NodeSourcesJson = Readonly<{
   Sources: SourceStatesJson;
   /** The reason why the node did not respond. */
   Problem?: string;
+  /** Set if the node is down. */
+  Down?: true;
   /** Set if the node's version cannot look up sources. */
   Outdated?: true;
 }>;

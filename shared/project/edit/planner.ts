@@ -29,6 +29,7 @@ import { imageOf, withChosenImage } from '../stack/image-choice.ts';
 import { ImageLookups } from '../stack/image-lookups.ts';
 import { imageVolumePaths } from '../stack/image-volumes.ts';
 import { withLiveSettings } from '../stack/live-settings.ts';
+import { separateCopyNotes } from '../stack/place-groups.ts';
 import { publishedServices, withoutBuilds } from '../stack/published-images.ts';
 import { planReplication } from '../stack/replication.ts';
 import { shipmentCreations } from '../stack/shipments.ts';
@@ -201,6 +202,7 @@ export class EditPlanner {
       notes: [
         ...edited.project.notes.map(noteText),
         ...isNew(({ storage }) => storage.notes),
+        ...isNew(({ storage }) => separateCopyNotes(storage.separate, replication.names)),
         ...isNew(missingFileNotes),
         ...isNew((one) => socketNotes(one.services)),
         ...volumes.notes,

@@ -132,7 +132,10 @@ function decide(
 export const hasVolume = ({ stack, nodes }: BindFacts, source: string) =>
   idsWith(nodes, bindVolumeName(stack, source), 'present', 'written').length > 0;
 
-/** Throws unless the source can be treated as missing on all nodes. */
+/**
+ * Throws unless the source can be treated as missing on all nodes. A path of the project is rarely a path on a node, so a
+ * node that is down does not hold it up.
+ */
 function checkMissing(bind: BindSource, nodes: BindFacts['nodes']): void {
   if (nodes === undefined && !isOfProject(bind)) {
     throw invalid(
@@ -140,7 +143,7 @@ function checkMissing(bind: BindSource, nodes: BindFacts['nodes']): void {
     );
   }
   const silent = (nodes ?? [])
-    .filter(({ Sources }) => Sources[bind.path] !== 'missing')
+    .filter(({ Sources, Down }) => Sources[bind.path] !== 'missing' && !(Down && isOfProject(bind)))
     .map(({ Hostname, Problem = 'the lookup failed or timed out' }) => `${Hostname} (${Problem})`);
   if (silent.length === 0) return;
   throw invalid(

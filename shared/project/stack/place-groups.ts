@@ -6,6 +6,7 @@ import { NANO_CPUS_PER_CPU } from '../../docker/units.ts';
 import { PLACE_GROUP_LABEL, PLACE_GROUP_RESERVE_LABEL } from '../../labels/names.ts';
 import { meetsConstraints, NODE_ROLES, parseConstraints } from '../../model/service/constraint.ts';
 import { isSystemPath, isWithin } from '../../model/volume/bind-paths.ts';
+import { printable } from '../../text/text.ts';
 import { hasOneTask } from '../compose/one-task.ts';
 import { PlaceError } from '../compose/reader.ts';
 import { ANY_NODE, SINGLE_NODE_KEY, singleNodeOf } from '../compose/single-node.ts';
@@ -25,7 +26,10 @@ export type GroupInputs = Readonly<{
 }>;
 
 /** Services that are connected by the things that they share. */
-export type Sharing = Readonly<{ members: readonly ServiceSpecJson[]; shared: readonly string[] }>;
+export type Sharing = Readonly<{ members: readonly ServiceSpecJson[]; shared: readonly Shared[] }>;
+/** `volume` is set if the shared thing is a volume. */
+type Shared = Readonly<{ text: string; volume?: string }>;
+export type Separate = Sharing & Readonly<{ obstacle: string }>;
 
 /**
  * Returns the sets of services that share storage or a network namespace, directly or through other services. A set has
@@ -33,30 +37,33 @@ export type Sharing = Readonly<{ members: readonly ServiceSpecJson[]; shared: re
  */
 export function sharingOf({ services, joins, describe }: GroupInputs): Sharing[] {
   if (isSingleGroup(services)) return [{ members: services, shared: [] }];
-  const sharedBy = (a: ServiceSpecJson, b: ServiceSpecJson): string[] => [
+  const sharedBy = (a: ServiceSpecJson, b: ServiceSpecJson): Shared[] => [
     ...mountsOf(a).flatMap((one) => mountsOf(b).flatMap((other) => storage(one, other, describe))),
     ...(joins.get(a.Name) === b.Name || joins.get(b.Name) === a.Name
-      ? ['a network namespace']
+      ? [{ text: 'a network namespace' }]
       : []),
   ];
   const open = new Set(services);
   const result: Sharing[] = [];
   for (const first of open) {
     const members = new Set([first]);
-    const shared = new Set<string>();
+    const shared = new Map<string, Shared>();
     for (const member of members) {
       open.delete(member);
       for (const other of open) {
         const things = sharedBy(member, other);
         if (things.length > 0) members.add(other);
-        for (const thing of things) shared.add(thing);
+        for (const thing of things) shared.set(thing.text, thing);
       }
       if (hasOneTask(member)) continue;
       for (const mount of mountsOf(member).filter(({ ReadOnly }) => !ReadOnly))
-        for (const thing of storage(mount, mount, describe)) shared.add(thing);
+        for (const thing of storage(mount, mount, describe)) shared.set(thing.text, thing);
     }
     if (shared.size > 0)
-      result.push({ members: services.filter((each) => members.has(each)), shared: [...shared] });
+      result.push({
+        members: services.filter((each) => members.has(each)),
+        shared: [...shared.values()],
+      });
   }
   return result;
 }
@@ -87,12 +94,13 @@ export function checkNamedNode(
   throw new PlaceError(SINGLE_NODE_KEY, text);
 }
 
-function storage(a: MountJson, b: MountJson, describe: GroupInputs['describe']): string[] {
+function storage(a: MountJson, b: MountJson, describe: GroupInputs['describe']): Shared[] {
   const [one = '', other = ''] = [a.Source, b.Source];
   if (a.Type !== b.Type || one === '' || `${one}${other}`.includes('{{')) return [];
-  if (a.Type === 'volume') return one === other && isNodeLocal(a) ? [describe(one)] : [];
+  if (a.Type === 'volume')
+    return one === other && isNodeLocal(a) ? [{ text: describe(one), volume: one }] : [];
   if (a.Type !== 'bind' || (a.ReadOnly && b.ReadOnly) || [one, other].some(isSystemPath)) return [];
-  return isWithin(one, other) ? [one] : isWithin(other, one) ? [other] : [];
+  return isWithin(one, other) ? [{ text: one }] : isWithin(other, one) ? [{ text: other }] : [];
 }
 
 function isNodeLocal({ VolumeOptions }: MountJson): boolean {
@@ -102,8 +110,8 @@ function isNodeLocal({ VolumeOptions }: MountJson): boolean {
 }
 
 /**
- * Returns the services with the labels and constraints of their groups. `summary` describes the groups, and `notes`
- * describes the sets that cannot be a group. `nodes` is undefined if the managers do not support groups.
+ * Returns the services with the labels and constraints of their groups. `summary` describes the groups, and `separate`
+ * has the sets that cannot be a group. `nodes` is undefined if the managers do not support groups.
  */
 export function withGroups(
   inputs: GroupInputs,
@@ -112,14 +120,13 @@ export function withGroups(
 ) {
   const grouped = new Map<string, ServiceSpecJson>();
   const names = new Set<string>();
-  const [summary, notes]: [string[], string[]] = [[], []];
+  const [summary, separate]: [string[], Separate[]] = [[], []];
   for (const { members, shared } of sets) {
-    const who = members.map(({ Name }) => Name).join(', ');
     const obstacle = obstacleTo(members, inputs, nodes);
     if (obstacle !== undefined) {
       if (isSingleGroup(members)) throw new PlaceError(SINGLE_NODE_KEY, obstacle);
       if (isOnOneNode(members, nodes ?? [])) continue;
-      notes.push(`${who}: each node has its own copy of ${shared.join(', ')}, because ${obstacle}`);
+      separate.push({ members, shared, obstacle });
       continue;
     }
     const name = groupName(members, inputs, names);
@@ -135,15 +142,32 @@ export function withGroups(
     }
     const reason = isSingleGroup(members)
       ? `the file sets ${SINGLE_NODE_KEY}`
-      : `they share ${shared.join(', ')}`;
-    summary.push(`services ${who} run on one node, because ${reason}`);
+      : `they share ${textOf(shared)}`;
+    summary.push(`services ${namesOf(members)} run on one node, because ${reason}`);
   }
   return {
     services: inputs.services.map((spec) => grouped.get(spec.Name) ?? spec),
     summary,
-    notes,
+    separate,
   };
 }
+
+/** Describes the storage of which each node has its own copy. All users of a `replicated` volume run on its primary. */
+export function separateCopyNotes(
+  separate: readonly Separate[],
+  replicated: ReadonlySet<string>,
+): string[] {
+  return separate.flatMap(({ members, shared, obstacle }) => {
+    const local = shared.filter(({ volume = '' }) => !replicated.has(volume));
+    if (local.length === 0) return [];
+    return printable(
+      `${namesOf(members)}: each node has its own copy of ${textOf(local)}, because ${obstacle}`,
+    );
+  });
+}
+
+const namesOf = (specs: readonly ServiceSpecJson[]) => specs.map(({ Name }) => Name).join(', ');
+const textOf = (shared: readonly Shared[]) => shared.map(({ text }) => text).join(', ');
 
 function obstacleTo(
   members: readonly ServiceSpecJson[],

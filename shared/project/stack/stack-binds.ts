@@ -22,7 +22,13 @@ import { type BindRecord, recordsOf } from './bind-records.ts';
 import { bindSourcesOf, sourcePathOf } from './bind-sources.ts';
 import type { BindFiles, ClusterReader, Project } from './client.ts';
 import { type Adoption, findExistingVolumes, withGroupVolumes } from './existing-volumes.ts';
-import { checkNamedNode, namedNodeOf, sharingOf, withGroups } from './place-groups.ts';
+import {
+  checkNamedNode,
+  namedNodeOf,
+  type Separate,
+  sharingOf,
+  withGroups,
+} from './place-groups.ts';
 import { type Shipment, type ShipmentRequest, shipmentOf } from './shipments.ts';
 import { lookUpSources } from './source-lookup.ts';
 import type { SummaryLine } from './summary-line.ts';
@@ -34,9 +40,11 @@ export type StorageChange = Readonly<{
   /** One line for each bind source and each group. */
   summary: readonly SummaryLine[];
   notes: readonly string[];
+  /** The services that share storage, but cannot be a group. */
+  separate: readonly Separate[];
 }>;
 
-type Resolved = Omit<StorageChange, 'adoptions'> &
+type Resolved = Omit<StorageChange, 'adoptions' | 'separate'> &
   Readonly<{ services: readonly ServiceSpecJson[]; sources: readonly string[] }>;
 
 /**
@@ -109,12 +117,8 @@ export class StackBinds {
         ...existing.summary,
         ...groups.summary.map((text) => ({ text })),
       ],
-      notes: [
-        ...bound.notes,
-        ...named.flatMap(({ notes }) => notes),
-        ...existing.notes,
-        ...groups.notes,
-      ],
+      notes: [...bound.notes, ...named.flatMap(({ notes }) => notes), ...existing.notes],
+      separate: groups.separate,
     };
     return { ...read, services: groups.services, storage };
   }
@@ -198,6 +202,7 @@ export class StackBinds {
       })),
       notes: [
         ...described.flatMap(({ bind, decision }) => notesOf(bind, decision, facts)),
+        ...uncheckedNotes(described, facts),
         ...shipments.flatMap(({ notes }) => notes),
       ],
     };
@@ -245,6 +250,22 @@ function summaryOf(bind: BindSource, decision: BindDecision, facts: BindFacts): 
 }
 
 /** Warns about the new decisions that the user may not expect. */
+/** Names the new volumes whose source could be a directory with data on a node that is down. */
+function uncheckedNotes(
+  described: readonly Readonly<{ bind: BindSource; decision: BindDecision }>[],
+  { nodes = [], records }: BindFacts,
+): string[] {
+  const down = nodes.flatMap(({ Down, Hostname }) => (Down ? Hostname : []));
+  const paths = described
+    .filter(({ decision }) => decision.kind === 'volume')
+    .filter(({ decision }) => !records.some(({ source }) => source === decision.source))
+    .map(({ bind }) => bind.path);
+  if (down.length === 0 || paths.length === 0) return [];
+  return [
+    `nodes that are down were not checked for ${paths.join(', ')}. Any data that ${down.join(', ')} may have there is not used`,
+  ];
+}
+
 function notesOf(bind: BindSource, decision: BindDecision, facts: BindFacts): string[] {
   const { source, path } = bind;
   const { kind, creates } = decision;

@@ -12,6 +12,7 @@ import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts
 import { derivedVolumeKey } from '../../../shared/model/volume/derived-volumes.ts';
 import type { MeaningOf } from '../../../shared/project/compose/meaning.ts';
 import { readStack } from '../../../shared/project/compose/stack.ts';
+import { separateCopyNotes } from '../../../shared/project/stack/place-groups.ts';
 import { socketNotes } from '../../../shared/project/stack/socket-notes.ts';
 import { StackBinds } from '../../../shared/project/stack/stack-binds.ts';
 import { unpack } from '../../../shared/shipped/io/package.ts';
@@ -20,6 +21,8 @@ type Cluster = Readonly<{
   /** The states of a source on the nodes n1, n2 and n3. Other sources are missing. `.` is the project's directory. */
   sources?: Readonly<Record<string, readonly SourceState[]>>;
   live?: readonly ServiceSpecJson[];
+  down?: string;
+  replicated?: readonly string[];
   usesHosts?: boolean;
   isRemote?: boolean;
   features?: readonly string[];
@@ -61,6 +64,7 @@ function project(t: ExecutionContext, script = '') {
         Sources: Object.fromEntries(
           asked.map((it) => [it, sources[it.replace(directory, '.')]?.[index] ?? 'missing']),
         ),
+        ...(ID === cluster.down && { Sources: {}, Problem: 'it is down', Down: true }),
       }));
       return {
         Features: cluster.features ?? ['stack-binds', 'volume-copies'],
@@ -85,7 +89,10 @@ function project(t: ExecutionContext, script = '') {
       shipments: stack.storage.shipments,
       adoptions: stack.storage.adoptions,
       summary: stack.storage.summary.map(({ text }) => short(text)),
-      notes: stack.storage.notes.map(short),
+      notes: [
+        ...stack.storage.notes,
+        ...separateCopyNotes(stack.storage.separate, new Set(cluster.replicated)),
+      ].map(short),
       constraints: stack.services.map(({ TaskTemplate }) => TaskTemplate.Placement?.Constraints),
       groups: stack.services.map(({ Labels }) => Labels?.['shoal.place-group']),
       mounts: stack.services.flatMap(({ TaskTemplate }) =>
@@ -402,6 +409,29 @@ test('changed files update a service, unless its volume has been written', async
   t.regex((await resolve(services, { live, usesHosts: false })).notes.join(), /are not applied if/);
   shell('rm -r data');
   t.deepEqual((await resolve(services, { live })).live, live);
+});
+
+test('a node that is down holds up only the binds outside of the project', async (t) => {
+  const { resolve } = project(t, 'mkdir conf; echo 1 >conf/a');
+  const services = { a: { volumes: ['./conf:/conf:ro', './data:/data'] } };
+  const { mounts, notes, live } = await resolve(services, { down: 'n3' });
+  t.deepEqual(mounts, (await resolve(services)).mounts);
+  t.regex(
+    notes.join('\n'),
+    /^nodes that are down were not checked for \.\/data\. Any data that n3 .*$/,
+  );
+  t.deepEqual((await resolve(services, { down: 'n3', live })).notes, []);
+  await t.throwsAsync(resolve({ a: { volumes: ['/srv/db:/data'] } }, { down: 'n3' }), {
+    message: /cannot determine .* n3 \(it is down\)/,
+  });
+});
+
+test('replicas have no copy of their own of a replicated bind', async (t) => {
+  const { resolve } = project(t);
+  const services = { a: { volumes: ['./data:/data', 'one:/one'], deploy: { replicas: 2 } } };
+  const { notes } = await resolve(services, { replicated: [DATA] });
+  t.regex(notes.join(), /own copy of volume app_one, because/);
+  t.deepEqual((await resolve(services, { replicated: [DATA, 'app_one'] })).notes, []);
 });
 
 test('services with the Swarm meaning and clusters with older managers keep their binds', async (t) => {
