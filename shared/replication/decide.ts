@@ -1,5 +1,5 @@
 /** A node's decisions about its copy. The rule numbers refer to README.md. */
-import { isRedundant, isTrusted, isWriter, peerOf } from './record.ts';
+import { isRedundant, isTrusted, isWriter, minimumSize, peerOf } from './record.ts';
 import type { Action, FenceAnswer, Resource, Situation } from './types.ts';
 
 /** Returns the next step. The function keeps no state, so shoald can restart between any two steps. */
@@ -20,7 +20,9 @@ function nextStep(situation: Situation): Action {
     stepDown(situation, resource) ??
     separate(situation, resource) ??
     serve(situation, resource) ??
+    resizeAlone(situation, resource) ??
     repair(situation, resource) ??
+    reportSize(situation, resource) ??
     grow(situation, resource) ??
     wait(situation, resource)
   );
@@ -182,6 +184,19 @@ function initialize({ connection, disk, peerDisk, role }: Resource): Action | un
   return { ask: 'confirm', command: 'format', report: 'formatted' };
 }
 
+/**
+ * Rule 11. DRBD refuses a resize during a resync, and a resize during its handshake would leave the peers with different
+ * sizes, so the link is closed first. If a device only grew when it connects, DRBD would resync all of the added space.
+ */
+function resizeAlone({ record, observed }: Situation, resource: Resource): Action | undefined {
+  const { connection, disk, peerDisk, peerRole, sizeBytes, suspended } = resource;
+  if (disk === 'Diskless' || suspended || sizeBytes >= minimumSize(record)) return undefined;
+  const isAhead = disk === 'UpToDate' && peerDisk !== 'UpToDate' && peerRole !== 'Primary';
+  if (connection === 'Connected' && !isAhead) return undefined;
+  if (observed.backingBytes < minimumSize(record)) return { command: 'extend' };
+  return { command: connection === 'StandAlone' ? 'resize-alone' : 'disconnect' };
+}
+
 /** Rules 6 and 8. */
 function repair({ nodeId, record, observed }: Situation, resource: Resource): Action | undefined {
   if (resource.disk === 'Diskless') {
@@ -199,17 +214,25 @@ function repair({ nodeId, record, observed }: Situation, resource: Resource): Ac
   };
 }
 
-/** Rule 11. DRBD resizes a device only while one copy is primary, and ext4 grows while it is mounted. */
+/** Rule 11. A device with data never shrinks, so the record and the other copy have to follow it. */
+function reportSize({ record }: Situation, resource: Resource): Action | undefined {
+  const { connection, disk, sizeBytes } = resource;
+  if (!record.formatted || disk === 'Diskless' || disk === 'Inconsistent') return undefined;
+  const knownBytes = connection === 'Connected' ? record.sizeBytes : minimumSize(record);
+  return sizeBytes > knownBytes ? { ask: 'enlarged' } : undefined;
+}
+
+/** Rule 11. DRBD resizes connected devices only while one copy is primary, and ext4 grows while it is mounted. */
 function grow({ nodeId, record, observed }: Situation, resource: Resource): Action | undefined {
   if (resource.disk === 'Diskless') return undefined;
   if (observed.backingBytes < record.sizeBytes) return { command: 'extend' };
   if (!record.extended.includes(nodeId)) return { ask: 'extended' };
-  if (record.capacityBytes >= record.sizeBytes) return undefined;
+  if (record.capacityBytes >= record.sizeBytes || !observed.mounted || resource.suspended)
+    return undefined;
+  if (resource.sizeBytes === record.sizeBytes) return { command: 'grow', report: 'grown' };
   const inSync = resource.disk === 'UpToDate' && resource.peerDisk === 'UpToDate';
   const allExtended = record.copies.every((id) => record.extended.includes(id));
-  return observed.mounted && inSync && allExtended
-    ? { command: 'grow', report: 'grown' }
-    : undefined;
+  return inSync && allExtended ? { command: 'resize' } : undefined;
 }
 
 function wait({ nodeId, record, claimed, observed }: Situation, resource: Resource): Action {

@@ -1,6 +1,6 @@
 /** The changes that the leader makes on its own. None of them declares a copy current, or deposes a primary. */
 import type { Replication } from '../gen/shoal/v1/replication.ts';
-import { isRedundant, isTrusted, peerOf, without } from './record.ts';
+import { isRedundant, isTrusted, minimumSize, peerOf, without } from './record.ts';
 import { advance } from './transitions.ts';
 
 /** The state of the cluster around one volume. Outdated facts can delay the volume, but cannot lose data. */
@@ -14,6 +14,8 @@ export type Facts = Readonly<{
   isDue(nodeId: string): boolean;
   /** Returns the best node for a copy next to `remaining`. It can be a former copy, but not one of `copies`. */
   candidate(remaining: string): string | undefined;
+  /** Reports whether the managers and the nodes of the copies support growth without the peer. */
+  canGrowAlone(): boolean;
   newSecret(): string;
 }>;
 type Change = Partial<Replication> | undefined;
@@ -32,7 +34,8 @@ function planReady(record: Replication, facts: Facts): Change {
     nameSuccessor(record, facts) ??
     addCopy(record, facts) ??
     nameLeaving(record, facts) ??
-    dropRetired(record)
+    dropRetired(record) ??
+    growAlone(record, facts)
   );
 }
 
@@ -104,4 +107,12 @@ function dropRetired(record: Replication): Change {
   const { retired, obsolete } = record;
   if (retired.length === 0 || !isRedundant(record)) return undefined;
   return { retired: [], obsolete: [...obsolete, ...retired] };
+}
+
+/** Rule 11. The only current copy has its space, and does not wait for the other one. */
+function growAlone(record: Replication, facts: Facts): Change {
+  const { current, extended, sizeBytes } = record;
+  if (isRedundant(record) || minimumSize(record) >= sizeBytes) return undefined;
+  const hasSpace = current.every((id) => extended.includes(id));
+  return hasSpace && facts.canGrowAlone() ? { deviceBytes: sizeBytes } : undefined;
 }

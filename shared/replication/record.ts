@@ -21,6 +21,11 @@ export function isRedundant(record: Replication): boolean {
   return !record.unverified && record.current.length === 2;
 }
 
+/** Returns the size that a copy's device needs before it connects. DRBD refuses a peer that is too small. */
+export function minimumSize({ deviceBytes = 0, capacityBytes }: Replication): number {
+  return Math.max(deviceBytes, capacityBytes);
+}
+
 /** Returns the nodes that have data of the volume, and therefore have to receive its record. */
 export function holdersOf(record: Replication): string[] {
   return [...record.copies, ...record.retired, ...record.obsolete];

@@ -1,6 +1,6 @@
 /** The changes that nodes and operators propose, and that the managers commit. The rule numbers refer to README.md. */
 import type { Replication } from '../gen/shoal/v1/replication.ts';
-import { including, isTrusted, isWriter, peerOf, without } from './record.ts';
+import { including, isTrusted, isWriter, minimumSize, peerOf, without } from './record.ts';
 import type { Proposal } from './types.ts';
 
 export type Outcome = Readonly<{ record: Replication } | { rejected: string }>;
@@ -9,10 +9,17 @@ export type Request = Readonly<{
   /** The authenticated caller. */
   nodeId: string;
   epoch: number;
+  /** The size of the node's device. */
+  deviceBytes?: number | undefined;
 }>;
 /** A change of some fields, or the reason for a rejection. */
 type Change = Partial<Replication> | string;
-type Transition = (record: Replication, nodeId: string, newSecret: () => string) => Change;
+type Transition = (
+  record: Replication,
+  nodeId: string,
+  newSecret: () => string,
+  deviceBytes: number,
+) => Change;
 
 const NOT_WRITER = 'the node is not the primary, or its copy is not known to be current';
 
@@ -82,6 +89,11 @@ const TRANSITIONS: Readonly<Record<Proposal, Transition>> = {
   forced: (record, nodeId) =>
     record.forced === nodeId ? { forced: '' } : 'the node has no override to apply',
   extended: (record, nodeId) => ({ extended: including(record.extended, nodeId) }),
+  /** Rule 11. The device is larger than the record says, after an interrupted resize, an override or a restore. */
+  enlarged: (record, _nodeId, _newSecret, deviceBytes) => ({
+    deviceBytes: Math.max(deviceBytes, minimumSize(record)),
+    ...(deviceBytes > record.sizeBytes && { sizeBytes: deviceBytes, extended: [] }),
+  }),
   grown: (record, nodeId) =>
     record.primary === nodeId ? { capacityBytes: record.sizeBytes } : 'the node is not the primary',
   /** Rule 10. A manager that lags behind can serve a record from before the node received a new copy. */
@@ -95,12 +107,12 @@ export function applyProposal(
   request: Request,
   newSecret: () => string,
 ): Outcome {
-  const { kind, nodeId, epoch } = request;
+  const { kind, nodeId, epoch, deviceBytes = 0 } = request;
   if (epoch !== record.epoch) return { rejected: `the epoch is ${record.epoch}, not ${epoch}` };
   const allowed =
     kind === 'deleted' || kind === 'confirm-deletion' ? record.obsolete : record.copies;
   if (!allowed.includes(nodeId)) return { rejected: 'the node has no such copy' };
-  const change = TRANSITIONS[kind](record, nodeId, newSecret);
+  const change = TRANSITIONS[kind](record, nodeId, newSecret, deviceBytes);
   return typeof change === 'string' ? { rejected: change } : { record: advance(record, change) };
 }
 
@@ -144,6 +156,7 @@ export function override(record: Replication, nodeId: string, secret: string): R
     unverified: false,
     // The copy can have missed an expansion, so the file system is grown again.
     capacityBytes: 0,
+    deviceBytes: undefined,
     secret,
   });
 }

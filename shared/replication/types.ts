@@ -16,6 +16,8 @@ export type Resource = Readonly<{
   peerDisk: DiskState | 'DUnknown';
   /** True while the kernel has frozen I/O. */
   suspended: boolean;
+  /** The size of the device. It can be less than that of the backing store. */
+  sizeBytes: number;
 }>;
 
 /** The state of a node's copy. */
@@ -62,6 +64,7 @@ export const PROPOSALS = [
   'formatted',
   'forced',
   'extended',
+  'enlarged',
   'grown',
   'confirm-deletion',
   'deleted',
@@ -77,7 +80,7 @@ export type Command =
   | 'delete'
   /** Durably stores the record's other copy and epoch as the `LastPeer`. */
   | 'remember-peer'
-  /** Creates the resource and its minor if they are missing, and runs `apply-al` and `attach`. It does not connect. */
+  /** Creates the resource anew, and runs `apply-al` and `attach`. It does not connect. */
   | 'attach'
   /** `drbdsetup detach --force` */
   | 'detach'
@@ -105,7 +108,11 @@ export type Command =
   | 'kill'
   /** `drbdsetup resume-io` */
   | 'resume-io'
-  /** `drbdsetup resize --assume-clean`, then `resize2fs`. It fails unless the device reaches `record.sizeBytes`. */
+  /** `drbdsetup resize --assume-clean` to `record.sizeBytes`. The connected devices reach the size a little later. */
+  | 'resize'
+  /** The same with `--assume-peer-has-space`, to the record's `minimumSize`. */
+  | 'resize-alone'
+  /** `resize2fs` to `record.sizeBytes` */
   | 'grow';
 
 /**

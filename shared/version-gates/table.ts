@@ -744,6 +744,15 @@ const TABLE = {
     detect: { service: ({ labels }) => labels[REBALANCE_AFTER_LABEL]?.trim() === 'never' },
     requiredInLog: false,
   },
+  'degraded-growth': {
+    title: 'the growth of a replicated volume that has one current copy',
+    usage:
+      'Automatic. Until all managers and the nodes of both copies support it, a volume grows only while both copies are current.',
+    since: '0.6.0',
+    // An older node returns with its old size, and DRBD then refuses the connection.
+    detect: {},
+    requiredInLog: false,
+  },
   'backup-targets': {
     title: 'the identity and the pruning of a backup target',
     usage:

@@ -1,4 +1,5 @@
 // The rules for the volumes of `x-replicate`. A file declares them like local volumes, and the managers set their driver.
+import type { Replication } from '../../gen/shoal/v1/replication.ts';
 import { VOLUME_REPLICATE_LABEL } from '../../labels/names.ts';
 import { isAnonymousVolumeName } from './derived-volumes.ts';
 
@@ -8,6 +9,13 @@ export const REQUIRED_MANAGERS = 3;
 export const GROWTH_THRESHOLD = 0.6;
 
 const GIB = 2 ** 30;
+/** Maximum margin of an idle volume. The margins of a node's idle volumes share a part of its free space. */
+const MAX_IDLE_MARGIN_BYTES = 2 * GIB;
+const IDLE_MARGINS_SHARE = 1 / 8;
+/** A volume that is filling keeps the space for this much longer, which covers the time that growth takes. */
+const MARGIN_SECONDS = 60;
+/** Limits the effect of one large allocation, because a volume never shrinks. */
+const MAX_MARGIN_BYTES = 8 * GIB;
 const SLOT = '{{.Task.Slot}}';
 
 export function isAutoReplicated(labels: Readonly<Record<string, string>> | undefined): boolean {
@@ -15,8 +23,24 @@ export function isAutoReplicated(labels: Readonly<Record<string, string>> | unde
 }
 
 /** Returns the size for a volume with this much data, which leaves at least half of it free. `limitBytes` can be 0. */
-export function sizeForUse(usedBytes: number, limitBytes: number): number {
+function sizeForUse(usedBytes: number, limitBytes: number): number {
   return Math.min(Math.max(1, Math.ceil((2 * usedBytes) / GIB)) * GIB, limitBytes || Infinity);
+}
+
+/** Returns the free space that a volume keeps. `diskFreeBytes` is the free space of its node, divided among the copies there. */
+export function marginFor(diskFreeBytes: number, bytesPerSecond: number): number {
+  return Math.max(
+    Math.min(diskFreeBytes * IDLE_MARGINS_SHARE, MAX_IDLE_MARGIN_BYTES),
+    Math.min(bytesPerSecond * MARGIN_SECONDS, MAX_MARGIN_BYTES),
+  );
+}
+
+/** Returns the size that the primary's last report calls for, up to `limitBytes` unless that is 0. It can be less than the present size. */
+export function wantedSize({ usage, sizeBytes }: Replication, limitBytes: number): number {
+  const { usedBytes = 0, wantedBytes = 0 } = usage ?? {};
+  const forUse = usedBytes >= GROWTH_THRESHOLD * sizeBytes ? sizeForUse(usedBytes, 0) : 0;
+  const forMargin = Math.min(wantedBytes, sizeBytes + MAX_MARGIN_BYTES);
+  return Math.min(Math.max(forUse, forMargin), limitBytes || Infinity);
 }
 
 /** Like `sizeForUse`, but keeps a size from the file if that leaves enough space. */

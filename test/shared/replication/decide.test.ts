@@ -12,6 +12,7 @@ const HEALTHY: Resource = {
   peerRole: 'Secondary',
   peerDisk: 'UpToDate',
   suspended: false,
+  sizeBytes: 0,
 };
 const EMPTY = { backingBytes: 0, resource: undefined };
 

@@ -27,6 +27,7 @@ const SECONDARY: Resource = {
   peerRole: 'Primary',
   peerDisk: 'UpToDate',
   suspended: false,
+  sizeBytes: 1,
 };
 const ALONE = { connection: 'StandAlone', peerRole: 'Unknown', peerDisk: 'DUnknown' } as const;
 const PRIMARY = { role: 'Primary', peerRole: 'Secondary' } as const;
@@ -55,12 +56,28 @@ const UNCHANGED: readonly (readonly [string, Change, Partial<Facts>])[] = [
     { claimant: 'a' },
   ],
   ['name a successor that is not current', { current: ['b'] }, { isLost: (id) => id === 'b' }],
+  ['let a copy grow alone while the other one is current', { sizeBytes: 2 }, {}],
+  [
+    'let a copy grow alone before it has its space',
+    { sizeBytes: 2, current: ['b'], extended: ['a'] },
+    {},
+  ],
+  [
+    'let a copy grow alone next to an older version',
+    { sizeBytes: 2, current: ['b'] },
+    { canGrowAlone: () => false },
+  ],
   ['delete a former copy before the new one is current', { current: ['b'], retired: ['c'] }, {}],
 ];
 
 for (const [what, change, facts] of UNCHANGED) {
   test(`the leader does not ${what}`, (t) => {
-    const quiet = { isLost: () => false, isRemoved: () => false, isDue: () => false };
+    const quiet = {
+      isLost: () => false,
+      isRemoved: () => false,
+      isDue: () => false,
+      canGrowAlone: () => true,
+    };
     const none = { claimant: undefined, candidate: () => undefined, newSecret: () => 'new' };
     t.is(plan({ ...RECORD, ...change }, { ...quiet, ...none, ...facts }), undefined);
   });
@@ -85,6 +102,7 @@ function decideOnA(change: Change, resource?: Partial<Resource>, other?: Partial
 }
 
 const FORMER = { lastPeer: { nodeId: 'c', epoch: 3 } };
+const GROWN = { sizeBytes: 2, deviceBytes: 2, current: ['b'] };
 const STEPS: readonly (readonly [string, Action, ...Parameters<typeof decideOnA>])[] = [
   ['a secondary does not report a resync', {}, { current: ['b'] }, {}],
   ['a successor keeps a working link', {}, { successor: 'a' }, {}],
@@ -123,6 +141,39 @@ const STEPS: readonly (readonly [string, Action, ...Parameters<typeof decideOnA>
     { command: 'disconnect' },
     { primary: '', leaving: 'b' },
     { peerRole: 'Secondary' },
+  ],
+  [
+    'a copy closes a waiting link before it resizes',
+    { command: 'disconnect' },
+    GROWN,
+    { ...ALONE, connection: 'Connecting' },
+    { backingBytes: 2 },
+  ],
+  [
+    'a copy keeps the link that a primary without a disk depends on',
+    {},
+    { ...GROWN, current: ['a'] },
+    { peerDisk: 'Diskless' },
+    { backingBytes: 2 },
+  ],
+  [
+    'a copy without space connects while no device has grown',
+    { command: 'connect' },
+    { sizeBytes: 2 },
+    ALONE,
+  ],
+  [
+    'a new copy does not make its source grow',
+    {},
+    { sizeBytes: 2, current: ['b'] },
+    { ...ALONE, connection: 'Connecting', disk: 'Inconsistent', sizeBytes: 2 },
+    { backingBytes: 2 },
+  ],
+  [
+    'a copy reports a size that makes it refuse its peer',
+    { ask: 'enlarged' },
+    { sizeBytes: 2 },
+    { ...ALONE, connection: 'Connecting', sizeBytes: 2 },
   ],
   ['a current copy does not discard its data', { command: 'connect' }, {}, ALONE],
   [

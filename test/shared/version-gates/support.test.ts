@@ -20,6 +20,7 @@ test('every name that was ever announced is still announced', (t) => {
     'release-conversions',
     'bind-restores',
     'task-sizes',
+    'degraded-growth',
     'default-rebalancing',
   ];
   t.deepEqual([...FEATURES].sort(), [...FEATURES_OF_B0DAE96C, ...unreleased].sort());

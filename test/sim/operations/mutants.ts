@@ -255,8 +255,8 @@ const ROWS: readonly Row[] = [
   ['a constraint evicts a task that waits for a reboot', 'manager/scheduling/orchestrator/eviction-reason.ts', 'if (restarts || node', 'if (node', /before its replacement is prepared/, story('a node stops meeting a constraint while it prepares for a reboot')],
   ['the spread counts the task that is being replaced', 'manager/scheduling/scheduler/group.ts', 'if (!isUpdating(service)) return undefined;', 'if (true) return undefined;', /share a node/, story('two replicas on two nodes are updated again and again')],
   // Growth and stalled writes
-  ['a volume does not grow', MONITOR, 'needsSpace ?', 'false ?', /full below its limit/, usage('a volume fills up to its limit, across a failover')],
-  ['a volume grows beyond its limit', `${REPLICATED}/reconcile.ts`, 'usage.usedBytes, spec.limitBytes', 'usage.usedBytes, 0', /exceeds its limit/, usage('a volume fills up to its limit, across a failover')],
+  ['a volume does not grow', MONITOR, 'change > 0 ||', '', /full below its limit/, usage('a volume fills up to its limit, across a failover')],
+  ['a volume grows beyond its limit', `${REPLICATED}/reconcile.ts`, 'record, spec.limitBytes', 'record, 0', /exceeds its limit/, usage('a volume fills up to its limit, across a failover')],
   ['only one disk limits the growth', `${REPLICATED}/reconcile.ts`, 'Math.min(...free)', 'Math.max(...free)', /filled the disk/, usage('a volume fills up, and the disk of its other copy is small')],
   ['a volume grows until the disk has pressure', `${REPLICATED}/placement.ts`, '? reservedBytes : 0', '? 0 : 0', /filled the disk/, usage('a volume fills up, and the disk of its other copy is small')],
   ['stalled writes are no problem', `${PROBLEMS}/data.ts`, 'writesStalled(view, volume)', '{}', /waiting for the problem$/, usage('a volume is idle, and then hangs')],

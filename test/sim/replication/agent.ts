@@ -130,7 +130,7 @@ export class Agent {
   }
 
   #send(kind: Proposal, { epoch }: Replication): Call {
-    const call = { kind, nodeId: this.#host.id, epoch };
+    const call = { kind, nodeId: this.#host.id, epoch, deviceBytes: this.#host.drbd?.sizeBytes };
     this.#managers.inFlight.push(call);
     return call;
   }

@@ -7,6 +7,8 @@ export type Writes = bigint;
 /** A backing store and its metadata, which survive a power cut. */
 export type Disk = {
   bytes: number;
+  /** The size of the device that the metadata records, or 0 before the first attach. */
+  deviceBytes: number;
   data: Writes;
   /** The data generations (DRBD's UUIDs), oldest first. */
   generations: readonly number[];
@@ -31,6 +33,7 @@ export class Drbd {
   peerRole: Resource['peerRole'] = 'Unknown';
   peerDisk: Resource['peerDisk'] = 'DUnknown';
   suspended = false;
+  sizeBytes = 0;
   disk: Disk | undefined;
   net: { peer: string; secret: string; discard: boolean } | undefined;
   link: Link | undefined;
@@ -38,6 +41,10 @@ export class Drbd {
   pending: Writes = 0n;
   calls: FenceCall[] = [];
   #connections = 0;
+  /** The value of `--size`. A peer can replace it. */
+  #requestedBytes = 0;
+  /** The size of the peer's backing store when it was last sent. It outlasts the connection. */
+  #peerBytes = 0;
   /** The generation that a primary has served. Without a disk, it accepts no other. */
   #exposed: number | undefined;
   readonly #environment: Environment;
@@ -52,7 +59,7 @@ export class Drbd {
   }
 
   observe(): Resource {
-    const { role, state, peerRole, peerDisk, suspended, net } = this;
+    const { role, state, peerRole, peerDisk, suspended, sizeBytes, net } = this;
     const waiting = net ? 'Connecting' : 'StandAlone';
     const connection = this.link ? 'Connected' : waiting;
     return {
@@ -63,12 +70,15 @@ export class Drbd {
       peerRole,
       peerDisk,
       suspended,
+      sizeBytes,
     };
   }
 
   attach(disk: Disk): void {
     if (this.disk !== undefined || this.link?.broken) return;
     if (this.role === 'Primary' && !this.link && disk.generations.at(-1) !== this.#exposed) return;
+    this.#requestedBytes = disk.bytes;
+    if (!this.#applySize(disk)) return;
     this.disk = disk;
     this.state = disk.state === 'Consistent' && disk.peerOutdated ? 'UpToDate' : disk.state;
     if (!this.link && disk.peerOutdated) this.peerDisk = 'Outdated';
@@ -100,6 +110,7 @@ export class Drbd {
       (a.role === 'Primary' && b.role === 'Primary') ||
       servesOtherData(a, b) ||
       servesOtherData(b, a);
+    if (!refused && !Drbd.#agreeOnSize(a, b)) return;
     if (refused || !Drbd.#negotiate(link)) {
       for (const end of link.ends) end.net = undefined;
       return;
@@ -113,6 +124,62 @@ export class Drbd {
     const hasPrimary = a.role === 'Primary' || b.role === 'Primary';
     for (const end of link.ends) if (hasPrimary && !end.peer?.disk) end.#diverge();
     a.#changed();
+  }
+
+  /** Hazard 5. An end with usable data refuses to shrink, and closes its link. The other end keeps waiting. */
+  static #agreeOnSize(a: Drbd, b: Drbd): boolean {
+    const ends = [
+      [a, b],
+      [b, a],
+    ] as const;
+    const requested = Math.min(
+      ...[a, b].filter(({ disk }) => disk).map((end) => end.#requestedBytes),
+    );
+    for (const [end, other] of ends) end.#peerBytes = other.disk?.bytes ?? 0;
+    const refusing = ends.find(([end, other]) =>
+      end.disk
+        ? end.state !== 'Inconsistent' && end.#possibleSize(end.disk, requested) < end.sizeBytes
+        : end.role === 'Primary' && other.disk && other.sizeBytes < end.sizeBytes,
+    );
+    if (refusing) refusing[0].net = undefined;
+    else for (const end of [a, b]) end.#acceptSize(requested);
+    return refusing === undefined;
+  }
+
+  /** Hazards 6 and 7. `isAlone` is `--assume-peer-has-space`. */
+  resize(sizeBytes: number, isAlone: boolean): boolean {
+    const { disk, link, peer } = this;
+    const hasNoPrimary = this.role === 'Secondary' && this.peerRole === 'Secondary';
+    if (disk === undefined || link?.syncTarget || hasNoPrimary) return false;
+    this.#requestedBytes = sizeBytes;
+    if (!this.#applySize(disk, isAlone && !link ? disk.bytes : this.#peerBytes)) return false;
+    if (peer === undefined) return true;
+    [peer.#peerBytes, this.#peerBytes] = [disk.bytes, peer.disk?.bytes ?? 0];
+    for (const end of [peer, this]) end.#acceptSize(sizeBytes);
+    return true;
+  }
+
+  #acceptSize(requestedBytes: number): void {
+    if (this.disk === undefined) return;
+    this.#requestedBytes = requestedBytes;
+    this.#applySize(this.disk);
+  }
+
+  /** The kernel's `drbd_new_dev_size`. */
+  #possibleSize(disk: Disk, requestedBytes: number, peerBytes = this.#peerBytes): number {
+    return Math.min(disk.bytes, peerBytes || disk.deviceBytes || disk.bytes, requestedBytes);
+  }
+
+  /** The kernel's `drbd_determine_dev_size`. It shrinks a device only to the requested size. */
+  #applySize(disk: Disk, peerBytes = this.#peerBytes): boolean {
+    const sizeBytes = this.#possibleSize(disk, this.#requestedBytes, peerBytes);
+    if (sizeBytes < disk.deviceBytes) {
+      if (sizeBytes < this.#requestedBytes) return false;
+      if (disk.state !== 'Inconsistent') throw new Error('a device with data is truncated');
+    }
+    this.sizeBytes = sizeBytes;
+    disk.deviceBytes = sizeBytes;
+    return true;
   }
 
   /** Chooses the direction of the resync. Returns false after a split brain, or if a primary would be overwritten. */

@@ -44,6 +44,9 @@ export class Faults {
       host.diskFailing = true;
       host.drbd?.detach();
     },
+    'full disk': (host) => {
+      host.diskFull = true;
+    },
     'unreported disk failure': (host) => {
       this.#world.managers.available = false;
       this.all['disk failure']?.(host);
@@ -81,6 +84,7 @@ export class Faults {
     if (world.managers.removed.has(host.id)) return;
     host.powered = true;
     host.diskFailing = false;
+    host.diskFull = false;
     world.cutFromManagers.delete(host);
     world.cutFromPeers.delete(host);
     world.managers.due.delete(host.id);

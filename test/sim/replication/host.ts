@@ -1,6 +1,6 @@
 /** A host with its disk, kernel and task, and the commands that the agent runs on it. */
 import type { Replication } from '../../../shared/gen/shoal/v1/replication.ts';
-import { peerOf } from '../../../shared/replication/record.ts';
+import { minimumSize, peerOf } from '../../../shared/replication/record.ts';
 import type { Command, LastPeer, Observation } from '../../../shared/replication/types.ts';
 import { type Disk, Drbd, type Environment, type FenceCall, type Writes } from './drbd.ts';
 
@@ -14,6 +14,7 @@ export class Host {
   powered = true;
   disk: Disk | undefined;
   diskFailing = false;
+  diskFull = false;
   lastPeer: LastPeer | undefined;
   drbd: Drbd | undefined;
   mounted = false;
@@ -53,6 +54,7 @@ export class Host {
       case 'create':
         this.disk = {
           bytes: record.sizeBytes,
+          deviceBytes: 0,
           data: 0n,
           generations: [],
           state: 'Inconsistent',
@@ -61,6 +63,7 @@ export class Host {
         };
         return true;
       case 'extend':
+        if (this.diskFull) return false;
         if (this.disk) this.disk.bytes = Math.max(this.disk.bytes, record.sizeBytes);
         return true;
       case 'delete':
@@ -71,7 +74,7 @@ export class Host {
         this.lastPeer = { nodeId: peerOf(record, this.id) ?? '', epoch: record.epoch };
         return true;
       case 'attach':
-        this.drbd ??= new Drbd(this.#outside);
+        if (this.drbd?.role !== 'Primary') this.drbd = new Drbd(this.#outside);
         if (this.disk && !this.diskFailing) this.drbd.attach(this.disk);
         return true;
       case 'kill':
@@ -123,12 +126,12 @@ export class Host {
       case 'mount':
         this.mounted = drbd.canWrite && disks.some(({ data }) => (data & FILE_SYSTEM) !== 0n);
         return this.mounted;
+      case 'resize':
+        return drbd.resize(record.sizeBytes, false);
+      case 'resize-alone':
+        return drbd.resize(minimumSize(record), true);
       case 'grow':
-        return (
-          drbd.canWrite &&
-          disks.length === 2 &&
-          disks.every(({ bytes }) => bytes >= record.sizeBytes)
-        );
+        return drbd.canWrite && drbd.sizeBytes >= record.sizeBytes;
       case 'unmount':
         this.mounted &&= this.writing;
         return !this.mounted;

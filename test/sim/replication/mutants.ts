@@ -232,7 +232,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '11: formats without asking',
     file: 'decide.ts',
-    seed: 228,
+    seed: 574,
     edits: [["ask: 'confirm', command: 'format'", "command: 'format'"]],
   },
   {
@@ -240,6 +240,52 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'decide.ts',
     seed: 4,
     edits: [['observed.backingBytes < record.sizeBytes', 'observed.backingBytes < 0']],
+  },
+  {
+    name: '11: waits for a lost copy before it grows',
+    file: 'plan.ts',
+    seed: 1,
+    edits: [['hasSpace && facts.canGrowAlone()', 'false']],
+  },
+  {
+    name: '11: connects a returning copy at its old size',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [["disk === 'Diskless' || suspended ||", "disk !== 'UpToDate' || suspended ||"]],
+  },
+  {
+    name: '11: resizes a returning copy without extending its store',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [['observed.backingBytes < minimumSize(record)', 'false']],
+  },
+  {
+    name: '11: resizes during a resync',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [["connection === 'StandAlone' ? 'resize-alone' : 'disconnect'", "'resize-alone'"]],
+  },
+  {
+    name: '11: resizes a device to the size of a restored record',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [
+      [
+        "connection === 'Connected' ? record.sizeBytes :",
+        "connection === 'Connected' ? Infinity :",
+      ],
+    ],
+  },
+  {
+    name: '11: resizes a larger device to the minimum size',
+    file: 'decide.ts',
+    seed: 7,
+    edits: [
+      [
+        'sizeBytes >= minimumSize(record)',
+        'sizeBytes === minimumSize(record) || !record.capacityBytes',
+      ],
+    ],
   },
   {
     name: '12: connects to a replaced copy after a restore',

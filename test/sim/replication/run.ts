@@ -35,6 +35,7 @@ export function runHistory(
   if (hasForgottenCopies) history.runWithoutFaults();
   else {
     overridden = history.recover();
+    history.growWithOneCopy();
     history.deleteVolume();
   }
   return { writes: world.writeCount, accepted, overridden, hasForgottenCopies };
@@ -94,6 +95,7 @@ class History {
       );
       return (
         inSync &&
+        world.hosts.every(({ drbd }) => !drbd?.disk || drbd.sizeBytes === record.sizeBytes) &&
         isRedundant(record) &&
         record.capacityBytes === record.sizeBytes &&
         world.writeCount > before
@@ -116,6 +118,31 @@ class History {
     return true;
   }
 
+  /** The volume has to grow while its other copy is off, and again during a resync that does not end. */
+  growWithOneCopy(): void {
+    const { managers, hosts, events } = this.#world;
+    const { copies, primary } = managers.state.record;
+    const peer = hosts.find(({ id }) => copies.includes(id) && id !== primary) as Host;
+    const { resync: _, ...withoutResync } = events;
+    const expect = (what: string, isDone: () => boolean) => {
+      if (!this.#runUntil(isDone, MAX_RECOVERY_STEPS, withoutResync)) throw new Error(what);
+    };
+    const grow = (when: string) => {
+      this.#faults.all.growth?.(peer);
+      const { sizeBytes } = managers.state.record;
+      expect(
+        `the volume did not grow ${when}`,
+        () => managers.state.record.capacityBytes === sizeBytes,
+      );
+    };
+    this.#faults.all['power cut']?.(peer);
+    grow('without its other copy');
+    this.#faults.heal(peer);
+    expect('the smaller copy did not connect', () => peer.drbd?.peer !== undefined);
+    grow('during a resync');
+    this.recover();
+  }
+
   deleteVolume(): void {
     const world = this.#world;
     const { managers, hosts } = world;
@@ -127,8 +154,12 @@ class History {
     if (left) throw new Error(`the deleted volume left a copy on ${left.id}`);
   }
 
-  #runUntil(isDone: () => boolean, maxSteps = MAX_RECOVERY_STEPS): boolean {
-    const { random, events, hosts } = this.#world;
+  #runUntil(
+    isDone: () => boolean,
+    maxSteps = MAX_RECOVERY_STEPS,
+    events = this.#world.events,
+  ): boolean {
+    const { random, hosts } = this.#world;
     const all = Object.values(events);
     for (let step = 0; step < maxSteps; step++) {
       this.#step(random.pick(all), random.chance(0.5) ? random.pick(hosts) : this.#pickHost());
@@ -157,10 +188,10 @@ class History {
       .map((key) => `${key}=${record[key]}`);
     const kernels = this.#world.hosts.flatMap(({ id, drbd, writing }) => {
       if (drbd === undefined) return [];
-      const { role, disk, connection, peerDisk, suspended } = drbd.observe();
-      return `${id}: ${role} ${connection} ${disk}/${peerDisk}${suspended ? ' frozen' : ''}${writing ? ' task' : ''}`;
+      const { role, disk, connection, peerDisk, suspended, sizeBytes } = drbd.observe();
+      return `${id}: ${role} ${connection} ${disk}/${peerDisk} size=${sizeBytes}${suspended ? ' frozen' : ''}${writing ? ' task' : ''}`;
     });
-    const committed = `epoch=${record.epoch} copies=${record.copies} current=${record.current} primary=${record.primary}`;
+    const committed = `epoch=${record.epoch} copies=${record.copies} current=${record.current} primary=${record.primary} sizes=${record.capacityBytes}/${record.deviceBytes ?? 0}/${record.sizeBytes}`;
     const line = `    ${[committed, ...flags].join(' ')} claim=${claim ? `${claim.nodeId}/${claim.state}` : ''} | ${kernels.join(' | ')}`;
     if (line !== this.#printed) print(line);
     this.#printed = line;

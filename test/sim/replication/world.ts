@@ -94,6 +94,9 @@ export class World {
       if (canWrite && record.primary !== host.id && !this.managers.wasRestored) {
         throw new Error(`${host.id} can write although it is not the primary`);
       }
+      const { disk, peer } = host.drbd ?? {};
+      if (disk && peer?.disk && disk.deviceBytes !== peer.disk.deviceBytes)
+        throw new Error('connected devices differ in size');
       if (this.isComplete(host)) complete = true;
       else if (host.drbd?.state === 'UpToDate' && (canWrite || isTrusted(record, host.id))) {
         throw new Error(

@@ -16,6 +16,8 @@ export type CopiesDeps = Readonly<{
   leftovers: readonly string[];
   device(volumeId: string): CopyDevice;
   meter(volumeId: string): DeviceMeter;
+  /** Returns the space that the backing store can still give to copies. */
+  storeFreeBytes(): number;
   propose: Propose;
   /** Called for each assignment of a volume of which this node has a copy. */
   onAssigned(): void;
@@ -91,7 +93,10 @@ export class Copies implements VolumeBackend {
     const copy = new Copy({ ...deps, device: device(volumeId) });
     const ended = new AbortController();
     const mounted = () => copy.mountedRecord;
-    void new UsageMonitor({ ...deps, meter: meter(volumeId), mounted }).run(ended.signal);
+    const diskFreeBytes = () => this.#deps.storeFreeBytes() / this.#copies.size;
+    void new UsageMonitor({ ...deps, meter: meter(volumeId), mounted, diskFreeBytes }).run(
+      ended.signal,
+    );
     void new StateReporter({ ...deps, copy }).run(ended.signal);
     // The loop starts after the caller has assigned the record.
     const done = Promise.resolve().then(() =>

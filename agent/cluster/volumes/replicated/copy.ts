@@ -206,6 +206,7 @@ export class Copy {
     const key = [action.ask, action.command, action.report].filter(Boolean).join(', ');
     if (key !== '') return this.#start(key, (signal) => this.#perform(action, situation, signal));
     this.#previous = undefined;
+    if (state.resource !== undefined && state.backingBytes > 0) this.#reallocate();
     this.#setError(state.storeProblem ?? action.problem ?? '');
     const isChanging = state.resource?.suspended || state.kernel?.resyncBytes !== undefined;
     const isReleasing = state.mounted && !claimed;
@@ -253,15 +254,24 @@ export class Copy {
 
   async #perform(
     { ask, command, report }: Action,
-    { record }: Situation,
+    { record, observed }: Situation,
     signal: AbortSignal,
   ): Promise<void> {
-    const epoch = ask === undefined ? record.epoch : await this.#propose(ask, record.epoch);
+    const deviceBytes = observed.resource?.sizeBytes;
+    const epoch =
+      ask === undefined ? record.epoch : await this.#propose(ask, record.epoch, deviceBytes);
     if (epoch === undefined || signal.aborted) return;
     if (command !== undefined) await this.#deps.device.execute(command, record);
     if (command === 'mount' && !signal.aborted) await this.#expose(signal);
     // After `resume-io`, a command can report success for writes that were lost.
     if (report !== undefined && !signal.aborted) await this.#propose(report, epoch);
+  }
+
+  /** Runs in the background, so that a slow disk delays no step. */
+  #reallocate(): void {
+    void this.#deps.device.reallocate().catch((error: unknown) => {
+      this.#deps.log.warn('cannot allocate the space of a copy', { error: messageOf(error) });
+    });
   }
 
   async #expose(signal: AbortSignal): Promise<void> {
@@ -271,9 +281,12 @@ export class Copy {
   }
 
   /** Returns the new epoch, or undefined if the managers rejected the proposal. */
-  async #propose(kind: string, epoch: number): Promise<number | undefined> {
+  async #propose(kind: string, epoch: number, deviceBytes?: number): Promise<number | undefined> {
     const { volumeId, propose, log } = this.#deps;
-    const verdict = await propose({ volumeId, epoch, kind, error: '' }, this.#closed.signal);
+    const verdict = await propose(
+      { volumeId, epoch, kind, error: '', deviceBytes },
+      this.#closed.signal,
+    );
     if (verdict.replication !== undefined) this.#adopt(verdict.replication);
     this.wake();
     if (verdict.accepted) return verdict.replication?.epoch;

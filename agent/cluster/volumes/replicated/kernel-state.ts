@@ -6,7 +6,6 @@ export type KernelState = Omit<Resource, 'secret'> &
   Readonly<{
     /** Undefined if the resource has no device yet. */
     minor: number | undefined;
-    sizeBytes: number;
     /** Bytes that a running resync still has to copy. Undefined if there is no resync. */
     resyncBytes: number | undefined;
   }>;

@@ -27,6 +27,8 @@ export interface CopyDevice {
   execute(command: Command, record: Replication): Promise<void>;
   /** Prepares the directory that tasks mount, and returns its path. */
   expose(): Promise<string>;
+  /** See `BackingStore.reallocate`. */
+  reallocate(): Promise<void>;
   /** Removes what remains on the host after `down`, except the data. */
   forget(): Promise<void>;
 }
@@ -35,14 +37,16 @@ export interface CopyDevice {
 export interface DeviceMeter {
   /** Returns the numbers of pending and of completed requests. It never blocks. */
   requests(minor: number): Readonly<{ inFlight: number; reads: number; writes: number }>;
-  /** Returns the used share of the blocks or of the inodes, whichever is higher. */
-  usedShare(): Promise<number>;
+  /** Returns the use of the file system. If a higher share of the inodes than of the blocks is used, that share counts. */
+  space(): Promise<Readonly<{ usedBytes: number; freeBytes: number }>>;
 }
 
 export type BackingDevices = Readonly<{ data: string; metadata: string }>;
 
 /** The storage of one copy. */
 export interface BackingStore {
+  /** True if the block devices are loop devices. */
+  readonly usesFiles: boolean;
   /** Returns the usable size, or 0 unless `commit` has been called. Throws if that cannot be determined. */
   size(): Promise<number>;
   /** Allocates zeroed storage. It replaces a partially created copy, and never a committed one. */
@@ -51,6 +55,8 @@ export interface BackingStore {
   commit(sizeBytes: number): Promise<void>;
   /** Adds and commits zeroed storage. It can stop short of `toBytes`, so that no call takes long. */
   extend(fromBytes: number, toBytes: number): Promise<void>;
+  /** Allocates the space again that the kernel has released, without changing any data. */
+  reallocate(): Promise<void>;
   /** Activates the block devices. */
   open(): Promise<BackingDevices>;
   /** Releases the block devices that only exist for DRBD, and keeps the data. */

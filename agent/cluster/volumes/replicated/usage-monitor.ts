@@ -1,8 +1,9 @@
+import { within } from '../../../../shared/async/within.ts';
 import { type Clock, sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
 import type { Log } from '../../../../shared/log.ts';
-import { GROWTH_THRESHOLD } from '../../../../shared/model/volume/auto-replication.ts';
+import { GROWTH_THRESHOLD, marginFor } from '../../../../shared/model/volume/auto-replication.ts';
 import type { DeviceMeter, Propose } from './ports.ts';
 
 export type MonitorDeps = Readonly<{
@@ -11,12 +12,26 @@ export type MonitorDeps = Readonly<{
   meter: DeviceMeter;
   /** Returns the latest record while the volume is mounted on this node. */
   mounted(): Replication | undefined;
+  /** Returns the free space of the backing store, divided among the node's copies. */
+  diskFreeBytes(): number;
   propose: Propose;
   clock: Clock;
   log: Log;
 }>;
 
-const INTERVAL_MS = 5_000;
+type Measurement = Readonly<{
+  usedBytes: number;
+  freeBytes: number;
+  capacityBytes: number;
+  atMs: number;
+}>;
+
+const INTERVAL_MS = 1_000;
+/** The write rate is the increase of the use within this time. */
+const RATE_WINDOW_MS = 10_000;
+/** A lower need is reported only after this time, so that a use that varies around a step causes few reports. */
+const DECREASE_DELAY_MS = 30_000;
+const GIB = 2 ** 30;
 /** Longer than a freeze after the loss of the peer, and than the pauses under memory pressure. */
 const STALL_MS = 60_000;
 /** The use is rounded to this many steps, because each change is written to the Raft log. */
@@ -27,9 +42,9 @@ export class UsageMonitor {
   readonly #deps: MonitorDeps;
   #completed = -1;
   #progressAtMs = 0;
-  #usedShare = 0;
-  /** The number of writes and the size at the last measurement. Without a change of either, the use is the same. */
-  #measuredAt = '';
+  /** The measurements of the last `RATE_WINDOW_MS`, oldest first. */
+  #measurements: Measurement[] = [];
+  #reported = { wantedBytes: 0, atMs: Number.NEGATIVE_INFINITY };
   #isMeasuring = false;
 
   constructor(deps: MonitorDeps) {
@@ -51,41 +66,60 @@ export class UsageMonitor {
     const record = mounted();
     const nowMs = clock.monotonicMs();
     if (record === undefined) {
-      [this.#completed, this.#usedShare, this.#measuredAt] = [-1, 0, ''];
+      [this.#completed, this.#measurements] = [-1, []];
       return;
     }
     const { inFlight, reads, writes } = meter.requests(record.minor);
     if (inFlight === 0 || reads + writes !== this.#completed) this.#progressAtMs = nowMs;
     this.#completed = reads + writes;
-    this.#measure(`${writes} ${record.capacityBytes}`, record.capacityBytes);
     const isStalled = nowMs - this.#progressAtMs >= STALL_MS;
-    const isCurrent = this.#measuredAt.endsWith(` ${record.capacityBytes}`);
-    const share = Math.ceil(this.#usedShare * USAGE_STEPS) / USAGE_STEPS;
-    const needsSpace = isCurrent && this.#usedShare >= GROWTH_THRESHOLD;
-    const usedBytes = needsSpace ? Math.ceil(share * record.capacityBytes) : 0;
+    // Allocations and buffered writes use space long before the device receives a request, so every check measures.
+    if (!this.#isMeasuring) await within(clock, INTERVAL_MS, this.#measure(record.capacityBytes));
+    const { usedBytes, wantedBytes } = this.#need(record.capacityBytes);
     const { usage } = record;
-    if (usedBytes === (usage?.usedBytes ?? 0) && isStalled === (usage?.isStalled ?? false)) return;
-    const report = { nodeId, usedBytes, isStalled };
+    // An older manager drops `wantedBytes`.
+    const knownBytes = usage ? (usage.wantedBytes ?? this.#reported.wantedBytes) : 0;
+    const changes = [usedBytes - (usage?.usedBytes ?? 0), wantedBytes - knownBytes];
+    const canDecrease = nowMs - this.#reported.atMs >= DECREASE_DELAY_MS;
+    const isNews = changes.some((change) => change > 0 || (change < 0 && canDecrease));
+    if (!isNews && isStalled === (usage?.isStalled ?? false)) return;
+    const report = { nodeId, usedBytes, wantedBytes, isStalled };
     await propose(
       { volumeId, epoch: record.epoch, kind: 'usage', error: '', usage: report },
       signal,
     );
+    this.#reported = { wantedBytes, atMs: nowMs };
   }
 
-  /** Runs in the background, because it can block for as long as the device does. */
-  #measure(key: string, capacityBytes: number): void {
-    if (this.#isMeasuring || key === this.#measuredAt || capacityBytes === 0) return;
+  #need(capacityBytes: number): Readonly<{ usedBytes: number; wantedBytes: number }> {
+    const latest = this.#measurements.at(-1);
+    if (latest?.capacityBytes !== capacityBytes) return { usedBytes: 0, wantedBytes: 0 };
+    const { usedBytes, freeBytes } = latest;
+    const share = usedBytes / (usedBytes + freeBytes);
+    const needsSpace = share >= GROWTH_THRESHOLD;
+    const rounded = Math.ceil((Math.ceil(share * USAGE_STEPS) / USAGE_STEPS) * capacityBytes);
+    const addedBytes = usedBytes - Math.min(...this.#measurements.map((each) => each.usedBytes));
+    const margin = marginFor(this.#deps.diskFreeBytes(), addedBytes / (RATE_WINDOW_MS / 1_000));
+    const wantedBytes = Math.ceil((capacityBytes - freeBytes + margin) / GIB) * GIB;
+    return {
+      usedBytes: needsSpace ? rounded : 0,
+      wantedBytes: freeBytes < margin ? wantedBytes : 0,
+    };
+  }
+
+  async #measure(capacityBytes: number): Promise<void> {
+    const { meter, clock, log } = this.#deps;
+    if (capacityBytes === 0) return;
     this.#isMeasuring = true;
-    void this.#deps.meter
-      .usedShare()
-      .then((share) => {
-        [this.#usedShare, this.#measuredAt] = [share, key];
-      })
-      .catch((error: unknown) => {
-        this.#deps.log.debug('cannot measure a volume', { error: messageOf(error) });
-      })
-      .finally(() => {
-        this.#isMeasuring = false;
-      });
+    try {
+      const space = await meter.space();
+      const atMs = clock.monotonicMs();
+      const recent = this.#measurements.filter((each) => atMs - each.atMs <= RATE_WINDOW_MS);
+      this.#measurements = [...recent, { ...space, capacityBytes, atMs }];
+    } catch (error) {
+      log.debug('cannot measure a volume', { error: messageOf(error) });
+    } finally {
+      this.#isMeasuring = false;
+    }
   }
 }

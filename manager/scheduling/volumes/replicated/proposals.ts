@@ -15,7 +15,7 @@ import { PROPOSALS } from '../../../../shared/replication/types.ts';
 import { invalid } from '../../../model/errors.ts';
 import type { ReadView, Writer } from '../../../store/types.ts';
 import { settlePromotion } from './promotion.ts';
-import { knownStates, newSecret, recordActions } from './records.ts';
+import { knownStates, MAX_SIZE_BYTES, newSecret, recordActions, roundSize } from './records.ts';
 
 const MAX_ERROR_CHARACTERS = 500;
 
@@ -63,15 +63,21 @@ function outcomeOf(
   if (proposal.kind === 'error') return { record: withError(record, nodeId, proposal.error) };
   if (proposal.kind === 'usage') {
     if (record.primary !== nodeId) return { rejected: 'the node is not the primary' };
-    const { usedBytes = 0, isStalled = false } = proposal.usage ?? {};
+    const { usedBytes = 0, wantedBytes = 0, isStalled = false } = proposal.usage ?? {};
     // A node cannot make a volume grow by more than its own size in one step.
-    const usage = { nodeId, usedBytes: Math.min(usedBytes, record.sizeBytes), isStalled };
+    const usage = {
+      nodeId,
+      usedBytes: Math.min(usedBytes, record.sizeBytes),
+      wantedBytes,
+      isStalled,
+    };
     return { record: { ...record, usage } };
   }
   if (proposal.kind === 'state') return withState(view, record, nodeId, proposal.state);
   const kind = PROPOSALS.find((known) => known === proposal.kind);
   if (kind === undefined) throw invalid('unknown kind of replication proposal');
-  const request = { kind, nodeId, epoch: proposal.epoch };
+  const deviceBytes = roundSize(Math.min(proposal.deviceBytes ?? 0, MAX_SIZE_BYTES));
+  const request = { kind, nodeId, epoch: proposal.epoch, deviceBytes };
   const outcome = applyProposal(record, request, () => newSecret(random));
   if ('rejected' in outcome) return outcome;
   return { record: settlePromotion(record, outcome.record, request, random) };

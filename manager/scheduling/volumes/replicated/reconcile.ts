@@ -5,11 +5,7 @@ import { NodeAvailability } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
 import { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
-import {
-  GROWTH_THRESHOLD,
-  isAutoReplicated,
-  sizeForUse,
-} from '../../../../shared/model/volume/auto-replication.ts';
+import { isAutoReplicated, wantedSize } from '../../../../shared/model/volume/auto-replication.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { type Facts, plan, planDeletion } from '../../../../shared/replication/plan.ts';
 import { holdersOf, isTrusted, peerOf } from '../../../../shared/replication/record.ts';
@@ -21,6 +17,7 @@ import { openReplacements } from '../../../model/volumes/replacements.ts';
 import { removeAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { misfitOf, NO_MISFIT } from './companions.ts';
+import { canGrowAlone, growingNodes } from './degraded-growth.ts';
 import { addressOf, bestNode, freeBytes, hasWireguard } from './placement.ts';
 import { problemOf } from './problem.ts';
 import { cancelPromotion } from './promotion.ts';
@@ -100,6 +97,7 @@ function factsOf(context: Context, volume: Volume, record: Replication): Facts {
       view.get('node', id)?.spec?.availability === NodeAvailability.DRAIN ||
       isMisplaced(id),
     candidate: (remaining) => candidate(remaining)?.id,
+    canGrowAlone: () => canGrowAlone(view, record),
     newSecret: () => newSecret(random),
   };
 }
@@ -111,16 +109,14 @@ function isAbandoned(view: ReadView, { stagedFor }: Volume): boolean {
 
 /** Returns the size that a volume of `x-replicate` grows to, as far as its limit and the space on both nodes allow. */
 function automaticSize(view: ReadView, { spec }: Volume, record: Replication): number | undefined {
-  const { sizeBytes, capacityBytes, usage, copies } = record;
+  const { sizeBytes, capacityBytes } = record;
   if (spec === undefined || !isAutoReplicated(spec.labels) || capacityBytes < sizeBytes)
     return undefined;
-  if (usage === undefined || usage.usedBytes < GROWTH_THRESHOLD * sizeBytes) return undefined;
-  const free = copies.flatMap((id) => {
-    const node = view.get('node', id);
-    return node ? freeBytes(view, node, spec) : [];
-  });
+  const wanted = wantedSize(record, spec.limitBytes);
+  if (wanted <= sizeBytes) return undefined;
+  const free = growingNodes(view, record).map((node) => freeBytes(view, node, spec));
   const affordable = sizeBytes + Math.floor(Math.min(...free) / MIN_GROWTH) * MIN_GROWTH;
-  const size = Math.min(sizeForUse(usage.usedBytes, spec.limitBytes), affordable, MAX_SIZE_BYTES);
+  const size = Math.min(wanted, affordable, MAX_SIZE_BYTES);
   return size > spec.requiredBytes ? size : undefined;
 }
 

@@ -49,6 +49,10 @@ export interface Replication {
   usage?:
     | ReplicationUsage
     | undefined;
+  /** A size that a device has or can get without its peer. A smaller copy has to grow before it connects. */
+  deviceBytes?:
+    | number
+    | undefined;
   /** The last state that the node of each copy has reported. A change does not increment `epoch`. */
   states: { [key: string]: ReplicationCopyState };
   /** The record before an operator's promotion, without its secret. It is restored unless the node in `forced` accepts. */
@@ -87,6 +91,8 @@ export interface ReplicationUsage {
   usedBytes: number;
   /** True while the device has requests in flight, and has completed none for a minute. */
   isStalled: boolean;
+  /** The size that would restore the margin of free space, or 0 while the volume has that margin. */
+  wantedBytes?: number | undefined;
 }
 
 /** Whether a node can hold copies of replicated volumes. */
@@ -116,6 +122,10 @@ export interface ReplicationProposal {
   /** For the kind `usage`. */
   usage?:
     | ReplicationUsage
+    | undefined;
+  /** The size of the node's device. The kind `enlarged` requires it. */
+  deviceBytes?:
+    | number
     | undefined;
   /** For the kind `state`. */
   state?: ReplicationCopyState | undefined;
@@ -154,6 +164,7 @@ function createBaseReplication(): Replication {
     errors: {},
     encrypted: false,
     usage: undefined,
+    deviceBytes: undefined,
     states: {},
     beforePromotion: undefined,
   };
@@ -226,6 +237,9 @@ export const Replication: MessageFns<Replication> = {
     }
     if (message.usage !== undefined) {
       ReplicationUsage.encode(message.usage, writer.uint32(178).fork()).join();
+    }
+    if (message.deviceBytes !== undefined) {
+      writer.uint32(184).int64(message.deviceBytes);
     }
     globalThis.Object.entries(message.states).forEach(([key, value]: [string, ReplicationCopyState]) => {
       Replication_StatesEntry.encode({ key: key as any, value }, writer.uint32(242).fork()).join();
@@ -431,6 +445,14 @@ export const Replication: MessageFns<Replication> = {
             message.usage = ReplicationUsage.decode(reader, reader.uint32());
             continue;
           }
+          case 23: {
+            if (tag !== 184) {
+              break;
+            }
+
+            message.deviceBytes = longToNumber(reader.int64());
+            continue;
+          }
           case 30: {
             if (tag !== 242) {
               break;
@@ -507,6 +529,7 @@ export const Replication: MessageFns<Replication> = {
     message.usage = (object.usage !== undefined && object.usage !== null)
       ? ReplicationUsage.fromPartial(object.usage)
       : undefined;
+    message.deviceBytes = object.deviceBytes ?? undefined;
     message.states = (globalThis.Object.entries(object.states ?? {}) as [string, ReplicationCopyState][]).reduce(
       (acc: { [key: string]: ReplicationCopyState }, [key, value]: [string, ReplicationCopyState]) => {
         if (value !== undefined) {
@@ -830,7 +853,7 @@ export const ReplicationCopyState: MessageFns<ReplicationCopyState> = {
 };
 
 function createBaseReplicationUsage(): ReplicationUsage {
-  return { nodeId: "", usedBytes: 0, isStalled: false };
+  return { nodeId: "", usedBytes: 0, isStalled: false, wantedBytes: undefined };
 }
 
 export const ReplicationUsage: MessageFns<ReplicationUsage> = {
@@ -843,6 +866,9 @@ export const ReplicationUsage: MessageFns<ReplicationUsage> = {
     }
     if (message.isStalled !== false) {
       writer.uint32(24).bool(message.isStalled);
+    }
+    if (message.wantedBytes !== undefined) {
+      writer.uint32(32).int64(message.wantedBytes);
     }
     return writer;
   },
@@ -884,6 +910,14 @@ export const ReplicationUsage: MessageFns<ReplicationUsage> = {
             message.isStalled = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.wantedBytes = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -904,6 +938,7 @@ export const ReplicationUsage: MessageFns<ReplicationUsage> = {
     message.nodeId = object.nodeId ?? "";
     message.usedBytes = object.usedBytes ?? 0;
     message.isStalled = object.isStalled ?? false;
+    message.wantedBytes = object.wantedBytes ?? undefined;
     return message;
   },
 };
@@ -1012,7 +1047,7 @@ export const ReplicationSupport: MessageFns<ReplicationSupport> = {
 };
 
 function createBaseReplicationProposal(): ReplicationProposal {
-  return { volumeId: "", epoch: 0, kind: "", error: "", usage: undefined, state: undefined };
+  return { volumeId: "", epoch: 0, kind: "", error: "", usage: undefined, deviceBytes: undefined, state: undefined };
 }
 
 export const ReplicationProposal: MessageFns<ReplicationProposal> = {
@@ -1031,6 +1066,9 @@ export const ReplicationProposal: MessageFns<ReplicationProposal> = {
     }
     if (message.usage !== undefined) {
       ReplicationUsage.encode(message.usage, writer.uint32(42).fork()).join();
+    }
+    if (message.deviceBytes !== undefined) {
+      writer.uint32(48).int64(message.deviceBytes);
     }
     if (message.state !== undefined) {
       ReplicationCopyState.encode(message.state, writer.uint32(82).fork()).join();
@@ -1091,6 +1129,14 @@ export const ReplicationProposal: MessageFns<ReplicationProposal> = {
             message.usage = ReplicationUsage.decode(reader, reader.uint32());
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.deviceBytes = longToNumber(reader.int64());
+            continue;
+          }
           case 10: {
             if (tag !== 82) {
               break;
@@ -1123,6 +1169,7 @@ export const ReplicationProposal: MessageFns<ReplicationProposal> = {
     message.usage = (object.usage !== undefined && object.usage !== null)
       ? ReplicationUsage.fromPartial(object.usage)
       : undefined;
+    message.deviceBytes = object.deviceBytes ?? undefined;
     message.state = (object.state !== undefined && object.state !== null)
       ? ReplicationCopyState.fromPartial(object.state)
       : undefined;

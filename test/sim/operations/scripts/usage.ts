@@ -55,8 +55,12 @@ class Device {
           reads: 0,
           writes: this.#writes,
         }),
-        usedShare: async () => this.usedBytes / this.record.capacityBytes,
+        space: async () => ({
+          usedBytes: this.usedBytes,
+          freeBytes: this.record.capacityBytes - this.usedBytes,
+        }),
       },
+      diskFreeBytes: () => 0,
       mounted: () =>
         world.host(nodeId).isConnected && this.record.primary === nodeId ? this.record : undefined,
       propose: (proposal, signal) =>

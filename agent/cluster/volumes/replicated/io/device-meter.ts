@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
+import { statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { DeviceMeter } from '../ports.ts';
-import { tool } from './tool.ts';
 
 /** Returns the meter of the copy that has `directory` in the run directory. */
 export function deviceMeter(directory: string): DeviceMeter {
@@ -11,12 +11,11 @@ export function deviceMeter(directory: string): DeviceMeter {
       const fields = numbersIn(readFileSync(`/sys/block/drbd${minor}/stat`, 'utf8'));
       return { reads: fields[0] ?? 0, writes: fields[4] ?? 0, inFlight: fields[8] ?? 0 };
     },
-    async usedShare() {
-      const args = ['--file-system', '--format', '%a %b %d %c', join(directory, 'current/')];
-      const [freeBlocks = 0, blocks = 1, freeInodes = 0, inodes = 1] = numbersIn(
-        await tool('stat', args, { untimed: true }),
-      );
-      return 1 - Math.min(freeBlocks / blocks, freeInodes / inodes);
+    async space() {
+      // ext4 serves this call from memory, so it does not block while I/O is frozen.
+      const { bavail, blocks, bsize, ffree, files } = await statfs(join(directory, 'current/'));
+      const freeBytes = Math.min(bavail, (blocks * ffree) / files) * bsize;
+      return { usedBytes: blocks * bsize - freeBytes, freeBytes };
     },
   };
 }

@@ -1,4 +1,5 @@
 // The commands of DRBD 8.4. They take every option as an argument, so no configuration file is involved.
+import { readFile, writeFile } from 'node:fs/promises';
 import { type Connection, parseConnection, parseResources } from '../kernel-state.ts';
 import type { BackingDevices } from '../ports.ts';
 import { tool } from './tool.ts';
@@ -10,6 +11,8 @@ const DISK_OPTIONS = [
   '--c-fill-target=2048s',
   '--c-min-rate=4096k',
 ];
+/** A resync sends no block of 64 KiB that has only zeros, and the receiver zeroes it instead. With LVM, fstrim would then write zeros too. */
+const SKIP_ZEROS_OPTIONS = ['--rs-discard-granularity=65536', '--discard-zeroes-if-aligned=no'];
 /** A silent peer is detected after at most 5 s. The two timeouts are in tenths of a second. */
 const NET_OPTIONS = [
   '--protocol=C',
@@ -49,17 +52,33 @@ export async function attach(
   minor: number,
   devices: BackingDevices,
   sizeBytes: number,
+  usesFiles: boolean,
 ): Promise<void> {
   await drbdmeta(minor, devices, 'apply-al');
-  await drbdsetup(
-    'attach',
+  const args = [
     minor,
     devices.data,
     devices.metadata,
     'flexible',
     sizeOption(sizeBytes),
     ...DISK_OPTIONS,
-  );
+  ];
+  if (!usesFiles) return drbdsetup('attach', ...args);
+  await drbdsetup('attach', ...args, ...SKIP_ZEROS_OPTIONS);
+  await disableDiscards(minor);
+}
+
+/** Keeps fstrim from releasing the space of a file. Before Linux 6.9, DRBD resets the limit at each connection and resize. */
+export async function disableDiscards(minor: number): Promise<void> {
+  const path = `/sys/block/drbd${minor}/queue/discard_max_bytes`;
+  // In later kernels, a write would wait for frozen I/O.
+  if (Number(await readFile(path, 'utf8')) > 0) await writeFile(path, '0');
+}
+
+/** DRBD would truncate the device if `sizeBytes` were less than its size. The added space must be zeroed on both copies. */
+export async function resize(minor: number, sizeBytes: number, isAlone: boolean): Promise<void> {
+  const alone = isAlone ? ['--assume-peer-has-space'] : [];
+  await drbdsetup('resize', minor, sizeOption(sizeBytes), '--assume-clean', ...alone);
 }
 
 export async function connect(
@@ -76,6 +95,6 @@ export async function connect(
 }
 
 /** Without this option, DRBD would use all of the backing device, including a part that has not been zeroed yet. */
-export function sizeOption(sizeBytes: number): string {
+function sizeOption(sizeBytes: number): string {
   return `--size=${sizeBytes / 512}s`;
 }

@@ -26,9 +26,13 @@ export async function freeInDirectory(directory: string, pressure: PressureSetti
 
 /** Stores a copy in two preallocated files, on loop devices with direct I/O. */
 export class FileStore implements BackingStore {
+  readonly usesFiles = true;
   readonly #parent: string;
   readonly #directory: string;
   readonly #files: BackingDevices;
+  #reallocation: Promise<void> | undefined;
+  /** The size of the holes that the last reallocation left. Some file systems, such as ZFS, cannot preallocate. */
+  #lastingHoleBytes = 0;
 
   constructor(parent: string, volumeId: string) {
     this.#parent = parent;
@@ -77,6 +81,24 @@ export class FileStore implements BackingStore {
     await this.commit(toBytes);
   }
 
+  /** A loop device zeroes a range by punching a hole. ext4 requests that for new inode tables, and DRBD in a resync. */
+  async reallocate(): Promise<void> {
+    if (this.#reallocation !== undefined) return;
+    this.#reallocation = this.#fillHoles();
+    await this.#reallocation.finally(() => {
+      this.#reallocation = undefined;
+    });
+  }
+
+  async #fillHoles(): Promise<void> {
+    const { data } = this.#files;
+    const { size, blocks } = await stat(data);
+    const holeBytes = size - blocks * 512;
+    if (holeBytes <= 0 || holeBytes === this.#lastingHoleBytes) return;
+    await tool('fallocate', ['--length', size, data], { untimed: true });
+    if ((await stat(data)).blocks === blocks) this.#lastingHoleBytes = holeBytes;
+  }
+
   async open(): Promise<BackingDevices> {
     const attach = async (file: string) =>
       (await loopDevices(file))[0] ??
@@ -94,6 +116,7 @@ export class FileStore implements BackingStore {
     await requireResponding(this.#parent);
     await stat(this.#parent);
     if ((await lookUpPath(this.#directory)) === undefined) return;
+    await Promise.allSettled([this.#reallocation]); // fallocate would create the file again.
     await removeDurably(join(this.#directory, 'size'));
     await this.close();
     await removeDurably(this.#directory);

@@ -34,22 +34,13 @@ export class FileSystem {
       allowed: [2],
     });
     if (type.trim() !== '') return;
+    // A volume of small files is twice as large as its data, so it needs an inode for every two blocks.
+    const options = ['-q', '-T', 'default', '-b', 4096, '-i', 8192, '-m', 0];
     // The device is zeroed, so the journal needs no initialization. A discard would undo the preallocation of a file.
-    const options = [
-      '-q',
-      '-T',
-      'default',
-      '-b',
-      4096,
-      // A volume of small files is twice as large as its data, so it needs an inode for every two blocks.
-      '-i',
-      8192,
-      '-m',
-      0,
-      '-E',
-      'nodiscard,lazy_journal_init=1',
-    ];
-    await tool('mkfs.ext4', [...options, device], untimed);
+    const extended = 'nodiscard,lazy_journal_init=1';
+    const run = (list: string) => tool('mkfs.ext4', [...options, '-E', list, device], untimed);
+    // e2fsprogs rejects this option before 1.47. The kernel then zeroes the inode tables in the background.
+    await run(`${extended},assume_storage_prezeroed=1`).catch(() => run(extended));
   }
 
   async mount(minor: number): Promise<void> {

@@ -43,7 +43,12 @@ export class HostReplication {
       hasLeftovers: () => namesIn(this.#deps.paths.replicatedRun).length > 0,
       open: async (onChange) => {
         const { openCopies } = await import('./open-copies.ts');
-        const { copies, standby } = openCopies(this.#deps, onChange, () => this.#refresh.abort());
+        const { copies, standby } = openCopies(
+          this.#deps,
+          onChange,
+          () => this.#refresh.abort(),
+          () => this.#support,
+        );
         this.#standby = standby;
         return copies;
       },

@@ -1,7 +1,7 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import type { Replication } from '../../../../../shared/gen/shoal/v1/replication.ts';
-import { peerOf } from '../../../../../shared/replication/record.ts';
+import { minimumSize, peerOf } from '../../../../../shared/replication/record.ts';
 import type { Command } from '../../../../../shared/replication/types.ts';
 import { type Connection, type KernelState, stateOf } from '../kernel-state.ts';
 import { drbdAddress, linkOf } from '../link.ts';
@@ -10,11 +10,12 @@ import type { BackingStore, CopyDevice, CopyState } from '../ports.ts';
 import {
   attach,
   connect,
+  disableDiscards,
   drbdmeta,
   drbdsetup,
   readConnection,
   readResources,
-  sizeOption,
+  resize,
 } from './drbd.ts';
 import { FileSystem } from './file-system.ts';
 import type { PeerFile } from './peer-file.ts';
@@ -109,17 +110,21 @@ export class LinuxCopy implements CopyDevice {
       unmount: () => fileSystem.unmount(),
       kill: () => fileSystem.killUsers(this.#minor()),
       'resume-io': () => drbdsetup('resume-io', this.#minor()),
-      grow: async () => {
-        await drbdsetup('resize', this.#minor(), sizeOption(sizeBytes), '--assume-clean');
-        // resize2fs fails unless the device has reached the size.
-        await fileSystem.grow(this.#minor(), sizeBytes);
-      },
+      resize: () => this.#resize(sizeBytes, false),
+      'resize-alone': () => this.#resize(deviceBytes(minimumSize(record)), true),
+      grow: () => fileSystem.grow(this.#minor(), sizeBytes),
     };
     return commands[command]();
   }
 
   expose(): Promise<string> {
     return this.#fileSystem.expose();
+  }
+
+  async reallocate(): Promise<void> {
+    const { store } = this.#deps;
+    const minor = this.#kernel?.minor;
+    await Promise.all([store.reallocate(), store.usesFiles && minor && disableDiscards(minor)]);
   }
 
   async forget(): Promise<void> {
@@ -158,16 +163,24 @@ export class LinuxCopy implements CopyDevice {
   async #attach({ minor }: Replication): Promise<void> {
     mkdirSync(this.#deps.directory, { recursive: true, mode: 0o700 });
     try {
-      const devices = await this.#deps.store.open();
-      if (this.#kernel === undefined)
-        await drbdsetup('new-resource', this.#name, '--on-no-data-accessible=io-error');
+      const { store } = this.#deps;
+      // A resource remembers the size of a peer that it has refused, and then rejects its own, larger disk.
+      if (this.#kernel !== undefined) await drbdsetup('down', this.#name);
+      const devices = await store.open();
+      await drbdsetup('new-resource', this.#name, '--on-no-data-accessible=io-error');
       // `new-minor` fails if another resource has the minor.
-      if (this.#kernel?.minor === undefined) await drbdsetup('new-minor', this.#name, minor, 0);
-      await attach(this.#kernel?.minor ?? minor, devices, await this.#size());
+      await drbdsetup('new-minor', this.#name, minor, 0);
+      await attach(minor, devices, await this.#size(), store.usesFiles);
     } catch (error) {
       this.#backingBytes = undefined; // The disk may be gone.
       throw error;
     }
+  }
+
+  async #resize(sizeBytes: number, isAlone: boolean): Promise<void> {
+    if (sizeBytes < (this.#kernel?.sizeBytes ?? 0))
+      throw new ShoalError('internal', `refusing to shrink DRBD resource ${this.#name}`);
+    await resize(this.#minor(), sizeBytes, isAlone);
   }
 
   async #connect(record: Replication, discard: boolean): Promise<void> {

@@ -23,6 +23,7 @@ export async function freeInGroup(group: string): Promise<number> {
 
 /** Stores a copy in two logical volumes. A tag records the size that has been zeroed, so the state stays with the data. */
 export class LvmStore implements BackingStore {
+  readonly usesFiles = false;
   readonly #group: string;
   readonly #names: BackingDevices;
 
@@ -88,6 +89,10 @@ export class LvmStore implements BackingStore {
     const endBytes = Math.min(toBytes, fromBytes + EXTEND_STEP_BYTES);
     await this.#zero(data, fromBytes, endBytes - fromBytes);
     await this.commit(endBytes, fromBytes);
+  }
+
+  async reallocate(): Promise<void> {
+    // A logical volume keeps its extents.
   }
 
   async open(): Promise<BackingDevices> {

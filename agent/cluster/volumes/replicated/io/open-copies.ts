@@ -15,7 +15,12 @@ import { managerCalls } from './managers.ts';
 import { PeerFile } from './peer-file.ts';
 import type { ReplicationDeps } from './replication-deps.ts';
 
-export function openCopies(deps: ReplicationDeps, onChange: () => void, onAllocation: () => void) {
+export function openCopies(
+  deps: ReplicationDeps,
+  onChange: () => void,
+  onAllocation: () => void,
+  support: () => ReplicationSupport,
+) {
   const { nodeId, paths, settings, clock, log } = deps;
   const managers = managerCalls(deps.identity, deps.managers);
   const standby = new StandbyImages({
@@ -45,6 +50,7 @@ export function openCopies(deps: ReplicationDeps, onChange: () => void, onAlloca
         onAllocation,
       }),
     meter: (volumeId) => deviceMeter(join(paths.replicatedRun, volumeId)),
+    storeFreeBytes: () => Math.max(0, support().freeBytes - (support().reservedBytes ?? 0)),
     propose: managers.propose,
     onAssigned: () => standby.refresh(),
     onChange,

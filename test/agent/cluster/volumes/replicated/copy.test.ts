@@ -37,6 +37,7 @@ function setUp(record = RECORD) {
     peerRole: 'Secondary',
     peerDisk: 'UpToDate',
     suspended: false,
+    sizeBytes: 100,
   };
   const host = {
     mounted: true,
@@ -79,6 +80,7 @@ function setUp(record = RECORD) {
         // A command without an effect never ends.
         await (effects[command]?.() ?? new Promise(() => undefined));
       },
+      reallocate: async () => undefined,
       expose: async () => '/data',
       forget: async () => void steps.push('forget'),
     },

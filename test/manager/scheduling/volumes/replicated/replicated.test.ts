@@ -16,6 +16,7 @@ import { createAction, removeAction, updateAction } from '../../../../../manager
 import {
   Node,
   NodeAvailability,
+  NodeRole,
   NodeState,
   Volume,
   VolumeClaim,
@@ -31,6 +32,7 @@ import { VOLUME_REPLICATE_LABEL } from '../../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../../shared/log.ts';
 import { decide } from '../../../../../shared/replication/decide.ts';
 import { afterRollback } from '../../../../../shared/replication/transitions.ts';
+import { FEATURES } from '../../../../../shared/version-gates/table.ts';
 import { settle } from '../../../../support/manual-clock.ts';
 import { storeFixture } from '../../../../support/store.ts';
 
@@ -289,6 +291,7 @@ for (const disk of ['Inconsistent', 'Diskless'] as const) {
       peerRole: 'Unknown',
       peerDisk: 'DUnknown',
       suspended: false,
+      sizeBytes: GIB,
     } as const;
     const observed = {
       backingBytes: GIB,
@@ -435,6 +438,33 @@ test('a volume of x-replicate grows with its use, up to its limit and the space 
     const usage = { nodeId: 'a', usedBytes: Math.round(usedGib * GIB), isStalled: false };
     await write(updateAction('volume', { ...volume(), spec, replication: { ...record(), usage } }));
     t.is(record().sizeBytes / GIB, expectedGib, JSON.stringify({ usedGib, freeGib, limitGib }));
+  }
+});
+
+test('a volume grows without a lost copy, unless that node or a manager is older', async (t) => {
+  const withFeatures = (one: Node, features: readonly string[] = FEATURES) =>
+    Node.fromPartial({ ...one, description: { ...one.description, features: [...features] } });
+  const small = node('b', { freeBytes: GIB });
+  const manager = Node.fromPartial({ id: 'm', spec: { role: NodeRole.MANAGER } });
+  const cases = [
+    { others: [withFeatures(small)], sizeBytes: 3 * GIB, deviceBytes: 3 * GIB },
+    { others: [small], sizeBytes: 2 * GIB, deviceBytes: undefined },
+    { others: [withFeatures(small), manager], sizeBytes: 2 * GIB, deviceBytes: undefined },
+  ];
+  for (const { others, ...expected } of cases) {
+    const { write, volume, record, propose, claim, down } = await start(t, [
+      withFeatures(node('a')),
+      ...others,
+    ]);
+    await propose('b', 'extended');
+    await claim('a');
+    await down('b');
+    await propose('a', 'fence');
+    const spec = { ...SPEC, labels: { [VOLUME_REPLICATE_LABEL]: 'true' } };
+    const usage = { nodeId: 'a', usedBytes: 0, wantedBytes: 3 * GIB, isStalled: false };
+    await write(updateAction('volume', { ...volume(), spec, replication: { ...record(), usage } }));
+    await propose('a', 'extended');
+    t.like(record(), expected);
   }
 });
 

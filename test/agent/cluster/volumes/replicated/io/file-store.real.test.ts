@@ -7,7 +7,7 @@ import { FileStore } from '../../../../../../agent/cluster/volumes/replicated/io
 import { tool } from '../../../../../../agent/cluster/volumes/replicated/io/tool.ts';
 import { MIB } from '../../../../../../agent/cluster/volumes/replicated/names.ts';
 
-test('a copy in files is created once, grows, and is removed alone', async (t) => {
+test('a copy in files is created once, grows, stays allocated, and is removed alone', async (t) => {
   const parent = await mkdtemp(join(tmpdir(), 'drbd-'));
   const store = new FileStore(parent, 'v');
   t.teardown(async () => {
@@ -26,6 +26,11 @@ test('a copy in files is created once, grows, and is removed alone', async (t) =
   await store.extend(4 * MIB, 8 * MIB);
   t.is(await store.size(), 8 * MIB);
   t.is(Number(await tool('blockdev', ['--getsize64', devices.data])), 8 * MIB);
+  const allocatedBytes = async () => (await stat(join(parent, 'shoal-v/data'))).blocks * 512;
+  await tool('blkdiscard', ['--force', devices.data]);
+  t.true((await allocatedBytes()) < MIB);
+  await store.reallocate();
+  t.true((await allocatedBytes()) >= 8 * MIB);
   await store.close();
   t.is(await tool('losetup', ['--associated', join(parent, 'shoal-v/data')]), '');
   t.is(await store.size(), 8 * MIB);
