@@ -1,4 +1,5 @@
 // The rule about tasks that wait for their data.
+
 import { humanDuration } from '../../shared/docker/duration.ts';
 import {
   type Node,
@@ -8,6 +9,7 @@ import {
   type Task,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { isOnNode } from '../../shared/model/service/task-state.ts';
+import { retiredText } from '../../shared/reasons/text.ts';
 import { displayName } from '../model/find.ts';
 import { meets } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
@@ -56,7 +58,7 @@ function retiredFinding(view: ReadView, service: Service): Finding | undefined {
   const { identity, copy } = mount;
   const node = hostnameOf(view, copy.nodeIds[0] ?? '');
   return {
-    cause: `the service mounts ${copy.source}, which lacks later writes, because its data was copied to ${identity.name}`,
+    cause: `the service mounts outdated data: ${retiredText(copy.source, identity.name)}`,
     remedy: `deploy the service with ${identity.name} to use the current data, or run "shoal volume use ${copy.source} ${node}" to return to the earlier data`,
   };
 }

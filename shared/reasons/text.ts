@@ -89,7 +89,7 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
       ? 'waiting for the update, because the data was carried over to another volume'
       : 'waiting while the data is carried over to another volume',
   'data-retired': ({ source, current, node }) =>
-    `${source} lacks later writes, because its data was copied to ${current}: deploy the service with ${current}, or return to the earlier data with "shoal volume use ${source} ${node}"`,
+    `${retiredText(source, current)}: deploy the service with ${current}, or return to the earlier data with "shoal volume use ${source} ${node}"`,
   'held-for-replacement': ({ volume, problem }) =>
     `waiting while the content of volume ${volume} is replaced${problem ? `: ${problem}` : ''}`,
   'held-for-recovery': ({ hold }) =>
@@ -261,4 +261,9 @@ function foreignPathText({
   isNested,
 }: Readonly<{ path: string; isNested: boolean }>): string {
   return `another stack writes to ${isNested ? 'a directory above or below ' : ''}${path}, and a second writer can corrupt it: use another path or an ordinary named volume, or mount it read-only`;
+}
+
+/** Describes why the original of a transfer is outdated. */
+export function retiredText(source: string, current: string): string {
+  return `${source} lacks later writes, because its data was copied to ${current}`;
 }

@@ -19,6 +19,7 @@ import type { Finding } from '../../../shared/project/changes/findings.ts';
 import { findingText } from '../../../shared/project/changes/text.ts';
 import { absolutePath } from '../../../shared/project/compose/paths.ts';
 import { isAvailabilityRefusal } from '../../../shared/reasons/read.ts';
+import { retiredText } from '../../../shared/reasons/text.ts';
 import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import { isSuperseded } from '../../../shared/volumes/retired-copies.ts';
 import { isDown, meets } from '../../model/nodes/node-state.ts';
@@ -217,7 +218,7 @@ function carriesOf(
   );
   if (retired !== undefined) {
     const { copy, identity } = retired;
-    return `${copy.source} lacks later writes, because its data was copied to ${identity.name}. Deploy ${former.name} with ${identity.name} first, or choose the earlier data with "shoal volume use ${copy.source} ${hostnameOf(view, copy.nodeIds[0] ?? '')}"`;
+    return `${retiredText(copy.source, identity.name)}. Deploy ${former.name} with ${identity.name} first, or choose the earlier data with "shoal volume use ${copy.source} ${hostnameOf(view, copy.nodeIds[0] ?? '')}"`;
   }
   const problem = sites.map((site) => siteProblem(view, site, taker, path)).find(Boolean);
   if (problem !== undefined) return problem;

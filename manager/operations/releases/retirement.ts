@@ -1,4 +1,5 @@
 // Moves the identity of carried data to its new volume, in the transaction that gives a service that volume.
+
 import { dataKeyOf } from '../../../shared/backups/names.ts';
 import {
   CarryPhase,
@@ -15,6 +16,7 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { isBindVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import type { Facts } from '../../../shared/project/changes/facts.ts';
+import { retiredText } from '../../../shared/reasons/text.ts';
 import { CONTENT_PATH } from '../../../shared/shipped/archive.ts';
 import { kindOf } from '../../model/services/releases.ts';
 import {
@@ -176,11 +178,7 @@ export function retiredReturns(view: ReadView, entries: readonly Entry[], carrie
     filled.includes(source) ||
     replaced.some(({ from, to }) => from.name === name && to.name === source)
       ? []
-      : {
-          entry,
-          name,
-          text: `${source} lacks later writes, because its data was copied to ${name}`,
-        },
+      : { entry, name, text: retiredText(source, name) },
   );
 }
 
