@@ -1,5 +1,6 @@
 // Loses each node of a workload in turn, and replays the eighth day on the survivors.
-import type { Placement, Policy, Situation } from './policies.ts';
+import type { MemoryGrade } from '../../../shared/docker/api/server-loss.ts';
+import { gradesOf, type Placement, type Policy, shoal } from './policies.ts';
 import { LEARNING_STEPS } from './trace.ts';
 import { type Tenant, totalOf, type Workload } from './workload.ts';
 
@@ -7,8 +8,8 @@ import { type Tenant, totalOf, type Workload } from './workload.ts';
 const OVERLOAD_STEPS = 3;
 
 export type Loss = Readonly<{
-  /** Everything that the leader knows when the node is lost. A prediction must depend on nothing else. */
-  situation: Situation;
+  /** The product's prediction, which depends only on what the leader knows before the loss. */
+  grade: MemoryGrade | undefined;
   isOverloaded: boolean;
   /** True if even one node with the memory of both survivors would be overloaded. */
   isUnavoidable: boolean;
@@ -28,14 +29,14 @@ export function lossesOf(workload: Workload, policy: Policy, isRedeployed: boole
   const known = { ...workload, withoutCopy: nodesWithoutCopy(deployed, all), isMeasured: true };
   const withData = new Map([...deployed].filter(([{ hasData }]) => hasData));
   const before = isRedeployed ? policy({ ...known, nodeIds: all, running: withData }) : deployed;
-  return all.map((lostId) => {
+  const grades = policy === shoal ? gradesOf({ ...known, nodeIds: all, running: before }) : [];
+  return all.map((lostId, index) => {
     const nodeIds = all.filter((id) => id !== lostId);
     const running = new Map([...before].filter(([, id]) => id !== lostId));
-    const situation = { ...known, nodeIds, running };
-    const after = policy(situation);
+    const after = policy({ ...known, nodeIds, running });
     const bytesOf = (id: string) => capacities.get(id) ?? 0;
     return {
-      situation,
+      grade: grades[index],
       isOverloaded: nodeIds.some((id) =>
         overloads(
           tenants.filter((one) => after.get(one) === id),

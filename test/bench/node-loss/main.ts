@@ -1,4 +1,4 @@
-// Prints how often the loss of one of three nodes overloads a survivor. See docs/performance.md.
+// Prints how often the loss of one of three nodes overloads a survivor, and how well Shoal predicts that. See docs/performance.md.
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { type Loss, lossesOf } from './losses.ts';
@@ -37,19 +37,32 @@ console.log(
 const shareOf = (losses: readonly Loss[], key: 'isOverloaded' | 'isUnavoidable') =>
   losses.filter((loss) => loss[key]).length / losses.length;
 const percent = (share: number) => `${(100 * share).toFixed(1)}%`;
+const graded = new Map<string, Loss[]>();
 for (const [title, scenario] of Object.entries(SCENARIOS)) {
   const random = new SeededRandom(seed);
   const workloads = Array.from({ length }, () => drawWorkload(windows, scenario, random));
   const counted = workloads.flatMap((workload) => lossesOf(workload, swarmKit, false));
   const base = shareOf(counted, 'isOverloaded');
   const own = [false, true].map((isRedeployed) => {
-    const share = shareOf(
-      workloads.flatMap((workload) => lossesOf(workload, shoal, isRedeployed)),
-      'isOverloaded',
-    );
+    const losses = workloads.flatMap((workload) => lossesOf(workload, shoal, isRedeployed));
+    graded.set(title, [...(graded.get(title) ?? []), ...losses]);
+    const share = shareOf(losses, 'isOverloaded');
     return `${percent(share)} (${(share / base).toFixed(2)})`;
   });
   console.log(
     `| ${[title, percent(base), ...own, percent(shareOf(counted, 'isUnavoidable'))].join(' | ')} |`,
   );
+}
+
+console.log(`
+Share of the losses with each grade, and in parentheses the share of those that overload a survivor:
+| nodes, load | fits | may not fit at peaks | does not fit |
+|---|---|---|---|`);
+for (const [title, losses] of [...graded, ['All', [...graded.values()].flat()] as const]) {
+  const cells = (['fits', 'may-not-fit', 'does-not-fit'] as const).map((grade) => {
+    const own = losses.filter((loss) => loss.grade === grade);
+    const overloaded = own.length === 0 ? 'none' : percent(shareOf(own, 'isOverloaded'));
+    return `${percent(own.length / losses.length)} (${overloaded})`;
+  });
+  console.log(`| ${[title, ...cells].join(' | ')} |`);
 }

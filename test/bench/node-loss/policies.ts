@@ -1,11 +1,15 @@
 // The rankings that the benchmark compares.
+import { nodeLossOf } from '../../../manager/problems/server-loss.ts';
+import { LossCheck } from '../../../manager/scheduling/rebalancer/loss-fit.ts';
 import { groupOf } from '../../../manager/scheduling/scheduler/group.ts';
 import { Mirror } from '../../../manager/scheduling/scheduler/mirror.ts';
 import { relocate } from '../../../manager/scheduling/scheduler/relocation.ts';
 import { Store } from '../../../manager/store/store.ts';
 import { createAction, scaleDecisionAction } from '../../../manager/store/tables.ts';
+import type { MemoryGrade } from '../../../shared/docker/api/server-loss.ts';
 import { type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { nodeFixture, serviceFixture, taskOf, taskSpecFixture } from '../../support/objects.ts';
+import { lossSourceOf } from '../../support/server-loss.ts';
 import { applyDirect } from '../../support/store.ts';
 import { learnedSize, type Tenant, type Workload } from './workload.ts';
 
@@ -53,6 +57,13 @@ export const shoal: Policy = (situation) => {
   }
   return placement;
 };
+
+/** Returns the product's grade for the loss of each node, while all tenants run. */
+export function gradesOf(situation: Situation): (MemoryGrade | undefined)[] {
+  const source = lossSourceOf(storeOf(situation).store);
+  const check = new LossCheck(source.store, source.mirror);
+  return situation.nodeIds.map((id) => nodeLossOf(source, id, check).memory?.grade);
+}
 
 /** Returns the leader's store in a situation, and the tasks that need a node. */
 function storeOf({ capacities, tenants, nodeIds, running, withoutCopy, isMeasured }: Situation) {
