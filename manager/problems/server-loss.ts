@@ -16,7 +16,7 @@ import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { otherMembersOf } from '../model/services/availability-group.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
-import { nameOf } from '../model/volumes/locations/volume-set.ts';
+import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
 import { isConverting } from '../model/volumes/replacements.ts';
 import { LossCheck, type LossFit } from '../scheduling/rebalancer/loss-fit.ts';
 import { type Shortage, worstOf } from '../scheduling/rebalancer/memory-grade.ts';
@@ -52,7 +52,7 @@ type Plans = Readonly<{
   shortages: ReadonlyMap<string, Shortage>;
   /** The highest priority that would preempt other tasks after any loss. */
   preemptingPriority: number;
-  /** Why some nodes were not planned. */
+  /** Why no result is complete. */
   gap: string | undefined;
 }>;
 
@@ -62,6 +62,7 @@ const MAX_DOUBTS = 3;
 const SMALL_CLUSTER_NODES = 100;
 /** A request lets other work run after this time. */
 const TURN_MS = 20;
+const TOO_LARGE = 'the cluster is too large to check the room for this stack';
 const LOADING = 'the new leader is still reading the tasks';
 
 /** Returns the result for one stack, or for all that run something or have data, without the services that the caller cannot read. */
@@ -115,7 +116,10 @@ export function nodeLossOf(
   const facts = factsOf(store, new Map(fit && [[nodeId, fit]]));
   const records = store.byKey('location', 'node', nodeId);
   const volumes = store.byKey('volume', 'copy', nodeId).map(({ spec }) => spec?.name ?? '');
+  const runs = ({ id }: Service) =>
+    Iterator.from(store.tasksOfService(id)).some((task) => isActive(task) && task.status?.healthy);
   const related = [
+    ...[...store.all('service')].filter((service) => !runs(service)),
     ...[...store.tasksOfNode(nodeId)].flatMap(
       ({ serviceId }) => store.get('service', serviceId) ?? [],
     ),
@@ -123,7 +127,7 @@ export function nodeLossOf(
       services.flatMap((name) => store.byName('service', name) ?? []),
     ),
     ...volumes.flatMap((name) => store.byKey('service', 'volume', name)),
-    ...(Math.min(facts.proxies.length, facts.dns?.nodes.length ?? 2) === 1
+    ...([facts.proxies.length, facts.dns?.nodes.length].includes(1)
       ? store.byKey('service', 'route', ANY_ROUTE)
       : []),
   ];
@@ -138,7 +142,7 @@ export function nodeLossOf(
   const data = [...ties.flatMap((tie) => tie.data ?? []), ...unused];
   const doubts = [
     ...found.doubts.filter((one) => (one.nodeId ?? nodeId) === nodeId).map(({ text }) => text),
-    ...(mirror === undefined ? [LOADING] : []),
+    ...(node && !fit ? [mirror ? 'the cluster is too large to check for room' : LOADING] : []),
     ...((fit?.preemptingPriority ?? -Infinity) > -Infinity
       ? ['its tasks could preempt others']
       : []),
@@ -174,7 +178,8 @@ async function plansFor(
     const node = store.get('node', nodeId);
     if (node === undefined || isDown(node)) continue;
     const fit = check.fitOf(node);
-    if (fit === undefined) return { ...plans, gap: 'the cluster is too large to check for room' };
+    // Any node that was not planned could cause a preemption.
+    if (fit === undefined) return { ...plans, gap: mirror.hasPriorities ? TOO_LARGE : undefined };
     fits.set(nodeId, fit);
     plans.preemptingPriority = Math.max(plans.preemptingPriority, fit.preemptingPriority);
     for (const shortage of [check.presentShortage(node) ?? [], fit.shortages].flat())
@@ -186,7 +191,7 @@ async function plansFor(
 
 function ofStack(
   facts: Facts,
-  { shortages, preemptingPriority, gap }: Plans,
+  { shortages, preemptingPriority, ...plans }: Plans,
   mirror: Mirror | undefined,
   services: readonly Service[],
 ): Omit<StackServerLoss, 'stack'> | undefined {
@@ -199,6 +204,10 @@ function ofStack(
   const servers = [...Map.groupBy(ties, ({ nodeId }) => nodeId)]
     .map(([nodeId, own]) => serverOf(view, nodeId, own))
     .sort((a, b) => b.data.length - a.data.length || (a.hostname < b.hostname ? -1 : 1));
+  const isPlanned = members.every(({ tasks }) =>
+    tasks.every(({ nodeId }) => plans.fits.has(nodeId) || isDown(view.get('node', nodeId))),
+  );
+  const gap = plans.gap ?? (isPlanned ? undefined : TOO_LARGE);
   const shortage = worstOf(services.map(({ id }) => shortages.get(id)));
   const unmeasured = running.find(
     ({ id, spec }) =>

@@ -7,7 +7,7 @@ import {
   type Task,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { CRON_SCHEDULE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { isRunning } from '../../shared/model/replica/task.ts';
@@ -197,10 +197,12 @@ function possibleNodes({ schedulable }: Facts, { spec }: Service): Node[] {
 }
 
 /** The rules that do not depend on the other replicas. */
-function ofService(facts: Facts, { service, tasks, data, isMissing }: Member): (Tie | Doubt)[] {
+function ofService(facts: Facts, { service, data, isMissing }: Member): (Tie | Doubt)[] {
   const { view, needed } = facts;
   const name = nameOf(service);
-  const [only, second] = tasks.length > 0 ? [] : possibleNodes(facts, service);
+  const startsLater =
+    isMissing || replicasOf(service.spec) === 0 || service.spec?.labels[CRON_SCHEDULE_LABEL];
+  const [only, second] = startsLater ? possibleNodes(facts, service) : [];
   // A replicated volume continues with one copy only after the managers have recorded that.
   const holders = clusterMounts(service.spec?.task)
     .flatMap(({ source }) => view.byName('volume', source)?.replication?.copies ?? [])
@@ -213,6 +215,9 @@ function ofService(facts: Facts, { service, tasks, data, isMissing }: Member): (
     ...data
       .filter(({ nodeId }) => isDown(view.get('node', nodeId)))
       .map((one) => `${one.name} is on ${hostnameOf(view, one.nodeId)}, which is down`),
+    ...view
+      .byKey('location', 'service', name)
+      .flatMap(({ volume, move }) => (move ? `${volume} is moving to another server` : [])),
     ...(isHeld ? [`${name} cannot start a task until its data is in place`] : []),
     ...(isMissing && !isHeld ? [`${name} has no running task`] : []),
     ...mountDoubts(view, service, data),

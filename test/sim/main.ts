@@ -9,7 +9,7 @@
  * - `--cluster [--agents N]` runs a whole cluster with services, on one thread (`cluster/`).
  * - `--operations` overlaps the operator's operations on all leader loops, on one thread (`operations/`).
  * - `--data` searches the same cluster for commands that lose data (`operations/data/`).
- * - `--loss` compares the answer about the loss of a server with that loss (`operations/server-loss.ts`).
+ * - `--loss` compares the answer about the loss of a server with that loss (`operations/loss/run.ts`).
  */
 import { parseArgs } from 'node:util';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';

@@ -7,6 +7,8 @@ const MAX_PRIORITY = 1000;
 const MAX_PREEMPTED = 100;
 /** The default for the maximum number of tasks that one task can preempt. */
 export const DEFAULT_MAX_PREEMPTED = 3;
+export const PLACEMENT_ORDERS = ['spread', 'pack'] as const;
+export const VOLUME_POLICIES = ['follow', 'prefer', 'require', 'ignore'] as const;
 
 /**
  * The target of an affinity or anti-affinity rule. `service` can be the service itself. `subject` defines which nodes
@@ -18,13 +20,13 @@ export type PlacementRules = Readonly<{
   near: readonly Affinity[];
   apart: readonly Affinity[];
   /** The placement strategy. `pack` fills one node before it uses the next. */
-  order: 'spread' | 'pack';
+  order: (typeof PLACEMENT_ORDERS)[number];
   /** If no node has capacity for a task, it preempts tasks with a lower priority. */
   priority: number;
   /** Maximum number of tasks that one task can preempt. */
   displaces: number;
   /** How strongly a task is tied to the node that has its slot's local volumes. */
-  volume: 'follow' | 'prefer' | 'require' | 'ignore';
+  volume: (typeof VOLUME_POLICIES)[number];
   /** The services of a stack with the same group run on one node. Empty if the service is in no group. */
   group: string;
   /** The total reservations of the group, including its services that do not exist yet. */
@@ -48,7 +50,7 @@ const AFFINITY_SYNTAX =
 const PARSERS: LabelParser = {
   near: { read: parseAffinities, expected: AFFINITY_SYNTAX, otherwise: [] },
   apart: { read: parseAffinities, expected: AFFINITY_SYNTAX, otherwise: [] },
-  order: { read: oneOf('spread', 'pack'), expected: 'spread or pack', otherwise: 'spread' },
+  order: { read: oneOf(...PLACEMENT_ORDERS), expected: 'spread or pack', otherwise: 'spread' },
   priority: {
     read: wholeNumber(-MAX_PRIORITY, MAX_PRIORITY),
     expected: `a whole number from -${MAX_PRIORITY} to ${MAX_PRIORITY}`,
@@ -60,7 +62,7 @@ const PARSERS: LabelParser = {
     otherwise: DEFAULT_MAX_PREEMPTED,
   },
   volume: {
-    read: oneOf('follow', 'prefer', 'require', 'ignore'),
+    read: oneOf(...VOLUME_POLICIES),
     expected: 'follow, prefer, require or ignore',
     otherwise: 'prefer',
   },

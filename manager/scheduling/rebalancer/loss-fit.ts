@@ -36,8 +36,8 @@ export type LossFit = Readonly<{
 type Refused = Extract<Decision, { kind: 'wait' }>;
 type Outcome = Readonly<{ refused: Refused[]; placed: Set<string>; shortages: Shortage[] }>;
 
-/** The limit for one check, in node evaluations. It allows the loss of each of 5,000 nodes with 20 tasks. */
-const MAX_EVALUATIONS = 5_000_000;
+/** The limit for one check, in node evaluations. It allows the loss of each of 1,000 nodes with 20 tasks. */
+const MAX_EVALUATIONS = 750_000;
 /** The cost of preparing a group and its filters, in node evaluations. */
 const GROUP_EVALUATIONS = 25;
 /** A group with at most this many possible nodes is planned on those alone, because an index of all nodes would cost more. */

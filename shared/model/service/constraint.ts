@@ -36,6 +36,7 @@ const PLAIN_KINDS = [
   'node.platform.arch',
 ] as const;
 const LABEL_KINDS = ['node.labels', 'engine.labels'] as const;
+export const SUBJECT_KINDS = [...PLAIN_KINDS, ...LABEL_KINDS];
 const KEY_PATTERN = /^[a-z_][a-z0-9\-_.]+$/i;
 // The characters that Swarm accepts. Quotes, commas and other characters with a meaning in other syntaxes are excluded.
 const VALUE_PATTERN = /^[a-z0-9:\-_\s.*()?+[\]\\^$|/]+$/i;

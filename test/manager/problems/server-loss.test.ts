@@ -1,11 +1,13 @@
 // Each row is a stack on three servers, and what the status says about it.
 import test from 'ava';
 import { serverLossJson } from '../../../agent/api/engine/routes/operations.ts';
+import { nodeLossOf, serverLossOf } from '../../../manager/problems/server-loss.ts';
 import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { serverLossLines } from '../../../shared/dashboard/server-loss-text.ts';
 import { MIB } from '../../../shared/docker/units.ts';
 import {
   Autoscaling,
+  NodeState,
   type Service,
   TaskState,
   Volume,
@@ -14,30 +16,41 @@ import {
 import {
   AVAILABILITY_GROUP_LABEL,
   PLACE_VOLUME_LABEL,
+  PUBLIC_ADDRESS_LABEL,
   STACK_LABEL,
 } from '../../../shared/labels/names.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { clusterFixture, nodeFixture, serviceFixture, taskOf } from '../../support/objects.ts';
-import { askServerLoss } from '../../support/server-loss.ts';
+import { askServerLoss, lossSourceOf } from '../../support/server-loss.ts';
 import { storeFixture } from '../../support/store.ts';
 
+const IMAGE = 'shop:1';
+
 type Placed = readonly [Service, nodes: string];
-type Options = Partial<{ mounts: object[]; labels: object; constraints: string[]; more: object }>;
+type Options = Partial<{
+  mounts: object[];
+  labels: object;
+  constraints: string[];
+  more: object;
+  endpoint: object;
+}>;
 
 function service(
   name: string,
   nodes: string,
-  { mounts = [], labels, constraints = [], more }: Options = {},
+  { mounts = [], labels, constraints = [], more, endpoint }: Options = {},
 ): Placed {
-  const task = { container: { mounts }, placement: { constraints }, ...more };
+  const task = { container: { mounts, image: IMAGE }, placement: { constraints }, ...more };
   const mode = { $case: 'replicated', value: { replicas: nodes.length } } as const;
   return [
     serviceFixture({
       id: name,
+      ...(endpoint && { endpoint }),
       spec: {
         name,
         task,
         mode,
+        ...(endpoint && { endpoint }),
         labels: { [STACK_LABEL]: 'shop', [PLACE_VOLUME_LABEL]: 'follow', ...labels },
       },
     }),
@@ -62,22 +75,35 @@ const LARGE = { more: { resources: { reservations: { memoryBytes: 600 * MIB } } 
 const member = (name: string, node: string) =>
   service(name, node, { ...data(name), labels: { [AVAILABILITY_GROUP_LABEL]: 'kv' } });
 
-async function report(
-  placed: readonly Placed[],
-  managers: string,
-  caller = SOCKET_CALLER,
-  prepared = 'abc',
-) {
+type State = Partial<{
+  managers: string;
+  down: string;
+  cluster: Parameters<typeof clusterFixture>[0];
+  /** The typical and the peak use of each task in MiB, or null if nothing is measured. */
+  size: readonly [number, number] | null;
+  /** The nodes that have the services' image, which is in no registry. */
+  holders: string;
+  /** The nodes with a public address. */
+  published: string;
+  /** The nodes that can replicate volumes. */
+  prepared: string;
+  /** The node whose disk is under pressure. */
+  full: string;
+}>;
+
+async function storeOf(placed: readonly Placed[], state: State = {}) {
+  const { managers = 'abc', down, cluster, size = [1, 1], holders = '', published = 'abc' } = state;
+  const { prepared = 'abc', full } = state;
   const replicated = (name: string, current: string[]) =>
     Volume.fromPartial({
       id: name,
       spec: { name, driver: 'replicated' },
-      replication: { copies: ['a', 'b'], current, formatted: true },
+      replication: { copies: ['a', 'b'], current, primary: current[0], formatted: true },
     });
   const status = { state: TaskState.RUNNING, healthy: true };
   const { store } = await storeFixture({
-    cluster: [clusterFixture()],
-    node: [...'abc'].map((id) =>
+    cluster: [clusterFixture(cluster)],
+    node: [...'abc'].map((id, at) =>
       nodeFixture({
         id,
         description: {
@@ -85,33 +111,68 @@ async function report(
           features: [...FEATURES],
           storage: { replication: { problem: prepared.includes(id) ? '' : 'install drbd-utils' } },
           resources: { memoryBytes: 1_000 * MIB },
+          ...(id === full && { diskPressure: 'the disk is full' }),
+          images: { unpublished: holders.includes(id) ? [IMAGE] : [] },
         },
+        ...(published.includes(id) && {
+          spec: { labels: { [PUBLIC_ADDRESS_LABEL]: `203.0.113.${at + 1}` } },
+        }),
         ...(managers.includes(id) && { managerStatus: {} }),
+        ...(id === down && { status: { state: NodeState.DOWN } }),
       }),
     ),
     volume: [replicated('safe', ['a', 'b']), replicated('degraded', ['b'])],
     location: [
       ['idle', 'b'],
       ['gone', 'removed'],
+      ['slot-3', 'c'],
     ].map(([volume = '', nodeId = '']) =>
       VolumeLocation.fromPartial({ id: volume, volume, nodeId, services: ['db'] }),
     ),
-    autoscaling: placed.map(([{ id }]) =>
-      Autoscaling.fromPartial({ id, size: { typicalBytes: MIB, peakBytes: MIB } }),
+    autoscaling: placed.flatMap(([{ id }]) =>
+      size
+        ? Autoscaling.fromPartial({
+            id,
+            size: { typicalBytes: size[0] * MIB, peakBytes: size[1] * MIB },
+          })
+        : [],
     ),
     service: placed.map(([one]) => one),
+    // The node `-` stands for a replica without a task.
     task: placed.flatMap(([one, nodes]) =>
-      [...nodes].map((nodeId, at) => taskOf(one, { nodeId, slot: at + 1, status })),
+      [...nodes].flatMap((nodeId, at) =>
+        nodeId === '-'
+          ? []
+          : taskOf(one, { nodeId, slot: at + 1, status, ports: one.endpoint?.ports ?? [] }),
+      ),
     ),
   });
-  const stacks = await askServerLoss(store, {}, caller);
+  return store;
+}
+
+async function report(placed: readonly Placed[], state?: State, caller = SOCKET_CALLER) {
+  const stacks = await askServerLoss(await storeOf(placed, state), {}, caller);
   return stacks.flatMap((one) => serverLossLines(serverLossJson(one), 0)).join('\n');
 }
+
+const ROUTED = { labels: { 'shoal.http.host': 'shop.test' } };
+const keeping = (host: string) => ({
+  spec: { dns: { provider: 'program' } },
+  dns: { names: [{ host, origin: 'created' }] },
+});
+const onEach = (options?: Options) => [...'abc'].map((id) => service(`on${id}`, id, options));
+const HOST_PORT = {
+  ports: [{ publishMode: 'host', publishedPort: 80, targetPort: 80, protocol: 'tcp' }],
+};
+const held = ([one, nodes]: Placed): Placed => [
+  { ...one, hold: { reason: 'restore' } } as Service,
+  nodes,
+];
 
 const SURVIVES =
   /^Stack shop survives the loss of any one server\. It fits in the memory of the others\.$/;
 // biome-ignore format: one row per line
-const ROWS: readonly (readonly [title: string, placed: Placed[], expected: RegExp, managers?: string])[] = [
+const ROWS: readonly (readonly [title: string, placed: Placed[], expected: RegExp, state?: State])[] = [
   ['a stateless service', [service('web', 'a')], SURVIVES],
   ['a route without DNS records', [service('web', 'ab', { labels: { 'shoal.http.host': 'shop.test' } })], /survives.*\n.*shoal dns enable/],
   ['two local volumes', [service('db', 'a', data('pg')), service('web', 'b', data('files'))], /^Losing a would stop db, and lose data that has no backup \(pg\)\.\nLosing b .*\(files\)\.\n.*x-replicate: true/],
@@ -130,19 +191,41 @@ const ROWS: readonly (readonly [title: string, placed: Placed[], expected: RegEx
   ['a task that is not restarted', [service('web', 'a', { more: { restart: { condition: 'none' } } })], /^Losing a would stop web, but .*\n.*restart policy/],
   ['reservations that fit', [service('x', 'a', LARGE), service('y', 'b', LARGE)], SURVIVES],
   ['reservations that fill every server', [service('x', 'a', LARGE), service('y', 'b', LARGE), service('z', 'c', LARGE)], /^Losing a would stop x, .*make room for x .*insufficient/s],
-  ['the only manager', [service('web', 'a')], /^Losing a would stop web, but lose no data\.\n.*shoal node promote/, 'a'],
-  ['data without three managers or backups', [service('db', 'b', data('pg'))], /shoal backup schedule/, 'a'],
+  ['a dead server, a stopped database and one copy', [service('db', '-', data('safe', 'replicated')), service('web', 'c')], /^Losing b would stop db, and lose .*\(safe\).*db has no running task/s, { down: 'a' }],
+  ['disk pressure on the second copy', [service('db', 'a', data('safe', 'replicated'))], SURVIVES, { full: 'b' }],
+  ['disk pressure on the only other node', [service('web', 'a', { constraints: ['node.id!=c'] })], /^Losing a would stop web, .*\n.*disk/, { full: 'b' }],
+  ['a stack without any task', [service('db', '', data('idle'))], /^Losing b would stop db, and lose/],
+  ['the volume of a removed replica', [service('db', '', data('slot-{{.Task.Slot}}'))], /^Losing c .*\(slot-3\)/],
+  ['a host path of a stopped service', [service('db', '', data('/srv/db'))], /^It is unknown .*which server has \/srv\/db\.$/],
+  ['a host path that is only read', [service('web', 'a', { mounts: [{ type: 'bind', source: '/srv/www', target: '/d', readOnly: true }] })], /^It is unknown .*reads \/srv\/www/],
+  ['an unknown type of mount', [service('web', 'a', { mounts: [{ type: 'new', source: 'x', target: '/d' }] })], /^It is unknown .*where x is stored/],
+  ['a volume that its service can leave', [service('db', 'a', { ...data('pg'), labels: { [PLACE_VOLUME_LABEL]: 'prefer' } })], /^Losing a would lose data that has no backup \(pg\)/],
+  ['a group that has lost a member', [member('x', 'a'), member('y', 'b'), member('z', '-')], /^Losing a would stop x, .*\nLosing b would stop y, /],
+  ['a host port that every server has taken', onEach({ endpoint: HOST_PORT }), /^Losing a would stop ona, .*port already in use/s],
+  ['a service that is held', [held(service('web', 'a'))], /^It is unknown .*web cannot start a task until its data is in place\.$/],
+  ['a built image on one server', [service('web', 'a')], /^Losing a would stop web, .*\n.*has the image of web/, { holders: 'a' }],
+  ['a built image on two servers', [service('web', 'a')], SURVIVES, { holders: 'ab' }],
+  ['one proxy', [service('web', 'ab', ROUTED)], /^Losing c would stop web, .*\n.*run the proxy on more nodes/, { cluster: { spec: { httpIngress: { constraints: ['node.id==c'] } } } }],
+  ['a host name that Shoal keeps', [service('web', 'ab', ROUTED)], SURVIVES, { cluster: keeping('shop.test') }],
+  ['a host name that Shoal does not keep', [service('web', 'ab', ROUTED)], /^It is unknown .*records of shop.test/, { cluster: keeping('other.test') }],
+  ['records with one address', [service('web', 'ab', ROUTED)], /^Losing c would stop web, .*\n.*only one server$/, { cluster: keeping('shop.test'), published: 'c' }],
+  ['peaks that fit', onEach(), SURVIVES, { size: [400, 450] }],
+  ['peaks that do not fit', onEach(), /^After the loss of a server, stack shop may not fit at peaks: without a, b would need up to 1\.2 GiB of its 1000 MiB\.\n.*add a node/, { size: [400, 600] }],
+  ['a usual use that does not fit', onEach(), /^After .* does not fit in memory: without a, b would need about /, { size: [550, 600] }],
+  ['a replica whose reservation does not fit', [service('web', 'abc', LARGE)], /^After .* does not fit in memory: .*memory that web reserves/],
+  ['a service without a measurement', [service('web', 'a')], /^It is unknown .*web is not measured yet\.$/, { size: null }],
+  ['replicas that outlive the only manager', [service('web', 'bc')], /^It is unknown .*no quorum\.\n.*shoal node promote/, { managers: 'a' }],
+  ['the only manager', [service('web', 'a')], /^Losing a would stop web, but lose no data\.\n.*shoal node promote/, { managers: 'a' }],
+  ['data without three managers or backups', [service('db', 'b', data('pg'))], /shoal backup schedule/, { managers: 'a' }],
 ];
 
-for (const [title, placed, expected, managers = 'abc'] of ROWS)
+for (const [title, placed, expected, state] of ROWS)
   test(`the loss of a server: ${title}`, async (t) =>
-    t.regex(await report(placed, managers), expected));
+    t.regex(await report(placed, state), expected));
 
 test('x-replicate is not advised where a deployment would refuse it or leave the volume local', async (t) => {
   const advice = async (options: Options, prepared = 'abc') =>
-    (await report([service('db', 'a', options)], 'abc', SOCKET_CALLER, prepared))
-      .split('\n')
-      .at(-1) ?? '';
+    (await report([service('db', 'a', options)], { prepared })).split('\n').at(-1) ?? '';
   t.regex(await advice(data('pg'), 'a'), /shoal cluster prepare" \(b: install drbd-utils\)$/);
   t.regex(await advice({ ...data('pg'), constraints: ['node.hostname==a'] }), /second node meet/);
   t.regex(await advice(mounting({})), /keep a backup of volume pg/);
@@ -151,7 +234,7 @@ test('x-replicate is not advised where a deployment would refuse it or leave the
 test('a user with a scope learns nothing about other stacks', async (t) => {
   const scope = [{ prefixes: ['blog_'], labels: [] }];
   const caller = { ...SOCKET_CALLER, role: 'operator', way: 'token', scope } as const;
-  t.is(await report([service('db', 'a', data('pg'))], 'abc', caller), '');
+  t.is(await report([service('db', 'a', data('pg'))], {}, caller), '');
 });
 
 test('a volume with a backup is not listed with one that has none', (t) => {
@@ -160,4 +243,40 @@ test('a volume with a backup is not listed with one that has none', (t) => {
   t.deepEqual(serverLossLines({ Stack: 'shop', Servers, Advice: '' }, 2 * 3_600_000), [
     'Losing h1 would stop db, and lose data that has no backup (b) and what was written since the backup 2 hours ago (a).',
   ]);
+});
+
+test('a client that cannot show doubts gets only the definite results', async (t) => {
+  const ask = async (placed: Placed[], state?: State) =>
+    (await askServerLoss(await storeOf(placed, state), { includesUnknown: false })).length;
+  t.is(await ask([service('web', '-')]), 0);
+  t.is(await ask(onEach(), { size: [400, 600] }), 0);
+  t.is(await ask([service('web', 'a')]), 1);
+  t.is(await ask([service('db', 'a', data('pg'))]), 1);
+});
+
+test('the result of a leader of 0.5.0 is not taken for survival', (t) => {
+  const old = { stack: 'shop', servers: [], advice: '', doubts: [], memory: '', memoryDetail: '' };
+  t.regex(serverLossLines(serverLossJson(old), 0).join(), /^It is unknown .*earlier version/);
+});
+
+test('a leader that has not loaded the tasks does not report survival', async (t) => {
+  const source = { ...lossSourceOf(await storeOf([service('web', 'a')])), mirror: undefined };
+  const [result] = await serverLossOf(source, SOCKET_CALLER, { stack: '', includesUnknown: true });
+  t.like(result, { memory: 'unknown', doubts: ['the new leader is still reading the tasks'] });
+});
+
+test('the answer for one node has its services, its unused volumes and the grade', async (t) => {
+  const placed = [
+    service('pg', 'b', data('pg')),
+    service('web', 'b'),
+    service('api', 'a'),
+    service('app', 'c'),
+  ];
+  const loss = nodeLossOf(lossSourceOf(await storeOf(placed, { size: [400, 600] })), 'b');
+  t.deepEqual(loss.services, ['pg']);
+  t.deepEqual(
+    loss.data.map(({ name }) => name),
+    ['pg', 'idle', 'degraded'],
+  );
+  t.is(loss.memory?.grade, 'may-not-fit');
 });

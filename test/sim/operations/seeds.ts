@@ -2,10 +2,10 @@
 import { setImmediate } from 'node:timers/promises';
 import { FAULTS, findFault } from './data/faults.ts';
 import { runDataSeed } from './data/run.ts';
+import { runLossSeed } from './loss/run.ts';
 import { findMutant, MUTANTS } from './mutants.ts';
 import { failureReport } from './outcome.ts';
 import { profileOf, runSeed } from './run.ts';
-import { runLossSeed } from './server-loss.ts';
 
 type Search = Readonly<{
   from: number;

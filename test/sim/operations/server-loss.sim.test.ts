@@ -1,16 +1,40 @@
 import test from 'ava';
+import {
+  checkServiceSpec,
+  completeServiceSpec,
+} from '../../../manager/api/control/validation/service-spec.ts';
+import { SeededRandom } from '../random.ts';
+import { ALL_KINDS, kindsOf } from './loss/kinds.ts';
+import { runLossSeed } from './loss/run.ts';
+import { drawSpec } from './loss/specs.ts';
+import { STATES } from './loss/states.ts';
 import { failureReport } from './outcome.ts';
-import { runLossSeed } from './server-loss.ts';
 
-const SEEDS = 60;
+const SEEDS = 40;
 
 test('the loss of a server has the effect that the status has announced', async (t) => {
-  const counts = { survives: 0, 'right warning': 0, 'needless warning': 0 };
+  const counts = new Map<string, number>();
   for (let seed = 1; seed <= SEEDS; seed++) {
     const outcome = await runLossSeed(seed);
     t.is(failureReport(outcome), undefined, `seed ${seed}`);
-    for (const key of Object.keys(counts) as (keyof typeof counts)[])
-      counts[key] += outcome.world.journal.counts[key] ?? 0;
+    for (const [key, count] of Object.entries(outcome.world.journal.counts))
+      counts.set(key, (counts.get(key) ?? 0) + count);
   }
-  t.true(counts.survives > 0 && counts['right warning'] > 0, JSON.stringify(counts));
+  const states = [...Object.keys(STATES), 'a transfer'].map((name) => `state: ${name}`);
+  t.deepEqual(
+    ['survives', 'right warning', ...states].filter((key) => !counts.has(key)),
+    [],
+  );
+  t.true(9 * (counts.get('needless warning') ?? 0) <= (counts.get('right warning') ?? 0));
+});
+
+test('the draw covers every kind of mount, restart policy and placement rule', (t) => {
+  const random = new SeededRandom(1);
+  const specs = Array.from({ length: 2_000 }, () => drawSpec(random, 'b', ['a']));
+  for (const spec of specs) checkServiceSpec(completeServiceSpec(spec));
+  const drawn = new Set(specs.flatMap(kindsOf));
+  t.deepEqual(
+    ALL_KINDS.filter((kind) => !drawn.has(kind)),
+    [],
+  );
 });

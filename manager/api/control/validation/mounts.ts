@@ -8,7 +8,7 @@ import { checkVolumeOptions } from '../../../../shared/model/volume/volume-optio
 import { isManagedPluginName } from '../../../../shared/plugins/plugin-file.ts';
 import { invalid, unimplemented } from '../../../model/errors.ts';
 
-const TYPES = ['bind', 'volume', 'tmpfs', 'cluster'];
+export const MOUNT_TYPES = ['bind', 'volume', 'tmpfs', 'cluster'];
 const DOCKER_ONLY_TYPES = ['image', 'npipe'];
 const CONSISTENCIES = ['', 'default', 'consistent', 'cached', 'delegated'];
 const MAX_FILE_MODE = 0o7777;
@@ -34,7 +34,7 @@ export function checkMounts(mounts: readonly Mount[]): void {
 
 function checkMount(mount: Mount): void {
   const { type, source, target } = mount;
-  if (!TYPES.includes(type)) {
+  if (!MOUNT_TYPES.includes(type)) {
     const message = `ContainerSpec: mount type ${JSON.stringify(type)} of ${target} is not supported: use bind, volume, tmpfs or cluster`;
     throw DOCKER_ONLY_TYPES.includes(type) ? unimplemented(message) : invalid(message);
   }

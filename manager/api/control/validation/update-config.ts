@@ -3,7 +3,7 @@ import { invalid } from '../../../model/errors.ts';
 
 const ORDERS = ['', 'stop-first', 'start-first'];
 const FAILURE_ACTIONS = ['', 'pause', 'continue', 'rollback'];
-const RESTART_CONDITIONS = ['', 'none', 'on-failure', 'any'];
+export const RESTART_CONDITIONS = ['', 'none', 'on-failure', 'any'];
 
 export function checkUpdateConfig(
   kind: 'update' | 'rollback',

@@ -50,6 +50,7 @@ export type Behavior = Readonly<{
 
 /** The leader's components that the operator and the agents call. */
 export type Leader = Readonly<{
+  account: LeaderPorts['account'];
   control: Control;
   audit: AuditTrail;
   liveness: LeaderLiveness;

@@ -75,6 +75,7 @@ export function startLeader(world: Environment, consensus: Term): Leader {
   const { liveness, autoscaler } = ports;
   return {
     control: ports.control as Control,
+    account,
     audit,
     liveness,
     traffic,

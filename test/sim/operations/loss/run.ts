@@ -1,0 +1,82 @@
+// Tests the answer about the loss of a server by doing it: draws a stack and a state, asks, cuts the power of a node, and compares.
+import { serverLossOf } from '../../../../manager/problems/server-loss.ts';
+import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
+import { Client, STACK } from '../client.ts';
+import { type Outcome, outcomeOf } from '../outcome.ts';
+import { World } from '../world/world.ts';
+import { LossOracle } from './oracle.ts';
+import { drawSpec, GIB, shopSpecs } from './specs.ts';
+import {
+  deploy,
+  enableDns,
+  equipNodes,
+  refused,
+  type Scene,
+  STATES,
+  startTransfer,
+} from './states.ts';
+
+/** The numbers of managers and workers. */
+const CLUSTERS = [
+  [3, 0],
+  [3, 1],
+  [3, 0],
+  [3, 2],
+  [5, 0],
+  [3, 1],
+  [1, 2],
+] as const;
+/** Every seed that is a multiple of this runs the replicated shop. */
+const SHOP_EVERY = 20;
+
+export async function runLossSeed(seed: number): Promise<Outcome> {
+  const isShop = seed % SHOP_EVERY === 0;
+  const [managers, workers] = (isShop ? undefined : CLUSTERS[seed % CLUSTERS.length]) ?? [3, 0];
+  const world = await World.start({ seed, managers, workers, heartbeatMs: 2_000 });
+  const { random, journal, store, clock } = world;
+  // The answer is about the data that a node has, so its writes need no further check.
+  world.ledger.write = () => undefined;
+  return await outcomeOf(world, async () => {
+    const keys = [...'abcde'].slice(0, random.between(1, 5));
+    const specs = isShop
+      ? shopSpecs()
+      : keys.map((key, index) => drawSpec(random, key, keys.slice(0, index)));
+    const scene = { world, client: new Client(world), specs };
+    const oracle = new LossOracle(scene);
+    for (const { name } of specs)
+      world.usage.bytes.set(name, GIB * (isShop ? 1 : random.pick([0.25, 0.25, 0.25, 2, 4.5])));
+    await (isShop ? enableDns(scene) : equipNodes(scene));
+    await deploy(scene);
+    if (!isShop) await drawState(scene);
+
+    const source = { store, clock, mirror: world.requireLeader().account.mirror };
+    const [answer] = await serverLossOf(source, SOCKET_CALLER, {
+      stack: STACK,
+      includesUnknown: true,
+    });
+    journal.note('status', JSON.stringify(answer));
+    const survives = answer?.servers.length === 0 && !answer.doubts[0] && answer.memory === 'fits';
+    if (isShop && !survives) world.fail('loss', 'the replicated shop is not told that it survives');
+    if (survives) journal.count('survives');
+    else if (answer?.servers.length === 0) journal.count('unknown or short of memory');
+    const up = world.hosts.filter(({ isOn }) => isOn);
+    const busy = up.filter(({ tasks }) => tasks.running.length > 0);
+    await oracle.lose(
+      random.pick(busy.length > 0 && random.chance(0.7) ? busy : up),
+      answer,
+      source,
+    );
+  });
+}
+
+async function drawState(scene: Scene): Promise<void> {
+  const { world } = scene;
+  const { random, journal } = world;
+  for (const [name, [chance, enter]] of Object.entries(STATES)) {
+    if (!random.chance(chance)) continue;
+    journal.note('state', name);
+    await Promise.try(enter, scene).then(() => journal.count(`state: ${name}`), refused(world));
+  }
+  await world.run(45_000);
+  if (random.chance(0.6) && (await startTransfer(scene))) journal.count('state: a transfer');
+}

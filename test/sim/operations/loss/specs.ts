@@ -1,0 +1,144 @@
+// Draws the services of a stack. `server-loss.sim.test.ts` requires that they cover every kind in `kinds.ts`.
+import type { Mount, ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  AVAILABILITY_GROUP_LABEL,
+  PARTITION_LABEL,
+  PLACE_PREFIX,
+} from '../../../../shared/labels/names.ts';
+import type { SeededRandom } from '../../random.ts';
+import { FOLLOW } from '../scripts/story.ts';
+import { ROUTED_HOST, stackSpec } from '../specs.ts';
+
+export const GIB = 2 ** 30;
+/** A volume with this prefix is converted to a replicated one after the deployment. */
+export const REPLICATED = 'replicated';
+export const FOREIGN_HOST = 'shop.example.org';
+
+type MountShape = Partial<Omit<Mount, 'volume' | 'bind' | 'tmpfs'>> & Record<string, unknown>;
+
+const withOptions = (source: string, driverOptions: Record<string, string>) => ({
+  type: 'volume',
+  source,
+  volume: { driverOptions },
+});
+
+function mountsOf(key: string): readonly MountShape[] {
+  return [
+    { type: 'volume', source: `data-${key}` },
+    {
+      type: 'volume',
+      source: `data-${key}`,
+      volume: { noCopy: true, subpath: 'db', labels: { a: 'b' } },
+    },
+    { type: 'volume', source: `data-${key}`, readOnly: true },
+    { type: 'volume', source: `data-${key}-{{.Task.Slot}}` },
+    { type: 'volume', source: `data-${key}-{{.Node.ID}}` },
+    { type: 'volume', source: '' },
+    { type: 'volume', source: `plugin-${key}`, volume: { driver: 'plugin' } },
+    withOptions(`bound-${key}`, { type: 'none', o: 'bind', device: `/srv/${key}` }),
+    withOptions(`share-${key}`, { type: 'nfs', device: ':/share' }),
+    withOptions(`memory-${key}`, { type: 'tmpfs', device: 'tmpfs' }),
+    {
+      type: 'bind',
+      source: `/srv/${key}`,
+      consistency: 'cached',
+      bind: { propagation: 'rprivate' },
+    },
+    { type: 'bind', source: `/opt/${key}`, readOnly: true },
+    { type: 'bind', source: '/var/run/docker.sock' },
+    { type: 'tmpfs', tmpfs: { sizeBytes: 2 ** 20 } },
+    { type: 'cluster', source: `disk-${key}` },
+    { type: 'cluster', source: `group:disk-${key}` },
+  ];
+}
+
+/** `states.ts` gives the nodes these attributes. */
+const CONSTRAINTS = [
+  'node.id!=n0',
+  'node.id==n1',
+  'node.id==n0|n2',
+  'node.hostname==n2',
+  'node.ip==10.0.0.0/24',
+  'node.role==manager',
+  'node.role==worker',
+  'node.platform.os==linux',
+  'node.platform.arch==x86_64',
+  'node.labels.zone==z0',
+  'engine.labels.disk==ssd',
+];
+
+/** Draws the service `key`. Its rules can name the services `others`. */
+export function drawSpec(
+  random: SeededRandom,
+  key: string,
+  others: readonly string[],
+): ServiceSpec {
+  const maybe = <T>(chance: number, value: T) => (random.chance(chance) ? value : undefined);
+  const mode = maybe(0.12, random.pick(['global', 'replicatedJob', 'globalJob'] as const));
+  const replicas = random.pick([1, 1, 1, 2, 3]);
+  const isSingle = mode === undefined && replicas === 1;
+  const replicated = { type: 'volume', source: `${REPLICATED}-${key}` };
+  const mount =
+    isSingle && random.chance(0.3) ? replicated : maybe(0.4, random.pick(mountsOf(key)));
+  const port = { targetPort: 80, publishedPort: 8080, protocol: 'tcp', publishMode: 'host' };
+  const neighbour = () => random.pick(others) + random.pick(['', ' by node.labels.zone']);
+  const rules = {
+    near: others.length > 0 ? maybe(0.1, neighbour()) : undefined,
+    apart: maybe(0.1, random.pick([key, ...others]) + random.pick(['', ' by node.labels.zone'])),
+    order: maybe(0.1, random.pick(['spread', 'pack'])),
+    priority: maybe(0.08, random.pick(['-5', '5'])),
+    displaces: maybe(0.05, random.pick(['0', '1'])),
+    volume: random.pick(['follow', 'follow', 'follow', 'prefer', 'require', 'ignore']),
+    ...(isSingle && maybe(0.15, { group: 'g', 'group-reserve': maybe(0.3, `memory=${4 * GIB}`) })),
+  };
+  const labels = {
+    ...Object.fromEntries(
+      Object.entries(rules).flatMap(([rule, text]) => (text ? [[PLACE_PREFIX + rule, text]] : [])),
+    ),
+    ...maybe(0.1, { [PARTITION_LABEL]: random.pick(['stop-after 10s', 'replace-after 10s']) }),
+    ...(mode === undefined && maybe(0.1, { [AVAILABILITY_GROUP_LABEL]: 'kv' })),
+    ...(!mode?.endsWith('Job') &&
+      maybe(0.15, {
+        'shoal.http.host': `${key}.${random.pick([ROUTED_HOST, ROUTED_HOST, FOREIGN_HOST])}`,
+      })),
+  };
+  const gpu = { kind: 'gpu', value: { $case: 'discrete', value: 1 } } as const;
+  return stackSpec(key, mode?.endsWith('Job') ? 'job:1' : 'web:1', {
+    replicas,
+    labels,
+    ...(mode && { mode: { $case: mode, value: {} } }),
+    ...maybe(0.1, { endpoint: { ports: [port] } }),
+    task: {
+      container: { mounts: mount ? [{ ...mount, target: '/data' }] : [] },
+      placement: {
+        constraints: maybe(0.3, [random.pick(CONSTRAINTS)]) ?? [],
+        spreadOver: maybe(0.1, ['node.labels.zone']) ?? [],
+        maxReplicasPerNode: maybe(0.2, 1) ?? 0,
+        platforms: maybe(0.1, [{ os: 'linux', architecture: 'amd64' }]) ?? [],
+      },
+      restart: {
+        condition: random.pick(['', '', 'any', 'any', 'any', 'any', 'on-failure', 'none']),
+        delayNs: 500e6,
+        ...maybe(0.1, { maxAttempts: 1, windowNs: 60e9 }),
+      },
+      resources: {
+        reservations: {
+          memoryBytes: random.pick([0, 0, 0, 3, 5]) * GIB,
+          nanoCpus: maybe(0.1, 3e9) ?? 0,
+          generic: maybe(0.05, [gpu]) ?? [],
+        },
+      },
+    },
+  });
+}
+
+/** A site that must survive the loss of any server. */
+export function shopSpecs(): ServiceSpec[] {
+  const routed = { ...FOLLOW, 'shoal.http.host': ROUTED_HOST };
+  return [
+    stackSpec('a', 'web:1', { replicas: 2, labels: routed }),
+    stackSpec('b', 'db:1', { data: [`${REPLICATED}-b`], labels: FOLLOW }),
+    stackSpec('c', 'web:1', { data: [`${REPLICATED}-c`], labels: FOLLOW }),
+    stackSpec('d', 'web:1', { labels: FOLLOW }),
+  ];
+}
