@@ -163,6 +163,7 @@ export const nodeReplace = command({
       allowDowntime: flags['allow-downtime'] === true,
       context: engine.context,
       backups: () => sourceOf(engine, flags),
+      hasOwnSource: flags.from !== undefined,
     };
     const { replaceServer } = await import('../provision/io/replace-server.ts');
     await replaceServer(engine, old, target, options);

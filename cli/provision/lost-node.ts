@@ -1,135 +1,225 @@
-// What a cluster loses with a node that is gone, and which backups take the place of its volumes.
+// Plans what happens to each volume of a node that is gone.
 
 import { type NamedBackup, nodeKeyOf } from '../../shared/backups/names.ts';
 import { localSeries } from '../../shared/backups/series.ts';
-import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
+import type { NodeLossJson } from '../../shared/docker/api/maintenance.ts';
+import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import {
   AVAILABILITY_GROUP_LABEL,
-  IMAGE_VOLUME_LABEL,
   REPLACES_LABEL,
   SSH_ADDRESS_LABEL,
   STACK_LABEL,
 } from '../../shared/labels/names.ts';
-import { isBindVolumeName } from '../../shared/model/volume/derived-volumes.ts';
 import { constraintsOf } from '../../shared/project/stack/bind-plan.ts';
 import { eligible } from '../../shared/project/stack/place-groups.ts';
 import { timeText } from '../backup/recovery/point-in-time.ts';
 import { hostnameOf } from '../output/hostname.ts';
-import { stayingBinds } from './removal.ts';
+import { writtenPaths } from './removal.ts';
 
 export type LossFacts = Readonly<{
   node: NodeJson;
+  nodes: readonly NodeJson[];
+  /** The leader's answer for the node. Undefined if the leader runs an earlier version. */
+  loss: NodeLossJson | undefined;
   /** The volumes of all nodes, with their users and series. */
   rows: readonly VolumeRowJson[];
   locations: readonly VolumeLocationJson[];
-  stored: readonly NamedBackup[];
-  /** The node's tasks, and all services with their numbers of running tasks. */
-  tasks: Parameters<typeof stayingBinds>[0];
+  /** The cluster's backups in the target. Undefined if the target cannot be read. */
+  stored: readonly NamedBackup[] | undefined;
+  /** The tasks of the node, and those of availability groups. */
+  tasks: readonly TaskJson[];
   services: readonly ServiceJson[];
 }>;
 
-export type Loss = Readonly<{
-  restores: readonly NamedBackup[];
-  /** The volumes that services wait for, and that have no backup. */
-  unrestored: readonly string[];
-  /** The volumes of members whose availability group still runs. An old copy of one could corrupt the group. */
-  leftToGroup: readonly string[];
-  /** The volumes whose backup was written, but is not in the target. */
-  unknown: readonly string[];
-  /** One line for each volume and host path. */
-  lines: readonly string[];
-  isDataLost: boolean;
+/**
+ * - `restored`: the new node gets the newest backup.
+ * - `group`: the other members of an availability group have newer data, and an old copy could corrupt the group.
+ * - `no-backup`: the target can be read, and has no backup.
+ * - `unknown`: the target cannot be read, or lacks the last backup.
+ * - `given-up`: no restore applies, as for a host path, or for data that a service has continued without.
+ */
+export type Outcome = 'restored' | 'group' | 'no-backup' | 'unknown' | 'given-up';
+
+export type PlannedData = Readonly<{
+  name: string;
+  outcome: Outcome;
+  /** Describes what is lost. */
+  line: string;
+  /** Set for `restored`. */
+  backup?: NamedBackup;
+  /** The services that wait for the volume, because its record names the node. */
+  users: readonly string[];
+  kind: 'recorded' | 'unrecorded' | 'left' | 'path' | 'copy';
 }>;
 
-export function lossOf(facts: LossFacts): Loss {
-  const { node, rows, locations, stored, tasks } = facts;
-  const [restores, unrestored]: [NamedBackup[], string[]] = [[], []];
-  const [leftToGroup, unknown]: [string[], string[]] = [[], []];
-  const [lost, kept]: [string[], string[]] = [[], []];
-  for (const { Volume, NodeID, Services, LeftOn, FormerVolumes = [] } of locations) {
-    if (LeftOn.includes(hostnameOf(node)))
-      lost.push(`volume ${Volume} loses the data that ${Services.join(', ')} left behind there`);
-    if (NodeID !== node.ID) continue;
-    const row = rows.find(({ Name, Nodes }) => Name === Volume && Nodes[0]?.ID === node.ID);
-    const backup = (row && newestOf(row, stored)) ?? newestOfFormer(FormerVolumes, node, stored);
-    const group = runningGroupOf(Services, facts);
-    if (Services.length === 0) {
-      const rest = backup ? `. Its backup ${backup.name} is not restored` : '';
-      lost.push(`volume ${Volume}, which no service uses, is lost${rest}`);
-    } else if (group !== undefined) {
-      leftToGroup.push(Volume);
-      lost.push(
-        `volume ${Volume} is not restored, because the other members of the availability group ${group} have newer data`,
-      );
-    } else if (backup === undefined && row?.Backup?.LastAtMs) {
-      unknown.push(Volume);
-      lost.push(
-        `volume ${Volume} was backed up at ${timeText(row.Backup.LastAtMs)}, but the target lacks that backup`,
-      );
-    } else if (backup === undefined) {
-      unrestored.push(Volume);
-      lost.push(`volume ${Volume} of ${Services.join(', ')} has NO BACKUP, so its data is lost`);
-    } else {
-      restores.push(backup);
-      lost.push(`volume ${Volume} loses what was written after ${timeText(backup.atMs)}`);
-    }
-  }
-  lost.push(...unrecordedLines(facts));
-  for (const { Name, Health } of copiesOn(rows, node.ID)) {
-    if (Health !== 'waiting') kept.push(`replicated volume ${Name} gets a new second copy`);
-    else
-      lost.push(`replicated volume ${Name} has no usable copy: see "shoal volume inspect ${Name}"`);
-  }
-  lost.push(...stayingBinds(tasks, []).map((line) => `${line}, and its files are lost`));
-  const lines = [...lost, ...kept];
-  return { restores, unrestored, leftToGroup, unknown, lines, isDataLost: lost.length > 0 };
+export type LossPlan = Readonly<{
+  data: readonly PlannedData[];
+  /** The replicated volumes that have a current copy on another node, and get a new second one. */
+  copied: readonly string[];
+}>;
+
+type Verdict = Pick<PlannedData, 'outcome' | 'line' | 'backup'>;
+
+export function planLoss(facts: LossFacts): LossPlan {
+  const { node, loss, rows, locations, tasks } = facts;
+  const single = copiesOn(rows, node.ID).filter(({ Name, Health }) =>
+    loss ? namesOf(loss, 'copy').includes(Name) : Health === 'waiting',
+  );
+  const givenUp = (kind: PlannedData['kind'], name: string, line: string) =>
+    ({ name, kind, line, outcome: 'given-up', users: [] }) as const;
+  const own = tasks.filter(({ NodeID }) => NodeID === node.ID);
+  const data = [
+    ...locations.flatMap((location) => recordedVolume(location, facts)),
+    ...unrecordedVolumes(own, facts),
+    ...locations
+      .filter(({ LeftOn }) => LeftOn.includes(hostnameOf(node)))
+      .map(({ Volume, Services }) => {
+        const line = `volume ${Volume} loses the data that ${Services.join(', ')} left behind there`;
+        return givenUp('left', Volume, line + unrestoredText(newestOnNode([Volume], facts)));
+      }),
+    ...single.map(({ Name }) =>
+      givenUp('copy', Name, `replicated volume ${Name} has no current copy on another node`),
+    ),
+    ...writtenPaths(loss, own).map((path) =>
+      givenUp('path', path, `${path} is a writable bind mount of a task, and its files are lost`),
+    ),
+  ];
+  const copied = copiesOn(rows, node.ID).filter((row) => !single.includes(row));
+  return { data, copied: copied.map(({ Name }) => Name) };
 }
 
-/** Returns the availability group of a volume's users, if a member that does not use the volume runs on another node. */
-function runningGroupOf(users: readonly string[], { services, tasks }: LossFacts) {
+/** Returns the entries of `now` that give up data in a way that the user has not agreed to. */
+export function unagreed(now: LossPlan, agreed: LossPlan): PlannedData[] {
+  return now.data.filter(
+    ({ name, outcome, backup }) =>
+      !agreed.data.some(
+        (one) =>
+          one.name === name &&
+          // The copy that a restore has replaced can be listed as given up afterwards.
+          (one.outcome === outcome || (one.outcome === 'restored' && outcome === 'given-up')) &&
+          (backup?.atMs ?? Infinity) >= (one.backup?.atMs ?? 0),
+      ),
+  );
+}
+
+function namesOf({ Data }: NodeLossJson, kind: NodeLossJson['Data'][number]['Kind']): string[] {
+  return Data.flatMap(({ Kind, Name }) => (Kind === kind ? Name : []));
+}
+
+function recordedVolume(location: VolumeLocationJson, facts: LossFacts): PlannedData[] {
+  const { node, loss, rows, locations, stored = [] } = facts;
+  const { Volume: name, NodeID, Services: users, Waiting, FormerVolumes = [] } = location;
+  const isUnwritten = loss && !namesOf(loss, 'volume').includes(name) && Waiting === '';
+  if (NodeID !== node.ID || isUnwritten) return [];
+  const row = rows.find(({ Name, Nodes }) => Name === name && Nodes[0]?.ID === node.ID);
+  const backup = (row && newestOf(row, stored)) ?? newestOnNode(FormerVolumes, facts);
+  // The restore of a volume without users would replace the volume that a service uses under that name.
+  const isShadowed =
+    users.length === 0 && locations.some((one) => one !== location && one.Volume === name);
+  const subject = `volume ${name}${users.length > 0 ? ` of ${users.join(', ')}` : ', which no service uses,'}`;
+  const verdict = isShadowed
+    ? lostCopy(name, backup)
+    : verdictOf({ subject, users, backup, lastAtMs: row?.Backup?.LastAtMs }, facts);
+  return [{ name, users, kind: 'recorded', ...verdict }];
+}
+
+/** Plans the volumes that have no record on the node, such as those of a global service or of several replicas. */
+function unrecordedVolumes(own: readonly TaskJson[], facts: LossFacts): PlannedData[] {
+  const { node, loss, locations, services, stored = [] } = facts;
+  const namesIn = (some: readonly VolumeLocationJson[]) =>
+    some.flatMap(({ Volume, FormerVolumes = [] }) => [Volume, ...FormerVolumes]);
+  const recorded = namesIn(locations);
+  const planned = namesIn(
+    locations.filter(
+      ({ NodeID, LeftOn }) => NodeID === node.ID || LeftOn.includes(hostnameOf(node)),
+    ),
+  );
+  // A backup is the only trace of a volume that no task of the node has used lately, unless the volume has moved.
+  const backedUp = stored
+    .filter(({ volume, nodeKey }) => nodeKey === nodeKeyOf(node.ID) && !recorded.includes(volume))
+    .map(({ volume }) => volume);
+  return [...new Set([...(loss ? namesOf(loss, 'volume') : []), ...backedUp])]
+    .filter((name) => !planned.includes(name))
+    .map((name) => {
+      const mounting = own.filter(({ Spec }) =>
+        Spec.ContainerSpec?.Mounts?.some(({ Source }) => Source === name),
+      );
+      const users = services
+        .filter(({ ID }) => mounting.some(({ ServiceID }) => ServiceID === ID))
+        .map(({ Spec }) => Spec.Name);
+      const backup = newestOnNode([name], facts);
+      const subject = `the node's own copy of volume ${name}`;
+      // A restore would replace the volume of a record with that name, on whichever node it is.
+      const verdict =
+        users.length === 0 || recorded.includes(name)
+          ? lostCopy(name, backup)
+          : verdictOf({ subject, users, backup, lastAtMs: undefined }, facts);
+      return { name, users: [], kind: 'unrecorded', ...verdict };
+    });
+}
+
+type Volume = Readonly<{
+  subject: string;
+  users: readonly string[];
+  backup: NamedBackup | undefined;
+  /** The time of the last backup that the cluster has written. */
+  lastAtMs: number | undefined;
+}>;
+
+function verdictOf({ subject, users, backup, lastAtMs = 0 }: Volume, facts: LossFacts): Verdict {
+  const group = survivingGroupOf(users, facts);
+  if (group !== undefined) {
+    const line = `${subject} is not restored, because the other members of the availability group ${group} have newer data`;
+    return { outcome: 'group', line };
+  }
+  if (facts.stored === undefined)
+    return { outcome: 'unknown', line: `it is unknown whether ${subject} can be restored` };
+  if ((backup?.atMs ?? 0) < lastAtMs) {
+    const line = `${subject} was backed up at ${timeText(lastAtMs)}, but the target lacks that backup`;
+    return { outcome: 'unknown', line };
+  }
+  if (backup === undefined)
+    return { outcome: 'no-backup', line: `${subject} has NO BACKUP, so its data is lost` };
+  const line = `${subject} loses what was written after ${timeText(backup.atMs)}`;
+  return { outcome: 'restored', line, backup };
+}
+
+function lostCopy(name: string, backup: NamedBackup | undefined): Verdict {
+  const line = `the node's own copy of volume ${name} is lost${unrestoredText(backup)}`;
+  return { outcome: 'given-up', line };
+}
+
+function unrestoredText(backup: NamedBackup | undefined): string {
+  return backup ? `. Its backup ${backup.name} is not restored` : '';
+}
+
+/**
+ * Returns the availability group of a volume's users, if a member runs or has its data on another node that is up. That member
+ * can be another replica of the same service.
+ */
+function survivingGroupOf(users: readonly string[], facts: LossFacts): string | undefined {
+  const { node, nodes, services, tasks, locations } = facts;
   const groupOf = ({ Spec: { Labels } }: ServiceJson) => Labels?.[AVAILABILITY_GROUP_LABEL];
   const stackOf = ({ Spec: { Labels } }: ServiceJson) => Labels?.[STACK_LABEL];
   const user = services.find((one) => users.includes(one.Spec.Name) && groupOf(one));
-  const hasPeer = services.some(
-    (one) =>
-      user !== undefined &&
-      groupOf(one) === groupOf(user) &&
-      stackOf(one) === stackOf(user) &&
-      !users.includes(one.Spec.Name) &&
-      (one.ServiceStatus?.RunningTasks ?? 0) > 0 &&
-      !tasks.some((task) => task.ServiceID === one.ID && task.DesiredState === 'running'),
-  );
-  return user && hasPeer ? groupOf(user) : undefined;
-}
-
-/** Describes the volumes that have no record on the node, such as those of several replicas. Only tasks and backups show them. */
-function unrecordedLines({ node, locations, stored, tasks }: LossFacts): string[] {
-  const backups = stored
-    .filter(({ volume, nodeKey }) => volume && nodeKey === nodeKeyOf(node.ID))
-    .sort((a, b) => b.atMs - a.atMs);
-  const mounted = tasks
-    .flatMap(({ Spec }) => Spec.ContainerSpec?.Mounts ?? [])
-    .filter(({ Type, ReadOnly }) => Type === 'volume' && !ReadOnly)
-    .filter(
-      ({ VolumeOptions }) =>
-        !VolumeOptions?.DriverConfig?.Name && !VolumeOptions?.DriverConfig?.Options,
-    )
-    // A volume that comes from a bind or from an image is usually unwritten.
-    .filter(
-      ({ Source = '', VolumeOptions }) =>
-        !isBindVolumeName(Source) && !VolumeOptions?.Labels?.[IMAGE_VOLUME_LABEL],
-    )
-    .flatMap(({ Source = '' }) => (Source === '' || Source.includes('{{') ? [] : Source));
-  const recorded = new Set(locations.flatMap((one) => [one.Volume, ...(one.FormerVolumes ?? [])]));
-  return [...new Set([...mounted, ...backups.flatMap(({ volume }) => volume ?? [])])]
-    .filter((name) => !recorded.has(name))
-    .map((name) => {
-      const backup = backups.find(({ volume }) => volume === name);
-      const rest = backup ? `. Its backup ${backup.name} is not restored` : '';
-      return `the node's own copy of volume ${name} is lost${rest}`;
-    });
+  if (user === undefined) return undefined;
+  const survives = (id: string | undefined) =>
+    id !== node.ID && nodes.some(({ ID, Status }) => ID === id && Status.State === 'ready');
+  const hasPeer = services
+    .filter((one) => groupOf(one) === groupOf(user) && stackOf(one) === stackOf(user))
+    .some(
+      ({ ID, Spec }) =>
+        locations.some(
+          ({ Services, NodeID }) => Services.includes(Spec.Name) && survives(NodeID),
+        ) ||
+        tasks.some(
+          ({ ServiceID, NodeID, Status }) =>
+            ServiceID === ID && Status.State === 'running' && survives(NodeID),
+        ),
+    );
+  return hasPeer ? groupOf(user) : undefined;
 }
 
 /** Returns the replicated volumes that have a copy on a node. */
@@ -146,8 +236,8 @@ function newestOf({ Name, Backup }: VolumeRowJson, stored: readonly NamedBackup[
   return ofName.findLast((one) => series.has(one) && !series.isLeftBehind(one));
 }
 
-/** Returns the newest backup that a node's volume has under an earlier name. */
-function newestOfFormer(names: readonly string[], node: NodeJson, stored: readonly NamedBackup[]) {
+/** Returns the newest backup that the lost node has written under one of the names. */
+function newestOnNode(names: readonly string[], { node, stored = [] }: LossFacts) {
   return stored
     .filter(({ volume, nodeKey }) => names.includes(volume) && nodeKey === nodeKeyOf(node.ID))
     .sort((a, b) => b.atMs - a.atMs)[0];

@@ -1,4 +1,5 @@
 import type { ContainerJson } from '../../shared/docker/api/container.ts';
+import type { NodeLossJson } from '../../shared/docker/api/maintenance.ts';
 import type { NodeJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
 import type { VolumeOverviewJson } from '../../shared/docker/api/volume-overview.ts';
@@ -98,15 +99,23 @@ export function stayingVolumes(
   locations: readonly VolumeLocationJson[],
   containers: readonly ContainerJson[],
 ): string[] {
+  const name = hostnameOf(node);
   const unknown =
     NodeWarnings?.flatMap(({ NodeID, Warning }) => (NodeID === node.ID ? Warning : [])) ??
-    legacyNodeWarnings(Warnings, [hostnameOf(node), node.ID]);
+    legacyNodeWarnings(Warnings, [name, node.ID]);
   const staying = Volumes.flatMap(({ Name, Nodes, Copy, Unwritten }) => {
     const role = Nodes.find(({ ID }) => ID === node.ID)?.Role;
     if (role === undefined || role === 'attached' || Copy === 'outdated') return [];
     if (role !== 'local') return [`replicated volume ${Name} has one of its copies there`];
     const record = locations.find(({ Volume, NodeID }) => Volume === Name && NodeID === node.ID);
     if (Unwritten && !record?.Services.length) return [];
+    const isMounted = containers.some(
+      ({ State, Mounts }) => State === 'running' && Mounts?.some((mount) => mount.Name === Name),
+    );
+    if ((Copy === 'not current' || Copy === 'left behind') && !isMounted)
+      return [
+        `volume ${Name} has data there that its services do not use, and that can be newer. To continue with that data, run "shoal node activate ${name}" and "shoal volume use ${Name} ${name}"`,
+      ];
     if (record === undefined) return [unmovedVolumeLine(Name, containers)];
     if (record.Services.length === 0) return [`volume ${Name} is not used by any service`];
     if (['follow', 'prefer'].includes(record.Policy)) return [];
@@ -127,29 +136,34 @@ function unmovedVolumeLine(volume: string, containers: readonly ContainerJson[])
   return `${subject} does not move with a task`;
 }
 
-/**
- * Returns a line for each host path to which a node's tasks or containers can write data. The spec of a task has no bind
- * for a source that `stack deploy` has shipped or converted to a volume.
- */
+/** Returns the host paths to which the tasks of a node can have written. A leader before 0.6.0 has no answer, so `tasks` then decide. */
+export function writtenPaths(loss: NodeLossJson | undefined, tasks: readonly TaskJson[]): string[] {
+  const paths =
+    loss?.Data.flatMap(({ Kind, Name }) => (Kind === 'path' ? Name : [])) ??
+    tasks
+      .flatMap(({ Spec }) => Spec.ContainerSpec?.Mounts ?? [])
+      .flatMap(({ Type = 'bind', Source = '', ReadOnly }) =>
+        Type === 'bind' && !ReadOnly && canHoldData(Source) ? Source : [],
+      );
+  return [...new Set(paths)];
+}
+
+/** Returns a line for each of the `writtenPaths` of a node's tasks, and for each host path to which its standalone containers can write. */
 export function stayingBinds(
-  tasks: readonly TaskJson[],
+  paths: readonly string[],
   containers: readonly ContainerJson[],
 ): string[] {
-  const ofTasks = tasks
-    .flatMap(({ Spec }) => Spec.ContainerSpec?.Mounts ?? [])
-    .flatMap(({ Type = 'bind', Source = '', ReadOnly }) =>
-      Type === 'bind' && !ReadOnly ? { path: Source, user: 'a task' } : [],
-    );
+  const ofTasks = paths.map((path) => ({ path, user: 'a task' }));
   const ofContainers = containers
     .filter(({ Labels }) => Labels?.[TASK_ID_LABEL] === undefined)
     .flatMap(({ Names: [name = ''], Mounts }) =>
       (Mounts ?? [])
-        .filter(({ Type, RW }) => Type === 'bind' && RW)
+        .filter(({ Type, RW, Source }) => Type === 'bind' && RW && canHoldData(Source))
         .map(({ Source }) => ({ path: Source, user: `container ${name.slice(1)}` })),
     );
-  const lines = [...ofTasks, ...ofContainers]
-    .filter(({ path }) => canHoldData(path))
-    .map(({ path, user }) => `${path} is a writable bind mount of ${user}`);
+  const lines = [...ofTasks, ...ofContainers].map(
+    ({ path, user }) => `${path} is a writable bind mount of ${user}`,
+  );
   return [...new Set(lines)];
 }
 

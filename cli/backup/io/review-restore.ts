@@ -61,7 +61,7 @@ export async function reviewRestore(
 }
 
 /** Returns the time in the header of a backup, or undefined if the leader is too old to report it. */
-async function copyTimeOf(
+export async function copyTimeOf(
   engine: Engine,
   { name, volume }: NamedBackup,
   own: ReviewOptions['own'],

@@ -37,7 +37,12 @@ export type AddOptions = SetupOptions &
     /** The context that receives the addresses of the new nodes. */
     context: string | undefined;
     /** Set for `node replace`, which removes the old node itself. `labels` are added to the new node. */
-    successor?: Readonly<{ of: NodeJson; labels: Readonly<Record<string, string>> }>;
+    successor?: Readonly<{
+      of: NodeJson;
+      labels: Readonly<Record<string, string>>;
+      /** Throws if a server with this host name cannot replace the node. It is called before any change. */
+      check(hostname: string): Promise<void>;
+    }>;
   }>;
 
 /** Installs Shoal on the servers in parallel, and joins them to the cluster. A failure on one does not stop the others. Returns the IDs of their nodes. */
@@ -89,6 +94,7 @@ export async function addNodes(
       throw new Error(
         `${hostnameOf(member)} is already a node of the cluster, so it cannot replace ${hostnameOf(successor.of)}: name a new server. No server was changed`,
       );
+    for (const { facts } of servers) await successor?.check(facts.hostname);
     const others = nodes.filter(({ ID }) => ID !== successor?.of.ID);
     const replacements = await offerReplacements(api, servers, others, options.replace);
     for (const server of servers.filter(({ facts }) => !isMember(facts)))

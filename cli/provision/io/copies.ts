@@ -9,11 +9,15 @@ const POLL_MS = 2_000;
 
 /**
  * Waits until the replicated volumes that have a copy on a drained node, and those in `names`, have two current copies
- * on other nodes. Returns a line for each that still lacks them after `withinMs`.
+ * on other nodes. It ignores those in `except`. Returns a line for each that still lacks them after `withinMs`.
  */
 export async function awaitCopies(
   api: Api,
-  { nodeId, names }: Readonly<{ nodeId: string; names: readonly string[] }>,
+  {
+    nodeId,
+    names,
+    except = [],
+  }: Readonly<{ nodeId: string; names: readonly string[]; except?: readonly string[] }>,
   withinMs: number,
   signal?: AbortSignal,
 ): Promise<string[]> {
@@ -22,7 +26,7 @@ export async function awaitCopies(
   const operation = { subject: 'the new copies', check: 'shoal volume ls', intervalMs: POLL_MS };
   return follow({ ...operation, signal }, async () => {
     const { Volumes } = await api.get<VolumeOverviewJson>('/cluster/volumes?skipSizes=1');
-    const staying = copiesOn(Volumes, nodeId);
+    const staying = copiesOn(Volumes, nodeId).filter(({ Name }) => !except.includes(Name));
     const lines = Volumes.filter(
       (row) =>
         staying.includes(row) ||

@@ -1,4 +1,8 @@
-import { MAINTENANCE_PATH, type NodePreviewJson } from '../../../shared/docker/api/maintenance.ts';
+import {
+  MAINTENANCE_PATH,
+  type NodeLossJson,
+  type NodePreviewJson,
+} from '../../../shared/docker/api/maintenance.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { warn } from '../../output/io/output.ts';
@@ -22,16 +26,16 @@ export async function warnAboutMemory(api: Api, Plan: object): Promise<void> {
 }
 
 /**
- * Returns what delays the removal of a node. Returns undefined if the managers are too old to have blockers and the
+ * Returns what delays the removal of a node, and what its loss would do. Returns undefined if the managers are too old to have blockers and the
  * availability rule, which were added together.
  */
 export async function previewRemoval(
   api: Api,
   nodeId: string,
-): Promise<Readonly<{ obstacle: string }> | undefined> {
+): Promise<Readonly<{ obstacle: string; loss?: NodeLossJson | undefined }> | undefined> {
   try {
     const [preview] = await previewPlan(api, { Kind: 'removal', Nodes: [nodeId] });
-    return { obstacle: preview?.Obstacle ?? '' };
+    return { obstacle: preview?.Obstacle ?? '', loss: preview?.Loss };
   } catch (error) {
     if (!(error instanceof EngineError)) throw error;
     // A preview needs the permission to use hosts, and a removal does not. The managers check the blockers again anyway.

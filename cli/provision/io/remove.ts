@@ -30,6 +30,7 @@ import {
   stayingBinds,
   stayingVolumes,
   waitingReplacements,
+  writtenPaths,
 } from '../removal.ts';
 import { sharedTarget } from '../shared-target.ts';
 import { awaitCopies } from './copies.ts';
@@ -71,7 +72,7 @@ export async function removeNode(
   const isUp = Status.State === 'ready';
   if (!isUp && !force) {
     throw new Error(
-      `cannot remove ${name}: it is down, so its data cannot move. Start it, or power it off permanently and use --force`,
+      `cannot remove ${name}: it is down, so its data cannot move. Start it, or power it off permanently and run ${forceCommand(name)}`,
     );
   }
   announceRemoval(connected, `node ${name}`);
@@ -92,45 +93,75 @@ export async function removeNode(
   return engine;
 }
 
-/** Moves the tasks and the data off a node. `candidates` are the addresses at which its own daemon might respond. */
+/** `connected` is the user's connection, and `candidates` are the addresses at which the node's own daemon might respond. */
+type Access = Readonly<{ engine: Engine; connected: Engine; candidates: readonly string[] }>;
+
+/**
+ * Throws if the removal of a running node would lose data. Changes nothing. The node's replicated volumes do not count, because
+ * the caller adds a server for their copies.
+ */
+export async function checkRemovable(
+  engine: Engine,
+  node: NodeJson,
+  reference: string,
+  { context, allowDowntime }: Pick<RemoveOptions, 'context' | 'allowDowntime'>,
+): Promise<void> {
+  const { managers = [], tie } = context === undefined ? {} : requireContext(context);
+  const { Swarm } = await engine.get<InfoJson>('/info');
+  if (context === undefined && Swarm.NodeID === node.ID) throw ownDaemonError(node);
+  const candidates = addressesToTry(node, reference, managers, addressesOfNode(tie, node.ID));
+  const access = { engine, connected: engine, candidates };
+  await checkBeforeDrain(access, node, { force: false, allowDowntime }, () => true);
+}
+
+/**
+ * Checks the data of a node, because a drain restarts some tasks without their volumes and deletes anonymous ones. Returns a
+ * function that lists the further data that is left after the drain.
+ */
+async function checkBeforeDrain(
+  { engine, connected, candidates }: Access,
+  node: NodeJson,
+  { force, allowDowntime }: Pick<RemoveOptions, 'force' | 'allowDowntime'>,
+  isReplaceable: (replicatedVolume: string) => boolean,
+): Promise<() => Promise<string[]>> {
+  const preview = await previewRemoval(engine, node.ID);
+  // A daemon of an earlier release would ignore the field.
+  if (allowDowntime && preview === undefined) throw unsupportedFlag('--allow-downtime');
+  const tasks = preview?.loss ? [] : await engine.get<TaskJson[]>('/tasks', { node: [node.ID] });
+  const containers = await containersOf(connected, node, candidates, force);
+  const volumes = async (moving: readonly VolumeLocationJson[]) => {
+    const overview = await engine.get<VolumeOverviewJson>('/cluster/volumes');
+    const Volumes = overview.Volumes.filter((row) => row.ID === '' || !isReplaceable(row.Name));
+    return stayingVolumes(node, { ...overview, Volumes }, moving, containers);
+  };
+  const before = [
+    ...(await volumes(await readLocations(engine, { node: node.ID }))),
+    ...stayingBinds(writtenPaths(preview?.loss, tasks), containers),
+  ];
+  checkData(hostnameOf(node), before, force);
+  return async () => (await volumes([])).filter((line) => !before.includes(line));
+}
+
+/** Moves the tasks and the data off a node. */
 async function emptyNode(
-  {
-    engine,
-    connected,
-    candidates,
-  }: Readonly<{ engine: Engine; connected: Engine; candidates: readonly string[] }>,
+  access: Access,
   node: NodeJson,
   options: RemoveOptions,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  const { force, withinMs } = options;
-  const [ID, name] = [node.ID, hostnameOf(node)];
-  // A daemon of an earlier release would ignore the field.
-  if (options.allowDowntime && !(await previewRemoval(engine, ID)))
-    throw unsupportedFlag('--allow-downtime');
-  const tasks = await engine.get<TaskJson[]>('/tasks', { node: [ID] });
-  const containers = await containersOf(connected, node, candidates, force);
-  const replaceable = await replaceableCopies(engine, ID);
-  const staying = async (moving: readonly VolumeLocationJson[], copies: readonly string[]) => {
-    const overview = await engine.get<VolumeOverviewJson>('/cluster/volumes');
-    const Volumes = overview.Volumes.filter((row) => row.ID === '' || !copies.includes(row.Name));
-    return [
-      ...stayingVolumes(node, { ...overview, Volumes }, moving, containers),
-      ...stayingBinds(tasks, containers),
-    ];
-  };
-  // Check before the drain too, because it restarts some tasks without their volumes and deletes anonymous ones.
-  const before = await staying(await readLocations(engine, { node: ID }), replaceable);
-  checkData(name, before, force);
-  await warnAboutMemory(engine, { Kind: 'removal', Nodes: [ID] });
+  const [{ engine }, { force, withinMs }] = [access, options];
+  const replaceable = await replaceableCopies(engine, node.ID);
+  const readLeft = await checkBeforeDrain(access, node, options, (name) =>
+    replaceable.includes(name),
+  );
+  await warnAboutMemory(engine, { Kind: 'removal', Nodes: [node.ID] });
   // The moves of a drain that has already started are blockers too, and can be waiting for `allowDowntime`.
   if (node.Spec.Availability !== 'drain') await waitForBlockers(engine, node, withinMs, signal);
   await drain(engine, node, options, signal);
   await waitForBlockers(engine, node, withinMs, signal);
-  const copies = { nodeId: ID, names: replaceable };
+  const copies = { nodeId: node.ID, names: replaceable };
   const lacking = replaceable.length > 0 ? await awaitCopies(engine, copies, withinMs, signal) : [];
-  const after = (await staying([], replaceable)).filter((line) => !before.includes(line));
-  checkData(name, [...after, ...lacking], force);
+  checkData(hostnameOf(node), [...(await readLeft()), ...lacking], force);
 }
 
 /** Returns the replicated volumes whose copy on a node a drain moves, because another node can take it. */
@@ -170,14 +201,20 @@ async function unlessLost(
 }
 
 async function warnAboutLoss(engine: Engine, node: NodeJson): Promise<void> {
-  const [ID, name] = [node.ID, hostnameOf(node)];
-  const held = (await readLocations(engine, { node: ID })).filter(({ NodeID }) => NodeID === ID);
-  const lines = held.map(({ Volume, Services }) =>
-    Services.length > 0 ? `volume ${Volume} of ${Services.join(', ')}` : `volume ${Volume}`,
-  );
+  const held = await readLocations(engine, { node: node.ID });
+  // A forced removal must not depend on the answer.
+  const preview = await previewRemoval(engine, node.ID).catch((error) => warn(messageOf(error)));
+  const loss = preview?.loss;
+  const data = loss?.Data ?? held.map(({ Volume }) => ({ Kind: 'volume', Name: Volume }));
+  const lines = data.map(({ Kind, Name }) => {
+    if (Kind === 'path') return `host path ${Name}`;
+    if (Kind === 'copy') return `the only current copy of replicated volume ${Name}`;
+    const users = held.flatMap(({ Volume, Services }) => (Volume === Name ? Services : []));
+    return users.length > 0 ? `volume ${Name} of ${users.join(', ')}` : `volume ${Name}`;
+  });
   if (lines.length > 0)
     warn(
-      `the cluster gives up the data on ${name}:${indented(lines)}\n"shoal status" shows how to restore what a service waits for`,
+      `the cluster gives up the data on ${hostnameOf(node)}:${indented(lines)}\n"shoal status" shows how to restore what a service waits for`,
     );
 }
 
@@ -215,7 +252,11 @@ async function otherManager(
     else if (nodes.some(({ ID, ManagerStatus }) => ID === id && ManagerStatus))
       return { engine: connected.withAddress(address, others(address)), addresses };
   }
-  throw new Error(
+  throw ownDaemonError(node);
+}
+
+function ownDaemonError(node: NodeJson): Error {
+  return new Error(
     `cannot remove ${hostnameOf(node)} through its own daemon: use --host to connect to another manager`,
   );
 }
@@ -248,12 +289,15 @@ async function containersOf(
   const reasons = indented(errors.length > 0 ? errors : ['the node has no known SSH address']);
   if (!force) {
     throw new Error(
-      `cannot remove ${name}, because its standalone containers cannot be checked for data:${reasons}\nSpecify the node as USER@${node.Status.Addr}, or check the server yourself and use --force`,
+      `cannot remove ${name}, because its standalone containers cannot be checked for data:${reasons}\nSpecify the node as USER@${node.Status.Addr}, or check the server yourself and run ${forceCommand(name)}`,
     );
   }
   warn(`check the standalone containers on ${name} before you delete the server:${reasons}`);
   return [];
 }
+
+/** `node replace` prints the same errors, and has no --force. */
+const forceCommand = (name: string) => `"shoal node rm --force ${name}"`;
 
 const indented = (lines: readonly string[]) => lines.map((line) => `\n  ${line}`).join('');
 
@@ -261,7 +305,7 @@ function checkData(name: string, staying: readonly string[], force: boolean): vo
   if (staying.length === 0) return;
   if (!force) {
     throw new Error(
-      `cannot remove ${name}, because the cluster would lose data:${indented(staying)}\nMove, back up or remove this data, or use --force to continue without it`,
+      `cannot remove ${name}, because the cluster would lose data:${indented(staying)}\nMove, back up or remove this data, or run ${forceCommand(name)} to continue without it`,
     );
   }
   warn(`this data does not move off ${name}:${indented(staying)}`);
@@ -299,7 +343,7 @@ async function drain(
   const refuseUnlessForced = (problem: string) => {
     if (force) return warn(problem);
     throw new Error(
-      `cannot remove ${hostnameOf(node)}, because ${problem}\nThe node stays drained. Fix the cause and repeat the command, or use --force`,
+      `cannot remove ${hostnameOf(node)}, because ${problem}\nThe node stays drained. Fix the cause and repeat the command, or run ${forceCommand(hostnameOf(node))}`,
     );
   };
   const DrainUntil = Math.round(Date.now() + withinMs);

@@ -1,20 +1,18 @@
 // `shoal node replace`. The old node is removed last, so a repeated command finds it and skips the finished steps.
 
-import { type NamedBackup, parseBackupName } from '../../../shared/backups/names.ts';
-import type { BackupJson } from '../../../shared/docker/api/backup.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
-import type { StoredBackupJson } from '../../../shared/docker/api/volume-replacement.ts';
+import type { VolumeReplacementJson } from '../../../shared/docker/api/volume-replacement.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import { PUBLIC_ADDRESS_LABEL, REPLACES_LABEL } from '../../../shared/labels/names.ts';
 import { inheritedLabels } from '../../../shared/model/node/server-labels.ts';
 import { expectedTasks } from '../../../shared/model/service/expected-tasks.ts';
 import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
 import { reasonFromJson } from '../../../shared/reasons/encoding.ts';
 import { printable } from '../../../shared/text/text.ts';
-import type { BackupSource } from '../../backup/io/backup-source.ts';
-import { readCoverage } from '../../backup/io/coverage.ts';
 import { loadBackupImages } from '../../backup/io/load-images.ts';
 import { restoreInPlace } from '../../backup/io/replace.ts';
+import { copyTimeOf } from '../../backup/io/review-restore.ts';
 import { requireContext } from '../../engine/io/contexts.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import type { SshTarget } from '../../engine/io/ssh.ts';
@@ -23,27 +21,35 @@ import { repeat } from '../../follow/io/repeat.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { printLine, printNote } from '../../output/io/output.ts';
 import { confirm } from '../../terminal/io/confirm.ts';
-import { explainOldVersion } from '../../volume/io/replace.ts';
-import { boundServices, copiesOn, type Loss, lossOf } from '../lost-node.ts';
-import { findNode, quorumProblem, stayingBinds, stayingVolumes } from '../removal.ts';
+import { boundServices, copiesOn, type PlannedData, unagreed } from '../lost-node.ts';
+import { findNode, quorumProblem } from '../removal.ts';
 import { addNodes } from './add.ts';
 import { awaitCopies } from './copies.ts';
 import type { SetupOptions } from './install.ts';
+import { type BackupOptions, Backups, type Loss, readLoss } from './loss.ts';
 import { updateNode } from './nodes.ts';
-import { removeNode } from './remove.ts';
+import { checkRemovable, removeNode } from './remove.ts';
 import { demote, promote } from './roles.ts';
 import { nameOf } from './server.ts';
 import { rememberServer } from './stored-addresses.ts';
 
 export type ReplaceOptions = SetupOptions &
+  BackupOptions &
   Readonly<{
     /** Whether data is given up without a prompt. */
     isAgreed: boolean;
     allowDowntime: boolean;
     context: string | undefined;
-    /** Opens the backups on this machine. It is needed only if no node has an image. */
-    backups(): Promise<BackupSource & { passphrase(): Promise<Readonly<{ value: string }>> }>;
   }>;
+
+/** What the steps of one command share. */
+type Run = Readonly<{
+  engine: Engine;
+  reference: string;
+  target: SshTarget;
+  options: ReplaceOptions;
+  backups: Backups;
+}>;
 
 /** The limit for moving or copying a node's data. */
 const DATA_MS = 6 * 3_600_000;
@@ -54,8 +60,10 @@ export async function replaceServer(
   reference: string,
   target: SshTarget,
   options: ReplaceOptions,
+  add = addNodes,
 ): Promise<void> {
   const { context, allowDowntime } = options;
+  const run = { engine, reference, target, options, backups: new Backups(engine, options) };
   const nodes = await engine.get<NodeJson[]>('/nodes');
   const successorOf = ({ ID }: NodeJson) =>
     nodes.find(({ Spec }) => Spec.Labels?.[REPLACES_LABEL]?.startsWith(`${ID}:`));
@@ -69,35 +77,42 @@ export async function replaceServer(
   );
   const name = hostnameOf(old);
   const mark = successorOf(old)?.Spec.Labels?.[REPLACES_LABEL] ?? `${old.ID}:${old.Spec.Role}`;
+  const Role = mark.endsWith(':manager') ? 'manager' : 'worker';
   const problem = isUp(old) ? undefined : quorumProblem(nodes, old);
   if (problem !== undefined) throw new Error(`cannot replace ${name}: ${problem}`);
-  const shown = await review(engine, old, target, options.isAgreed);
+  const shown = await review(run, old);
 
   const labels = { ...inheritedLabels(old.Spec.Labels), [REPLACES_LABEL]: mark };
-  const addition = { isManager: false, replace: false, successor: { of: old, labels } };
-  const [id = ''] = await addNodes(engine, [target], { ...options, ...addition });
-  await checkConstraints(engine, old);
+  // Only the host name of the server is known before it joins. It is assumed to have the platform of the old one.
+  const check = (Hostname: string) => {
+    const Spec = { ...old.Spec, Role, Labels: labels } as const;
+    const heir = { ...old, ID: '', Spec, Description: { ...old.Description, Hostname } };
+    return checkConstraints(engine, old, successorOf(old) ?? heir, Role, shown);
+  };
+  const addition = { isManager: false, replace: false, successor: { of: old, labels, check } };
+  const [id = ''] = await add(engine, [target], { ...options, ...addition });
   const now = await readNode(engine, old.ID);
   // A node counts as ready for some seconds after its failure, and a lost one can return.
-  const loss =
-    isUp(now) === isUp(old) ? shown : await review(engine, now, target, options.isAgreed);
+  const loss = isUp(now) === isUp(old) ? shown : await review(run, now);
+  await checkConstraints(engine, old, await readNode(engine, id), Role, loss);
   if (loss !== undefined) {
     await updateNode(engine, old.ID, (spec) => ({ ...spec, Availability: 'drain' }));
-    await restore(engine, now, id);
     // Until then, the lost manager counts toward the quorum.
     if (now.Spec.Role === 'manager' || now.ManagerStatus) await demote(engine, now);
   }
-  if (mark.endsWith(':manager')) {
+  // This precedes the restore, because a service's constraints can require a manager.
+  if (Role === 'manager') {
     await promote(engine, await readNode(engine, id));
     await rememberServer(context, { target }, await readNode(engine, id));
   }
-  const left = loss === undefined ? [] : await recover(engine, old, loss, options);
-  if (loss !== undefined && isUp(await readNode(engine, old.ID)))
-    throw new Error(
-      `${name} has returned, and can have newer data than the backups. Compare the copies in "shoal volume ls", and then repeat the command`,
-    );
-  const removal = { force: loss !== undefined, allowDowntime, withinMs: DATA_MS, context };
-  const remaining = await removeNode(engine, old.ID, removal);
+  if (loss !== undefined) await restore(run, old, id, loss);
+  const left = loss === undefined ? [] : await recover(run, old, id, loss);
+  const isLost = !isUp(await readNode(engine, old.ID));
+  if (isLost) await recheck(run, old, loss);
+  else if (loss !== undefined)
+    printNote(`${name} has returned, so it is removed only if it has no data left.\n`);
+  const removal = { force: isLost, allowDowntime, withinMs: DATA_MS, context };
+  const remaining = await removeNode(engine, isLost ? old.ID : ownReference(run, old), removal);
   await updateNode(remaining, id, (spec) => {
     const { [REPLACES_LABEL]: _, ...Labels } = spec.Labels ?? {};
     return { ...spec, Labels };
@@ -113,137 +128,178 @@ export async function replaceServer(
 
 const isUp = ({ Status }: NodeJson) => Status.State === 'ready';
 
+/** Keeps an SSH address that the user has given, because the removal can need it to reach the node's daemon. */
+const ownReference = ({ reference }: Run, { ID }: NodeJson) =>
+  reference.includes('@') ? reference : ID;
+
+const withLines = (title: string, lines: readonly string[]) =>
+  [title, ...lines.map(printable)].join('\n  ');
+
+const linesOf = (data: readonly PlannedData[]) => data.map(({ line }) => line);
+
 function readNode(engine: Engine, id: string): Promise<NodeJson> {
   return repeat(() => engine.get<NodeJson>(`/nodes/${id}`));
 }
 
 /** Shows what the replacement gives up, and asks if that is data. Returns undefined if the node is up. */
-async function review(engine: Engine, old: NodeJson, target: SshTarget, isAgreed: boolean) {
+async function review(run: Run, old: NodeJson): Promise<Loss | undefined> {
+  const { engine, reference, target, options, backups } = run;
   const name = hostnameOf(old);
   if (isUp(old)) {
-    await checkMovable(engine, old);
+    try {
+      await checkRemovable(engine, old, reference, options);
+    } catch (error) {
+      // The node can have failed a moment ago.
+      if (isUp(await readNode(engine, old.ID))) throw error;
+      throw new Error(`${name} has just failed: repeat the command`, { cause: error });
+    }
     printNote(
       `${name} is up, so its tasks and volumes move to other nodes, and nothing is lost.\n`,
     );
     return undefined;
   }
-  const loss = await readLoss(engine, old);
-  const title = `${name} is down. ${loss.isDataLost ? 'Without it:' : 'No recorded data is lost with it.'}`;
-  printNote(`${[title, ...loss.lines.map(printable)].join('\n  ')}\n`);
-  if (loss.unknown.length > 0)
-    throw new Error(
-      `${name} was not replaced, because backups are missing. Check that the target is mounted and complete on the leader. If they are gone, run "shoal volume use ${loss.unknown[0]} --empty" for each such volume first`,
-    );
+  const loss = await readLoss(engine, old, backups);
+  const isDataLost = loss.data.length > 0;
+  const lines = [
+    ...linesOf(loss.data),
+    ...loss.copied.map((volume) => `replicated volume ${volume} gets a new second copy`),
+    ...loss.doubts.map((doubt) => `unknown: ${doubt}`),
+  ];
+  const title = `${name} is down. ${isDataLost ? 'Without it:' : 'No recorded data is lost with it.'}`;
+  printNote(`${withLines(title, lines)}\n`);
+  refuseUnknown(name, loss);
+  // A wrong passphrase or an unreadable file has to stop the command before it changes anything.
+  for (const { backup } of loss.data)
+    if (backup !== undefined) await copyTimeOf(engine, backup, await backups.own());
   const question = `Replace ${name} with ${nameOf(target)}?`;
-  if (loss.isDataLost && !isAgreed && !(await confirm(question, '--yes')))
+  if (isDataLost && !options.isAgreed && !(await confirm(question, '--yes')))
     throw new Error(`${name} was not replaced`);
   return loss;
 }
 
-/** Refuses a running node whose data no drain moves, before a server is added. `removeNode` repeats this with its containers. */
-async function checkMovable(engine: Engine, node: NodeJson): Promise<void> {
-  const [overview, locations, tasks] = await Promise.all([
-    engine.get<VolumeOverviewJson>('/cluster/volumes'),
-    readLocations(engine, { node: node.ID }),
-    engine.get<TaskJson[]>('/tasks', { node: [node.ID] }),
-  ]);
-  // The new server can take the copies of replicated volumes. A node that has just failed is reviewed again later.
-  const Volumes = overview.Volumes.filter(({ ID }) => ID === '');
-  const staying = [
-    ...stayingVolumes(node, { Volumes, Warnings: [] }, locations, []),
-    ...stayingBinds(tasks, []),
-  ];
-  if (staying.length === 0) return;
-  const name = hostnameOf(node);
-  const remedy = `Move, back up or remove this data. To give it up, run "shoal node add" and "shoal node rm --force ${name}" instead`;
+function refuseUnknown(name: string, { data, targetError }: Loss): void {
+  const unknown = data.filter(({ outcome }) => outcome === 'unknown');
+  if (unknown.length === 0) return;
+  const why = targetError ? `the backups cannot be read: ${targetError}` : 'backups are missing';
+  const giveUp = unknown.every(({ kind }) => kind === 'recorded')
+    ? `run ${unknown.map((one) => `"shoal volume use ${one.name} --empty"`).join(' and ')} first`
+    : `run "shoal node rm --force ${name}" and "shoal node add" instead`;
   throw new Error(
-    `${[`cannot replace ${name}, because the cluster would lose data:`, ...staying.map(printable)].join('\n  ')}\n${remedy}`,
+    `${name} was not replaced, because ${why}\nCheck that the target is mounted and complete on the leader, or name another copy with --from. If the backups are gone, ${giveUp}`,
   );
 }
 
-async function readLoss(engine: Engine, node: NodeJson) {
-  const [{ Volumes: rows, HostPaths, Warnings }, locations, stored, tasks, services] =
-    await Promise.all([
-      readCoverage(engine),
-      readLocations(engine, {}),
-      storedBackups(engine),
-      engine.get<TaskJson[]>('/tasks', { node: [node.ID] }),
-      engine.get<ServiceJson[]>('/services?status=true'),
-    ]);
-  if (HostPaths === undefined) throw new Error(Warnings.join('\n'));
-  const copies = copiesOn(rows, node.ID).filter(({ Health }) => Health !== 'waiting');
-  return {
-    ...lossOf({ node, rows, locations, stored, tasks, services }),
-    copied: copies.map(({ Name }) => Name),
-    serviceIds: tasks.map(({ ServiceID }) => ServiceID),
-  };
+/** Plans again, and throws unless the user has agreed to the result. `agreed` is undefined if the node was up at the review. */
+async function recheck({ engine, backups }: Run, old: NodeJson, agreed: Loss | undefined) {
+  const name = hostnameOf(old);
+  if (agreed === undefined) throw new Error(`${name} has just failed: repeat the command`);
+  const loss = await readLoss(engine, old, backups);
+  refuseUnknown(name, loss);
+  const changed = linesOf(unagreed(loss, agreed));
+  if (changed.length === 0) return loss;
+  const title = `${name} was not replaced, because the plan has changed:`;
+  throw new Error(`${withLines(title, changed)}\nRepeat the command to review it`);
 }
 
-async function storedBackups(engine: Engine): Promise<NamedBackup[]> {
-  const { Target } = await engine.get<BackupJson>('/cluster/backup-schedule');
-  if (Target === '') return [];
-  const listed = await engine.get<StoredBackupJson[]>('/cluster/backups').catch(explainOldVersion);
-  return listed.flatMap(({ Name }) => parseBackupName(Name) ?? []);
-}
-
-async function checkConstraints(engine: Engine, old: NodeJson): Promise<void> {
+/** Throws if a service could run only on the old node, or if a restored volume's service cannot run on the new one. */
+async function checkConstraints(
+  engine: Engine,
+  old: NodeJson,
+  successor: NodeJson,
+  Role: 'manager' | 'worker',
+  loss: Loss | undefined,
+): Promise<void> {
   const [nodes, services] = await Promise.all([
     engine.get<NodeJson[]>('/nodes'),
     engine.get<ServiceJson[]>('/services'),
   ]);
-  const others = nodes
-    .filter(({ ID }) => ID !== old.ID)
-    .map((node) => {
-      const isHeir = node.Spec.Labels?.[REPLACES_LABEL] === `${old.ID}:manager`;
-      return isHeir ? { ...node, Spec: { ...node.Spec, Role: 'manager' as const } } : node;
-    });
-  const bound = boundServices(services, old, others);
+  const heir = { ...successor, Spec: { ...successor.Spec, Role } };
+  const others = [heir, ...nodes.filter(({ ID }) => ID !== old.ID && ID !== heir.ID)];
+  const restored = loss?.data.flatMap(({ backup, users }) => (backup ? users : [])) ?? [];
+  const bound = services.flatMap((service) =>
+    boundServices([service], old, restored.includes(service.Spec.Name) ? [heir] : others),
+  );
   if (bound.length > 0)
     throw new Error(
-      `the constraints of ${bound.join(', ')} allow only ${hostnameOf(old)}: change them, and repeat the command`,
+      `the constraints of ${bound.join(', ')} allow ${hostnameOf(old)}, but not ${hostnameOf(heir)}: change them, and repeat the command`,
     );
 }
 
-/** Reads the records again, because another command can have restored a volume since the review. */
-async function restore(engine: Engine, old: NodeJson, nodeId: string): Promise<void> {
-  const { restores } = await readLoss(engine, old);
+/** Restores the volumes on the new node. An earlier run or another command can have restored some since the review. */
+async function restore(run: Run, old: NodeJson, nodeId: string, agreed: Loss): Promise<void> {
+  const { engine, backups } = run;
+  const planned = (await recheck(run, old, agreed)).data.filter(({ backup }) => backup);
+  if (planned.length === 0) return;
+  // A volume without a record stays in the plan after its restore.
+  const done = (await engine.get<VolumeReplacementJson[]>('/cluster/volume-replacements'))
+    .flatMap(({ Phase, Volumes }) => (Phase === 'done' ? Volumes : []))
+    .flatMap(({ Volume, NodeID }) => (NodeID === nodeId ? Volume : []));
+  const due = planned.filter(({ name, kind }) => kind === 'recorded' || !done.includes(name));
   // The user has confirmed the replacement, and each backup returns to its own volume.
   const consent = { yes: true, 'allow-shared-volumes': true };
-  const to = { stack: undefined, volume: undefined, node: nodeId, own: undefined, consent };
-  if (restores.length > 0) await restoreInPlace(engine, restores, to);
+  const own = await backups.own();
+  const to = { stack: undefined, volume: undefined, node: nodeId, own, consent };
+  // The volumes that services wait for come first, so that no other one delays them.
+  for (const isAwaited of [true, false]) {
+    const some = due.flatMap(({ backup, users }) =>
+      backup && users.length > 0 === isAwaited ? backup : [],
+    );
+    if (some.length > 0) await restoreInPlace(engine, some, to);
+  }
 }
 
 /** Waits for the services of a lost node and for the new copies. Returns a line for each thing that the user has to do. */
-async function recover(
-  engine: Engine,
-  old: NodeJson,
-  loss: Loss & Readonly<{ copied: readonly string[]; serviceIds: readonly (string | undefined)[] }>,
-  { backups }: ReplaceOptions,
-): Promise<string[]> {
+async function recover(run: Run, old: NodeJson, nodeId: string, loss: Loss): Promise<string[]> {
+  const { engine } = run;
+  const single = loss.data.flatMap(({ kind, name }) => (kind === 'copy' ? name : []));
   const waiting = (await readLocations(engine, { node: old.ID })).flatMap(
     ({ Services }) => Services,
   );
   const isAwaited = ({ ID, Spec }: ServiceJson) =>
-    loss.serviceIds.includes(ID) && !waiting.includes(Spec.Name);
+    loss.serviceIds.includes(ID) &&
+    !waiting.includes(Spec.Name) &&
+    !Spec.TaskTemplate.ContainerSpec?.Mounts?.some(({ Source = '' }) => single.includes(Source));
   let { stopped, lacksImage } = await awaitServices(engine, isAwaited, true);
-  const [state] = lacksImage ? (await storedBackups(engine)).filter(({ volume }) => !volume) : [];
-  if (state !== undefined) {
-    printNote(`no node has an image of ${stopped.join(', ')}: restoring it from ${state.name}\n`);
-    const source = await backups();
-    await loadBackupImages(engine, source, state, (await source.passphrase()).value);
-    ({ stopped } = await awaitServices(engine, isAwaited, false));
+  const imageErrors: string[] = [];
+  try {
+    if (lacksImage && (await restoreImages(run, stopped)))
+      ({ stopped } = await awaitServices(engine, isAwaited, false));
+  } catch (error) {
+    imageErrors.push(`no node has an image of ${stopped.join(', ')}: ${messageOf(error)}`);
   }
+  // The copies that an interrupted command has moved to the new node can still be synchronizing.
+  const { Volumes } = await engine.get<VolumeOverviewJson>('/cluster/volumes?skipSizes=1');
+  const names = [...loss.copied, ...copiesOn(Volumes, nodeId).map(({ Name }) => Name)];
   return [
-    ...loss.unrestored.map(
-      (volume) =>
-        `volume ${volume} has no backup. To start without its data, run "shoal volume use ${volume} --empty"`,
-    ),
-    ...loss.leftToGroup.map(
-      (volume) =>
-        `volume ${volume} belongs to a member of a group. Replace that member in the database's own membership, and run "shoal volume use ${volume} --empty"`,
-    ),
+    ...loss.data.flatMap(nextStepOf),
+    ...imageErrors,
     ...stopped.map((name) => `service ${name} does not run: see "shoal service explain ${name}"`),
-    ...(await awaitCopies(engine, { nodeId: old.ID, names: loss.copied }, DATA_MS)),
+    ...(await awaitCopies(engine, { nodeId: old.ID, names, except: single }, DATA_MS)),
+  ];
+}
+
+/** Returns false if the target has no backup of the cluster. */
+async function restoreImages({ engine, backups }: Run, services: readonly string[]) {
+  const [state] = (await backups.list()).filter(({ volume }) => volume === '');
+  if (state === undefined) return false;
+  printNote(`no node has an image of ${services.join(', ')}: restoring it from ${state.name}\n`);
+  const { source, passphrase } = await backups.open();
+  await loadBackupImages(engine, source, state, passphrase);
+  return true;
+}
+
+function nextStepOf({ name, outcome, kind, users }: PlannedData): string[] {
+  if (kind === 'copy')
+    return [
+      `replicated volume ${name} has no current copy. Restore a backup with "shoal backup restore --replace", or see "shoal volume inspect ${name}"`,
+    ];
+  if (users.length === 0) return [];
+  const empty = `"shoal volume use ${name} --empty"`;
+  if (outcome === 'no-backup')
+    return [`volume ${name} has no backup. To start without its data, run ${empty}`];
+  if (outcome !== 'group') return [];
+  return [
+    `volume ${name} belongs to a member of a group. Replace that member in the database's own membership, and run ${empty}`,
   ];
 }
 

@@ -17,9 +17,10 @@ function markerName(clusterId: string, sinceMs: number): string {
  * neither its marker nor any backup since that time.
  */
 export function checkIdentity(
-  { id, files, ...listing }: StoredSeries,
+  { id, files, ...listing }: Pick<StoredSeries, 'id' | 'files' | 'error'>,
   schedule: BackupSchedule,
   status: BackupStatus | undefined,
+  consequence = 'nothing was written',
 ): number | undefined {
   const { targetSinceMs: sinceMs, name = '', requests = 0 } = status ?? {};
   if ('error' in listing) return sinceMs || undefined;
@@ -34,7 +35,7 @@ export function checkIdentity(
   }
   if ((schedule.newTargetRequest ?? 0) > requests) return undefined;
   throw precondition(
-    `${schedule.target} has none of the backups that were stored there, so nothing was written: check that it is mounted on every manager. If it is a new, empty target, run "shoal backup now --new-target"`,
+    `${schedule.target} has none of the backups that were stored there, so ${consequence}: check that it is mounted on every manager. If it is a new, empty target, run "shoal backup now --new-target"`,
   );
 }
 

@@ -3,6 +3,7 @@ import { backupsOf, parseBackupName, volumeStem } from '../../../shared/backups/
 import { precondition } from '../../model/errors.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { OpenBackupStore } from './backup-store.ts';
+import { checkIdentity } from './identity.ts';
 
 /** This many names fit into one message. */
 const MAX_LISTED = 10_000;
@@ -13,14 +14,15 @@ export async function listBackups(
   volume: string,
   signal: AbortSignal,
 ): Promise<string[]> {
-  const { id = '', spec } = store.cluster() ?? {};
+  const { id = '', spec, backupStatus } = store.cluster() ?? {};
   const schedule = spec?.backupSchedule;
   if (!schedule?.target) throw precondition('no backups are scheduled');
   const files = openStore(backupTarget(schedule), schedule);
-  const stored = [
-    ...(volume === '' ? await files.list(backupsOf(id), signal) : []),
-    ...(await files.list(`shoal-${volumeStem(id, volume)}`, signal)),
-  ];
+  const ofState = volume === '' ? await files.list(backupsOf(id), signal) : [];
+  // The empty mount point of a share must not pass for a target without backups.
+  if (volume === '')
+    checkIdentity({ id, files: ofState }, schedule, backupStatus, 'they cannot be listed');
+  const stored = [...ofState, ...(await files.list(`shoal-${volumeStem(id, volume)}`, signal))];
   return stored
     .flatMap(({ name }) => parseBackupName(name) ?? [])
     .filter((one) => volume === '' || one.volume === volume)

@@ -63,6 +63,8 @@ export type NodePreviewJson = Readonly<{
   /** Set if the node's tasks are not expected to fit in the memory of the other nodes. */
   Warning?: string;
   Interruptions: readonly InterruptionJson[];
+  /** Present in the preview of a removal, unless the leader runs 0.5.0 or earlier. */
+  Loss?: NodeLossJson;
 }>;
 
 /** The tasks of one service that stop before a replacement runs. */
@@ -80,3 +82,13 @@ export type InterruptionJson = Readonly<{
 }>;
 
 export const MAINTENANCE_PATH = '/cluster/maintenance';
+
+/** What the loss of one node would do, or has done if the node is down. */
+export type NodeLossJson = Readonly<{
+  /** The services that would stop until someone acts. */
+  Services: readonly string[];
+  /** The data on the node. `copy` is a replicated volume that has no other current copy. */
+  Data: readonly Readonly<{ Kind: 'volume' | 'path' | 'copy'; Name: string }>[];
+  /** What is not known to be safe. */
+  Doubts: readonly string[];
+}>;

@@ -1,11 +1,16 @@
 import test from 'ava';
-import { type LossFacts, lossOf } from '../../../cli/provision/lost-node.ts';
+import { type LossFacts, planLoss, unagreed } from '../../../cli/provision/lost-node.ts';
 
 const node = { ID: 'n2', Description: { Hostname: 'h2' } };
+const nodes = [
+  { ID: 'n1', Status: { State: 'ready' } },
+  { ID: 'n3', Status: { State: 'down' } },
+];
 const location = (Volume: string, more = {}) => ({
   Volume,
   NodeID: 'n2',
   Services: ['db'],
+  Waiting: 'h2 is down',
   LeftOn: [],
   ...more,
 });
@@ -14,9 +19,40 @@ const replicated = (Name: string, Health: string) => ({
   Health,
   Nodes: [{ ID: 'n2', Role: 'copy' }],
 });
-const loss = (facts: object) =>
-  lossOf({
+const Series = {
+  NodeKey: 'n2',
+  DataKey: '',
+  OtherNodeKeys: [],
+  OtherDataKeys: [],
+  LeftNodeKeys: [],
+};
+const row = (LastAtMs?: number) => ({
+  Name: 'data',
+  Nodes: [{ ID: 'n2', Role: 'local' }],
+  Backup: { LastAtMs, Series },
+});
+const backup = (volume: string, atMs: number, nodeKey = 'n2') => ({
+  name: `b${atMs}`,
+  volume,
+  nodeKey,
+  dataKey: '',
+  atMs,
+});
+const service = (Name: string, Labels = {}) => ({ ID: Name, Spec: { Name, Labels } });
+const task = (ServiceID: string, NodeID: string, Source = '') => ({
+  ServiceID,
+  NodeID,
+  Status: { State: 'running' },
+  Spec: { ContainerSpec: { Mounts: [{ Type: 'volume', Source }] } },
+});
+const answer = (Kind: string, ...names: string[]) => ({
+  Data: names.map((Name) => ({ Kind, Name })),
+});
+const plan = (facts: object) =>
+  planLoss({
     node,
+    nodes,
+    loss: answer(''),
     rows: [],
     locations: [],
     stored: [],
@@ -24,70 +60,79 @@ const loss = (facts: object) =>
     services: [],
     ...facts,
   } as unknown as LossFacts);
+const outcomes = (facts: object) =>
+  plan(facts).data.map(({ name, outcome, backup }) =>
+    `${name} ${outcome} ${backup?.name ?? ''}`.trim(),
+  );
 
-test('a node with only copies of replicated volumes loses no data', (t) => {
-  const locations = [location('elsewhere', { NodeID: 'n1' })];
-  t.like(loss({ rows: [replicated('data', 'degraded')], locations }), {
-    isDataLost: false,
-    lines: ['replicated volume data gets a new second copy'],
-  });
+test('a replicated volume is lost only if the leader knows no other current copy', (t) => {
+  // A volume also waits during its failover.
+  const rows = [replicated('failing-over', 'waiting'), replicated('last', 'waiting')];
+  const facts = { rows, loss: answer('copy', 'last') };
+  t.deepEqual([plan(facts).copied, outcomes(facts)], [['failing-over'], ['last given-up']]);
 });
 
-test('every other kind of data on a lost node is named', (t) => {
-  const { lines, unrestored, isDataLost } = loss({
-    rows: [replicated('last', 'waiting')],
-    locations: [
-      location('data'),
-      location('unused', { Services: [] }),
-      location('left', { NodeID: 'n1', LeftOn: ['h2'] }),
-    ],
+const DATA = { locations: [location('data')], rows: [row(2000)] };
+const UNUSED = { Services: [], Waiting: '' };
+const GLOBAL = {
+  loss: answer('volume', 'data'),
+  services: [service('db')],
+  tasks: [task('db', 'n2', 'data')],
+  stored: [backup('data', 1000), backup('data', 3000, 'n1')],
+};
+const GROUP = { 'shoal.availability-group': 'kv' };
+const MEMBER = {
+  ...DATA,
+  stored: [backup('data', 2000)],
+  services: [service('db', GROUP), service('peer', GROUP)],
+};
+const peerData = (NodeID: string, Services = ['peer']) => ({
+  locations: [location('data'), location('other', { NodeID, Services })],
+});
+
+// biome-ignore format: a table
+for (const [title, facts, expected] of [
+  ['its last backup', { ...DATA, stored: [backup('data', 1000), backup('data', 2000)] }, 'data restored b2000'],
+  ['no backup', { ...DATA, rows: [row()] }, 'data no-backup'],
+  ['a backup that the target lacks', DATA, 'data unknown'],
+  ['only an earlier backup than its last one', { ...DATA, stored: [backup('data', 1000)] }, 'data unknown'],
+  ['an unreadable target', { ...DATA, rows: [row()], stored: undefined }, 'data unknown'],
+  ['a backup under its former name', { locations: [location('new', { FormerVolumes: ['old'] })], stored: [backup('old', 2000), backup('old', 3000, 'n1')] }, 'new restored b2000'],
+  ['no written file', { locations: [location('data', { Waiting: '' })] }, ''],
+  ['no service', { ...MEMBER, loss: answer('volume', 'data'), locations: [location('data', UNUSED)] }, 'data restored b2000'],
+  ['no service, and a namesake in use', { ...MEMBER, loss: answer('volume', 'data'), locations: [location('data', UNUSED), location('data', { NodeID: 'n1' })] }, 'data given-up'],
+  ['a service that has continued without it', { locations: [location('data', { NodeID: 'n1', LeftOn: ['h2'] })] }, 'data given-up'],
+  ['no record', GLOBAL, 'data restored b1000'],
+  ['no record and an unreadable target', { ...GLOBAL, stored: undefined }, 'data unknown'],
+  ['no record, and a namesake with a record', { ...GLOBAL, locations: [location('data', { NodeID: 'n1' })] }, 'data given-up'],
+  ['no record and no task', { stored: [backup('data', 1000)] }, 'data given-up'],
+  ['a new home since its backup', { stored: [backup('data', 1000)], locations: [location('data', { NodeID: 'n1' })] }, ''],
+  ['a member of its group that runs', { ...MEMBER, tasks: [task('peer', 'n1')] }, 'data group'],
+  ['a member of its group that is restarting', { ...MEMBER, ...peerData('n1') }, 'data group'],
+  ['another replica in its group', { ...MEMBER, ...peerData('n1', ['db']) }, 'data group'],
+  ['a group that is lost too', { ...MEMBER, ...peerData('n3'), tasks: [task('peer', 'n3')] }, 'data restored b2000'],
+] as const) {
+  test(`planLoss() plans a volume with ${title}`, (t) => {
+    t.is(outcomes(facts).join(), expected);
   });
-  t.true(isDataLost);
-  t.deepEqual(unrestored, ['data']);
+}
+
+test('a backup that is not restored is named, and so is a host path', (t) => {
+  const { data } = plan({ loss: answer('path', '/data'), stored: [backup('uploads', 1000)] });
   t.regex(
-    lines.join('\n'),
-    /data of db has NO BACKUP.*\n.*unused, which no service.*\n.*left behind there\n.*last has no usable copy/,
+    data.map(({ line }) => line).join('\n'),
+    /uploads is lost. Its backup b1000 is not restored\n\/data is a writable bind/,
   );
 });
 
-test('a renamed volume without a backup is restored from that of its former name', (t) => {
-  const backup = (nodeKey: string, atMs: number) => ({ volume: 'old', nodeKey, atMs });
-  const { restores, unrestored } = loss({
-    locations: [location('new', { FormerVolumes: ['old'] })],
-    stored: [backup('n2', 1000), backup('n2', 2000), backup('n1', 3000)],
-  });
-  t.deepEqual([restores, unrestored], [[backup('n2', 2000)], []]);
-});
-
-test('a backup that was written but is not listed makes the result unknown', (t) => {
-  const rows = [{ Name: 'data', Nodes: [{ ID: 'n2', Role: 'local' }], Backup: { LastAtMs: 1000 } }];
-  const { unknown, unrestored, lines } = loss({ rows, locations: [location('data')] });
-  t.deepEqual([unknown, unrestored], [['data'], []]);
-  t.regex(lines.join(), /the target lacks that backup/);
-});
-
-test('a member is restored only if no other member of its group runs', (t) => {
-  const member = (Name: string, RunningTasks: number) => ({
-    ID: Name,
-    Spec: { Name, Labels: { 'shoal.availability-group': 'kv' } },
-    ServiceStatus: { RunningTasks },
-  });
-  const planned = (running: number) =>
-    loss({
-      locations: [location('new', { FormerVolumes: ['old'] })],
-      stored: [{ volume: 'old', nodeKey: 'n2', atMs: 1000 }],
-      services: [member('db', 0), member('peer', running)],
-    });
-  t.deepEqual([planned(1).leftToGroup, planned(1).restores], [['new'], []]);
-  t.deepEqual([planned(0).leftToGroup, planned(0).restores.length], [[], 1]);
-});
-
-test('a volume without a record is named, together with its backup', (t) => {
-  const Mounts = ['uploads', 'cache'].map((Source) => ({ Type: 'volume', Source }));
-  const { lines, isDataLost } = loss({
-    tasks: [{ Spec: { ContainerSpec: { Mounts } } }],
-    stored: [{ name: 'b1', volume: 'uploads', nodeKey: 'n2', atMs: 1000 }],
-  });
-  t.true(isDataLost);
-  t.regex(lines.join('\n'), /uploads is lost. Its backup b1 is not restored\n.*cache is lost$/);
+test('unagreed() finds further data, another outcome and an older backup', (t) => {
+  const at = (atMs: number) => plan({ ...DATA, rows: [row()], stored: [backup('data', atMs)] });
+  const counts = [
+    at(3000),
+    plan({}),
+    at(1000),
+    plan(DATA),
+    plan({ loss: answer('path', '/a') }),
+  ].map((now) => unagreed(now, at(2000)).length);
+  t.deepEqual(counts, [0, 0, 1, 1, 1]);
 });

@@ -7,6 +7,7 @@ import {
   stayingBinds,
   stayingVolumes,
   waitingReplacements,
+  writtenPaths,
 } from '../../../cli/provision/removal.ts';
 import type { DatedTask } from '../../../cli/service/replacements.ts';
 import type { ContainerJson } from '../../../shared/docker/api/container.ts';
@@ -115,7 +116,7 @@ function task(NodeID: string, State: string, DesiredState = 'running', Err = '')
   return { ID: '', CreatedAt: '', ServiceID: 's', Slot: 1, NodeID, Spec: {}, DesiredState, Status };
 }
 
-test('stayingBinds() lists each writable path of the tasks that can hold data', (t) => {
+test('writtenPaths() follows the leader, and reads the tasks if the leader has no answer', (t) => {
   const paths = ['/srv', '/var/run/docker.sock', '/opt/app.sock', '/run/app', '/dev/fuse', '/sys'];
   const Mounts: MountJson[] = [
     ...paths.map((Source) => ({ Type: 'bind', Source })),
@@ -123,7 +124,11 @@ test('stayingBinds() lists each writable path of the tasks that can hold data', 
     { Type: 'volume', Source: 'shop_bind-data' },
   ];
   const one = { ...task('id1', 'running'), Spec: { ContainerSpec: { Image: 'app', Mounts } } };
-  t.deepEqual(stayingBinds([one, one], []), ['/srv is a writable bind mount of a task']);
+  t.deepEqual(writtenPaths(undefined, [one, one]), ['/srv']);
+  const loss = { Services: [], Doubts: [], Data: [{ Kind: 'path', Name: '/data' } as const] };
+  t.deepEqual(stayingBinds(writtenPaths(loss, [one]), []), [
+    '/data is a writable bind mount of a task',
+  ]);
 });
 
 test('stayingBinds() lists the writable paths of standalone containers', (t) => {

@@ -30,6 +30,9 @@ test("node remove reaches another manager with the context's TLS files", async (
       '/info': { Swarm: { NodeID } },
       '/nodes': nodes,
       '/cluster/volume-locations': [],
+      '/cluster/maintenance': {
+        Previews: [{ Loss: { Data: [{ Kind: 'path', Name: '/srv/db' }] } }],
+      },
       '/nodes/h1': { ...nodes[0], ManagerStatus: undefined },
     };
     const tls = { ...leaf, ca: authority.cert, requestCert: true };
@@ -50,7 +53,13 @@ test("node remove reaches another manager with the context's TLS files", async (
     writeFileSync(join(tlsDirectory, `${name}.pem`), pem);
 
   const env = { DOCKER_CONFIG: directory, DOCKER_CONTEXT: 'prod' };
-  await promisify(execFile)(process.execPath, [CLI, 'node', 'remove', '--force', 'h1'], { env });
-  t.deepEqual(writes, ['h2 POST /nodes/h1/update', 'h2 DELETE /nodes/h1']);
+  const args = [CLI, 'node', 'remove', '--force', 'h1'];
+  const { stderr } = await promisify(execFile)(process.execPath, args, { env });
+  t.regex(stderr, /gives up the data on h1:\n {2}host path \/srv\/db/);
+  t.deepEqual(writes, [
+    'h2 POST /cluster/maintenance',
+    'h2 POST /nodes/h1/update',
+    'h2 DELETE /nodes/h1',
+  ]);
   t.deepEqual(requireContext('prod', directory).managers, addresses.slice(1));
 });
