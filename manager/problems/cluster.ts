@@ -1,12 +1,11 @@
 // The rules about the cluster as a whole, and about its sinks.
 
 import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
-import { type Cluster, type Node, NodeRole, NodeState } from '../../shared/gen/shoal/v1/objects.ts';
+import type { Cluster } from '../../shared/gen/shoal/v1/objects.ts';
 import { ORIGINAL_HEARTBEAT_LABEL } from '../../shared/maintenance/plan.ts';
 import { isAlertSink, isHeartbeat } from '../../shared/model/cluster/alert-sink.ts';
 import { nextTime, parseCron } from '../../shared/model/jobs/cron.ts';
-import { displayName } from '../model/find.ts';
-import { isDown, isJoining } from '../model/nodes/node-state.ts';
+import { isDown } from '../model/nodes/node-state.ts';
 import { failingNames } from '../model/routes/dns.ts';
 import { proxyNodeFilter } from '../model/routes/routes.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
@@ -21,6 +20,7 @@ import {
   isRestartingAsPlanned,
   UNCHANGED,
 } from './finding.ts';
+import { growthText, lostNodeRemedy } from './lost-node.ts';
 
 /** Longer than a large backup takes, and than a backup waits for the restart of a node. */
 const BACKUP_OVERDUE_MS = 6 * 3_600_000;
@@ -143,38 +143,16 @@ function quorumFinding(facts: Facts, clusterId: string): Finding {
 
 /** A promotion alone does not help while a lost manager has a vote: three of four are as few as two of three. */
 function quorumRemedy(view: ReadView, silent: readonly MemberStatus[]): string {
-  const names = silent
-    .flatMap(({ member }) => view.get('node', member.nodeId) ?? [])
-    .map(nameOfNode);
-  const isSpare = (node: Node) =>
-    node.spec?.role === NodeRole.WORKER &&
-    node.status?.state === NodeState.READY &&
-    !isJoining(node);
-  const needed = Math.max(1, names.length);
-  const spares = [...view.sorted('node', isSpare)].slice(0, needed).map(nameOfNode);
-  const grow = [
-    ...spares.map((name) => `run "shoal node promote ${name}"`),
-    ...(spares.length < needed ? ['add a server with "shoal node add --manager USER@HOST"'] : []),
-  ].join(', and ');
-  return names.length === 0 ? grow : `${startOrRemove(names)}, and ${grow}`;
+  const [lost] = silent.flatMap(({ member }) => view.get('node', member.nodeId) ?? []);
+  return lost === undefined ? growthText(view, 1) : lostNodeRemedy(view, lost);
 }
 
 function rotationStalled(view: ReadView): Finding {
-  const down = [...view.sorted('node', isDown)].map(nameOfNode);
+  const [down] = view.sorted('node', isDown);
   return {
     cause: 'not all nodes have a certificate from the new root',
-    ...(down.length > 0 && { remedy: startOrRemove(down) }),
+    ...(down && { remedy: lostNodeRemedy(view, down) }),
   };
-}
-
-function startOrRemove(names: readonly string[]): string {
-  const shown = names.slice(0, MAX_COMMANDS);
-  const commands = shown.map((name) => `"shoal node rm --force ${name}"`).join(' and ');
-  return `start ${shown.join(' and ')} again. If ${shown.length === 1 ? 'it is' : 'they are'} gone for good, run ${commands}`;
-}
-
-function nameOfNode(node: Node): string {
-  return displayName('node', node);
 }
 
 function hostPoolFailing({ hostPool }: Cluster): Finding {

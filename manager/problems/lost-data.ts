@@ -21,6 +21,7 @@ import { transferOfService } from '../safety/transfers.ts';
 import type { ReadView } from '../store/types.ts';
 import { lastBackupOf } from './backup-advice.ts';
 import type { Facts, Finding } from './finding.ts';
+import { replaceText } from './lost-node.ts';
 
 /** A change of the node that the remedy names does not evaluate the service. */
 const RECHECK_MS = 30_000;
@@ -36,7 +37,7 @@ export function dataUnavailable(facts: Facts, service: Service, tasks: readonly 
     if (set === undefined || lost === undefined) continue;
     const sinceMs = facts.active('data-unavailable', service.id)?.sinceMs ?? nowMs;
     const start = view.get('node', lost.nodeId)
-      ? `start ${lost.nodeName} again. If it is gone for good, `
+      ? `${replaceText(lost.nodeName)}, or continue without a new server: `
       : '';
     return {
       cause: lossText(view, lost),

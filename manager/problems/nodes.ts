@@ -18,6 +18,7 @@ import {
   UNCHANGED,
   UNOBSERVED,
 } from './finding.ts';
+import { lostNodeRemedy } from './lost-node.ts';
 import { memoryLow, nodeOutOfMemory } from './memory.ts';
 
 const DAY_MS = 86_400_000;
@@ -66,12 +67,11 @@ function nodeDown({ view }: Facts, node: Node): Finding {
   const pooled = view.cluster()?.hostPool?.hosts.find(({ nodeId }) => nodeId === node.id);
   if (pooled?.state === 'removing') return UNCHANGED;
   const cause = (node.status?.message || 'the node is not responding') + staleNames(view, node);
-  if (node.status?.downRule !== 'left')
-    return { cause, ...(isDrained(node) && { severity: 'warning' }) };
+  const isExpected = node.status?.downRule === 'left' || isDrained(node);
   return {
     cause,
-    severity: 'warning',
-    remedy: `run "shoal node rm --force ${displayName('node', node)}"`,
+    remedy: lostNodeRemedy(view, node),
+    ...(isExpected && { severity: 'warning' }),
   };
 }
 

@@ -5,7 +5,7 @@ import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import type { SubjectType } from '../../shared/problems/kinds.ts';
 import { problemOf } from '../../shared/problems/problem.ts';
 import { isSink } from '../integrations/events/settings.ts';
-import { isDrained } from '../model/nodes/node-state.ts';
+import { isDown, isDrained } from '../model/nodes/node-state.ts';
 import { labelFilterKey } from '../store/indexes.ts';
 import { ANY_ROUTE } from '../store/route-keys.ts';
 import type { Change, ReadView } from '../store/types.ts';
@@ -113,6 +113,11 @@ export class WorkQueue {
       case 'location':
         this.add('volume', object.id);
         this.add('node', object.nodeId);
+        // The remedy for a lost node depends on the data that it still has.
+        if (previous && isDown(view.get('node', previous.nodeId))) {
+          this.add('node', previous.nodeId);
+          this.#addEach('cluster', view.all('cluster'));
+        }
         this.#addServices([...object.services, ...(previous?.services ?? [])]);
         break;
       case 'volume':
@@ -137,6 +142,8 @@ export class WorkQueue {
     const view = this.#view;
     this.add('node', node.id);
     this.#changedNodes.add(node.id);
+    // The remedy for a lost manager names a worker to promote.
+    this.#addEach('node', view.byKey('node', 'raft', 'member').filter(isDown));
     for (const one of [node, previous])
       for (const { serviceId } of one?.description?.memory?.kills ?? [])
         this.add('service', serviceId);

@@ -212,7 +212,7 @@ const TABLE = {
       'The node is [down](liveness.md), unless a plan is rebooting it. It is a warning if the node is drained, or has left the cluster.',
     delayMs: 0,
     remedy:
-      'check the host, its network and "systemctl status shoald". If the host is gone for good, run "shoal node replace NAME root@SERVER", or run "shoal node rm --force NAME"',
+      'start NAME again, and check its network and "systemctl status shoald". If it is gone for good, run "shoal node replace NAME root@SERVER"',
   },
   'manager-unreachable': {
     subject: 'node',
@@ -405,7 +405,8 @@ const TABLE = {
     condition:
       'The loss of one more manager would end the quorum. A cluster with one manager is exempt.',
     delayMs: 10 * SECOND,
-    remedy: 'start the unreachable managers, or remove them and promote other nodes',
+    remedy:
+      'start the unreachable managers. Replace one that is gone for good with "shoal node replace NODE root@SERVER"',
   },
   'proxy-missing': {
     subject: 'cluster',

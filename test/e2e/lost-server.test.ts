@@ -5,11 +5,13 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
+import { choicesOf, remedyIn } from '../support/remedies.ts';
 import { type Host, IMAGE_TAR, TestCluster, until } from './support/cluster.ts';
 import { Laptop } from './support/laptop.ts';
 
 const SUPPORT = join(import.meta.dirname, 'support');
 const ROOTFS = IMAGE_TAR.replace(/[^/]*$/, 'databases.tar');
+const LOSS_KINDS = ['node-down', 'quorum-at-risk', 'data-unavailable'];
 const run = promisify(execFile);
 
 const cluster = new TestCluster('e2e-lost', { HTTPS_PROXY: 'http://127.0.0.1:9' });
@@ -83,10 +85,18 @@ test.serial('node replace alone brings the site back, also after an interruption
   const fresh = await cluster.add('h4');
   await laptop.trust(fresh);
   cluster.hosts = [cluster.host(1), fresh, cluster.host(3)];
-  await untilProblem(/shoal node replace h2/);
+  const status = await untilProblem(
+    new RegExp(LOSS_KINDS.map((kind) => `(?=.*${kind})`).join(''), 's'),
+  );
+  const remedies = LOSS_KINDS.map((kind) =>
+    choicesOf(remedyIn(status, kind) ?? '')[0]
+      ?.flat()
+      .join(' '),
+  );
+  t.deepEqual([...new Set(remedies)], ['node replace h2 root@SERVER']);
   const mistyped = await laptop.run(`shoal node replace h2 root@${cluster.host(3).address} --yes`);
   t.regex(mistyped.stdout, /h3 is already a node of the cluster.*No server was changed/);
-  const replace = `shoal node replace h2 root@${fresh.address}`;
+  const replace = `shoal ${remedies[0]?.replace('SERVER', fresh.address)}`;
   const asked = await laptop.run(replace);
   t.regex(asked.stdout, /volume shop_pgdata loses what was written after.*--yes/s);
   t.is((await cluster.nodes(cluster.host(1))).length, 3);
@@ -102,6 +112,7 @@ test.serial('node replace alone brings the site back, also after an interruption
   const nodes = await cluster.ok(fresh, 'node ls --format', '{{.Hostname}} {{.ManagerStatus}}');
   t.regex(nodes, /^h1 \w+\nh3 \w+\nh4 \w+$/);
   t.regex(await laptop.ok('shoal context ls'), new RegExp(`root@${fresh.address}`));
+  await untilProblem(new RegExp(`^(?!.*(${LOSS_KINDS.join('|')}))`, 's'));
 });
 
 test.serial('a manager that returns from a snapshot rejoins, and names its volumes', async (t) => {

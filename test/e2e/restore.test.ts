@@ -50,13 +50,20 @@ async function ok(script: string): Promise<string> {
 
 const status = async () => (await run('shoal status')).stdout;
 
-/** Waits for a problem, runs the commands of one alternative of its remedy, and waits for its end. */
+/** Waits for a problem, runs the first alternative of its remedy that needs no new server, and waits for its end. */
 async function followRemedy(t: ExecutionContext, kind: string, name = ''): Promise<string> {
-  const remedy = await until(kind, async () => remedyIn(await status(), kind, name), LIMIT_MS);
+  const choiceOf = (text = '') =>
+    choicesOf(text).find((one) => !one.flat().includes('root@SERVER'));
+  const remedy = await until(
+    kind,
+    async () => {
+      const text = remedyIn(await status(), kind, name);
+      return choiceOf(text) && text;
+    },
+    LIMIT_MS,
+  );
   t.log(`${kind} ${remedy}`);
-  const [commands = []] = choicesOf(remedy);
-  t.not(commands.length, 0);
-  for (const words of commands) t.log(await ok(`shoal '${words.join("' '")}'`));
+  for (const words of choiceOf(remedy) ?? []) t.log(await ok(`shoal '${words.join("' '")}'`));
   await until(`the end of ${kind}`, async () => !remedyIn(await status(), kind, name), LIMIT_MS);
   return remedy;
 }
@@ -282,13 +289,13 @@ test.serial('the remedies for a lost manager and its data work', async (t) => {
     await followRemedy(t, 'data-unavailable', 'shop_db'),
     /start h2 again.* --replace --node h3" .* taken .* before the loss/,
   );
+  await followRemedy(t, 'data-unavailable', 'shop_web');
   await followRemedy(t, 'quorum-at-risk');
   const current = await until('the remedies to follow the removal', async () => {
     const text = await status();
     return /data-left-behind/.test(text) && !/start h2| h2"/.test(text) && text;
   });
   t.notRegex(current, /node-down/);
-  await followRemedy(t, 'data-unavailable', 'shop_web');
   await followRemedy(t, 'data-left-behind');
   t.is(await content(), MONDAY);
 });

@@ -163,12 +163,16 @@ function nodeFindings(nodes: readonly ClusterNode[]): Finding[] {
   const unreachable = managers.filter(({ isReachable }) => !isReachable);
   const spare = Math.floor((managers.length - 1) / 2) - unreachable.length;
   if (managers.length === 1) {
+    const spares = nodes
+      .flatMap(({ isManager, hostname }) => (isManager ? [] : hostname))
+      .slice(0, 2)
+      .join(' ');
     const text =
       'the cluster has only one manager: while it is down, services cannot be changed and failed tasks are not replaced';
     found.push(
       nodes.length < 3
         ? ok('quorum', text)
-        : warning('quorum', text, 'promote two more nodes with "shoal node promote"'),
+        : warning('quorum', text, `promote two more nodes with "shoal node promote ${spares}"`),
     );
   } else if (spare > 0) {
     found.push(

@@ -1,0 +1,51 @@
+// The one remedy for a lost server. Every problem that the loss causes begins its remedy with the same sentences.
+
+import { type Node, NodeRole } from '../../shared/gen/shoal/v1/objects.ts';
+import { displayName } from '../model/find.ts';
+import { isJoining, takesNewTasks } from '../model/nodes/node-state.ts';
+import type { ReadView } from '../store/types.ts';
+
+/** With fewer managers, a cluster needs all of them. */
+const ROBUST_MANAGERS = 3;
+
+/**
+ * Returns what to do about a node that is down. `node replace` restores both its data and its vote. A plain removal restores
+ * nothing, so it is offered only when no service waits for the node's data, and the other nodes can keep a safe quorum.
+ */
+export function lostNodeRemedy(view: ReadView, node: Node): string {
+  const name = displayName('node', node);
+  const isManager = node.managerStatus !== undefined;
+  const [spare] = isManager ? spareWorkers(view, 1) : [];
+  const removal = `run "shoal node rm --force ${name}"${spare ? ` and "shoal node promote ${spare}"` : ''}`;
+  if (node.status?.downRule === 'left') return removal;
+  const hasData = view
+    .byKey('location', 'node', node.id)
+    .some(({ nodeId, services }) => nodeId === node.id && services.length > 0);
+  const lacksVote =
+    isManager && !spare && view.countByKey('node', 'raft', 'member') <= ROBUST_MANAGERS;
+  return hasData || lacksVote ? replaceText(name) : `${replaceText(name)}, or ${removal}`;
+}
+
+export function replaceText(name: string): string {
+  return `start ${name} again, and check its network and "systemctl status shoald". If it is gone for good, run "shoal node replace ${name} root@SERVER"`;
+}
+
+/** Returns how to get `count` more managers, from the workers or else from new servers. */
+export function growthText(view: ReadView, count: number): string {
+  const spares = spareWorkers(view, count);
+  const added = count - spares.length;
+  return [
+    ...(spares.length > 0 ? [`run "shoal node promote ${spares.join(' ')}"`] : []),
+    ...(added > 0
+      ? [
+          `add ${added === 1 ? 'a server' : `${added} servers`} with "shoal node add --manager root@SERVER"`,
+        ]
+      : []),
+  ].join(', and ');
+}
+
+function spareWorkers(view: ReadView, count: number): string[] {
+  const isSpare = (node: Node) =>
+    node.spec?.role === NodeRole.WORKER && takesNewTasks(node) && !isJoining(node);
+  return [...view.sorted('node', isSpare)].slice(0, count).map((one) => displayName('node', one));
+}
