@@ -104,7 +104,7 @@ export function unagreed(now: LossPlan, agreed: LossPlan): PlannedData[] {
   );
 }
 
-function namesOf({ Data }: NodeLossJson, kind: NodeLossJson['Data'][number]['Kind']): string[] {
+function namesOf({ Data }: NodeLossJson, kind: 'volume' | 'copy'): string[] {
   return Data.flatMap(({ Kind, Name }) => (Kind === kind ? Name : []));
 }
 

@@ -6,7 +6,7 @@ import { isJoining, takesNewTasks } from '../model/nodes/node-state.ts';
 import type { ReadView } from '../store/types.ts';
 
 /** With fewer managers, a cluster needs all of them. */
-const ROBUST_MANAGERS = 3;
+export const ROBUST_MANAGERS = 3;
 
 /**
  * Returns what to do about a node that is down. `node replace` restores both its data and its vote. A plain removal restores

@@ -3,7 +3,7 @@
 import { parseBackupName } from '../../shared/backups/names.ts';
 import type { Mount, Service, Task, VolumeLocation } from '../../shared/gen/shoal/v1/objects.ts';
 import { withReplicas } from '../../shared/model/service/replicas.ts';
-import { isDataPath, isSystemPath } from '../../shared/model/volume/bind-paths.ts';
+import { holdsUserData } from '../../shared/model/volume/bind-paths.ts';
 import { clusterMounts, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
 import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
 import { isTrusted } from '../../shared/replication/record.ts';
@@ -44,6 +44,17 @@ export function dataOfService(
     ...singleCopies(view, service),
   ];
   return [...new Map(all.map((one) => [`${one.nodeId} ${one.name}`, one])).values()];
+}
+
+/**
+ * Returns the data on a node that no record tracks, such as host paths and the copies of several replicas. It stays on the node
+ * after its task was replaced elsewhere.
+ */
+export function untrackedData(view: ReadView, nodeId: string): ServerData[] {
+  return [...view.tasksOfNode(nodeId)].filter(hasStarted).flatMap((task) => {
+    const isTracked = (name: string) => task.localVolumes?.uses.some((use) => use.name === name);
+    return dataOfTask(view, task).filter(({ name }) => !isTracked(name));
+  });
 }
 
 function dataOfTask(view: ReadView, task: Task): ServerData[] {
@@ -94,7 +105,7 @@ type Storage = 'volume' | 'path' | 'temporary' | 'foreign';
 
 function storageOf(mount: Mount): Storage {
   const { type, source } = mount;
-  const ofPath = (path: string) => (isDataPath(path) && !isSystemPath(path) ? 'path' : 'temporary');
+  const ofPath = (path: string) => (holdsUserData(path) ? 'path' : 'temporary');
   if (type === 'tmpfs') return 'temporary';
   if (type === 'bind') return ofPath(source);
   const { driver = '', driverOptions: options = {} } = mount.volume ?? {};

@@ -24,8 +24,15 @@ import type { Mirror } from '../scheduling/scheduler/mirror.ts';
 import { labelFilterKey } from '../store/indexes.ts';
 import { ANY_ROUTE } from '../store/route-keys.ts';
 import type { ReadView } from '../store/types.ts';
+import { growthText, ROBUST_MANAGERS, replaceText } from './lost-node.ts';
 import { adviceBeforeReplication } from './replication-advice.ts';
-import { dataOfRecord, type ServerData, singleCopy } from './server-data.ts';
+import {
+  dataOfRecord,
+  mountDoubts,
+  type ServerData,
+  singleCopy,
+  untrackedData,
+} from './server-data.ts';
 import { CAUSES, type Cause, examine, type Facts, factsOf, type Tie } from './server-ties.ts';
 
 /** `mirror` is the scheduler's account. Without it, whether tasks fit on the other nodes is unknown. */
@@ -35,12 +42,14 @@ export type LossSource = Readonly<{ store: ReadView; mirror: Mirror | undefined 
 export type NodeLoss = Readonly<{
   /** The names of the services that would stop until someone acts. */
   services: readonly string[];
-  /** The volumes and host paths that only this node has, with their last backups. */
+  /** The volumes and host paths on this node, with their last backups. It includes those of the members of a group. */
   data: readonly ServerData[];
   /** The causes of both, by service. The order is that of their importance. */
   ties: readonly Tie[];
   /** What is not known to be safe. */
   doubts: readonly string[];
+  /** The part of `doubts` that is about mounts. */
+  dataDoubts: readonly string[];
   /** The grade of the nodes that would receive its tasks. Undefined if it is unknown. */
   memory: Readonly<{ grade: MemoryGrade; detail: string }> | undefined;
 }>;
@@ -56,7 +65,6 @@ type Plans = Readonly<{
   gap: string | undefined;
 }>;
 
-const ROBUST_MANAGERS = 3;
 const MAX_DOUBTS = 3;
 /** In a larger cluster, a request for some stacks plans only the loss of the nodes on which they run. */
 const SMALL_CLUSTER_NODES = 100;
@@ -105,11 +113,13 @@ function survives({ doubts, memory }: Omit<StackServerLoss, 'stack'>): boolean {
 /**
  * Returns what the loss of a node would do, or has done if the node is down. It covers all services and volumes, whether or not
  * they belong to a stack. To ask about several nodes in one turn, pass the same `check`.
+ * `includes` selects the services of the ties and the doubts.
  */
 export function nodeLossOf(
   { store, mirror }: LossSource,
   nodeId: string,
   check = mirror && new LossCheck(store, mirror),
+  includes: (service: Service) => boolean = () => true,
 ): NodeLoss {
   const node = store.get('node', nodeId);
   const fit = node && check?.fitOf(node);
@@ -132,14 +142,16 @@ export function nodeLossOf(
       : []),
   ];
   const services = [...new Set(related)].flatMap((one) => [one, ...otherMembersOf(store, one)]);
-  const found = examine(facts, [...new Set(services)]);
+  const found = examine(facts, [...new Set(services)].filter(includes));
   const ties = byImportance(found.ties.filter((tie) => tie.nodeId === nodeId));
-  const used = new Set(found.members.flatMap(({ data }) => data.map(({ name }) => name)));
-  const unused = [
+  const data = [
+    ...untrackedData(store, nodeId),
     ...records.flatMap((record) => dataOfRecord(store, record)),
     ...volumes.flatMap((name) => singleCopy(store, name)),
-  ].filter((one) => one.nodeId === nodeId && !used.has(one.name));
-  const data = [...ties.flatMap((tie) => tie.data ?? []), ...unused];
+    ...ties.flatMap((tie) => tie.data ?? []),
+  ].filter((one) => one.nodeId === nodeId);
+  const mountsOf = ({ service, data }: (typeof found.members)[number]) =>
+    mountDoubts(store, service, data);
   const doubts = [
     ...found.doubts.filter((one) => (one.nodeId ?? nodeId) === nodeId).map(({ text }) => text),
     ...(node && !fit ? [mirror ? 'the cluster is too large to check for room' : LOADING] : []),
@@ -153,6 +165,7 @@ export function nodeLossOf(
     data: [...new Map(data.map((one) => [one.name, one])).values()],
     ties,
     doubts: [...new Set(doubts)],
+    dataDoubts: [...new Set(found.members.flatMap(mountsOf))],
     memory: fit && { grade, detail },
   };
 }
@@ -297,11 +310,9 @@ function adviceFor(
 }
 
 function quorumAdvice({ view, voters }: Facts): string {
-  if (voters >= ROBUST_MANAGERS)
-    return 'start the managers that are down, or replace them with "shoal node replace"';
-  return view.count('node') < ROBUST_MANAGERS
-    ? 'grow the cluster to three managers with "shoal node add --manager"'
-    : 'make three nodes managers with "shoal node promote"';
+  const lost = view.byKey('node', 'raft', 'member').find(isDown);
+  if (lost !== undefined) return replaceText(hostnameOf(view, lost.id));
+  return `to have three managers, ${growthText(view, Math.max(1, ROBUST_MANAGERS - voters))}`;
 }
 
 /** Returns the advice for a stack that depends on no single server. */

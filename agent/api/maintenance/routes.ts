@@ -168,6 +168,12 @@ function previewJson(preview: NodePreview): NodePreviewJson {
     SkipReason: preview.skipReason,
     Obstacle: preview.obstacle,
     ...(preview.warning && { Warning: preview.warning }),
+    ...(preview.loss && {
+      Loss: {
+        Data: preview.loss.data.map(({ kind, name }) => ({ Kind: kind, Name: name })),
+        Doubts: preview.loss.doubts,
+      },
+    }),
     Interruptions: preview.interruptions.map((interruption) => ({
       Service: interruption.serviceName,
       StoppedTasks: interruption.stoppedTasks,

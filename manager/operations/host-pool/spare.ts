@@ -1,5 +1,7 @@
-import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { type LossSource, nodeLossOf } from '../../problems/server-loss.ts';
+import type { LossCheck } from '../../scheduling/rebalancer/loss-fit.ts';
 import type { Mirror } from '../../scheduling/scheduler/mirror.ts';
 import { Overlay } from '../../scheduling/scheduler/overlay.ts';
 import { type Group, groupKey } from '../../scheduling/scheduler/plan.ts';
@@ -13,6 +15,8 @@ export type SpareView = Readonly<{
   pool: readonly string[];
   /** Reports whether a service is global. Its tasks do not need to move. */
   isEverywhere: (serviceId: string) => boolean;
+  /** Reports whether the services of a node would continue elsewhere with their data. */
+  isDispensable: (nodeId: string) => boolean;
   pluginsOf: (task: Task) => readonly string[];
   /** Returns the unassigned task that would replace a task on another node. */
   replacementOf: (task: Task) => Task;
@@ -20,7 +24,7 @@ export type SpareView = Readonly<{
 
 /**
  * Returns pool nodes that can be removed together because the scheduler could place their tasks on the remaining nodes,
- * and those are expected to have the memory. Nodes with the fewest tasks are tried first. A node is kept if one of its tasks stores data there.
+ * and those are expected to have the memory. Nodes with the fewest tasks are tried first.
  */
 export function spareNodes(view: SpareView): Set<string> {
   const cluster = new Overlay(view.mirror);
@@ -31,10 +35,11 @@ export function spareNodes(view: SpareView): Set<string> {
   const count = (id: string) => tasks.get(id)?.length ?? 0;
   for (const id of [...view.pool].sort((a, b) => count(a) - count(b) || (a < b ? -1 : 1))) {
     const moving = tasks.get(id) ?? [];
-    if (moving.some(hasLocalData)) continue;
+    if (moving.some(hasAnonymousVolume)) continue;
     const others = [...cluster.nodes()].filter((node) => node.id !== id && !spare.has(node.id));
     const { decisions, overfull } = relocate(cluster, others, groupsOf(moving, view), view.mirror);
     if (overfull.length > 0 || decisions.some(({ kind }) => kind === 'wait')) continue;
+    if (moving.length > 0 && !view.isDispensable(id)) continue;
     spare.add(id);
     for (const decision of decisions) {
       if (decision.kind !== 'assign') continue;
@@ -45,9 +50,21 @@ export function spareNodes(view: SpareView): Set<string> {
   return spare;
 }
 
-/** Reports whether the task has a volume or bind mount, whose data would not move with it. */
-function hasLocalData({ spec }: Task): boolean {
-  return spec?.container?.mounts.some(({ type }) => type !== 'tmpfs') ?? false;
+/** Applies the answer to "what if this node is lost". The tasks and the data of global services go with every removed node. */
+export function isDispensable(source: LossSource, nodeId: string, check: LossCheck): boolean {
+  const { ties, memory, dataDoubts } = nodeLossOf(source, nodeId, check, isMovable);
+  return ties.length === 0 && dataDoubts.length === 0 && memory?.grade === 'fits';
+}
+
+const isMovable = ({ spec }: Service) => spec?.mode?.$case !== 'global';
+
+/** A service survives the loss of such a volume, but no saving justifies its deletion. */
+function hasAnonymousVolume({ spec }: Task): boolean {
+  return (
+    spec?.container?.mounts.some(
+      ({ type, source }) => type === 'volume' && (source === '' || source.includes('{{')),
+    ) ?? false
+  );
 }
 
 function groupsOf(tasks: readonly Task[], { pluginsOf, replacementOf }: SpareView): Group[] {

@@ -27,6 +27,8 @@ export type LossFit = Readonly<{
   refusals: ReadonlyMap<string, string>;
   /** The services for which that depends on the order of the replacements, or on a preemption. */
   uncertain: ReadonlySet<string>;
+  /** The first task that would get no node in the most likely order, even if other replicas of its service would. */
+  unplaced: Readonly<{ serviceName: string; err: string }> | undefined;
   /** The highest priority that would preempt other tasks, or -Infinity. */
   preemptingPriority: number;
   /** The nodes that receive a task and then lack memory, and the reservations for which no node has memory. */
@@ -80,12 +82,15 @@ export class LossCheck {
     return shortageOn({ node, usage: this.#mirror.usage(node.id) }, this.#typical);
   }
 
-  /** Predicts the loss of a node. Returns undefined once the check has reached its limit of work. */
-  fitOf(node: Node): LossFit | undefined {
+  /**
+   * Predicts the loss of a node. Returns undefined once the check has reached its limit of work. A planned stop passes the
+   * tasks that it moves as `moving`, because their volumes go with them.
+   */
+  fitOf(node: Node, moving?: readonly Group[]): LossFit | undefined {
     if (this.#evaluations + this.#planner.evaluations > MAX_EVALUATIONS) return undefined;
     const view = viewWithout(this.#view, node);
     this.#replace(view.get('node', node.id) ?? node, node.id);
-    const orders = ordersOf(this.#groupsOn(view, node), this.#mirror);
+    const orders = ordersOf(moving ?? this.#groupsOn(view, node), this.#mirror);
     const outcomes = orders.map((groups) => this.#plan(view, groups));
     this.#replace(node, '');
     return this.#summary(node, outcomes);
@@ -211,8 +216,10 @@ export class LossCheck {
       }
     }
     const without = `without ${displayName('node', node)}`;
+    const first = outcomes[0]?.refused[0];
     return {
       refusals,
+      unplaced: first && { serviceName: first.task.serviceName, err: first.err },
       uncertain,
       preemptingPriority,
       shortages: shortages.map((one) => ({ ...one, detail: `${without}, ${one.detail}` })),

@@ -1,4 +1,4 @@
-import { formatBinarySize } from '../../../shared/docker/size.ts';
+// Chooses the tasks that a reboot or a drain moves. The check for the loss of a node decides whether they fit.
 import {
   type Node,
   NodeState,
@@ -17,9 +17,10 @@ import type { Filter } from '../scheduler/filter.ts';
 import { separateGroupOf } from '../scheduler/group.ts';
 import { Mirror } from '../scheduler/mirror.ts';
 import { type Group, groupKey } from '../scheduler/plan.ts';
-import { type Relocation, relocate } from '../scheduler/relocation.ts';
-import { capacityOf } from '../scheduler/room.ts';
+import { relocate } from '../scheduler/relocation.ts';
 import { claimOf, isOnNode, MutableUsage } from '../scheduler/usage.ts';
+import { LossCheck, type LossFit } from './loss-fit.ts';
+import { worstOf } from './memory-grade.ts';
 
 /** Why a node cannot be emptied for a reboot, or else the services whose placement rules allow no other node. */
 export type Fit = Readonly<{
@@ -29,45 +30,44 @@ export type Fit = Readonly<{
   warning?: string | undefined;
 }>;
 
+type Planning = Readonly<{ view: ReadView; mirror: Mirror; check: LossCheck }>;
+
+const TOO_LARGE = 'the cluster is too large to check whether the tasks fit on the other nodes';
+
 /** Returns a function that checks whether a node's tasks can move to other nodes, or restart in place. */
 export function fitCheck(view: ReadView, nowMs: number): (node: Node) => Fit {
-  let mirror: Mirror | undefined;
+  let planning: Planning | undefined;
   return (node) => {
-    mirror ??= loaded(view, nowMs);
+    planning ??= planningOf(view, nowMs);
     const groups = groupsOn(
-      view,
-      mirror,
+      planning,
       node,
       (service, task) => !restartsInPlace(service, task, node, []),
     );
-    return fitOf(view, mirror, node, groups);
+    return fitOf(planning, node, groups);
   };
 }
 
 /** Returns a function that warns if the tasks that a node's drain moves are expected to exhaust the memory of another node. */
 export function drainCheck(view: ReadView, nowMs: number): (node: Node) => string | undefined {
-  let mirror: Mirror | undefined;
+  let planning: Planning | undefined;
   return (node) => {
-    mirror ??= loaded(view, nowMs);
-    const groups = groupsOn(view, mirror, node, (_, { slot }) => slot > 0);
-    return warningOf(node, relocate(mirror, othersOf(view, node), groups, mirror));
+    planning ??= planningOf(view, nowMs);
+    const groups = groupsOn(planning, node, (_, { slot }) => slot > 0);
+    const fit = planning.check.fitOf(node, groups);
+    return fit ? warningOf(node, fit) : TOO_LARGE;
   };
 }
 
-export function loaded(view: ReadView, nowMs: number): Mirror {
+function planningOf(view: ReadView, nowMs: number): Planning {
   const mirror = new Mirror();
   mirror.load(view, nowMs);
-  return mirror;
-}
-
-export function othersOf(view: ReadView, node: Node): Node[] {
-  return [...view.all('node')].filter(({ id }) => id !== node.id);
+  return { view, mirror, check: new LossCheck(view, mirror) };
 }
 
 /** Returns the replacements of the node's tasks that move. */
-export function groupsOn(
-  view: ReadView,
-  mirror: Mirror,
+function groupsOn(
+  { view, mirror }: Planning,
   node: Node,
   moves: (service: Service, task: Task) => boolean,
 ): Group[] {
@@ -86,25 +86,18 @@ export function groupsOn(
   );
 }
 
-export function warningOf(
-  from: Node,
-  { overfull: [first, ...others] }: Relocation,
-): string | undefined {
-  if (first === undefined) return undefined;
-  const [expected, capacity] = [first.usage.expectedMemoryBytes, capacityOf(first.node)];
-  const state =
-    expected > capacity
-      ? `would need about ${formatBinarySize(expected, ' ')} of its ${formatBinarySize(capacity, ' ')}`
-      : 'is already low on memory';
-  const more = others.length === 0 ? '' : `, and ${others.length + 1} nodes in total lack memory`;
-  return `the tasks of ${displayName('node', from)} are not expected to fit in the memory of the other nodes: ${displayName('node', first.node)} ${state}${more}. Add a node, or scale a service down`;
+function warningOf(from: Node, { shortages }: LossFit): string | undefined {
+  const worst = worstOf(shortages);
+  if (worst === undefined) return undefined;
+  const verdict =
+    worst.grade === 'does-not-fit' ? 'are not expected to fit' : 'may not fit at their peaks';
+  return `the tasks of ${displayName('node', from)} ${verdict} in the memory of the other nodes: ${worst.detail}. Add a node, or scale a service down`;
 }
 
-function fitOf(view: ReadView, mirror: Mirror, node: Node, groups: readonly Group[]): Fit {
-  const others = othersOf(view, node);
-  const refusal = ({ decisions }: Relocation) => decisions.find((it) => it.kind === 'wait');
-  const all = relocate(mirror, others, groups, mirror);
-  if (refusal(all) === undefined) return { warning: warningOf(node, all) };
+function fitOf({ view, mirror, check }: Planning, node: Node, groups: readonly Group[]): Fit {
+  const all = check.fitOf(node, groups);
+  if (all === undefined) return { obstacle: TOO_LARGE };
+  if (all.unplaced === undefined) return { warning: warningOf(node, all) };
 
   // A service is pinned if no other node could run it, even with every node up and no resources reserved.
   const ideal = {
@@ -115,24 +108,23 @@ function fitOf(view: ReadView, mirror: Mirror, node: Node, groups: readonly Grou
       return usage;
     },
   };
-  const allUp = others.map(recovered);
+  const allUp = [...view.all('node')].filter(({ id }) => id !== node.id).map(recovered);
   const isPinned = (group: Group) =>
-    [group.tasks.slice(0, 1), group.tasks.map(unreserved)].some((some) =>
-      refusal(relocate(ideal, allUp, [{ ...group, tasks: some }], mirror)),
+    [group.tasks.slice(0, 1), group.tasks.map(unreserved)].some((tasks) =>
+      relocate(ideal, allUp, [{ ...group, tasks }], mirror).decisions.some(
+        ({ kind }) => kind === 'wait',
+      ),
     );
   const pinned = new Set(groups.filter(isPinned).map(({ serviceId }) => serviceId));
-  const rest = relocate(
-    mirror,
-    others,
+  const rest = check.fitOf(
+    node,
     groups.filter(({ serviceId }) => !pinned.has(serviceId)),
-    mirror,
   );
-  const refused = refusal(rest);
-  if (refused === undefined)
+  if (rest === undefined) return { obstacle: TOO_LARGE };
+  if (rest.unplaced === undefined)
     return { pinnedServiceIds: [...pinned], warning: warningOf(node, rest) };
-  return {
-    obstacle: `service ${refused.task.serviceName} does not fit on the other nodes: ${refused.err}`,
-  };
+  const { serviceName, err } = rest.unplaced;
+  return { obstacle: `service ${serviceName} does not fit on the other nodes: ${err}` };
 }
 
 /** Models the replacements of tasks. Their cluster volumes are still claimed, so only the copies of those count. */

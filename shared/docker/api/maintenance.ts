@@ -83,12 +83,10 @@ export type InterruptionJson = Readonly<{
 
 export const MAINTENANCE_PATH = '/cluster/maintenance';
 
-/** What the loss of one node would do, or has done if the node is down. */
+/** The data that is lost with a node, unless it moves first. */
 export type NodeLossJson = Readonly<{
-  /** The services that would stop until someone acts. */
-  Services: readonly string[];
-  /** The data on the node. `copy` is a replicated volume that has no other current copy. */
-  Data: readonly Readonly<{ Kind: 'volume' | 'path' | 'copy'; Name: string }>[];
-  /** What is not known to be safe. */
+  /** `Kind` is `volume`, `path`, or `copy` for a replicated volume that has no other current copy. */
+  Data: readonly Readonly<{ Kind: string; Name: string }>[];
+  /** What is not known about the mounts of the node's services. */
   Doubts: readonly string[];
 }>;

@@ -49,3 +49,7 @@ export const isSystemPath = (path: string) =>
 /** Reports whether a writable bind of the path can hold a service's data, unlike a socket or a path such as `/etc/localtime`. */
 export const isDataPath = (path: string) =>
   !isOnEveryNode(path) && !SYSTEM_PATHS.includes(path) && !/\.sock(et)?$/.test(path);
+
+/** Reports whether a writable bind of the path can hold data that is lost with its host. */
+export const holdsUserData = (path: string) =>
+  USER_PATHS.includes(path) || (isDataPath(path) && !isSystemPath(path));

@@ -125,7 +125,7 @@ test('writtenPaths() follows the leader, and reads the tasks if the leader has n
   ];
   const one = { ...task('id1', 'running'), Spec: { ContainerSpec: { Image: 'app', Mounts } } };
   t.deepEqual(writtenPaths(undefined, [one, one]), ['/srv']);
-  const loss = { Services: [], Doubts: [], Data: [{ Kind: 'path', Name: '/data' } as const] };
+  const loss = { Doubts: [], Data: [{ Kind: 'path', Name: '/data' } as const] };
   t.deepEqual(stayingBinds(writtenPaths(loss, [one]), []), [
     '/data is a writable bind mount of a task',
   ]);

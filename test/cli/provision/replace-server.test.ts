@@ -85,7 +85,7 @@ class Cluster {
   async post(request: string, body: object): Promise<unknown> {
     if (request === '/cluster/maintenance') {
       const Data = this.holder === 'h2' ? [{ Kind: 'volume', Name: 'data' }] : [];
-      return { Previews: [{ Obstacle: '', Loss: { Services: [], Data, Doubts: [] } }] };
+      return { Previews: [{ Obstacle: '', Loss: { Data, Doubts: [] } }] };
     }
     if (request === '/cluster/volume-replacements') {
       this.holder = 'h3';

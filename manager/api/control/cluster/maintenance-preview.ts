@@ -8,7 +8,8 @@ import type { Node } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isAwaiting, skipReason } from '../../../../shared/maintenance/selection.ts';
 import { reasonText } from '../../../../shared/reasons/text.ts';
 import { displayName } from '../../../model/find.ts';
-import { isDrained } from '../../../model/nodes/node-state.ts';
+import { isDown, isDrained } from '../../../model/nodes/node-state.ts';
+import { nodeLossOf } from '../../../problems/server-loss.ts';
 import type { MemberStatus } from '../../../raft/client/consensus.ts';
 import { Blockers } from '../../../safety/blockers.ts';
 import { rebootInterruptions, rebootRefusal } from '../../../safety/reboot.ts';
@@ -48,13 +49,16 @@ export function previewRemoval(
   nowMs: number,
 ): NodePreview[] {
   const [blockers, warningOf] = [new Blockers(view, members), drainCheck(view, nowMs)];
-  return nodes.map((node) =>
-    previewOf(node, {
+  return nodes.map((node) => {
+    // The data does not depend on the room on other nodes, so this needs no mirror.
+    const { data, dataDoubts } = nodeLossOf({ store: view, mirror: undefined }, node.id);
+    return previewOf(node, {
       obstacle: blockers.of(node, 'removal')?.reason ?? '',
       // A client repeats the request while it waits for a drain.
-      warning: isDrained(node) ? undefined : warningOf(node),
-    }),
-  );
+      warning: isDrained(node) || isDown(node) ? undefined : warningOf(node),
+      loss: { data: data.map(({ kind, name }) => ({ kind, name })), doubts: [...dataDoubts] },
+    });
+  });
 }
 
 function previewOf(node: Node, facts: Partial<NodePreview>): NodePreview {

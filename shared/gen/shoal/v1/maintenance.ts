@@ -159,7 +159,24 @@ export interface NodePreview {
   obstacle: string;
   interruptions: ServiceInterruption[];
   /** Set if the node's tasks are not expected to fit in the memory of the other nodes. It delays nothing. */
-  warning?: string | undefined;
+  warning?:
+    | string
+    | undefined;
+  /** Set in the preview of a removal, unless the leader runs 0.5.0 or earlier. */
+  loss?: NodeDataLoss | undefined;
+}
+
+/** The data that is lost with a node, unless it moves first. */
+export interface NodeDataLoss {
+  data: NodeData[];
+  /** What is not known about the mounts of the node's services. */
+  doubts: string[];
+}
+
+export interface NodeData {
+  /** `volume`, `path`, or `copy` for a replicated volume that has no other current copy. */
+  kind: string;
+  name: string;
 }
 
 /** The tasks of one service that stop before a replacement runs. */
@@ -1434,7 +1451,15 @@ export const ChangeMaintenanceResponse: MessageFns<ChangeMaintenanceResponse> = 
 };
 
 function createBaseNodePreview(): NodePreview {
-  return { nodeId: "", hostname: "", skipReason: "", obstacle: "", interruptions: [], warning: undefined };
+  return {
+    nodeId: "",
+    hostname: "",
+    skipReason: "",
+    obstacle: "",
+    interruptions: [],
+    warning: undefined,
+    loss: undefined,
+  };
 }
 
 export const NodePreview: MessageFns<NodePreview> = {
@@ -1456,6 +1481,9 @@ export const NodePreview: MessageFns<NodePreview> = {
     }
     if (message.warning !== undefined) {
       writer.uint32(50).string(message.warning);
+    }
+    if (message.loss !== undefined) {
+      NodeDataLoss.encode(message.loss, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -1521,6 +1549,14 @@ export const NodePreview: MessageFns<NodePreview> = {
             message.warning = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.loss = NodeDataLoss.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1544,6 +1580,143 @@ export const NodePreview: MessageFns<NodePreview> = {
     message.obstacle = object.obstacle ?? "";
     message.interruptions = object.interruptions?.map((e) => ServiceInterruption.fromPartial(e)) || [];
     message.warning = object.warning ?? undefined;
+    message.loss = (object.loss !== undefined && object.loss !== null)
+      ? NodeDataLoss.fromPartial(object.loss)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseNodeDataLoss(): NodeDataLoss {
+  return { data: [], doubts: [] };
+}
+
+export const NodeDataLoss: MessageFns<NodeDataLoss> = {
+  encode(message: NodeDataLoss, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.data) {
+      NodeData.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.doubts) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeDataLoss {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeDataLoss();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.data.push(NodeData.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.doubts.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<NodeDataLoss>): NodeDataLoss {
+    return NodeDataLoss.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodeDataLoss>): NodeDataLoss {
+    const message = createBaseNodeDataLoss();
+    message.data = object.data?.map((e) => NodeData.fromPartial(e)) || [];
+    message.doubts = object.doubts?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseNodeData(): NodeData {
+  return { kind: "", name: "" };
+}
+
+export const NodeData: MessageFns<NodeData> = {
+  encode(message: NodeData, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.kind !== "") {
+      writer.uint32(10).string(message.kind);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeData {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeData();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<NodeData>): NodeData {
+    return NodeData.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodeData>): NodeData {
+    const message = createBaseNodeData();
+    message.kind = object.kind ?? "";
+    message.name = object.name ?? "";
     return message;
   },
 };

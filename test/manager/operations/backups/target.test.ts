@@ -5,10 +5,12 @@ import {
   TargetFullError,
 } from '../../../../manager/operations/backups/backup-store.ts';
 import { checkIdentity } from '../../../../manager/operations/backups/identity.ts';
+import { listBackups } from '../../../../manager/operations/backups/listing.ts';
 import type { StoredSeries } from '../../../../manager/operations/backups/series.ts';
 import { backupName } from '../../../../shared/backups/names.ts';
-import { BackupSchedule, BackupStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { HOUR_MS, scheduledCluster } from './support.ts';
+import { BackupSchedule, BackupStatus, Cluster } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { storeFixture } from '../../../support/store.ts';
+import { HOUR_MS, memoryTarget, scheduledCluster } from './support.ts';
 
 const at = (hour: number) => backupName('c', hour * HOUR_MS);
 const marker = (hour: number) => at(hour).replace('.backup', '.target');
@@ -118,4 +120,19 @@ test('another spelling of the target keeps its identity', async (t) => {
   await pass(2 * HOUR_MS);
   t.is(files.size, 0);
   await stop();
+});
+
+test('the listing of an unmounted target fails, instead of being empty', async (t) => {
+  const cluster = Cluster.fromPartial({
+    id: 'c',
+    spec: { name: 'default', backupSchedule: { target: '/backups' } },
+    backupStatus: { targetSinceMs: 2 * HOUR_MS },
+  });
+  const { store } = await storeFixture({ cluster: [cluster] });
+  const { files, target } = memoryTarget();
+  const list = () =>
+    listBackups({ store, openStore: () => target }, '', new AbortController().signal);
+  await t.throwsAsync(list, { message: /check that it is mounted/ });
+  files.set(marker(2), Buffer.from(''));
+  t.deepEqual(await list(), []);
 });

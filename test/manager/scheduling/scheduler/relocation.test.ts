@@ -10,7 +10,7 @@ import { newReplication } from '../../../../manager/scheduling/volumes/replicate
 import { createAction } from '../../../../manager/store/tables.ts';
 import { MIB } from '../../../../shared/docker/units.ts';
 import { MaintenanceSpec } from '../../../../shared/gen/shoal/v1/maintenance.ts';
-import { Node, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { Node, TaskState, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import {
   clusterFixture,
@@ -56,7 +56,7 @@ async function cluster(sizes: Record<string, number[]>) {
 test('the previews of a drain and a reboot warn about memory, and block nothing', async (t) => {
   const { store, nodes } = await cluster({ a: [500], b: [700], c: [100, 600] });
   const warning =
-    'the tasks of a are not expected to fit in the memory of the other nodes: b would need about 1.2 GiB of its 1000 MiB. Add a node, or scale a service down';
+    'the tasks of a are not expected to fit in the memory of the other nodes: without a, b would need about 1.2 GiB of its 1000 MiB. Add a node, or scale a service down';
   t.like(previewRemoval(store, [], nodes.slice(0, 1), 0), [{ obstacle: '', warning }]);
   const spec = MaintenanceSpec.fromPartial({ kind: 'reboot', nodeIds: ['a'], force: true });
   const [preview] = previewReboot(store, [], spec, 0);
@@ -66,6 +66,34 @@ test('the previews of a drain and a reboot warn about memory, and block nothing'
 test('a drain places the largest task first, and does not warn if the tasks then fit', async (t) => {
   const { store, nodes } = await cluster({ a: [200, 700], b: [200], c: [600] });
   t.is(previewRemoval(store, [], nodes.slice(0, 1), 0)[0]?.warning, undefined);
+});
+
+test("the preview of a removal names a node's untracked data, also after its task was replaced", async (t) => {
+  const { store, writer, nodes } = await cluster({ a: [], b: [] });
+  const mounts = [
+    { type: 'volume', source: 'uploads', target: '/uploads' },
+    { type: 'bind', source: '/srv', target: '/srv' },
+    { type: 'bind', source: '/var/run/docker.sock', target: '/docker.sock' },
+  ];
+  const web = serviceFixture({
+    spec: { task: taskSpecFixture({ container: { image: 'web:1', mounts } }) },
+  });
+  const on = (nodeId: string, desiredState: TaskState) => ({
+    ...taskOf(web),
+    id: `web-on-${nodeId}`,
+    nodeId,
+    desiredState,
+    status: TaskStatus.fromPartial({ state: TaskState.RUNNING }),
+  });
+  const tasks = [on('a', TaskState.SHUTDOWN), on('b', TaskState.RUNNING)];
+  await writer.write([
+    createAction('service', web),
+    ...tasks.map((one) => createAction('task', one)),
+  ]);
+  t.deepEqual(previewRemoval(store, [], nodes.slice(0, 1), 0)[0]?.loss?.data, [
+    { kind: 'volume', name: 'uploads' },
+    { kind: 'path', name: '/srv' },
+  ]);
 });
 
 test('a local volume moves to the least full node, although that has more tasks', async (t) => {
