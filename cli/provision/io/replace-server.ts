@@ -105,8 +105,19 @@ export async function replaceServer(
     await promote(engine, await readNode(engine, id));
     await rememberServer(context, { target }, await readNode(engine, id));
   }
-  if (loss !== undefined) await restore(run, old, id, loss);
-  const left = loss === undefined ? [] : await recover(run, old, id, loss);
+  const left: string[] = [];
+  if (loss !== undefined) {
+    // An earlier run or another command can have restored a volume since the review.
+    const current = await recheck(run, old, loss);
+    await restore(run, id, current);
+    left.push(
+      ...(await recover(run, old, id, {
+        ...current,
+        serviceIds: loss.serviceIds,
+        copied: [...loss.copied, ...current.copied],
+      })),
+    );
+  }
   const isLost = !isUp(await readNode(engine, old.ID));
   if (isLost) await recheck(run, old, loss);
   else if (loss !== undefined)
@@ -225,10 +236,8 @@ async function checkConstraints(
     );
 }
 
-/** Restores the volumes on the new node. An earlier run or another command can have restored some since the review. */
-async function restore(run: Run, old: NodeJson, nodeId: string, agreed: Loss): Promise<void> {
-  const { engine, backups } = run;
-  const planned = (await recheck(run, old, agreed)).data.filter(({ backup }) => backup);
+async function restore({ engine, backups }: Run, nodeId: string, loss: Loss): Promise<void> {
+  const planned = loss.data.filter(({ backup }) => backup);
   if (planned.length === 0) return;
   // A volume without a record stays in the plan after its restore.
   const done = (await engine.get<VolumeReplacementJson[]>('/cluster/volume-replacements'))
