@@ -8799,6 +8799,9 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/Interruption'
+        Loss:
+          description: Present in the preview of a removal, unless the leader runs 0.5.0 or earlier.
+          $ref: '#/components/schemas/NodeLoss'
       required:
         - ID
         - Hostname
@@ -9772,6 +9775,31 @@ components:
         - RemainingReplicas
         - Replicas
         - WaitsForNode
+    NodeLoss:
+      description: The data that is lost with a node, unless it moves first.
+      type: object
+      properties:
+        Data:
+          description: '`Kind` is `volume`, `path`, or `copy` for a replicated volume that has no other current copy.'
+          type: array
+          items:
+            type: object
+            properties:
+              Kind:
+                type: string
+              Name:
+                type: string
+            required:
+              - Kind
+              - Name
+        Doubts:
+          description: What is not known about the mounts of the node's services.
+          type: array
+          items:
+            type: string
+      required:
+        - Data
+        - Doubts
     NodeReplacement:
       type: object
       properties:

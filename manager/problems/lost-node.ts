@@ -3,6 +3,7 @@
 import { type Node, NodeRole } from '../../shared/gen/shoal/v1/objects.ts';
 import { displayName } from '../model/find.ts';
 import { isJoining, takesNewTasks } from '../model/nodes/node-state.ts';
+import { setOfLocation } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
 
 /** With fewer managers, a cluster needs all of them. */
@@ -20,7 +21,7 @@ export function lostNodeRemedy(view: ReadView, node: Node): string {
   if (node.status?.downRule === 'left') return removal;
   const hasData = view
     .byKey('location', 'node', node.id)
-    .some(({ nodeId, services }) => nodeId === node.id && services.length > 0);
+    .some((one) => one.nodeId === node.id && setOfLocation(view, one).members.length > 0);
   const lacksVote =
     isManager && !spare && view.countByKey('node', 'raft', 'member') <= ROBUST_MANAGERS;
   return hasData || lacksVote ? replaceText(name) : `${replaceText(name)}, or ${removal}`;
