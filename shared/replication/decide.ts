@@ -186,7 +186,7 @@ function initialize({ connection, disk, peerDisk, role }: Resource): Action | un
 
 /**
  * Rule 11. DRBD refuses a resize during a resync, and a resize during its handshake would leave the peers with different
- * sizes, so the link is closed first. If a device only grew when it connects, DRBD would resync all of the added space.
+ * sizes, so the link is closed first.
  */
 function resizeAlone({ record, observed }: Situation, resource: Resource): Action | undefined {
   const { connection, disk, peerDisk, peerRole, sizeBytes, suspended } = resource;

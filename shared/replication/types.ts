@@ -110,7 +110,7 @@ export type Command =
   | 'resume-io'
   /** `drbdsetup resize --assume-clean` to `record.sizeBytes`. The connected devices reach the size a little later. */
   | 'resize'
-  /** The same with `--assume-peer-has-space`, to the record's `minimumSize`. */
+  /** `drbdsetup resize --assume-peer-has-space` to the record's `minimumSize`. */
   | 'resize-alone'
   /** `resize2fs` to `record.sizeBytes` */
   | 'grow';

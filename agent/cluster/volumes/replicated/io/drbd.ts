@@ -7,9 +7,9 @@ import { tool } from './tool.ts';
 const DISK_OPTIONS = [
   '--fencing=resource-and-stonith',
   '--on-io-error=detach',
-  // With the defaults, a resync under load runs at 250 KiB/s.
+  // With the defaults, a resync under load runs at 250 KiB/s. The rate also counts the blocks of zeros that are not sent.
   '--c-fill-target=2048s',
-  '--c-min-rate=4096k',
+  '--c-min-rate=40960k',
 ];
 /** A resync sends no block of 64 KiB that has only zeros, and the receiver zeroes it instead. With LVM, fstrim would then write zeros too. */
 const SKIP_ZEROS_OPTIONS = ['--rs-discard-granularity=65536', '--discard-zeroes-if-aligned=no'];
@@ -75,10 +75,11 @@ export async function disableDiscards(minor: number): Promise<void> {
   if (Number(await readFile(path, 'utf8')) > 0) await writeFile(path, '0');
 }
 
-/** DRBD would truncate the device if `sizeBytes` were less than its size. The added space must be zeroed on both copies. */
+/** DRBD truncates the device if `sizeBytes` is less than its size. The added space must be zeroed on both copies. */
 export async function resize(minor: number, sizeBytes: number, isAlone: boolean): Promise<void> {
-  const alone = isAlone ? ['--assume-peer-has-space'] : [];
-  await drbdsetup('resize', minor, sizeOption(sizeBytes), '--assume-clean', ...alone);
+  // Without a connection, DRBD rejects `--assume-clean`, so the next resync includes the added space.
+  const option = isAlone ? '--assume-peer-has-space' : '--assume-clean';
+  await drbdsetup('resize', minor, sizeOption(sizeBytes), option);
 }
 
 export async function connect(
