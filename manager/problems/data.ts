@@ -4,7 +4,6 @@ import { parseBackupName } from '../../shared/backups/names.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import type { Service, Volume } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
-import { isAutoReplicated } from '../../shared/model/volume/auto-replication.ts';
 import { clusterMounts, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
 import { leftDataCause } from '../../shared/model/volume/left-data.ts';
 import { useOf, usesOfVolume, volumeKindOf } from '../../shared/model/volume/service-volumes.ts';
@@ -17,6 +16,7 @@ import { isDown } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { moveText } from '../model/volumes/locations/placed.ts';
 import { type LocationView, nameOf } from '../model/volumes/locations/volume-set.ts';
+import { growthObstacle } from '../scheduling/volumes/replicated/growth-obstacle.ts';
 import type { ReadView } from '../store/types.ts';
 import { allVolumesCommand } from './backup-advice.ts';
 import {
@@ -116,7 +116,7 @@ function evaluateClusterVolume(facts: Facts, volume: Volume): Evaluation {
       percent === undefined
         ? UNOBSERVED
         : percent >= fullPercent
-          ? nearlyFull(volume, percent)
+          ? nearlyFull(view, volume, percent)
           : {},
   };
   return { name: spec?.name ?? '', stack: spec?.labels[STACK_LABEL] ?? '', findings };
@@ -136,15 +136,15 @@ function writesStalled(view: ReadView, { replication: record }: Volume): Finding
   };
 }
 
-function nearlyFull({ spec, info, replication }: Volume, percent: number): Finding {
+function nearlyFull(view: ReadView, volume: Volume, percent: number): Finding {
+  const { spec, info, replication } = volume;
   const cause = `the volume is ${percent}% full`;
-  if (spec && isAutoReplicated(spec.labels)) {
-    const isAtLimit = spec.limitBytes > 0 && spec.requiredBytes >= spec.limitBytes;
-    const growth = isAtLimit
-      ? 'raise its limit under x-replicate and deploy again'
-      : 'free space on the disks of both of its nodes, so that it can grow';
-    return { cause, remedy: `delete files, or ${growth}` };
-  }
+  const obstacle = growthObstacle(view, volume);
+  if (obstacle !== undefined)
+    return {
+      cause: `${cause}, and ${obstacle.reason}`,
+      remedy: `delete files, or ${obstacle.remedy}`,
+    };
   const bytes = replication?.capacityBytes || info?.capacityBytes || spec?.requiredBytes;
   if (!bytes) return { cause };
   const size = `${Math.ceil((2 * bytes) / 2 ** 30)}G`;

@@ -33,8 +33,10 @@ export function isLinkBlocked(record: Replication, nodeOf: NodeLookup): boolean 
   const { copies, extended } = record;
   if (copies.length < 2 || copies.some((id) => isDown(nodeOf(id)))) return false;
   const links = copies.map((id) => copyStateOf(record, id, nodeOf)?.link);
-  // A node that reports no state has attached its copy once it is in `extended`.
-  const isWaiting = (id: string, at: number) =>
-    links[at] === undefined ? extended.includes(id) : links[at] === 'unreachable';
-  return links.includes('unreachable') && copies.every(isWaiting);
+  // A copy that is not in `extended` can still be allocating its space, and connects only afterwards.
+  return (
+    copies.every((id) => extended.includes(id)) &&
+    links.includes('unreachable') &&
+    links.every((link) => link === undefined || link === 'unreachable')
+  );
 }

@@ -21,10 +21,14 @@ import { canGrowAlone, growingNodes } from './degraded-growth.ts';
 import { addressOf, bestNode, freeBytes, hasWireguard } from './placement.ts';
 import { problemOf } from './problem.ts';
 import { cancelPromotion } from './promotion.ts';
-import { knownStates, MAX_SIZE_BYTES, newSecret, recordActions, roundSize } from './records.ts';
-
-/** Each step of growth resizes both backing stores and the file system, so smaller ones are not worthwhile. */
-const MIN_GROWTH = 256 * 2 ** 20;
+import {
+  knownStates,
+  MAX_SIZE_BYTES,
+  MIN_GROWTH,
+  newSecret,
+  recordActions,
+  roundSize,
+} from './records.ts';
 
 /** A blocked link causes no further replacement once this many former copies occupy space. */
 const MAX_RETIRED_FOR_LINK = 2;

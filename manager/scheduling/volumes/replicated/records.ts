@@ -14,6 +14,8 @@ import { problemOf } from './problem.ts';
 
 const MIB = 2 ** 20;
 export const MAX_SIZE_BYTES = 4 * 2 ** 40;
+/** Each step of growth resizes both backing stores and the file system, so smaller ones are not worthwhile. */
+export const MIN_GROWTH = 256 * MIB;
 
 /** DRBD limits a shared secret to 63 characters. */
 export function newSecret(random: Random): string {

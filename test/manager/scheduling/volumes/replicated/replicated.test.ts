@@ -6,6 +6,7 @@ import {
   checkGrowth,
   newReplication,
 } from '../../../../../manager/scheduling/volumes/replicated/admission.ts';
+import { growthObstacle } from '../../../../../manager/scheduling/volumes/replicated/growth-obstacle.ts';
 import { overrideActions } from '../../../../../manager/scheduling/volumes/replicated/promotion.ts';
 import { proposeReplication } from '../../../../../manager/scheduling/volumes/replicated/proposals.ts';
 import {
@@ -369,8 +370,10 @@ test('the problem distinguishes a resync from a blocked link, and only the latte
   await run(REPLACE_AFTER_MS);
   await propose('a', 'retire');
   t.like(record(), { copies: ['a', 'c'], retired: ['b'] });
+  await propose('c', 'extended');
   await report('c', { disk: 'Inconsistent', link: 'unreachable' });
   await run(REPLACE_AFTER_MS);
+  t.regex(volume().problem, /on a and c cannot connect/);
   t.is(record().leaving, '', 'the data on b is not deleted for another attempt');
 });
 
@@ -466,6 +469,28 @@ test('a volume grows without a lost copy, unless that node or a manager is older
     await propose('a', 'extended');
     t.like(record(), expected);
   }
+});
+
+test('a volume that does not grow names its limit, the node without space, or what the growth waits for', async (t) => {
+  const nodes = [node('a'), node('b', { freeBytes: GIB, reservedBytes: GIB })];
+  const { store, volume, record, claim, propose, down } = await start(t, nodes);
+  const text = (limitBytes: number, sizeBytes = GIB) => {
+    const spec = { ...SPEC, labels: { [VOLUME_REPLICATE_LABEL]: 'true' }, limitBytes };
+    const found = growthObstacle(store, {
+      ...volume(),
+      spec,
+      replication: { ...record(), sizeBytes },
+    });
+    return `${found?.reason}: ${found?.remedy}`;
+  };
+  t.is(growthObstacle(store, volume()), undefined);
+  t.regex(text(GIB), /limit of 1GiB: raise its limit/);
+  t.is(text(0), 'there is no space for its growth on b: free space on b');
+  await claim('a');
+  await down('b');
+  t.is(text(0, 2 * GIB), 'its growth to 2GiB has not finished (degraded: b is down): start b');
+  await propose('a', 'error', 0, 'lvextend failed');
+  t.regex(text(0, 2 * GIB), /a: lvextend failed\): fix the error on a$/);
 });
 
 test('a copy that returns from a snapshot never connects again, and is trusted only by an operator', async (t) => {
