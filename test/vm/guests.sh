@@ -4,6 +4,7 @@
 # managers h1, h2 and so on, which need no emulation. The guests have no route to other networks. Requires root.
 #   up [COUNT [SETTINGS]]  Create the manager and COUNT guests (default: 2), and start shoald from this checkout in each.
 #                          SETTINGS is the content of the guests' shoald.yaml.
+#   add GUEST              Create and start one more guest, with the default settings
 #   join GUEST...          Join the guests to the cluster as workers
 #   exec GUEST SCRIPT      Run a bash script in a guest, also while its link is cut. Standard input is empty.
 #   put GUEST FILE PATH    Copy a file into a guest
@@ -21,7 +22,8 @@
 #   down                   Remove the guests, their disks and the manager
 # The data disk of each guest holds the LVM volume group "shoal".
 # Environment: VM_NAME (name of the local cluster, default: guests), VM_SUITE (default: bookworm), VM_MEMORY (default: 1536M),
-# VM_MANAGERS (default: 1), VM_KVM=no (emulate the CPU), VM_SHOALD=no (do not start shoald at boot), VM_NICE (the guests' nice value, default: 0).
+# VM_DISK (size of the system disks, default: 6G), VM_MANAGERS (default: 1),
+# VM_KVM=no (emulate the CPU), VM_SHOALD=no (do not start shoald at boot), VM_NICE (the guests' nice value, default: 0).
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 program=guests.sh
@@ -57,6 +59,7 @@ pack() {
 }
 
 install() {
+  [ -z "${VM_DISK:-}" ] || run "$1" 'resize2fs /dev/vda' >/dev/null
   run "$1" 'set -e; rm -rf /opt/shoal/{dist,deploy,agent}; tar -C /opt/shoal -x; cd /opt/shoal/deploy/systemd
     cmp -s shoald.service /etc/systemd/system/shoald.service || { cp shoald.service /etc/systemd/system/; systemctl daemon-reload; }
     sync' "$dir/shoal.tar"
@@ -71,6 +74,7 @@ restart() {
 
 create() {
   create_guest "$1"
+  [ -z "${VM_DISK:-}" ] || qemu-img resize -q "$dir/$1/root" "$VM_DISK"
   truncate -s 4G "$dir/$1/data"
 }
 
@@ -129,6 +133,7 @@ command=${1:-help}; shift || true
 case $command in exec | put | api | console | unplug | plug | fail-disk | drop-flushes) known "${1:-}" ;; esac
 case $command in
 up) up "${1:-2}" "${2:-}" ;;
+add) create "$1"; boot "$1"; install "$1" ;;
 join) each join "$@" ;;
 exec) run "$1" "${*:2}" ;;
 put) run "$1" "cat >$(printf %q "$3")" "$2" ;;

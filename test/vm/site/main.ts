@@ -1,6 +1,6 @@
 /**
  * `main.ts [--heartbeat DURATION] [--keep] [--reuse] [STEP...]`
- * Adds `x-replicate: true` to a site that takes orders and uploads, and cuts the power of each server. See ../README.md.
+ * Adds `x-replicate: true` to a site that takes orders and uploads, cuts the power of each server, and fills the volumes. See ../README.md.
  */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -9,17 +9,14 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { check } from '../replicated/check.ts';
 import { guests } from '../replicated/cluster.ts';
-import { waitFor } from '../replicated/wait-for.ts';
 import { WriteLoad } from '../replicated/write-load.ts';
 import { SCENARIO_OPTIONS } from '../scenario.ts';
-import { GUESTS, localCluster, PORTS, Site } from './site.ts';
+import { GROWTH_STEPS } from './growth.ts';
+import { GUESTS, localCluster, PORTS, type Scenario, Site, seconds } from './site.ts';
 import { Uploads } from './uploads.ts';
-
-type Scenario = Readonly<{ site: Site; orders: WriteLoad; uploads: Uploads }>;
 
 const LINE = 'x-replicate: true\n';
 const SAMPLE = 200;
-const seconds = (value: number) => `${value.toFixed(1)} s`;
 
 async function commitTime({ orders }: Scenario): Promise<string> {
   await orders.resumed(performance.now(), SAMPLE);
@@ -45,9 +42,7 @@ async function powerCut({ site, orders, uploads }: Scenario, guest: string, with
   const cutMs = performance.now();
   const [order, upload] = await Promise.all([orders.resumed(cutMs), uploads.resumed(cutMs)]);
   await Promise.all([guests('boot', guest), leader && localCluster('start', leader)]);
-  await waitFor(`${guest} to be ready`, async () => {
-    return (await site.docker('node', 'inspect', '-f', '{{.Status.State}}', guest)) === 'ready';
-  });
+  await site.nodeIs(guest, 'ready');
   await orders.throttledDuring(site.redundant());
   const back = seconds((performance.now() - cutMs) / 1_000);
   assert.doesNotMatch(await site.shoal('status').catch(String), /node-restored|node-duplicated/);
@@ -68,6 +63,7 @@ const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<string>>> =
   ...Object.fromEntries(
     GUESTS.map((guest) => [guest, (scenario: Scenario) => powerCut(scenario, guest)]),
   ),
+  ...GROWTH_STEPS,
   unreplicate: (scenario) => convert(scenario, '', /Losing g\d would stop/),
 };
 

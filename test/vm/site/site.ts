@@ -1,15 +1,29 @@
 // A project with PostgreSQL and uploads, on three guests whose three managers run outside them.
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import type { VolumeRowJson } from '../../../shared/docker/api/volume-overview.ts';
 import { guests, POSTGRES_IMAGE, postgresArchive, run } from '../replicated/cluster.ts';
 import { waitFor } from '../replicated/wait-for.ts';
-import { UPLOAD_SCRIPT } from './uploads.ts';
+import type { WriteLoad } from '../replicated/write-load.ts';
+import { UPLOAD_SCRIPT, type Uploads } from './uploads.ts';
+
+type ClusterVolumeJson = Readonly<{
+  Problem?: string;
+  Replication?: Readonly<{
+    States: readonly Readonly<{ Disk: string; Resync?: Readonly<{ RemainingBytes: number }> }>[];
+  }>;
+}>;
+
+export type Scenario = Readonly<{ site: Site; orders: WriteLoad; uploads: Uploads }>;
 
 export const GUESTS = ['g1', 'g2', 'g3'] as const;
+/** The guest that replaces one of the others. */
+export const NEW_GUEST = 'g4';
 export const PORTS = { db: 5432, web: 8080 } as const;
 const MANAGERS = ['h1', 'h2', 'h3'];
+const DISK = '32G';
 
 const FILE = `name: shop
 services:
@@ -27,6 +41,8 @@ volumes:
   pgdata:
 `;
 
+export const seconds = (value: number) => `${value.toFixed(1)} s`;
+
 export const localCluster = (command: string, host: string) =>
   run('deploy/local-cluster', [command, '--name', process.env.VM_NAME ?? 'guests', '--host', host]);
 
@@ -39,6 +55,7 @@ export class Site {
   /** Starts the guests with nothing but the directory that `shoal node add` would create. */
   static async create(directory: string, heartbeat: string): Promise<Site> {
     process.env.VM_MANAGERS = String(MANAGERS.length);
+    process.env.VM_DISK = DISK;
     await guests('up', String(GUESTS.length));
     const site = await Site.open(directory);
     await site.docker('swarm', 'update', '--dispatcher-heartbeat', heartbeat);
@@ -69,7 +86,7 @@ export class Site {
 
   /** Returns the standard output and error. The managers share this machine's files, so only the client sees the project in /mnt. */
   shoal(...args: string[]): Promise<string> {
-    const script = 'mount --bind "$0" /mnt && exec deploy/shoal "$@" 2>&1';
+    const script = 'mount --bind "$0" /mnt && PATH=/mnt/client:$PATH exec deploy/shoal "$@" 2>&1';
     const client = [this.#directory, '--host', this.#socket, ...args];
     return run('unshare', ['--mount', 'sh', '-c', script, ...client]);
   }
@@ -83,23 +100,63 @@ export class Site {
     return this.shoal('deploy', '-f', '/mnt/compose.yaml', '--timeout', '25m');
   }
 
+  /** Starts a guest that has Shoal and sshd, and is in no cluster. Returns its SSH address. */
+  async addServer(): Promise<string> {
+    const client = join(this.#directory, 'client');
+    await mkdir(client);
+    await run('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', join(client, 'key')]);
+    const options = `-F none -i ${client}/key -o IdentityAgent=none -o UserKnownHostsFile=${client}/hosts -o StrictHostKeyChecking=accept-new`;
+    await writeFile(join(client, 'ssh'), `#!/bin/sh\nexec /usr/bin/ssh ${options} "$@"\n`, {
+      mode: 0o755,
+    });
+    await run('env', [`VM_DISK=${DISK}`, 'test/vm/guests.sh', 'add', NEW_GUEST]);
+    await guests(
+      'exec',
+      NEW_GUEST,
+      'mkdir -p /root/.ssh /run/sshd && ln -s /opt/shoal/deploy/shoal /usr/local/bin/',
+    );
+    await guests('put', NEW_GUEST, join(client, 'key.pub'), '/root/.ssh/authorized_keys');
+    await guests('exec', NEW_GUEST, 'systemd-run /usr/sbin/sshd -D -o UsePAM=no');
+    return `root@${await guests('address', NEW_GUEST)}`;
+  }
+
+  async nodeIs(guest: string, state: 'ready' | 'down'): Promise<void> {
+    await waitFor(`${guest} to be ${state}`, async () => {
+      return (await this.docker('node', 'inspect', '-f', '{{.Status.State}}', guest)) === state;
+    });
+  }
+
   async leader(): Promise<string> {
     const nodes = await this.#get<NodeJson[]>('/nodes');
     return nodes.find(({ ManagerStatus }) => ManagerStatus?.Leader)?.Description.Hostname ?? '';
   }
 
-  async volumes(): Promise<readonly VolumeRowJson[]> {
-    return (await this.#get<{ Volumes: VolumeRowJson[] }>('/cluster/volumes?skipSizes=1')).Volumes;
+  async replicated(): Promise<VolumeRowJson[]> {
+    const { Volumes } = await this.#get<{ Volumes: VolumeRowJson[] }>(
+      '/cluster/volumes?skipSizes=1',
+    );
+    return Volumes.filter(({ ID, Name }) => ID !== '' && !Name.includes('outdated'));
   }
 
   /** Waits until both volumes have two current copies, and returns them. */
   redundant(): Promise<VolumeRowJson[]> {
     return waitFor('two current copies of each volume', async () => {
-      const rows = (await this.volumes()).filter(
-        ({ ID, Name }) => ID !== '' && !Name.includes('outdated'),
-      );
+      const rows = await this.replicated();
       return rows.length === 2 && rows.every(({ Health }) => Health === 'healthy') && rows;
     });
+  }
+
+  async copyStates(volume: string) {
+    return (await this.#inspect(volume)).Replication?.States ?? [];
+  }
+
+  async problemOf(volume: string): Promise<string> {
+    return (await this.#inspect(volume)).Problem ?? '';
+  }
+
+  async #inspect(volume: string): Promise<ClusterVolumeJson> {
+    return (await this.#get<{ ClusterVolume: ClusterVolumeJson }>(`/volumes/${volume}`))
+      .ClusterVolume;
   }
 
   async diagnostics(): Promise<string> {
@@ -107,7 +164,7 @@ export class Site {
     const results = await Promise.allSettled([
       this.shoal('status'),
       this.shoal('volume', 'ls'),
-      ...GUESTS.map((guest) => guests('exec', guest, logs)),
+      ...[...GUESTS, NEW_GUEST].map((guest) => guests('exec', guest, logs)),
     ]);
     return results.map((each) => ('value' in each ? each.value : each.reason)).join('\n');
   }
