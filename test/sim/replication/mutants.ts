@@ -20,7 +20,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '1: promotes without asking',
     file: 'decide.ts',
-    seed: 1652,
+    seed: 3069,
     edits: [
       [
         "{ ask: 'confirm', command: 'promote' };\n  return observed",
@@ -31,13 +31,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '1: ignores the epoch',
     file: 'transitions.ts',
-    seed: 16,
+    seed: 22,
     edits: [['if (epoch !== record.epoch)', 'if (epoch > record.epoch)']],
   },
   {
     name: '2: resumes writes without a commit',
     file: 'decide.ts',
-    seed: 4,
+    seed: 5,
     edits: [["{ ask: 'fence', exitCode:", '{ exitCode:']],
   },
   {
@@ -49,7 +49,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '2: lets a deposed primary continue',
     file: 'decide.ts',
-    seed: 130,
+    seed: 335,
     edits: [
       [
         'resource === undefined) return { exitCode: 1 }',
@@ -60,13 +60,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '3: takes over without closing the link',
     file: 'decide.ts',
-    seed: 102,
+    seed: 160,
     edits: [["closed ? { ask: 'take-over' } : { command: 'disconnect' }", "{ ask: 'take-over' }"]],
   },
   {
     name: "3: fails over without the successor's proposal",
     file: 'plan.ts',
-    seed: 8,
+    seed: 12,
     edits: [
       [
         'return successor === record.successor ? undefined : { successor };',
@@ -77,7 +77,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '3: fails over to a copy that is not current',
     file: 'transitions.ts',
-    seed: 125,
+    seed: 339,
     edits: [
       ['record.successor !== nodeId || !isTrusted(record, nodeId)', 'false'],
       ['needed && isTrusted(record, peer)', 'needed', 'plan.ts'],
@@ -87,7 +87,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '3: keeps the secret in a failover',
     file: 'transitions.ts',
-    seed: 11,
+    seed: 12,
     edits: [
       ["successor: '', leaving: '', secret: newSecret() };", "successor: '', leaving: '' };"],
     ],
@@ -95,25 +95,25 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '4: resumes frozen writes before detaching the disk',
     file: 'decide.ts',
-    seed: 6,
+    seed: 865,
     edits: [["resource.suspended && resource.disk !== 'Diskless'", 'false']],
   },
   {
     name: '4: resumes frozen writes before killing the task',
     file: 'decide.ts',
-    seed: 11,
+    seed: 28,
     edits: [['if (observed.inUse) return', 'if (observed.inUse && !resource.suspended) return']],
   },
   {
     name: '5: rejoins a copy during its resync',
     file: 'decide.ts',
-    seed: 682,
+    seed: 1291,
     edits: [["if (connected && peerDisk === 'UpToDate') {", 'if (connected) {']],
   },
   {
     name: "5: accepts a secondary's report of a resync",
     file: 'transitions.ts',
-    seed: 10,
+    seed: 212,
     edits: [
       ["record.primary !== nodeId && record.primary !== ''", 'false'],
       ['return reports && isNews', 'return isNews', 'decide.ts'],
@@ -122,7 +122,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '5: skips the commit if the peer is already fenced',
     file: 'decide.ts',
-    seed: 16,
+    seed: 353,
     edits: [
       [
         "{ ask: 'fence', exitCode:",
@@ -133,7 +133,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '6: promotes a Consistent copy alone',
     file: 'decide.ts',
-    seed: 412,
+    seed: 1138,
     edits: [
       ["if (disk !== 'UpToDate') {", "if (disk !== 'UpToDate' && disk !== 'Consistent') {"],
       ["!claimed || resource.disk !== 'UpToDate'", '!claimed'],
@@ -143,7 +143,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '6: hands over from a secondary without a disk',
     file: 'decide.ts',
-    seed: 17,
+    seed: 37,
     edits: [
       [
         "resource.role === 'Primary' && connected && peerDisk === 'UpToDate'",
@@ -154,7 +154,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '6: attaches a failed disk under a running task',
     file: 'decide.ts',
-    seed: 356,
+    seed: 376,
     edits: [
       [
         "if (resource.role === 'Primary') return undefined;",
@@ -166,7 +166,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '6: keeps a copy current after its disk has failed',
     file: 'decide.ts',
-    seed: 116,
+    seed: 296,
     edits: [
       ['if (peerIsBehind && ', 'if (false && '],
       ["return isTrusted(record, nodeId) ? { ask: 'stale' } : undefined;", 'return undefined;'],
@@ -176,19 +176,19 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '6: trusts the last current copy after it has failed',
     file: 'transitions.ts',
-    seed: 1,
+    seed: 3,
     edits: [['{ ...cancelled, unverified: true }', 'cancelled']],
   },
   {
     name: '6: trusts a restored record',
     file: 'transitions.ts',
-    seed: 56,
+    seed: 95,
     edits: [['nowMs),\n    unverified: true,', 'nowMs),']],
   },
   {
     name: '7: resumes writes while it waits for the managers',
     file: 'decide.ts',
-    seed: 4,
+    seed: 12,
     edits: [
       ["{ waiting: 'writes are frozen", "{ command: 'resume-io', waiting: 'writes are frozen"],
     ],
@@ -196,7 +196,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '8: discards the current copy after a split brain',
     file: 'decide.ts',
-    seed: 209,
+    seed: 476,
     edits: [
       ['!record.current.includes(nodeId) && isTrusted(record, peer)', 'isTrusted(record, nodeId)'],
     ],
@@ -204,7 +204,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '9: releases the volume while it is mounted',
     file: 'decide.ts',
-    seed: 8,
+    seed: 84,
     edits: [
       [
         'if (claimed || observed.inUse || resource.suspended) return undefined;',
@@ -215,7 +215,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "10: replaces a copy without the other copy's confirmation",
     file: 'plan.ts',
-    seed: 174,
+    seed: 492,
     edits: [
       [
         'return leaving === record.leaving ? undefined : { leaving };',
@@ -226,7 +226,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '10: deletes a copy on an outdated record',
     file: 'decide.ts',
-    seed: 157,
+    seed: 1277,
     edits: [["ask: 'confirm-deletion', ", '']],
   },
   {
@@ -238,7 +238,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '11: grows without extending the backing store',
     file: 'decide.ts',
-    seed: 4,
+    seed: 7,
     edits: [['observed.backingBytes < record.sizeBytes', 'observed.backingBytes < 0']],
   },
   {
@@ -290,7 +290,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '12: connects to a replaced copy after a restore',
     file: 'decide.ts',
-    seed: 825,
+    seed: 1458,
     edits: [['!connects || lastPeer === undefined', 'true']],
   },
 ];
