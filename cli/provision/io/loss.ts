@@ -2,12 +2,7 @@
 
 import { type NamedBackup, parseBackupName } from '../../../shared/backups/names.ts';
 import type { BackupJson } from '../../../shared/docker/api/backup.ts';
-import type {
-  ClusterJson,
-  NodeJson,
-  ServiceJson,
-  TaskJson,
-} from '../../../shared/docker/api/swarm.ts';
+import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import type { StoredBackupJson } from '../../../shared/docker/api/volume-replacement.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { AVAILABILITY_GROUP_LABEL } from '../../../shared/labels/names.ts';
@@ -48,7 +43,7 @@ export class Backups {
 
   /** Returns the newest first. */
   async list(): Promise<NamedBackup[]> {
-    const { ID } = await this.#engine.get<ClusterJson>('/swarm');
+    const { ID } = await this.#engine.get<{ ID: string }>('/swarm');
     const names = this.#options.hasOwnSource
       ? await (await this.#opened()).list()
       : await this.#scheduled();

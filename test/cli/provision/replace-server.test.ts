@@ -184,7 +184,8 @@ for (const [title, state, options, message] of [
   ['a constraint excludes the server of the restore', { constraints: ['node.hostname!=h3'] }, {}, /db allow h2, but not h3/],
 ] as const) {
   test(`nothing changes if ${title}`, async (t) => {
-    const cluster = Object.assign(new Cluster(), state);
+    const cluster = new Cluster();
+    Object.assign(cluster, state);
     await t.throwsAsync(replace(cluster, options), { message });
     t.deepEqual(cluster.changes, []);
   });
