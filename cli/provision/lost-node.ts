@@ -40,7 +40,7 @@ export type LossFacts = Readonly<{
  * - `unknown`: the target cannot be read, or lacks the last backup.
  * - `given-up`: no restore applies, as for a host path, or for data that a service has continued without.
  */
-export type Outcome = 'restored' | 'group' | 'no-backup' | 'unknown' | 'given-up';
+type Outcome = 'restored' | 'group' | 'no-backup' | 'unknown' | 'given-up';
 
 export type PlannedData = Readonly<{
   name: string;

@@ -7,7 +7,7 @@ import { inPlacementOrder } from './order.ts';
 import { type Decision, type Group, Planner } from './plan.ts';
 import { isOverfull } from './room.ts';
 
-export type Relocation = Readonly<{
+type Relocation = Readonly<{
   decisions: readonly Decision[];
   /** The nodes that receive a task, and are then expected to lack memory. */
   overfull: readonly NodeInfo[];

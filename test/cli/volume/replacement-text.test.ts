@@ -35,7 +35,7 @@ test('each copy of a volume can be reverted on its own', (t) => {
   ]);
   t.like(revertedContents(all, ['v'], undefined), [{ Node: 'id-h2' }]);
   t.is(
-    replacementLines(all[0], [{ Volume: 'v', Node: 'id-h1' }], () => 'is empty').at(-1),
+    replacementLines(onNode('h1'), [{ Volume: 'v', Node: 'id-h1' }], () => 'is empty').at(-1),
     'To undo this, run "shoal volume revert v --node h1".',
   );
 });
