@@ -145,9 +145,11 @@ function areMembers(one: ServiceSpec, other: ServiceSpec | undefined): boolean {
 }
 
 /** Returns the local volume or the path that a task writes to. A template of the node is cut off. */
-function writtenBy({ spec, slot }: Task): string | undefined {
+function writtenBy({ spec, slot, jobIteration }: Task): string | undefined {
+  // The templates of a job count its slots from 0.
+  const index = jobIteration === undefined ? slot : slot - 1;
   const { source = '', readOnly, volume } = spec?.container?.mounts[0] ?? {};
-  const name = volume?.driverOptions.device ?? source.replace('{{.Task.Slot}}', String(slot));
+  const name = volume?.driverOptions.device ?? source.replace('{{.Task.Slot}}', String(index));
   const isLocal = /^(data|replicated|\/srv)/.test(name) && !readOnly && !volume?.driver;
   return isLocal ? name.replace('{{.Node.ID}}', '') : undefined;
 }
