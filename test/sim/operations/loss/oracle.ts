@@ -146,8 +146,8 @@ function areMembers(one: ServiceSpec, other: ServiceSpec | undefined): boolean {
 
 /** Returns the local volume or the path that a task writes to. A template of the node is cut off. */
 function writtenBy({ spec, slot, jobIteration }: Task): string | undefined {
-  // The templates of a job count its slots from 0.
-  const index = jobIteration === undefined ? slot : slot - 1;
+  // The templates of a job count its slots from 0. Without a slot, the template stands for the node.
+  const index = slot === 0 ? '' : slot - Number(jobIteration !== undefined);
   const { source = '', readOnly, volume } = spec?.container?.mounts[0] ?? {};
   const name = volume?.driverOptions.device ?? source.replace('{{.Task.Slot}}', String(index));
   const isLocal = /^(data|replicated|\/srv)/.test(name) && !readOnly && !volume?.driver;
