@@ -54,7 +54,7 @@ export function volumesOfTask(task: Writer): string[] {
 /** Returns the spec and the slot with which the templates in a task's mounts are expanded. */
 function originOf(task: Writer): Readonly<{ spec: ServiceSpec; slot: number }> {
   const spec = { ...ServiceSpec.create(), name: task.serviceName, labels: task.serviceLabels };
-  return { spec, slot: task.jobIteration === undefined ? task.slot : task.slot - 1 };
+  return { spec, slot: task.jobIteration === undefined ? task.slot : Math.max(0, task.slot - 1) };
 }
 
 /** Returns the sources that a mount has in the given slots. A source that no later task would mount is omitted. */
