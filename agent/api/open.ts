@@ -47,7 +47,7 @@ import { IMAGES, TRUST } from '../image/open.ts';
 import { hostRoutes } from '../network/host-routes/io/host-routes.ts';
 import { linkAddresses } from '../network/model/internal-addresses.ts';
 import { HOST_LISTENERS, HOST_NETWORKS } from '../network/open.ts';
-import { sendProbe } from '../network/proxy/haproxy/io/send-probe.ts';
+import { sendPortProbe, sendProbe } from '../network/proxy/haproxy/io/send-probe.ts';
 import type { DaemonContext } from '../settings/open.ts';
 import { plainHostWarnings } from '../settings/tcp-host.ts';
 import { requestAuthenticator } from './access/identify.ts';
@@ -279,7 +279,11 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
       ...nodeTaskLogRoutes(taskLogs),
       ...nodeBindSourceRoutes(probe),
       ...nodeHandoverRoutes(membership),
-      ...probeRoutes((probe, signal) => sendProbe(paths.proxyProbeSocket, probe, signal)),
+      ...probeRoutes({
+        runtime,
+        throughProxy: (...request) => sendProbe(paths.proxyProbeSocket, ...request),
+        inNamespaceOf: sendPortProbe,
+      }),
       ...longConnectionRoutes({
         runtime,
         clock,

@@ -1,20 +1,18 @@
 // The last lines of a deployment or a rollback.
 
-import { addressText } from '../../shared/dashboard/route-text.ts';
 import { serverLossLines } from '../../shared/dashboard/server-loss-text.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
-import type { RoutesJson } from '../../shared/docker/api/routes.ts';
 import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { formatCompactDuration } from '../../shared/docker/duration.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
-import { routesOf } from '../../shared/model/http/routes.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { readServerLoss } from '../engine/io/problems.ts';
 import { printLine, printNote, warn } from '../output/io/output.ts';
 import { readHttpsPort } from './io/https-port.ts';
-import { readyAddress, serviceUrls } from './urls.ts';
+import { printVisits } from './io/print-visits.ts';
+import { readyAddress } from './urls.ts';
 
 const NS_PER_SECOND = 1e9;
 
@@ -78,29 +76,14 @@ async function printUrls(engine: Engine, stack: string): Promise<void> {
       readHttpsPort(engine),
       engine.get<NodeJson[]>('/nodes', { role: ['manager'] }),
     ]);
-    for (const url of serviceUrls(services, { httpsPort, nodeAddress: readyAddress(managers) }))
-      printLine(`  ${url}`);
+    const warnings = await printVisits(engine, services, {
+      httpsPort,
+      nodeAddress: readyAddress(managers),
+    });
     for (const line of losses.flatMap((loss) => serverLossLines(loss, Date.now())))
       printNote(`${printable(line)}\n`);
-    await warnOfFailingRoutes(engine, services);
+    for (const warning of warnings) warn(warning);
   } catch (error) {
     warn(`cannot check the URLs of stack ${stack}: ${messageOf(error)}`);
-  }
-}
-
-async function warnOfFailingRoutes(
-  engine: Engine,
-  services: readonly ServiceJson[],
-): Promise<void> {
-  const routed = services.filter(({ Spec }) => routesOf(Spec.Labels ?? {}).length > 0);
-  if (routed.length === 0) return;
-  const query = routed.map(({ ID }) => `probe=${ID}`).join('&');
-  const { Routes } = await engine.get<RoutesJson>(`/routes?${query}`);
-  for (const route of Routes) {
-    const { ProbeError, ServiceName, Hosts } = route;
-    if (ProbeError === undefined || Hosts[0] === undefined) continue;
-    warn(
-      `${addressText(Hosts[0], route)} does not work: ${ProbeError}. Read "shoal service logs --tail 50 ${ServiceName}".`,
-    );
   }
 }

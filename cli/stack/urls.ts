@@ -17,22 +17,51 @@ export type UrlBase = Readonly<{
 /** Stands for the address of a node that the URL does not determine. */
 const SOME_NODE = 'NODE';
 
+/** A URL, and the route or port whose visit requests it. A visit requests only one URL of a route or a port. */
+export type Address = Readonly<{
+  url: string;
+  serviceId: string;
+  route?: string;
+  publishedPort?: number;
+}>;
+
 /**
  * Returns the URLs of the services' HTTP routes, followed by their published ports. A port has no scheme, because its
  * protocol is unknown.
  */
 export function serviceUrls(services: readonly ServiceJson[], base: UrlBase): string[] {
+  return serviceAddresses(services, base).map(({ url }) => url);
+}
+
+export function serviceAddresses(services: readonly ServiceJson[], base: UrlBase): Address[] {
   const sorted = services.toSorted((a, b) => a.Spec.Name.localeCompare(b.Spec.Name, 'en'));
   const routes = sorted
-    .flatMap(({ Spec }) => routesOf(Spec.Labels ?? {}))
-    .sort((a, b) => Number(a.redirectTo !== undefined) - Number(b.redirectTo !== undefined));
-  const ports = sorted.flatMap(({ Endpoint }) => Endpoint?.Ports ?? []);
-  return [
-    ...new Set([
-      ...routes.flatMap((route) => routeUrls(route, base)),
-      ...ports.flatMap((port) => portAddresses(port, base)),
-    ]),
-  ];
+    .flatMap(({ ID, Spec }) => routesOf(Spec.Labels ?? {}).map((route) => ({ ID, route })))
+    .sort(
+      (a, b) => Number(a.route.redirectTo !== undefined) - Number(b.route.redirectTo !== undefined),
+    )
+    .flatMap(({ ID, route }) => {
+      const visited = Math.max(
+        0,
+        route.hosts.findIndex((host) => !host.startsWith('*')),
+      );
+      return routeUrls(route, base).map((url, at) => ({
+        url,
+        serviceId: ID,
+        ...(at === visited && { route: route.name }),
+      }));
+    });
+  const ports = sorted.flatMap(({ ID, Endpoint }) =>
+    (Endpoint?.Ports ?? []).flatMap((port) => {
+      const { PublishedPort: publishedPort = 0, Protocol = 'tcp' } = port;
+      return portAddresses(port, base).map((url, at) => ({
+        url,
+        serviceId: ID,
+        ...(at === 0 && Protocol === 'tcp' && { publishedPort }),
+      }));
+    }),
+  );
+  return [...new Map([...routes, ...ports].map((address) => [address.url, address])).values()];
 }
 
 /** Returns the address of the first node that is ready, and prefers managers. */

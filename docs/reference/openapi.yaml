@@ -1615,7 +1615,7 @@ paths:
             type: string
         - name: probe
           in: query
-          description: The ID of a service whose routes receive a probe first. It can be repeated.
+          description: The ID of a service whose routes and published web ports are visited first. It can be repeated.
           required: false
           schema:
             type: string
@@ -8566,6 +8566,11 @@ components:
               - NodeID
               - Hostname
               - Message
+        Visits:
+          description: The results for the services that the request has named in `probe`. Absent if there are none.
+          type: array
+          items:
+            $ref: '#/components/schemas/Visit'
       required:
         - Routes
         - Proxies
@@ -9655,6 +9660,47 @@ components:
         - Port
         - ReadyBackends
         - DesiredBackends
+    Visit:
+      type: object
+      properties:
+        ServiceID:
+          type: string
+        ServiceName:
+          type: string
+        Route:
+          description: The name of the route. A visit has either this field or `PublishedPort`.
+          type: string
+        PublishedPort:
+          type: integer
+          format: int64
+        Status:
+          type: integer
+          format: int64
+          description: The status of the last response. Absent if there was no HTTP response.
+        Title:
+          description: The title of the page. Absent for a route that restricts access.
+          type: string
+        Path:
+          description: The path of the last request, unless that is the address itself.
+          type: string
+        Location:
+          description: The target of a redirect that was not followed.
+          type: string
+        Error:
+          description: Present if the site does not work.
+          type: string
+        TaskID:
+          description: The task that has received the requests.
+          type: string
+        Time:
+          type: string
+          format: date-time
+          description: When the first request was sent.
+      required:
+        - ServiceID
+        - ServiceName
+        - TaskID
+        - Time
     MaintenancePlan:
       type: object
       properties:

@@ -4,6 +4,7 @@ import { type Node, NodeState, type Task } from '../../shared/gen/shoal/v1/objec
 import { phaseOf } from '../../shared/maintenance/plan.ts';
 import type { ProblemKind, Severity } from '../../shared/problems/kinds.ts';
 import type { Problem } from '../../shared/problems/problem.ts';
+import type { TrafficMonitor } from '../integrations/traffic/monitor.ts';
 import type { Traffic } from '../integrations/traffic/route-status.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 import type { ReadView } from '../store/types.ts';
@@ -41,7 +42,7 @@ export type Facts = Readonly<{
   /** How long a task can be pending. */
   pendingMs: number;
   members: readonly MemberStatus[];
-  traffic: Traffic;
+  traffic: Traffic & Pick<TrafficMonitor, 'failedVisit'>;
   /** The result for a good state that only the leader observes. A new leader has not observed enough to end a problem. */
   ifConfirmed: Finding;
   active(kind: ProblemKind, subjectId: string): Problem | undefined;

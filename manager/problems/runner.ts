@@ -10,7 +10,8 @@ import {
   isSink,
   pendingSecondsOf,
 } from '../integrations/events/settings.ts';
-import { proxyProblems, type Traffic } from '../integrations/traffic/route-status.ts';
+import type { TrafficMonitor } from '../integrations/traffic/monitor.ts';
+import { proxyProblems } from '../integrations/traffic/route-status.ts';
 import {
   type LeaderDeps,
   type LoopBody,
@@ -36,7 +37,10 @@ import { keyOf, type SubjectRef, WorkQueue } from './work-queue.ts';
 
 export type ProblemDeps = LeaderDeps &
   VolumeUsageDeps &
-  Readonly<{ consensus: Pick<Consensus, 'onStatus'>; traffic: Traffic }>;
+  Readonly<{
+    consensus: Pick<Consensus, 'onStatus'>;
+    traffic: Facts['traffic'] & Pick<TrafficMonitor, 'onVisit'>;
+  }>;
 
 /** Each function returns undefined if the object does not exist. */
 const RULES: Readonly<Record<SubjectType, (facts: Facts, id: string) => Evaluation | undefined>> = {
@@ -72,6 +76,7 @@ const MAX_DELETED_FAILURES = 8;
 export async function runProblems(deps: ProblemDeps, signal: AbortSignal): Promise<void> {
   const tracker = new ProblemTracker(deps);
   const unsubscribe = deps.consensus.onStatus(({ members }) => tracker.setMembers(members));
+  const stopWatchingVisits = deps.traffic.onVisit((id) => tracker.addService(id));
   const ended = new AbortController();
   const within = AbortSignal.any([signal, ended.signal]);
   try {
@@ -82,6 +87,7 @@ export async function runProblems(deps: ProblemDeps, signal: AbortSignal): Promi
   } finally {
     ended.abort();
     unsubscribe();
+    stopWatchingVisits();
     tracker.close();
   }
 }
@@ -141,6 +147,11 @@ class ProblemTracker implements LoopBody {
     if (summary(members) === summary(this.#members)) return;
     this.#members = members;
     this.#queue.addManagers();
+    this.#planRound();
+  }
+
+  addService(id: string): void {
+    this.#queue.add('service', id);
     this.#planRound();
   }
 

@@ -9,7 +9,7 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { RouteStatus } from '../../shared/gen/shoal/v1/route_status.ts';
-import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { PORT_PROBE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { isMeasuredPerTask, metricName } from '../../shared/model/autoscale/autoscale.ts';
 import { effectiveAutoscale, followsLoad } from '../../shared/model/autoscale/labels.ts';
 import { probePathOf } from '../../shared/model/http/probe.ts';
@@ -38,6 +38,7 @@ import {
 import { groupNotSpread } from './groups.ts';
 import { portConflict } from './host-ports.ts';
 import { tasksKilled } from './killed-tasks.ts';
+import { nameNotFound } from './lookups.ts';
 import { memoryLimitReached } from './memory.ts';
 import { capacityRemedy, overloaded } from './overload.ts';
 import { taskFindings } from './replicas.ts';
@@ -57,6 +58,8 @@ export function evaluateService(facts: Facts, id: string): Evaluation | undefine
   const findings = {
     ...taskFindings(facts, service, tasks),
     ...routeFindings(facts, service, tasks),
+    'route-visit-failed': visitFailed(facts, service),
+    'name-not-found': nameNotFound(view, service, tasks),
     'update-stalled': updateStalled(facts, service, tasks),
     'scaling-failed-version': scalingFailedVersion(view, service),
     'port-conflict': portConflict(view, service),
@@ -197,6 +200,18 @@ function routeDown(facts: Facts, service: Service, routes: readonly RouteStatus[
   });
   const isOver = unproven.length < served.length && !unproven.some(probePathOf);
   return isOver ? {} : { ...UNCHANGED, recheckAtMs };
+}
+
+function visitFailed(facts: Facts, service: Service): Finding {
+  const visit = facts.traffic.failedVisit(service);
+  if (visit === undefined || (replicasOf(service.spec) === 0 && !holdsConnections(service)))
+    return {};
+  if (visit === 'unknown' || facts.active('route-down', service.id)) return UNCHANGED;
+  const cause = `${visit.address} does not work: ${visit.error}`;
+  const name = service.spec?.name;
+  const setting = visit.route ? 'the option "probe" of the route' : `the label ${PORT_PROBE_LABEL}`;
+  const remedy = `read "shoal service logs --tail 50 ${name}", fix the cause, and deploy again. If the response is intended, set ${setting} to another path or to false`;
+  return { cause, remedy };
 }
 
 function routeFindings(facts: Facts, service: Service, tasks: readonly Task[]): Findings {

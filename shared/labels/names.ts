@@ -75,6 +75,7 @@ export const PLACE_GROUP_LABEL = 'shoal.place-group';
 export const PLACE_GROUP_RESERVE_LABEL = 'shoal.place-group-reserve';
 
 export const REBALANCE_PREFIX = 'shoal.rebalance-';
+export const PORT_PROBE_LABEL = 'shoal.port-probe';
 export const REBALANCE_AFTER_LABEL = 'shoal.rebalance-after';
 export const REBALANCE_BUDGET_LABEL = 'shoal.rebalance-budget';
 

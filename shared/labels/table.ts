@@ -132,6 +132,13 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: 'Host names, such as `shop.example.com,*.example.org`',
     description: 'Serves the service under these host names.',
   },
+  [names.PORT_PROBE_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'A path, or `false`',
+    default: '`/`',
+    description:
+      "The path that [a deployment requests](http-routes.md#probes) from the service's published web ports.",
+  },
   [names.HTTP_PORT_LABEL]: {
     ...setting('http', 'service'),
     format: 'A port number',

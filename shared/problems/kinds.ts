@@ -108,6 +108,22 @@ const TABLE = {
     remedy:
       'read "shoal service logs --tail 50 NAME", fix the cause, deploy again, and request the URL',
   },
+  'route-visit-failed': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      "A deployment's [visit](http-routes.md#probes) of a route or a published port has failed. It ends when a probe succeeds, or a visitor of the route gets a 2xx status.",
+    delayMs: 0,
+    remedy: 'read "shoal service logs --tail 50 NAME", fix the cause, and deploy again',
+  },
+  'name-not-found': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      'Tasks have looked up a name without dots at least three times, and it does not resolve. It ends when the name resolves, the tasks are updated, or the lookups have stopped for one to ten minutes.',
+    delayMs: 0,
+    remedy: 'correct the host name in the settings of NAME, and deploy again',
+  },
   'route-errors': {
     subject: 'service',
     severity: 'warning',

@@ -753,6 +753,15 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  'site-visits': {
+    title: 'the failure of a release that breaks a site',
+    usage:
+      'Automatic. Until all managers support it, a failed visit is only a warning. Published ports are not visited on older nodes.',
+    since: '0.6.0',
+    // An older leader drops the addresses that worked, and finishes the release without a visit.
+    detect: {},
+    requiredInLog: false,
+  },
   'backup-targets': {
     title: 'the identity and the pruning of a backup target',
     usage:

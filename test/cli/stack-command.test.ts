@@ -53,7 +53,10 @@ test.serial(
     await writeFile(join(folder, 'key'), 'one');
     await writeFile(join(folder, 'compose.yaml'), `${FILE}x-nothing: 1\n`);
     const first = await shoal('stack', 'deploy', '--resolve-image', 'never', 'shop');
-    t.regex(first, /Creating service shop_db\nCreating service shop_web\nDeployed release 1 .*\n$/);
+    t.regex(
+      first,
+      /Creating service shop_db\nCreating service shop_web\nDeployed release 1 .*\n {2}No public address.*\n$/,
+    );
     await writeFile(join(folder, 'compose.yaml'), FILE);
     const tasks = () =>
       docker('stack', 'ps', '--format', '{{.ID}} {{.Name}} {{.DesiredState}}', 'shop');

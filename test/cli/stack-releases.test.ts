@@ -54,11 +54,11 @@ test.serial(
     t.regex(stored[0]?.files['compose.yaml'] ?? '', /depends_on/);
     t.regex(
       (await deploy('db:1', 'web:2', 'shop')).stdout,
-      /^Updating service shop_web\nDeployed release 2 of stack shop on cluster unix:\S+ in \w+\n$/,
+      /^Updating service shop_web\nDeployed release 2 of stack shop on cluster unix:\S+ in \w+\n {2}No public address.*\n$/,
     );
     t.regex(
       (await deploy('db:1', 'web:2', 'shop')).stdout,
-      /^Stack shop is ready on cluster \S+, unchanged since release 2\n$/,
+      /^Stack shop is ready on cluster \S+, unchanged since release 2\n {2}No public address.*\n$/,
     );
     const failed = await deploy('db:3', 'missing', '--atomic', 'shop');
     t.is(failed.code, 1);
@@ -159,7 +159,7 @@ test.serial('the client executes a deployment itself while a manager is older', 
   t.regex(refused.stderr, /cannot use --atomic: .* Upgrade them first/);
   t.regex(
     (await deploy('db:1', 'web:1', 'old')).stdout,
-    /^Creating network old_default\nCreating service old_db\nCreating service old_web\nStack old is ready on \S+ \S+\n$/,
+    /^Creating network old_default\nCreating service old_db\nCreating service old_web\nStack old is ready on \S+ \S+\n {2}No public address.*\n$/,
   );
   t.regex((await deploy('db:1', 'missing', 'old')).stderr, /old_web: the update is paused/);
   t.is(host.store.count('release'), 0);

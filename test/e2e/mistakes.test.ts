@@ -200,5 +200,8 @@ test('a deployment that is repeated after its cause has gone succeeds, and ends 
     });
     const { code, output } = await deploy('again', version('2'));
     t.is(code, 0, output);
-    t.regex(output, /^Deployed release 3 of stack again on cluster \S+ in \w+\n {2}[\d.]+:8120$/m);
+    t.regex(
+      output,
+      /^Deployed release 3 of stack again on cluster \S+ in \w+\n {2}http:\/\/[\d.]+:8120 {2}[24]\d\d/m,
+    );
   }));

@@ -258,6 +258,7 @@ test.serial('a site that fails every request is critical after its third visitor
 `,
   );
   t.regex(await ok('cd site; shoal deploy'), /site\.test\S* does not work: .*500/);
+  await until('the warning', async () => /route-visit-failed/.test(await status()), LIMIT_MS);
   t.notRegex(await status(), /route-down/, 'the probes of a deployment are no visitors');
   const visit = async () =>
     (
@@ -275,7 +276,11 @@ test.serial('a site that fails every request is critical after its third visitor
   for (let visitor = 0; visitor < 3; visitor++) t.is(await visit(), '500');
   await until('the problem', async () => /CRITICAL.*route-down/.test(await status()), LIMIT_MS);
   await ok('cd site; shoal exec -T app touch /tmp/works');
-  await until('a probe to end it', async () => !/route-down/.test(await status()), LIMIT_MS);
+  await until(
+    'a probe to end it',
+    async () => !/route-(down|visit)/.test(await status()),
+    LIMIT_MS,
+  );
   await ok('shoal stack rm site');
 });
 

@@ -590,7 +590,10 @@ export class EngineHost {
       runAllocator(deps, signal),
       runOrchestrator(deps, signal),
       runScheduler(deps, signal),
-      runReleases({ ...deps, control: this.control, audit: NO_AUDIT }, signal),
+      runReleases(
+        { ...deps, control: this.control, audit: NO_AUDIT, traffic: this.traffic },
+        signal,
+      ),
       this.#playHosts(signal),
     );
     await this.#server.listen();

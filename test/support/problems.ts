@@ -13,6 +13,8 @@ export function trackProblems(
     recentSince: () => undefined,
     isSilent: () => false,
     healthOf: () => undefined,
+    failedVisit: () => undefined,
+    onVisit: () => () => undefined,
   };
   const getFromNode = () => Promise.reject(new Error('the node does not respond'));
   return runProblems({ traffic, getFromNode, ...deps, log: silentLog }, signal);

@@ -9,12 +9,17 @@ import type { Engine } from '../../engine/io/engine.ts';
 const LAST_LINES = 20;
 const LAST_OUTPUT_TIMEOUT_MS = 10_000;
 
-/** Returns the last log lines of a task under a heading and the remedy that they suggest, or the reason why they are not available. */
-export async function lastOutput(engine: Engine, { id, hasTty }: FailedTask): Promise<string[]> {
+/** Returns the last log lines of a task under a heading and the remedy that they suggest, or the reason why they are not available. With `sinceMs`, the time of a request, earlier lines are omitted. */
+export async function lastOutput(
+  engine: Engine,
+  { id, hasTty }: FailedTask,
+  sinceMs?: number,
+): Promise<string[]> {
+  const since = sinceMs === undefined ? '' : `&since=${(sinceMs / 1000).toFixed(3)}`;
   const chunks: Uint8Array[] = [];
   try {
     const response = await engine.stream(
-      `/tasks/${id}/logs?stdout=1&stderr=1&tail=${SEARCHED_LINES}`,
+      `/tasks/${id}/logs?stdout=1&stderr=1&tail=${SEARCHED_LINES}${since}`,
     );
     const late = () => response.destroy(new Error('its node did not respond'));
     response.setTimeout(LAST_OUTPUT_TIMEOUT_MS, late);
@@ -32,5 +37,6 @@ export async function lastOutput(engine: Engine, { id, hasTty }: FailedTask): Pr
   const lines = excerpt.map(
     (line) => `  ${printable(line.replace(/\r$/, '').replaceAll('\t', '    '))}`,
   );
-  return ['Last log lines:', ...lines, ...[logRemedy(excerpt.join('\n')) ?? []].flat()];
+  const heading = sinceMs === undefined ? 'Last log lines:' : 'Log lines since the request:';
+  return [heading, ...lines, ...[logRemedy(excerpt.join('\n')) ?? []].flat()];
 }

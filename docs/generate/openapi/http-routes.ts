@@ -68,7 +68,7 @@ export const HTTP_ROUTES: Section = {
           'JSON filters, as in `{"host":["shop.example.com"]}`. `service` matches a name or an ID, and `host` matches the routes that serve a host name.',
         ),
         'probe?': string(
-          'The ID of a service whose routes receive a probe first. It can be repeated.',
+          'The ID of a service whose routes and published web ports are visited first. It can be repeated.',
         ),
       },
       responses: returns("The routes and proxy problems in the caller's scope.", ref('Routes')),

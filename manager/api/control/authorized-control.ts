@@ -354,6 +354,11 @@ export class AuthorizedControl {
     };
   }
 
+  readableServices(ids: readonly string[]): string[] {
+    const isVisible = this.#canRead();
+    return ids.filter((id) => isVisible?.(this.#stored('service', id)) ?? true);
+  }
+
   autoscaling(response: GetAutoscalingResponse): GetAutoscalingResponse {
     const { store } = this.#deps;
     const isVisible = ({

@@ -1,4 +1,3 @@
-import type { HttpRoute } from '../../../shared/gen/shoal/v1/ingress.ts';
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { takesTraffic } from '../../model/nodes/items.ts';
@@ -6,8 +5,12 @@ import { closedPortsOf, listensOnNoRoute } from '../../model/routes/route-readin
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import type { ReadView } from '../../store/types.ts';
 
-/** Returns the tasks that receive the requests of a route. */
-export function backendsOf(view: ReadView, { id }: Service, { port }: HttpRoute): Task[] {
+/** Returns the tasks that receive the requests of a route or a published port. */
+export function backendsOf(
+  view: ReadView,
+  { id }: Service,
+  { port }: Readonly<{ port: number }>,
+): Task[] {
   return replicaTasks(view, id).filter(
     (task) =>
       isWanted(task.desiredState) &&

@@ -1,7 +1,7 @@
 import { aborted } from '../../../shared/async/abort.ts';
-import type { HttpRoute } from '../../../shared/gen/shoal/v1/ingress.ts';
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
+import type { Visit } from '../../../shared/gen/shoal/v1/route_status.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import type { WatchableStore } from '../../store/types.ts';
 import { type Counts, emptyCounts } from './counts.ts';
@@ -10,6 +10,7 @@ import { RouteChecker } from './route-checker.ts';
 import type { RouteHealth } from './route-health.ts';
 import { SLOT_MS } from './series.ts';
 import { MAX_LAG_MS, SILENT_AFTER_MS, TrafficTable } from './table.ts';
+import type { Target } from './targets.ts';
 import type { TrafficFilter, TrafficReader, TrafficWindow } from './types.ts';
 
 export type TrafficMonitorDeps = ProbeDeps & Readonly<{ store: WatchableStore }>;
@@ -17,6 +18,7 @@ export type TrafficMonitorDeps = ProbeDeps & Readonly<{ store: WatchableStore }>
 /** Collects the proxies' measurements on the leader. The measurements are discarded when leadership ends. */
 export class TrafficMonitor implements TrafficReader {
   readonly #deps: TrafficMonitorDeps;
+  readonly #visitListeners = new Set<(serviceId: string) => void>();
   #table: TrafficTable | undefined;
   #checker: RouteChecker | undefined;
   #leadingSinceMs = 0;
@@ -28,7 +30,10 @@ export class TrafficMonitor implements TrafficReader {
   /** Accepts samples until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const table = new TrafficTable((serviceId, route) => this.#hasRoute(serviceId, route));
-    const checker = new RouteChecker(this.#deps, signal);
+    const onChange = (serviceId: string) => {
+      for (const listener of this.#visitListeners) listener(serviceId);
+    };
+    const checker = new RouteChecker(this.#deps, onChange, signal);
     this.#table = table;
     this.#checker = checker;
     this.#leadingSinceMs = this.#deps.clock.monotonicMs();
@@ -63,13 +68,28 @@ export class TrafficMonitor implements TrafficReader {
     return this.#checker?.healthOf(serviceId, route);
   }
 
-  /** Probes a route at once. Returns the error, if the route has failed. */
-  async probe(
-    service: Service,
-    route: HttpRoute,
-    signal: AbortSignal,
-  ): Promise<string | undefined> {
-    return this.#checker?.check(service, route, signal);
+  /** See `RouteChecker`. The visits return undefined if no task is ready, or no node can send a probe. */
+  async visit(service: Service, target: Target, signal: AbortSignal): Promise<Visit | undefined> {
+    return this.#checker?.visit(service, target, signal);
+  }
+
+  async visitForRelease(service: Service, target: Target): Promise<Visit | undefined> {
+    return this.#checker?.visitForRelease(service, target);
+  }
+
+  async preview(service: Service, target: Target, signal: AbortSignal): Promise<Visit | undefined> {
+    return this.#checker?.preview(service, target, signal);
+  }
+
+  /** Returns the visit of an address of the service that has not worked since. */
+  failedVisit(service: Service): Visit | 'unknown' | undefined {
+    return this.#checker ? this.#checker.failedVisits.of(service) : 'unknown';
+  }
+
+  /** Calls `listener` when `failedVisit` may have another result. Returns a function that unsubscribes. */
+  onVisit(listener: (serviceId: string) => void): () => void {
+    this.#visitListeners.add(listener);
+    return () => this.#visitListeners.delete(listener);
   }
 
   recent(

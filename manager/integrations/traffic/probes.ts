@@ -1,16 +1,25 @@
-// Chooses a task and a proxy for a probe, and has the proxy's node send it.
+// Chooses a task for a probe, and has a node send the requests. A proxy's node sends those of a route. The task's own
+// node sends those of a published port, because a cluster without routes has no proxy.
 import type { Clock } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { HttpRoute } from '../../../shared/gen/shoal/v1/ingress.ts';
-import type { Node, Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Node, PortConfig, Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Visit } from '../../../shared/gen/shoal/v1/route_status.ts';
+import { parseJson } from '../../../shared/json/fields.ts';
 import type { Log } from '../../../shared/log.ts';
 import {
+  NO_RESPONSE,
+  PORT_TIMEOUT_MS,
   PROBE_TIMEOUT_MS,
   type Probe,
+  type ProbeResponse,
   probeJson,
-  probePathOf,
+  probeResponseJson,
   ROUTE_PROBE_PATH,
 } from '../../../shared/model/http/probe.ts';
+import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
+import { joinHostPort } from '../../../shared/model/network/host-port.ts';
+import { hostAddressesOf, LOOPBACK_ADDRESS } from '../../../shared/model/network/port-address.ts';
 import { supports } from '../../../shared/version-gates/support.ts';
 import {
   bodyOf,
@@ -18,63 +27,140 @@ import {
   locationOf,
   type NodeGet,
 } from '../../../shared/volumes/node-report.ts';
+import { displayName } from '../../model/find.ts';
 import { isIngress, takesTraffic } from '../../model/nodes/items.ts';
 import { hasOtherTargets } from '../../model/routes/route-targets.ts';
 import { proxyNodeFilter } from '../../model/routes/routes.ts';
+import { ANY_ROUTE } from '../../store/route-keys.ts';
 import type { ReadView } from '../../store/types.ts';
 import { backendsOf } from './backends.ts';
+import { type Arrival, followRedirects, type Site } from './redirects.ts';
+import { hostOf, type Target } from './targets.ts';
 
 export type ProbeDeps = Readonly<{ store: ReadView; clock: Clock; log: Log; getFromNode: NodeGet }>;
 
-/** `error` is absent if the task has responded with a status below 500. */
 export type ProbeResult = Readonly<{
+  visit: Visit;
+  /** Set if the task is down. `visit.error` also covers a status of 400 and a redirect loop. */
   error: string | undefined;
-  isTimeout: boolean;
   durationMs: number;
 }>;
 
-const MAX_PROXIES_TRIED = 3;
-const NODE_TIMEOUT_MS = PROBE_TIMEOUT_MS + 3_000;
+/** `containerId` is set if the node connects to the task without a proxy. */
+type Plan = Readonly<{
+  task: Task;
+  nodes: readonly Node[];
+  site: Site;
+  probe: Omit<Probe, 'path'>;
+  timeoutMs: number;
+  containerId?: string;
+}>;
 
-/** Returns undefined if the route receives no probes, has no ready task, or no proxy can send one. `turn` selects the task. */
-export async function probeRoute(
+const MAX_PROXIES_TRIED = 3;
+const NODE_MARGIN_MS = 3_000;
+
+/** Returns undefined if the target has no ready task, or no node can send a probe. `turn` selects the task. */
+export async function probeTarget(
   deps: ProbeDeps,
   service: Service,
-  route: HttpRoute,
+  target: Target,
   turn: number,
   signal: AbortSignal,
 ): Promise<ProbeResult | undefined> {
-  const probe = probeOf(deps.store, service, route, turn);
-  if (probe === undefined) return undefined;
-  for (const node of proxiesOf(deps.store).slice(0, MAX_PROXIES_TRIED)) {
+  const { store, clock, log } = deps;
+  const { route, port, path } = target;
+  const tasks = backendsOf(store, service, route ?? { port: port.targetPort }).filter(
+    (one) => !hasOtherTargets(one, service),
+  );
+  const task = tasks[turn % tasks.length];
+  const plan =
+    task && (route ? routePlan(store, task, route, path) : portPlan(store, task, port, path));
+  if (plan === undefined) return undefined;
+  for (const node of plan.nodes) {
     try {
-      const startMs = deps.clock.monotonicMs();
-      const status = await send(deps, node, probe, signal);
-      return { ...resultOf(probe, status), durationMs: deps.clock.monotonicMs() - startMs };
+      const [startMs, atMs] = [clock.monotonicMs(), clock.now()];
+      const arrival = await followRedirects(plan.site, (path, cookie) => {
+        const leftMs = Math.round(startMs + plan.timeoutMs - clock.monotonicMs());
+        return send(deps, node, plan, { path, cookie, timeoutMs: Math.max(1, leftMs) }, signal);
+      });
+      const visit = visitOf(service, target, plan, arrival, atMs);
+      const isDown = visit.status === 0 || visit.status >= 500;
+      const durationMs = clock.monotonicMs() - startMs;
+      return { visit, error: isDown ? visit.error : undefined, durationMs };
     } catch (error) {
       if (signal.aborted) break;
-      deps.log.debug('cannot probe a route', { node: node.id, error: messageOf(error) });
+      log.debug('cannot send a probe', { node: node.id, error: messageOf(error) });
     }
   }
   return undefined;
 }
 
-function probeOf(
-  view: ReadView,
-  service: Service,
-  route: HttpRoute,
-  turn: number,
-): Probe | undefined {
-  const path = probePathOf(route);
-  const tasks = backendsOf(view, service, route).filter((one) => !hasOtherTargets(one, service));
-  const [address] =
-    tasks[turn % tasks.length]?.networks
-      .find(({ networkId }) => isIngress(view.get('network', networkId)))
-      ?.addresses[0]?.split('/') ?? [];
-  if (path === undefined || address === undefined) return undefined;
-  const { hosts, port, protocol, requestHeaders: headers } = route;
-  const host = hosts.find((name) => !name.startsWith('*')) ?? `www${hosts[0]?.slice(1)}`;
-  return { address, port, protocol, host, path, headers };
+function routePlan(view: ReadView, task: Task, route: HttpRoute, path: string): Plan | undefined {
+  const address = addressOf(
+    task.networks.find((one) => isIngress(view.get('network', one.networkId))),
+  );
+  const { port, protocol, requestHeaders: headers, stripPrefix, redirect } = route;
+  const host = hostOf(route);
+  const url = URL.parse(`https://${host}${stripPrefix}${path}`);
+  if (address === undefined || url === null) return undefined;
+  const pathOf = (next: URL) => {
+    // The proxy redirects plain HTTP back to HTTPS, unless the route serves both.
+    const isSecure = next.protocol === 'https:' || (next.protocol === 'http:' && redirect);
+    const isOwn = isSecure && next.host === host && servesPath(view, route, host, next.pathname);
+    return isOwn ? next.pathname.slice(stripPrefix.length) || '/' : undefined;
+  };
+  return {
+    task,
+    nodes: proxiesOf(view).slice(0, MAX_PROXIES_TRIED),
+    site: { url, path, pathOf },
+    probe: { address, port, protocol, host, headers },
+    timeoutMs: PROBE_TIMEOUT_MS,
+  };
+}
+
+/** Reports whether the proxies send a path to this route, and not to one with a longer path. */
+function servesPath(view: ReadView, route: HttpRoute, host: string, pathname: string): boolean {
+  const matches = ({ path }: HttpRoute) => path === '/' || `${pathname}/`.startsWith(`${path}/`);
+  const isCloser = (other: HttpRoute) =>
+    other.path.length > route.path.length &&
+    matches(other) &&
+    other.hosts.some((name) => name === host || name === host.replace(/^[^.]+/, '*'));
+  const services = view.byKey('service', 'route', ANY_ROUTE);
+  return matches(route) && !services.some(({ spec }) => routesOfSpec(spec).some(isCloser));
+}
+
+function portPlan(view: ReadView, task: Task, port: PortConfig, path: string): Plan | undefined {
+  const node = view.get('node', task.nodeId);
+  const containerId = task.status?.container?.containerId;
+  if (!node || !containerId || !supports(node.description?.features, 'site-visits'))
+    return undefined;
+  const url = URL.parse(
+    `http://${joinHostPort(publicAddress(view, node, port), port.publishedPort)}${path}`,
+  );
+  if (url === null) return undefined;
+  // A server that listens only on the loopback address serves no visitor.
+  const address = addressOf(task.networks[0]) ?? LOOPBACK_ADDRESS;
+  return {
+    task,
+    nodes: [node],
+    site: { url, path, pathOf: (next) => (next.origin === url.origin ? next.pathname : undefined) },
+    probe: { address, port: port.targetPort, protocol: 'http', host: url.host, headers: [] },
+    timeoutMs: PORT_TIMEOUT_MS,
+    containerId,
+  };
+}
+
+/** Returns the address that a deployment prints for a port, because a site can reject other host names. */
+function publicAddress(view: ReadView, own: Node, port: PortConfig): string {
+  const [manager] = view
+    .byKey('node', 'raft', 'member')
+    .filter((node) => port.publishMode !== 'host' && takesTraffic(node))
+    .sort((a, b) => displayName('node', a).localeCompare(displayName('node', b), 'en'));
+  return hostAddressesOf(port)[0] ?? ((manager ?? own).status?.address || LOOPBACK_ADDRESS);
+}
+
+function addressOf(attachment: Task['networks'][number] | undefined): string | undefined {
+  return attachment?.addresses[0]?.split('/')[0];
 }
 
 /** Managers come first, because the leader is most likely to reach them. */
@@ -93,31 +179,65 @@ function proxiesOf(view: ReadView): Node[] {
 async function send(
   { clock, getFromNode }: ProbeDeps,
   node: Node,
-  probe: Probe,
+  { probe, containerId }: Plan,
+  { path, cookie, timeoutMs }: Readonly<{ path: string; cookie: string; timeoutMs: number }>,
   signal: AbortSignal,
-): Promise<number> {
-  const query = new URLSearchParams({ probe: JSON.stringify(probeJson.encode(probe)) });
+): Promise<ProbeResponse> {
+  const headers = cookie ? [...probe.headers, { name: 'cookie', value: cookie }] : probe.headers;
+  const query = new URLSearchParams({
+    probe: JSON.stringify(probeJson.encode({ ...probe, path, headers })),
+    timeout: String(timeoutMs),
+    ...(containerId && { container: containerId }),
+  });
   const late = new AbortController();
-  const timer = clock.after(NODE_TIMEOUT_MS, () => late.abort());
+  const timer = clock.after(timeoutMs + NODE_MARGIN_MS, () => late.abort());
   try {
     const within = AbortSignal.any([signal, late.signal]);
-    const path = `${ROUTE_PROBE_PATH}?${query}`;
-    const response = await getFromNode(locationOf(node), path, within, 'POST');
+    const response = await getFromNode(
+      locationOf(node),
+      `${ROUTE_PROBE_PATH}?${query}`,
+      within,
+      'POST',
+    );
     await checkResponse(response);
-    return Number(await bodyOf(response));
+    const body = parseJson(await bodyOf(response));
+    // Nodes before version 0.6.0 return only the status.
+    return typeof body === 'number'
+      ? { ...NO_RESPONSE, status: body }
+      : probeResponseJson.decode(body, '');
   } finally {
     timer.cancel();
   }
 }
 
-function resultOf({ path }: Probe, status: number): Omit<ProbeResult, 'durationMs'> {
-  if (status === 0)
-    return {
-      error: `GET ${path} gets no response within ${PROBE_TIMEOUT_MS / 1000} s`,
-      isTimeout: true,
-    };
+function visitOf(
+  { id, spec }: Service,
+  { route, port }: Target,
+  { task, site }: Plan,
+  arrival: Arrival,
+  atMs: number,
+): Visit {
+  const { status, title, path, location } = arrival;
+  // A probe skips the guards, and the caller may not be allowed to pass them.
+  const isGuarded = route && (route.basicAuth || route.forwardAuth || route.allow.length > 0);
   return {
-    error: status >= 500 ? `GET ${path} gets status ${status}` : undefined,
-    isTimeout: false,
+    serviceId: id,
+    serviceName: spec?.name ?? '',
+    route: route?.name ?? '',
+    publishedPort: port?.publishedPort ?? 0,
+    address: site.url.host + (route && route.path !== '/' ? route.path : ''),
+    status,
+    title: isGuarded ? '' : title,
+    path: route && path === (route.path.slice(route.stripPrefix.length) || '/') ? '/' : path,
+    location,
+    error: status === 0 && port ? undefined : errorOf(arrival),
+    taskId: task.id,
+    atMs,
   };
+}
+
+function errorOf({ status, path, location, isLoop }: Arrival): string | undefined {
+  if (status === 0) return `GET ${path} gets no response within ${PROBE_TIMEOUT_MS / 1000} s`;
+  if (isLoop) return `GET ${path} is in a redirect loop, with status ${status} to ${location}`;
+  return status >= 500 || status === 400 ? `GET ${path} gets status ${status}` : undefined;
 }

@@ -2,9 +2,12 @@ import { Limiter } from '../../../shared/async/limiter.ts';
 import { sleepOrAbort } from '../../../shared/clock.ts';
 import type { HttpRoute, ProxySample } from '../../../shared/gen/shoal/v1/ingress.ts';
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Visit } from '../../../shared/gen/shoal/v1/route_status.ts';
+import { PROBE_INTERVAL_MS } from '../../../shared/model/http/probe.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { backendsOf } from './backends.ts';
-import { type ProbeDeps, type ProbeResult, probeRoute } from './probes.ts';
+import { FailedVisits } from './failed-visits.ts';
+import { type ProbeDeps, type ProbeResult, probeTarget } from './probes.ts';
 import {
   afterFailures,
   afterProbe,
@@ -16,16 +19,19 @@ import {
   needsProbe,
   type RouteHealth,
 } from './route-health.ts';
+import { routeTarget, type Target } from './targets.ts';
 
-const PROBE_INTERVAL_MS = 10_000;
 const SCAN_INTERVAL_MS = 1_000;
 const CONCURRENT_PROBES = 16;
 /** After a deployment, the proxy may not have the new tasks yet, so a failed probe is repeated. */
 const ATTEMPTS = 3;
 const RETRY_MS = 700;
+/** How long the visit of a release waits for the client that prints it. */
+const UNCLAIMED_MS = 5_000;
 
-/** Keeps the health of each route during one term of a leader, and probes the routes that fail. */
+/** Keeps the health of each route during one term of a leader, visits sites, and probes those that fail. */
 export class RouteChecker {
+  readonly failedVisits: FailedVisits;
   readonly #deps: ProbeDeps;
   readonly #signal: AbortSignal;
   readonly #limiter = new Limiter(CONCURRENT_PROBES);
@@ -35,13 +41,17 @@ export class RouteChecker {
   readonly #suspects = new Set<string>();
   /** The services that are being probed, or were probed less than an interval ago. */
   readonly #probing = new Set<string>();
+  /** The visits of releases, by service ID and target key. */
+  readonly #unclaimed = new Map<string, Promise<Visit | undefined>>();
   #scannedAtMs = Number.NEGATIVE_INFINITY;
   #turn = 0;
 
-  /** `signal` aborts when the term ends. */
-  constructor(deps: ProbeDeps, signal: AbortSignal) {
+  /** `signal` aborts when the term ends. `onChange` is called when the failed visits of a service may have changed. */
+  constructor(deps: ProbeDeps, onChange: (serviceId: string) => void, signal: AbortSignal) {
     this.#deps = deps;
     this.#signal = signal;
+    const probe = (service: Service, target: Target) => this.#probe(service, target, signal);
+    this.failedVisits = new FailedVisits({ ...deps, probe, onChange }, signal);
   }
 
   healthOf(serviceId: string, route: string): RouteHealth | undefined {
@@ -52,6 +62,7 @@ export class RouteChecker {
   add({ routes }: ProxySample): void {
     const { store } = this.#deps;
     for (const sample of routes) {
+      this.failedVisits.addSample(sample);
       const health = this.healthOf(sample.serviceId, sample.route);
       if (hasSuccess(sample) ? health === HEALTHY : !hasFailure(sample)) continue;
       const service = store.get('service', sample.serviceId);
@@ -76,17 +87,43 @@ export class RouteChecker {
     if (routes.size === 0) this.#health.delete(serviceId);
   }
 
-  /** Probes a route at once. Returns the error, if the route has failed. */
-  async check(
-    service: Service,
-    route: HttpRoute,
-    signal: AbortSignal,
-  ): Promise<string | undefined> {
-    const within = AbortSignal.any([signal, this.#signal]);
+  /** Sends one probe, whose result is not recorded. */
+  async preview(service: Service, target: Target, signal: AbortSignal): Promise<Visit | undefined> {
+    return (await this.#send(service, target, AbortSignal.any([signal, this.#signal])))?.visit;
+  }
+
+  /** Visits an address, or returns the visit that a release has just started. A failure is a problem until the address works. */
+  visit(service: Service, target: Target, signal: AbortSignal): Promise<Visit | undefined> {
+    const key = `${service.id} ${target.key}`;
+    const started = this.#unclaimed.get(key);
+    this.#unclaimed.delete(key);
+    return started ?? this.#visit(service, target, AbortSignal.any([signal, this.#signal]));
+  }
+
+  /** Visits an address, and keeps the result for the next call of `visit`, so that a deployment sends one request. */
+  async visitForRelease(service: Service, target: Target): Promise<Visit | undefined> {
+    const key = `${service.id} ${target.key}`;
+    const started = this.#visit(service, target, this.#signal);
+    this.#unclaimed.set(key, started);
+    const visit = await started;
+    void sleepOrAbort(this.#deps.clock, visit ? UNCLAIMED_MS : 0, this.#signal).then(
+      () => this.#unclaimed.get(key) === started && this.#unclaimed.delete(key),
+    );
+    return visit;
+  }
+
+  async #visit(service: Service, target: Target, signal: AbortSignal): Promise<Visit | undefined> {
     for (let attempt = 1; ; attempt++) {
-      const result = await this.#probe(service, route, within);
-      if (!result?.error || result.isTimeout || attempt === ATTEMPTS) return result?.error;
-      await sleepOrAbort(this.#deps.clock, RETRY_MS, within);
+      const visit = (await this.#probe(service, target, signal))?.visit;
+      // The proxies start with the first route of a cluster.
+      const mayRecover = visit
+        ? visit.status >= 500
+        : target.route && backendsOf(this.#deps.store, service, target.route).length > 0;
+      if (!mayRecover || attempt === ATTEMPTS) {
+        if (visit?.error !== undefined) this.failedVisits.add(service.id, target, visit);
+        return visit;
+      }
+      await sleepOrAbort(this.#deps.clock, RETRY_MS, signal);
     }
   }
 
@@ -115,24 +152,32 @@ export class RouteChecker {
 
   async #probeAndPause(service: Service, routes: readonly HttpRoute[]): Promise<void> {
     this.#probing.add(service.id);
-    await Promise.all(routes.map((route) => this.#probe(service, route, this.#signal)));
+    const targets = routes.flatMap((route) => routeTarget(route) ?? []);
+    await Promise.all(targets.map((target) => this.#probe(service, target, this.#signal)));
     await sleepOrAbort(this.#deps.clock, PROBE_INTERVAL_MS, this.#signal);
     this.#probing.delete(service.id);
   }
 
   async #probe(
     service: Service,
-    route: HttpRoute,
+    target: Target,
     signal: AbortSignal,
   ): Promise<ProbeResult | undefined> {
-    const result = await this.#limiter.run(async () =>
-      signal.aborted ? undefined : probeRoute(this.#deps, service, route, this.#turn++, signal),
-    );
+    const result = await this.#send(service, target, signal);
     if (result === undefined) return undefined;
+    this.failedVisits.update(target, result.visit);
+    const { route } = target;
+    if (route === undefined) return result;
     const health = this.healthOf(service.id, route.name) ?? HEALTHY;
     this.#set(service, route, afterProbe(health, result, this.#now(service)));
     this.prune(service.id);
     return result;
+  }
+
+  #send(service: Service, target: Target, signal: AbortSignal): Promise<ProbeResult | undefined> {
+    return this.#limiter.run(async () =>
+      signal.aborted ? undefined : probeTarget(this.#deps, service, target, this.#turn++, signal),
+    );
   }
 
   #set({ id }: Service, { name }: HttpRoute, health: RouteHealth): void {

@@ -26,6 +26,7 @@ import { backendsOf } from './backends.ts';
 import { abandonedOf, latencyQuantileMs } from './counts.ts';
 import type { TrafficMonitor } from './monitor.ts';
 import { isFailing, isMostlyAbandoned, type RouteHealth } from './route-health.ts';
+import { targetsOf } from './targets.ts';
 import type { TrafficWindow } from './types.ts';
 
 const WINDOW_MS = 30_000;
@@ -39,9 +40,9 @@ export function listRoutes(view: ReadView, traffic: Traffic): ListRoutesResponse
   const routes = services
     .flatMap((service) => routeStatuses(view, traffic, service))
     .sort((a, b) => (address(a) < address(b) ? -1 : 1));
-  if (routes.length === 0) return { routes, proxies: 0, problems: [] };
+  if (routes.length === 0) return { routes, proxies: 0, problems: [], visits: [] };
   const proxies = [...view.all('node')].filter(proxyNodeFilter(view)).length;
-  return { routes, proxies, problems: proxyProblems(view, traffic) };
+  return { routes, proxies, problems: proxyProblems(view, traffic), visits: [] };
 }
 
 /** Returns why nodes do not serve the routes. Without routes, no node runs a proxy. */
@@ -93,22 +94,25 @@ export function isAbandoned(
   return window ? isMostlyAbandoned(window.counts) : false;
 }
 
-/** Adds the results of probes to the routes of the given services. */
-export async function withProbes(
+/** Adds the visits of the routes and published web ports of the given services. */
+export async function withVisits(
   view: ReadView,
-  traffic: Pick<TrafficMonitor, 'probe'>,
+  traffic: Pick<TrafficMonitor, 'visit'>,
   listed: ListRoutesResponse,
   serviceIds: readonly string[],
   signal: AbortSignal,
 ): Promise<ListRoutesResponse> {
-  const probed = new Set(serviceIds);
-  const routes = listed.routes.map(async (status) => {
-    const service = probed.has(status.serviceId) && view.get('service', status.serviceId);
-    const route = service && routesOfSpec(service.spec).find(({ name }) => name === status.name);
-    const probeError = route ? await traffic.probe(service, route, signal) : undefined;
-    return probeError === undefined ? status : { ...status, probeError };
+  const started = [...new Set(serviceIds)]
+    .flatMap((id) => view.get('service', id) ?? [])
+    .flatMap((service) => targetsOf(service).map((one) => traffic.visit(service, one, signal)));
+  const visits = (await Promise.all(started)).filter((visit) => visit !== undefined);
+  const routes = listed.routes.map((status) => {
+    const visit = visits.find(
+      (one) => one.serviceId === status.serviceId && one.route === status.name,
+    );
+    return visit?.error === undefined ? status : { ...status, probeError: visit.error };
   });
-  return { ...listed, routes: await Promise.all(routes) };
+  return { ...listed, routes, visits };
 }
 
 function failureOf(

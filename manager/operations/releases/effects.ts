@@ -199,7 +199,7 @@ export function finishActions(
 ): StoreAction[] {
   const services = release.services.map((one) => ({ ...one, baseSpecId: '', undoSpecId: '' }));
   const fields = { services, warnings: [...release.warnings, ...warnings], finishedAtMs: nowMs };
-  return reportActions({ ...release, ...fields }, 'deployed', '');
+  return reportActions({ ...release, ...fields, workingAddresses: [] }, 'deployed', '');
 }
 
 /** Marks a release as failed. Its undo is created in the same transaction, so no leader sees one without the other. */

@@ -6,7 +6,14 @@ import type { AuditTrail } from '../../api/audit/audit-log.ts';
 import type { Control } from '../../api/control/control.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
-import { isRecreation, isRunning, kindOf, runningReleases } from '../../model/services/releases.ts';
+import {
+  isRecreation,
+  isRunning,
+  kindOf,
+  REQUIRE_RELEASES,
+  runningReleases,
+} from '../../model/services/releases.ts';
+import { updateAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import { callerOfAuthor, draftOf } from './changes.ts';
 import {
@@ -33,9 +40,11 @@ import {
   step,
 } from './step.ts';
 import { carryStep, conversionStep, type TransferStep } from './transfers.ts';
+import { ReleaseVisits, type VisitDeps } from './visits.ts';
 
 export type RunnerDeps = Pick<LeaderDeps, 'store' | 'clock' | 'random' | 'log' | 'liveness'> &
   Pick<SourceDeps, 'getFromNode'> &
+  Pick<VisitDeps, 'traffic'> &
   Readonly<{ control: Pick<Control, 'exclusively'>; audit: AuditTrail }>;
 
 /** The interval at which the services of a release in progress are observed, and failed writes are retried. */
@@ -52,7 +61,7 @@ type Progress = { key: string; memory: Memory; refusedSinceMs?: number };
 export async function runReleases(deps: RunnerDeps, signal: AbortSignal): Promise<void> {
   const { store, clock } = deps;
   const wakeup = new WakeSignal();
-  const runner = new Runner(deps, signal);
+  const runner = new Runner(deps, () => wakeup.notify(), signal);
   const unsubscribe = store.onCommit((batch) => {
     if (runner.notice(batch)) wakeup.notify();
   });
@@ -67,19 +76,29 @@ export async function runReleases(deps: RunnerDeps, signal: AbortSignal): Promis
     }
   } finally {
     unsubscribe();
+    runner.keepVisits([]);
     stopWatchingClock?.();
   }
+}
+
+/** A stack that is removed and deployed again repeats the ids of its releases. */
+function instanceOf({ id, meta }: Release): string {
+  return `${id}/${meta?.createdAtMs}`;
 }
 
 class Runner {
   readonly #deps: RunnerDeps;
   readonly #signal: AbortSignal;
+  readonly #wake: () => void;
   readonly #progress = new Map<string, Progress>();
+  /** By `instanceOf`. */
+  readonly #visits = new Map<string, ReleaseVisits>();
   /** The stacks whose history may have something to collect. */
   readonly #changed = new Set<string>();
 
-  constructor(deps: RunnerDeps, signal: AbortSignal) {
+  constructor(deps: RunnerDeps, wake: () => void, signal: AbortSignal) {
     this.#deps = deps;
+    this.#wake = wake;
     this.#signal = signal;
     for (const table of ['release', 'releaseSpec'] as const)
       for (const { stack } of deps.store.all(table)) this.#changed.add(stack);
@@ -115,6 +134,7 @@ class Runner {
     const expired = expiring.filter(({ expiresAtMs }) => expiresAtMs <= clock.now());
     for (const id of this.#progress.keys())
       if (!running.some((release) => release.id === id)) this.#progress.delete(id);
+    this.keepVisits(running);
     let hasFailed = false;
     const stacks = [...this.#changed, ...[...running, ...expired].map(({ stack }) => stack)];
     for (const stack of new Set(stacks)) {
@@ -139,6 +159,16 @@ class Runner {
     };
   }
 
+  /** Stops the visits of all other releases. */
+  keepVisits(running: readonly Release[]): void {
+    const kept = new Set(running.map(instanceOf));
+    for (const [key, visits] of this.#visits) {
+      if (kept.has(key)) continue;
+      visits.stop();
+      this.#visits.delete(key);
+    }
+  }
+
   async #advance(stack: string): Promise<void> {
     const { store, clock } = this.#deps;
     if (this.#changed.delete(stack)) {
@@ -153,6 +183,12 @@ class Runner {
     if (release.expiresAtMs > 0 && release.expiresAtMs <= clock.now())
       return this.#locked((deps) => this.#expire(deps, release));
     if (!isRunning(release)) return;
+    const visits =
+      this.#visits.get(instanceOf(release)) ?? new ReleaseVisits(this.#deps, this.#wake);
+    this.#visits.set(instanceOf(release), visits);
+    const working = visits.before(release);
+    if (working === undefined) return;
+    if (working.length > 0) return this.#update({ ...release, workingAddresses: [...working] });
     // An undo reverses the order of a deployment, because the earlier specs may be needed for the earlier kind of a volume.
     const isUndo = kindOf(release) === 'undo';
     const converts =
@@ -171,13 +207,21 @@ class Runner {
       { monotonicMs: clock.monotonicMs(), wallMs: clock.now() },
     );
     progress.memory = memory;
+    if (effect?.kind !== 'finish') visits.stop();
     if (effect === undefined) return;
     if (
       'entry' in effect &&
       (await this.#awaits(release, carryStep(store, release, effect.entry.name)))
     )
       return;
-    if (effect.kind === 'finish' && (await this.#awaits(release, convert()))) return;
+    if (effect.kind === 'finish') {
+      if (await this.#awaits(release, convert())) return;
+      const verdict = visits.after(release);
+      if (verdict.kind === 'fail') return this.#fail(release, verdict);
+      if (verdict.warnings.length > 0)
+        return this.#update({ ...release, warnings: [...release.warnings, ...verdict.warnings] });
+      if (verdict.kind === 'open') return;
+    }
     const failure =
       effect.kind === 'fail'
         ? effect
@@ -194,6 +238,12 @@ class Runner {
     else if (next.request.length > 0)
       await this.#locked(({ writer }) => writer.write(next.request));
     return true;
+  }
+
+  async #update(release: Release): Promise<void> {
+    await this.#locked(({ writer }) =>
+      writer.write([REQUIRE_RELEASES, updateAction('release', release)]),
+    );
   }
 
   async #fail(release: Release, failure: Failure): Promise<void> {

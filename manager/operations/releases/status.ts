@@ -70,6 +70,7 @@ export function statusOf(
       services,
       carries: [],
       conversions: [],
+      workingAddresses: [],
       omission: undefined,
       author: ReleaseAuthor.fromPartial({ name: release.author?.name ?? '' }),
       needs: withSource && isComplete ? declaredNeeds(view, release) : [],

@@ -8,6 +8,30 @@ export type RoutesJson = Readonly<{
   /** Number of nodes that should run a proxy. */
   Proxies: Integer;
   ProxyProblems: readonly Readonly<{ NodeID: string; Hostname: string; Message: string }>[];
+  /** The results for the services that the request has named in `probe`. Absent if there are none. */
+  Visits?: readonly VisitJson[];
+}>;
+
+export type VisitJson = Readonly<{
+  ServiceID: string;
+  ServiceName: string;
+  /** The name of the route. A visit has either this field or `PublishedPort`. */
+  Route?: string;
+  PublishedPort?: Integer;
+  /** The status of the last response. Absent if there was no HTTP response. */
+  Status?: Integer;
+  /** The title of the page. Absent for a route that restricts access. */
+  Title?: string;
+  /** The path of the last request, unless that is the address itself. */
+  Path?: string;
+  /** The target of a redirect that was not followed. */
+  Location?: string;
+  /** Present if the site does not work. */
+  Error?: string;
+  /** The task that has received the requests. */
+  TaskID: string;
+  /** When the first request was sent. */
+  Time: Timestamp;
 }>;
 
 export type RouteJson = Readonly<{

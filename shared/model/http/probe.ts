@@ -1,14 +1,20 @@
-// The request with which a proxy checks a route. The leader chooses it, and a node sends it.
+// The request that checks a route or a published port. The leader chooses it, and a node sends it.
 import { int64, list, struct, text } from '../../json/codec.ts';
+import { PORT_PROBE_LABEL } from '../../labels/names.ts';
 import type { HeaderChange, HttpRoute } from './http-route.ts';
+import { parseProbe } from './option-parsers.ts';
 
 /** The route on which a node accepts a probe from the leader. */
 export const ROUTE_PROBE_PATH = '/route-probe';
 /** How long a task has to send its response headers. */
 export const PROBE_TIMEOUT_MS = 10_000;
+/** A published port may use another protocol, so its silence is no failure and must not delay a deployment for long. */
+export const PORT_TIMEOUT_MS = 2_000;
+/** The time between the probes of an address that fails. */
+export const PROBE_INTERVAL_MS = 10_000;
 
 export type Probe = {
-  /** The task's address on the ingress network. */
+  /** The task's address. A proxy needs the one on the ingress network. */
   address: string;
   port: number;
   protocol: string;
@@ -28,6 +34,39 @@ export const probeJson = struct<Probe>({
     list(struct<HeaderChange>({ name: ['Name', text], value: ['Value', text] })),
   ],
 });
+
+export type ProbeResponse = {
+  /** 0 if there was no HTTP response in time. */
+  status: number;
+  title: string;
+  location: string;
+  /** The cookies that the response sets, as `NAME=VALUE`. */
+  cookies: string[];
+};
+
+export const NO_RESPONSE: ProbeResponse = { status: 0, title: '', location: '', cookies: [] };
+
+export const probeResponseJson = struct<ProbeResponse>({
+  status: ['Status', int64],
+  title: ['Title', text],
+  location: ['Location', text],
+  cookies: ['Cookies', list(text)],
+});
+
+/** Returns the setting for a service's published ports, which has the values of a route's `probe`. */
+export function portProbeOf(labels: Readonly<Record<string, string>>): string {
+  const parsed = parsePortProbe(labels);
+  return typeof parsed === 'string' ? 'false' : parsed.probe;
+}
+
+export function portProbeErrors(labels: Readonly<Record<string, string>>): string[] {
+  const parsed = parsePortProbe(labels);
+  return typeof parsed === 'string' ? [`${PORT_PROBE_LABEL} is not valid: ${parsed}`] : [];
+}
+
+function parsePortProbe(labels: Readonly<Record<string, string>>) {
+  return parseProbe(labels[PORT_PROBE_LABEL]?.trim() ?? 'true');
+}
 
 /** Returns the path that a probe requests from a task, or undefined if the route receives no probes. */
 export function probePathOf(route: HttpRoute): string | undefined {

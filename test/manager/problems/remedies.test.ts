@@ -220,6 +220,8 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
   'service-incomplete': PROGRAM,
   'route-failing': PROGRAM,
   'route-down': PROGRAM,
+  'route-visit-failed': PROGRAM,
+  'name-not-found': PROGRAM,
   'route-errors': PROGRAM,
   'port-conflict': PROGRAM,
   'drain-stalled': PROGRAM,

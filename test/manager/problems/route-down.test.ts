@@ -1,7 +1,7 @@
 // Runs the traffic monitor and the rules together, with a proxy that reports every second and a site that can fail.
 import test, { type ExecutionContext } from 'ava';
 import { TrafficMonitor } from '../../../manager/integrations/traffic/monitor.ts';
-import { listRoutes, withProbes } from '../../../manager/integrations/traffic/route-status.ts';
+import { listRoutes, withVisits } from '../../../manager/integrations/traffic/route-status.ts';
 import { updateAction } from '../../../manager/store/tables.ts';
 import { sleepOrAbort } from '../../../shared/clock.ts';
 import type { RouteSample } from '../../../shared/gen/shoal/v1/ingress.ts';
@@ -22,6 +22,7 @@ import { storeFixture } from '../../support/store.ts';
 import { abandonedRequests, routeSample } from '../../support/traffic.ts';
 
 type Requests = Partial<RouteSample>;
+type SentProbe = { Path: string; Address: string; Headers: { Value: string }[] };
 
 const FAILED = { requests: 1, errors: 1 };
 const DOWN = /^route-down critical: the last requests to shop\.test\/ have all failed/;
@@ -48,11 +49,21 @@ async function site(t: ExecutionContext, options: Record<string, string> = {}, r
     task: replicas > 0 ? [task] : [],
   });
   const { store, clock, writer } = fixture;
-  const app = { status: 500, delayMs: 0, probes: [] as { Path: string; Address: string }[] };
+  const app = {
+    status: 500,
+    delayMs: 0,
+    probes: [] as SentProbe[],
+    /** Without a result, the node returns `status` as version 0.5.0 does. */
+    page: (_probe: SentProbe): object | undefined => undefined,
+  };
   const getFromNode: NodeGet = async (_node, target, signal) => {
-    app.probes.push(JSON.parse(new URLSearchParams(target.split('?')[1]).get('probe') ?? ''));
+    const sent = JSON.parse(new URLSearchParams(target.split('?')[1]).get('probe') ?? '');
+    app.probes.push(sent);
     if (app.delayMs > 0) await sleepOrAbort(clock, app.delayMs, signal);
-    return { status: 200, chunks: ReadableStream.from([`${app.status}`]) };
+    return {
+      status: 200,
+      chunks: ReadableStream.from([JSON.stringify(app.page(sent) ?? app.status)]),
+    };
   };
   const traffic = new TrafficMonitor({ store, clock, log: silentLog, getFromNode });
   const lead = () => {
@@ -94,7 +105,7 @@ async function site(t: ExecutionContext, options: Record<string, string> = {}, r
     return writer.write([updateAction('service', { ...stored, specVersion })]);
   };
   const probe = () =>
-    withProbes(store, traffic, listRoutes(store, traffic), ['web'], new AbortController().signal);
+    withVisits(store, traffic, listRoutes(store, traffic), ['web'], new AbortController().signal);
   return { app, run, problems, elect, deploy, probe };
 }
 
@@ -216,10 +227,87 @@ test('a route without probes is judged by its visitors alone', async (t) => {
   t.deepEqual(app.probes, []);
 });
 
-test('the probe after a deployment reports its error, and starts no problem', async (t) => {
-  const { app, run, probe } = await site(t, { path: '/api/v1', 'strip-prefix': '/api' });
-  const [{ routes }, seen] = await Promise.all([probe(), run(120)]);
+test('a failed visit is a warning on every leader, until a probe succeeds', async (t) => {
+  const { app, run, probe, elect, problems } = await site(t, {
+    path: '/api/v1',
+    'strip-prefix': '/api',
+  });
+  const [{ routes }] = await Promise.all([probe(), run(5)]);
   t.is(routes[0]?.probeError, 'GET /v1 gets status 500');
   t.is(app.probes.length, 3);
-  t.deepEqual(distinct(seen), ['']);
+  await elect();
+  t.deepEqual(distinct(await run(120)), [
+    'route-visit-failed warning: shop.test/api/v1 does not work: GET /v1 gets status 500',
+  ]);
+  app.status = 200;
+  await run(15);
+  t.is(problems(), '');
+  const probes = app.probes.length;
+  await run(120);
+  t.is(app.probes.length, probes, 'the probes end with the problem');
+});
+
+test('a status of 400 stays a problem while visitors get it too, and ends when one is served', async (t) => {
+  const { app, run, probe, problems } = await site(t);
+  app.status = 400;
+  await probe();
+  await run(120, () => ({ requests: 1, inconclusive: 1, unanswered: 1 }));
+  t.is(problems(), 'route-visit-failed warning: shop.test does not work: GET / gets status 400');
+  await run(30, (second) => second === 0 && { requests: 1 });
+  t.is(problems(), '');
+});
+
+test('a status of 401, 403 or 404 is only reported, and a stopped service is not visited', async (t) => {
+  const { app, run, probe } = await site(t);
+  for (app.status of [401, 403, 404]) {
+    t.like((await probe()).visits[0], { status: app.status, error: undefined });
+    t.deepEqual(distinct(await run(5)), ['']);
+  }
+  const stopped = await site(t, {}, 0);
+  t.deepEqual([(await stopped.probe()).visits, stopped.app.probes], [[], []]);
+});
+
+test('a visit follows only the redirects within its route', async (t) => {
+  const { app, probe } = await site(t, { path: '/shop', 'strip-prefix': '/shop' });
+  const visit = async (Location: string) => {
+    app.probes = [];
+    app.page = ({ Path }) =>
+      Path === '/' ? { Status: 302, Location } : { Status: 200, Title: 'Login' };
+    const [{ status, path, location } = {}] = (await probe()).visits;
+    return [status, path, location, app.probes.length];
+  };
+  t.deepEqual(await visit('/shop/login?token=1'), [200, '/login', '', 2]);
+  t.is(app.probes[1]?.Path, '/login?token=1');
+  for (const url of [
+    'https://other.test/shop',
+    'https://shop.test:8080/shop',
+    'https://shop.test/shopping',
+  ])
+    t.deepEqual(await visit(`${url}?token=1`), [302, '/', url, 1]);
+  t.deepEqual(await visit('http://['), [302, '/', '', 1]);
+});
+
+test('endless redirects fail a visit, but a redirect that sets a cookie does not', async (t) => {
+  const { app, probe } = await site(t);
+  const error = async () => (await probe()).visits[0]?.error;
+  app.page = () => ({ Status: 301, Location: 'https://shop.test/' });
+  t.is(await error(), 'GET / is in a redirect loop, with status 301 to https://shop.test/');
+  app.page = ({ Path }) => ({ Status: 302, Location: `${Path}a/` });
+  t.regex((await error()) ?? '', /redirect loop/);
+  app.page = ({ Headers }) =>
+    Headers[0]?.Value === 'seen=1'
+      ? { Status: 200 }
+      : { Status: 302, Location: '/', Cookies: ['seen=1'] };
+  t.is(await error(), undefined);
+});
+
+test('a visit does not reveal the title of a restricted page', async (t) => {
+  for (const [options, title] of [
+    [{}, 'Shop'],
+    [{ allow: '10.0.0.0/8' }, ''],
+  ] as const) {
+    const { app, probe } = await site(t, options);
+    app.page = () => ({ Status: 200, Title: 'Shop' });
+    t.is((await probe()).visits[0]?.title, title);
+  }
 });

@@ -386,7 +386,14 @@ test('a closed target port stays a problem while the replacement of its task sta
 test('the errors of a route end with good responses, and not with a lack of requests', async (t) => {
   let rates = { requestsPerSecond: 10, errorsPerSecond: 2 };
   const recent = () => ({ ...rates, windowMs: 30_000, concurrent: 0, counts: emptyCounts() });
-  const traffic = { recent, recentSince: recent, isSilent: () => false, healthOf: () => undefined };
+  const traffic = {
+    recent,
+    recentSince: recent,
+    isSilent: () => false,
+    healthOf: () => undefined,
+    failedVisit: () => undefined,
+    onVisit: () => () => undefined,
+  };
   const { after, end } = await watch(web({ spec: ROUTED }, RUNNING), { traffic });
   t.is(await after(4 * MINUTE), '');
   t.regex(await after(2 * MINUTE), /^route-errors warning: .*shop\.test/);

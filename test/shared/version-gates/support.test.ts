@@ -19,6 +19,7 @@ test('every name that was ever announced is still announced', (t) => {
     'data-identity',
     'release-conversions',
     'bind-restores',
+    'site-visits',
     'task-sizes',
     'degraded-growth',
     'default-rebalancing',

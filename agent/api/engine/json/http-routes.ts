@@ -3,6 +3,7 @@ import type {
   RouteJson,
   RoutesJson,
   RouteTrafficJson,
+  VisitJson,
 } from '../../../../shared/docker/api/routes.ts';
 import { msToNs } from '../../../../shared/docker/units.ts';
 import type {
@@ -10,10 +11,11 @@ import type {
   RouteHost,
   RouteStatus,
   RouteTraffic,
+  Visit,
 } from '../../../../shared/gen/shoal/v1/route_status.ts';
 
 export function routesJson(
-  { routes, proxies, problems }: ListRoutesResponse,
+  { routes, proxies, problems, visits }: ListRoutesResponse,
   nowMs: number,
 ): RoutesJson {
   return {
@@ -25,6 +27,22 @@ export function routesJson(
       Hostname: hostname,
       Message: message,
     })),
+    ...(visits.length > 0 && { Visits: visits.map(visitJson) }),
+  };
+}
+
+function visitJson(visit: Visit): VisitJson {
+  return {
+    ServiceID: visit.serviceId,
+    ServiceName: visit.serviceName,
+    ...(visit.route ? { Route: visit.route } : { PublishedPort: visit.publishedPort }),
+    ...(visit.status > 0 && { Status: visit.status }),
+    ...(visit.title && { Title: visit.title }),
+    ...(visit.path !== '/' && { Path: visit.path }),
+    ...(visit.location && { Location: visit.location }),
+    ...(visit.error && { Error: visit.error }),
+    TaskID: visit.taskId,
+    Time: new Date(visit.atMs).toISOString(),
   };
 }
 

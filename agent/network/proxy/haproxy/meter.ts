@@ -123,6 +123,11 @@ export class Meter {
       sample.requests += requests;
       sample.errors += errors;
       if (rejected > 0) sample.rejected = (sample.rejected ?? 0) + rejected;
+      const inconclusive =
+        increase(before?.redirects, now.redirects) +
+        increase(before?.clientErrors, now.clientErrors);
+      if (inconclusive > 0 && requests > 0)
+        sample.inconclusive = (sample.inconclusive ?? 0) + inconclusive;
       sample.concurrent = concurrent;
       if (unanswered > 0 && current > 0) sample.unanswered = (sample.unanswered ?? 0) + unanswered;
     }

@@ -152,8 +152,9 @@ export function parseStickTable(output: string): Map<string, TableRow> {
 export type BackendCounters = Readonly<{
   current: number;
   begun: number;
-  /** Finished requests with a status, and those with a 4xx or 5xx status. */
+  /** Finished requests with a status, and those with a 3xx, 4xx or 5xx status. */
   responses: number;
+  redirects: number;
   clientErrors: number;
   serverErrors: number;
   /** Requests that ended without a status, because either side closed its connection. */
@@ -173,6 +174,7 @@ export function parseStats(output: string): Map<string, BackendCounters> {
     const responses = columns.slice(39, 44).map(Number);
     counters.set(columns[0] ?? '', {
       responses: responses.reduce((sum, count) => sum + count, 0),
+      redirects: responses[2] ?? 0,
       clientErrors: responses[3] ?? 0,
       serverErrors: responses[4] ?? 0,
       unanswered: Number(columns[44]),

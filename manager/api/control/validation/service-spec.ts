@@ -12,6 +12,7 @@ import {
   PARTITION_LABEL,
   REBALANCE_AFTER_LABEL,
 } from '../../../../shared/labels/names.ts';
+import { portProbeErrors } from '../../../../shared/model/http/probe.ts';
 import { parseCronLabels } from '../../../../shared/model/jobs/cron-labels.ts';
 import { isJob } from '../../../../shared/model/jobs/jobs.ts';
 import { checkLabels } from '../../../../shared/model/labels.ts';
@@ -91,6 +92,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
     ...rebalanceErrors(spec.labels),
     ...driverLabelErrors(spec.labels),
     ...lifecycleErrors(spec.labels),
+    ...portProbeErrors(spec.labels),
   ];
   if (rebalancePolicyOf(spec.labels) !== undefined && spec.mode?.$case !== 'replicated') {
     problems.push(

@@ -30,7 +30,7 @@ import { readDirectory } from '../../../integrations/certificates/io/directory.t
 import type { AlertSinks } from '../../../integrations/events/alert-sinks.ts';
 import { routeMetrics } from '../../../integrations/traffic/metrics.ts';
 import type { TrafficMonitor } from '../../../integrations/traffic/monitor.ts';
-import { listRoutes, withProbes } from '../../../integrations/traffic/route-status.ts';
+import { listRoutes, withVisits } from '../../../integrations/traffic/route-status.ts';
 import type { CertificateAuthority } from '../../../nodes/ca/authority.ts';
 import type { LeaderLiveness } from '../../../nodes/dispatcher/leader-liveness.ts';
 import type { OpenBackupStore } from '../../../operations/backups/backup-store.ts';
@@ -237,7 +237,8 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         const { store, traffic } = deps;
         await deps.consensus.readBarrier(signal);
         const visible = controlFor(caller).routes(listRoutes(store, traffic));
-        return withProbes(store, traffic, visible, request.probedServiceIds, signal);
+        const visited = controlFor(caller).readableServices(request.probedServiceIds);
+        return withVisits(store, traffic, visible, visited, signal);
       }),
     ),
     listProblems: handleUnary(

@@ -215,7 +215,11 @@ export interface RouteSample {
    * are not included.
    */
   rejected?: number | undefined;
-  abandoned?: AbandonedRequests | undefined;
+  abandoned?:
+    | AbandonedRequests
+    | undefined;
+  /** The responses among `requests` with a 3xx or 4xx status, which do not show that a site works. Absent before 0.6.0. */
+  inconclusive?: number | undefined;
 }
 
 /** Complete requests whose client left before the response began. They are not included in `RouteSample.requests`. */
@@ -1862,6 +1866,7 @@ function createBaseRouteSample(): RouteSample {
     unanswered: undefined,
     rejected: undefined,
     abandoned: undefined,
+    inconclusive: undefined,
   };
 }
 
@@ -1900,6 +1905,9 @@ export const RouteSample: MessageFns<RouteSample> = {
     }
     if (message.abandoned !== undefined) {
       AbandonedRequests.encode(message.abandoned, writer.uint32(82).fork()).join();
+    }
+    if (message.inconclusive !== undefined) {
+      writer.uint32(88).uint32(message.inconclusive);
     }
     return writer;
   },
@@ -2007,6 +2015,14 @@ export const RouteSample: MessageFns<RouteSample> = {
             message.abandoned = AbandonedRequests.decode(reader, reader.uint32());
             continue;
           }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.inconclusive = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2036,6 +2052,7 @@ export const RouteSample: MessageFns<RouteSample> = {
     message.abandoned = (object.abandoned !== undefined && object.abandoned !== null)
       ? AbandonedRequests.fromPartial(object.abandoned)
       : undefined;
+    message.inconclusive = object.inconclusive ?? undefined;
     return message;
   },
 };

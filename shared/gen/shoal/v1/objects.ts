@@ -1074,12 +1074,24 @@ export interface NodeDescription {
    * Set if a cgroup limits the node's containers to less than `resources`. That field keeps the size of the host, because
    * a leader stops tasks when it falls below their reservations. Absent before version 0.6.0.
    */
-  limits?: NodeLimits | undefined;
+  limits?:
+    | NodeLimits
+    | undefined;
+  /** Absent before version 0.6.0. */
+  failedLookups: FailedLookup[];
 }
 
 export interface NodeDescription_EngineLabelsEntry {
   key: string;
   value: string;
+}
+
+/** A name without dots that the tasks of a service keep asking for, and that does not resolve. */
+export interface FailedLookup {
+  serviceId: string;
+  /** The `spec_version` of the tasks. */
+  specVersion: number;
+  name: string;
 }
 
 /** The limits of all containers of a node together. 0 means that the host's size applies. */
@@ -2112,6 +2124,8 @@ export interface Release {
     | undefined;
   /** The volumes that change their kind. A deployment converts them first, and an undo last. */
   conversions: VolumeConversion[];
+  /** The keys of the routes and ports that worked just before the first change. The release fails if it breaks one. */
+  workingAddresses: string[];
 }
 
 export interface VolumeConversion {
@@ -9768,6 +9782,7 @@ function createBaseNodeDescription(): NodeDescription {
     incarnation: undefined,
     memory: undefined,
     limits: undefined,
+    failedLookups: [],
   };
 }
 
@@ -9877,6 +9892,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.limits !== undefined) {
       NodeLimits.encode(message.limits, writer.uint32(890).fork()).join();
+    }
+    for (const v of message.failedLookups) {
+      FailedLookup.encode(v!, writer.uint32(1042).fork()).join();
     }
     return writer;
   },
@@ -10177,6 +10195,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.limits = NodeLimits.decode(reader, reader.uint32());
             continue;
           }
+          case 130: {
+            if (tag !== 1042) {
+              break;
+            }
+
+            message.failedLookups.push(FailedLookup.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -10261,6 +10287,7 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.limits = (object.limits !== undefined && object.limits !== null)
       ? NodeLimits.fromPartial(object.limits)
       : undefined;
+    message.failedLookups = object.failedLookups?.map((e) => FailedLookup.fromPartial(e)) || [];
     return message;
   },
 };
@@ -10328,6 +10355,85 @@ export const NodeDescription_EngineLabelsEntry: MessageFns<NodeDescription_Engin
     const message = createBaseNodeDescription_EngineLabelsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseFailedLookup(): FailedLookup {
+  return { serviceId: "", specVersion: 0, name: "" };
+}
+
+export const FailedLookup: MessageFns<FailedLookup> = {
+  encode(message: FailedLookup, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceId !== "") {
+      writer.uint32(10).string(message.serviceId);
+    }
+    if (message.specVersion !== 0) {
+      writer.uint32(16).int64(message.specVersion);
+    }
+    if (message.name !== "") {
+      writer.uint32(26).string(message.name);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FailedLookup {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFailedLookup();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.specVersion = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<FailedLookup>): FailedLookup {
+    return FailedLookup.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FailedLookup>): FailedLookup {
+    const message = createBaseFailedLookup();
+    message.serviceId = object.serviceId ?? "";
+    message.specVersion = object.specVersion ?? 0;
+    message.name = object.name ?? "";
     return message;
   },
 };
@@ -18593,6 +18699,7 @@ function createBaseRelease(): Release {
     isReviewed: undefined,
     omission: undefined,
     conversions: [],
+    workingAddresses: [],
   };
 }
 
@@ -18681,6 +18788,9 @@ export const Release: MessageFns<Release> = {
     }
     for (const v of message.conversions) {
       VolumeConversion.encode(v!, writer.uint32(250).fork()).join();
+    }
+    for (const v of message.workingAddresses) {
+      writer.uint32(322).string(v!);
     }
     return writer;
   },
@@ -18922,6 +19032,14 @@ export const Release: MessageFns<Release> = {
             message.conversions.push(VolumeConversion.decode(reader, reader.uint32()));
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.workingAddresses.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -18971,6 +19089,7 @@ export const Release: MessageFns<Release> = {
     message.isReviewed = object.isReviewed ?? undefined;
     message.omission = object.omission ?? undefined;
     message.conversions = object.conversions?.map((e) => VolumeConversion.fromPartial(e)) || [];
+    message.workingAddresses = object.workingAddresses?.map((e) => e) || [];
     return message;
   },
 };

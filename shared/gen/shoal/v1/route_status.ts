@@ -6,7 +6,7 @@ import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
 import { AccessLimit } from "./objects.ts";
 
 export interface ListRoutesRequest {
-  /** IDs of the services whose routes receive a probe first. */
+  /** IDs of the services whose routes and published web ports are visited first. */
   probedServiceIds: string[];
 }
 
@@ -16,6 +16,29 @@ export interface ListRoutesResponse {
   /** Number of nodes that should run a proxy. */
   proxies: number;
   problems: ProxyProblem[];
+  visits: Visit[];
+}
+
+/** The result of a probe and of the redirects that it has followed. */
+export interface Visit {
+  serviceId: string;
+  serviceName: string;
+  /** Either the name of a route or a published port is set. */
+  route: string;
+  publishedPort: number;
+  /** The host name and path of the route, or a node's address with the port. */
+  address: string;
+  /** The status of the last response, or 0 if there was none. */
+  status: number;
+  title: string;
+  /** The path of the last request as the task has received it, or `/` for the address itself. */
+  path: string;
+  /** The target of a redirect that was not followed. */
+  location: string;
+  /** Set if the site does not work. */
+  error?: string | undefined;
+  taskId: string;
+  atMs: number;
 }
 
 export interface RouteStatus {
@@ -169,7 +192,7 @@ export const ListRoutesRequest: MessageFns<ListRoutesRequest> = {
 };
 
 function createBaseListRoutesResponse(): ListRoutesResponse {
-  return { routes: [], proxies: 0, problems: [] };
+  return { routes: [], proxies: 0, problems: [], visits: [] };
 }
 
 export const ListRoutesResponse: MessageFns<ListRoutesResponse> = {
@@ -182,6 +205,9 @@ export const ListRoutesResponse: MessageFns<ListRoutesResponse> = {
     }
     for (const v of message.problems) {
       ProxyProblem.encode(v!, writer.uint32(26).fork()).join();
+    }
+    for (const v of message.visits) {
+      Visit.encode(v!, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -223,6 +249,14 @@ export const ListRoutesResponse: MessageFns<ListRoutesResponse> = {
             message.problems.push(ProxyProblem.decode(reader, reader.uint32()));
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.visits.push(Visit.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -243,6 +277,207 @@ export const ListRoutesResponse: MessageFns<ListRoutesResponse> = {
     message.routes = object.routes?.map((e) => RouteStatus.fromPartial(e)) || [];
     message.proxies = object.proxies ?? 0;
     message.problems = object.problems?.map((e) => ProxyProblem.fromPartial(e)) || [];
+    message.visits = object.visits?.map((e) => Visit.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseVisit(): Visit {
+  return {
+    serviceId: "",
+    serviceName: "",
+    route: "",
+    publishedPort: 0,
+    address: "",
+    status: 0,
+    title: "",
+    path: "",
+    location: "",
+    error: undefined,
+    taskId: "",
+    atMs: 0,
+  };
+}
+
+export const Visit: MessageFns<Visit> = {
+  encode(message: Visit, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceId !== "") {
+      writer.uint32(10).string(message.serviceId);
+    }
+    if (message.serviceName !== "") {
+      writer.uint32(18).string(message.serviceName);
+    }
+    if (message.route !== "") {
+      writer.uint32(26).string(message.route);
+    }
+    if (message.publishedPort !== 0) {
+      writer.uint32(32).uint32(message.publishedPort);
+    }
+    if (message.address !== "") {
+      writer.uint32(42).string(message.address);
+    }
+    if (message.status !== 0) {
+      writer.uint32(48).uint32(message.status);
+    }
+    if (message.title !== "") {
+      writer.uint32(58).string(message.title);
+    }
+    if (message.path !== "") {
+      writer.uint32(66).string(message.path);
+    }
+    if (message.location !== "") {
+      writer.uint32(74).string(message.location);
+    }
+    if (message.error !== undefined) {
+      writer.uint32(82).string(message.error);
+    }
+    if (message.taskId !== "") {
+      writer.uint32(90).string(message.taskId);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(96).int64(message.atMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Visit {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVisit();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.serviceName = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.route = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.publishedPort = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.status = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.title = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.path = reader.string();
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.location = reader.string();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.error = reader.string();
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.taskId = reader.string();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.atMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Visit>): Visit {
+    return Visit.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Visit>): Visit {
+    const message = createBaseVisit();
+    message.serviceId = object.serviceId ?? "";
+    message.serviceName = object.serviceName ?? "";
+    message.route = object.route ?? "";
+    message.publishedPort = object.publishedPort ?? 0;
+    message.address = object.address ?? "";
+    message.status = object.status ?? 0;
+    message.title = object.title ?? "";
+    message.path = object.path ?? "";
+    message.location = object.location ?? "";
+    message.error = object.error ?? undefined;
+    message.taskId = object.taskId ?? "";
+    message.atMs = object.atMs ?? 0;
     return message;
   },
 };

@@ -5,7 +5,6 @@ import type { Control } from '../../../../manager/api/control/control.ts';
 import { decide } from '../../../../manager/autoscaler/decide.ts';
 import { superviseLeadership } from '../../../../manager/server/leader/leadership.ts';
 import type { LeaderPorts } from '../../../../manager/server/leader/loops.ts';
-import { NO_PROBES } from '../../../support/traffic.ts';
 import { modelCopier, modelReplacer } from './copier.ts';
 import type { Environment, Leader } from './environment.ts';
 import { certificateTools, rootDigest, roots, unmodelled } from './outside.ts';
@@ -23,7 +22,7 @@ export function startLeader(world: Environment, consensus: Term): Leader {
     rootDigest,
     writer: consensus.writerOf(author),
   });
-  const traffic = new code.TrafficMonitor({ store, clock, ...NO_PROBES });
+  const traffic = new code.TrafficMonitor({ store, clock, log, getFromNode: world.outside.probe });
   const audit: AuditTrail = {
     follow: async (caller, subject, change) => {
       const result = await change();

@@ -4,7 +4,9 @@ import type { ExternalReader } from '../../../../manager/autoscaler/sources.ts';
 import type { CertificateTools } from '../../../../manager/integrations/certificates/types.ts';
 import type { OpenSink } from '../../../../manager/integrations/events/sink.ts';
 import { sleep } from '../../../../shared/clock.ts';
+import type { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { routesOfSpec } from '../../../../shared/model/http/service-routes.ts';
+import type { NodeGet } from '../../../../shared/volumes/node-report.ts';
 import { routeSample } from '../../../support/traffic.ts';
 import type { Environment, Machine } from './environment.ts';
 
@@ -44,6 +46,8 @@ export class Outside {
   queueLength = 2;
   /** Number of events that the sink has acknowledged. */
   events = 0;
+  /** Returns the status of the site of a task. Without a result, its node sends no probes. */
+  statusOf: (task: Task) => number | undefined = () => undefined;
   readonly #world: Environment;
 
   constructor(world: Environment) {
@@ -54,6 +58,17 @@ export class Outside {
     follow: () => undefined,
     latest: () => ({ kind: 'value', value: { stable: this.queueLength, fast: this.queueLength } }),
     close: async () => undefined,
+  };
+
+  readonly probe: NodeGet = async (_node, path) => {
+    const query = new URLSearchParams(path.split('?')[1]);
+    const { Address } = JSON.parse(query.get('probe') ?? '');
+    const task = [...this.#world.store.all('task')].find(({ networks }) =>
+      networks.some(({ addresses }) => addresses[0]?.startsWith(`${Address}/`)),
+    );
+    const status = task && this.statusOf(task);
+    if (status === undefined) throw new Error('the node does not respond');
+    return { status: 200, chunks: ReadableStream.from([JSON.stringify({ Status: status })]) };
   };
 
   readonly openSink: OpenSink = () => ({

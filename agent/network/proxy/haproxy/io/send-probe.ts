@@ -1,44 +1,106 @@
-import { request } from 'node:http';
+import { type IncomingMessage, type RequestOptions, request } from 'node:http';
+import { Socket } from 'node:net';
 import { ShoalError } from '../../../../../shared/errors.ts';
-import { PROBE_TIMEOUT_MS, type Probe } from '../../../../../shared/model/http/probe.ts';
+import { pageTitle } from '../../../../../shared/model/http/page-title.ts';
+import {
+  NO_RESPONSE,
+  PROBE_TIMEOUT_MS,
+  type Probe,
+  type ProbeResponse,
+} from '../../../../../shared/model/http/probe.ts';
+import { openSockets } from '../../../kernel/io/namespace-sockets.ts';
 import { PROBE_HEADERS } from '../probe.ts';
 
-/**
- * Sends a probe through the proxy that listens on `socketPath`, and discards the response's body. Returns the status, or 0 if
- * there is no response in time. Throws if the proxy does not run.
- */
-export function sendProbe(
+/** The search for a page's title ends after this many bytes, or after this time. */
+const MAX_BODY_BYTES = 64 << 10;
+const BODY_TIMEOUT_MS = 500;
+const MAX_LOCATION_LENGTH = 2_048;
+
+/** Sends a probe through the proxy that listens on `socketPath`. Throws if the proxy does not run. */
+export async function sendProbe(
   socketPath: string,
   { address, port, protocol, host, path, headers: changes }: Probe,
   signal: AbortSignal,
   timeoutMs = PROBE_TIMEOUT_MS,
-): Promise<number> {
+): Promise<ProbeResponse> {
   const headers = {
-    host,
-    'user-agent': 'Shoal-Probe',
-    accept: '*/*',
+    ...commonHeaders(host),
     'x-forwarded-host': host,
     'x-forwarded-proto': 'https',
-    // Node sends one byte for each character.
-    ...Object.fromEntries(
-      changes.flatMap(({ name, value }) =>
-        value === '' ? [] : [[name, Buffer.from(value).toString('latin1')]],
-      ),
-    ),
+    ...headersOf(changes),
     [PROBE_HEADERS.address]: address,
     [PROBE_HEADERS.port]: port,
     [PROBE_HEADERS.protocol]: protocol,
   };
-  return new Promise((resolve, reject) => {
-    const sent = request({ socketPath, path, headers, agent: false, signal, timeout: timeoutMs });
-    const end = (status = 0) => {
-      resolve(status);
-      sent.destroy();
-    };
-    sent.on('response', ({ statusCode }) => end(statusCode)).on('timeout', end);
-    sent.on('error', (cause) => {
-      reject(new ShoalError('unavailable', `cannot reach HAProxy: ${cause.message}`, { cause }));
-    });
-    sent.end();
+  return get({ socketPath, path, headers, agent: false, signal }, timeoutMs).catch((cause) => {
+    throw new ShoalError('unavailable', `cannot reach HAProxy: ${cause.message}`, { cause });
   });
+}
+
+/** Sends a probe from inside the network namespace of the process `pid`, so that it needs no proxy and is not counted. */
+export async function sendPortProbe(
+  pid: number,
+  { address, port, host, path, headers: changes }: Probe,
+  signal: AbortSignal,
+  timeoutMs: number,
+): Promise<ProbeResponse> {
+  const [fd] = openSockets(`/proc/${pid}/ns/net`, ['tcp-client'], { address, port });
+  const socket = new Socket({ fd, readable: true, writable: true });
+  const headers = { ...commonHeaders(host), ...headersOf(changes) };
+  try {
+    return await get({ createConnection: () => socket, path, headers, signal }, timeoutMs);
+  } catch {
+    // The port is closed, or uses another protocol.
+    return NO_RESPONSE;
+  } finally {
+    socket.destroy();
+  }
+}
+
+function commonHeaders(host: string) {
+  return { host, 'user-agent': 'Shoal-Probe', accept: '*/*' };
+}
+
+/** Node sends one byte for each character. */
+function headersOf(changes: Probe['headers']): Record<string, string> {
+  return Object.fromEntries(
+    changes.flatMap(({ name, value }) =>
+      value === '' ? [] : [[name, Buffer.from(value).toString('latin1')]],
+    ),
+  );
+}
+
+async function get(options: RequestOptions, timeoutMs: number): Promise<ProbeResponse> {
+  const sent = request(options);
+  const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage | undefined>();
+  const timer = setTimeout(() => resolve(undefined), timeoutMs);
+  sent.on('response', resolve).on('error', reject).end();
+  try {
+    const response = await promise;
+    if (response === undefined) return NO_RESPONSE;
+    const { location = '', 'set-cookie': cookies = [], 'content-type': type } = response.headers;
+    return {
+      status: response.statusCode ?? 0,
+      title: type === undefined || /html/i.test(type) ? await readTitle(response) : '',
+      location: location.length > MAX_LOCATION_LENGTH ? '' : location,
+      cookies: cookies.map((cookie) => cookie.split(';')[0] ?? ''),
+    };
+  } finally {
+    clearTimeout(timer);
+    sent.destroy();
+  }
+}
+
+function readTitle(response: IncomingMessage): Promise<string> {
+  const { promise, resolve } = Promise.withResolvers<string>();
+  const end = () => resolve('');
+  const timer = setTimeout(end, BODY_TIMEOUT_MS);
+  let body = Buffer.alloc(0);
+  response.on('end', end).on('error', end);
+  response.on('data', (chunk: Buffer) => {
+    body = Buffer.concat([body, chunk]).subarray(0, MAX_BODY_BYTES);
+    const title = pageTitle(body.toString());
+    if (title !== undefined || body.length === MAX_BODY_BYTES) resolve(title ?? '');
+  });
+  return promise.finally(() => clearTimeout(timer));
 }

@@ -779,7 +779,7 @@ for (const version of HAPROXY_VERSIONS) {
         },
         new AbortController().signal,
         timeoutMs,
-      );
+      ).then(({ status }) => status);
     t.is(await probe({ port: recording, headers: [{ name: 'x-tenant', value: 'shop' }] }), 200);
     t.like(received[0]?.headers, {
       host: 'a.test',

@@ -6,6 +6,7 @@ const ZERO = {
   current: 0,
   begun: 0,
   responses: 0,
+  redirects: 0,
   clientErrors: 0,
   serverErrors: 0,
   unanswered: 0,

@@ -1,0 +1,66 @@
+// Decides which addresses of a service receive probes.
+import type { HttpRoute } from '../../../shared/gen/shoal/v1/ingress.ts';
+import type { PortConfig, Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import { portProbeOf, probePathOf } from '../../../shared/model/http/probe.ts';
+import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
+import { isJob } from '../../../shared/model/jobs/jobs.ts';
+
+/** A route or a published port, and the path that a probe requests from a task. */
+export type Target = Readonly<
+  {
+    /** Identifies the URL, also if a release moves it to another service. */
+    key: string;
+    path: string;
+  } & ({ route: HttpRoute; port?: undefined } | { route?: undefined; port: PortConfig })
+>;
+
+/** The default ports of web servers and frameworks. 9000 is missing, because PHP-FPM uses it for FastCGI. */
+const WEB_PORTS = new Set([
+  80, 2368, 3000, 3001, 4000, 4200, 4321, 5000, 5173, 8000, 8001, 8008, 8069, 8080, 8081, 8501,
+  8888,
+]);
+/** Users publish other protocols on ports such as 3000 and 5000, but hardly on these. */
+const PUBLIC_WEB_PORTS = new Set([80, 8080]);
+const TLS_PORTS = new Set([443, 8443]);
+
+export function targetsOf(service: Service): Target[] {
+  const { spec, endpoint } = service;
+  if (spec === undefined || isJob(spec)) return [];
+  const routes = routesOfSpec(spec);
+  const ports = (endpoint?.ports ?? []).flatMap((port) => {
+    const path = portPathOf(port, routes, portProbeOf(spec.labels));
+    return path === undefined ? [] : [{ key: `:${port.publishedPort} ${path}`, path, port }];
+  });
+  const all = [...routes.flatMap((route) => routeTarget(route) ?? []), ...ports];
+  return [...new Map(all.map((target) => [target.key, target])).values()];
+}
+
+/** Returns undefined if the route receives no probes. */
+export function routeTarget(route: HttpRoute): Target | undefined {
+  const path = probePathOf(route);
+  return path === undefined
+    ? undefined
+    : { key: `${hostOf(route)}${route.path} ${path}`, path, route };
+}
+
+export function hostOf({ hosts }: HttpRoute): string {
+  return hosts.find((name) => !name.startsWith('*')) ?? `www${hosts[0]?.slice(1)}`;
+}
+
+/** A port that a route also uses follows the rules of that route. */
+function portPathOf(
+  { protocol, targetPort, publishedPort }: PortConfig,
+  routes: readonly HttpRoute[],
+  setting: string,
+): string | undefined {
+  if (protocol !== 'tcp' || publishedPort === 0 || setting === 'false') return undefined;
+  const own = routes.filter(({ port, redirectTo }) => port === targetPort && !redirectTo);
+  if (own.length > 0) {
+    const paths = own.map((route) => (route.protocol === 'http' ? probePathOf(route) : undefined));
+    return paths.includes(undefined) ? undefined : setting || paths[0];
+  }
+  const isWeb =
+    WEB_PORTS.has(targetPort) ||
+    (PUBLIC_WEB_PORTS.has(publishedPort) && !TLS_PORTS.has(targetPort));
+  return isWeb ? setting || '/' : undefined;
+}

@@ -1,0 +1,85 @@
+// Tests the visits of releases, with the real runner on fake hosts. A site responds with the status in its image's tag.
+import anyTest, { type TestFn } from 'ava';
+import { updateAction } from '../../../../manager/store/tables.ts';
+import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
+
+const test = anyTest as TestFn<StackFixture>;
+test.beforeEach(async (t) => {
+  t.context = await StackFixture.start();
+  t.context.cluster.outside.statusOf = (task) => Number(task.spec?.container?.image.split(':')[1]);
+});
+test.afterEach.always((t) => t.deepEqual(t.context.cluster.violations, []));
+
+const LIMIT_MS = 90_000;
+const site = (status: number, labels = {}) =>
+  spec('web', `web:${status}`, { labels: { 'shoal.http.host': 'shop.test', ...labels } });
+const ended = (world: StackFixture) => world.untilEnded(LIMIT_MS);
+
+test('an atomic release that breaks a site is undone after 30 s, also by a new leader', async (t) => {
+  const world = t.context;
+  await world.deploy([site(200)]);
+  await world.submit([site(500)], { atomic: true });
+  await world.cluster.run(20_000);
+  world.cluster.changeLeader();
+  await world.cluster.run(20_000);
+  t.deepEqual(world.summary(), ['1 deploy deployed', '2 deploy deploying']);
+  await ended(world);
+  t.deepEqual(world.summary(), ['1 deploy deployed', '2 deploy failed', '3 undo deployed']);
+  t.is(
+    world.history()[1]?.message,
+    'shop_web: shop.test worked before this release, and has failed for 30 s: GET / gets status 500',
+  );
+  t.is(world.history()[1]?.warnings.length, 1);
+  t.deepEqual(world.images(), { web: 'web:200' });
+  await world.cluster.run(2_000);
+  t.false([...world.store.all('alert')].some(({ kind }) => kind === 'route-visit-failed'));
+});
+
+test('a release fails if it breaks the published port of an unchanged service', async (t) => {
+  const world = t.context;
+  const endpoint = { ports: [{ protocol: 'tcp', targetPort: 80, publishedPort: 8080 }] };
+  const stack = (db: string) => [spec('web', 'web', { endpoint }), spec('db', db)];
+  world.cluster.outside.statusOf = () => (world.images().db === 'db:1' ? 200 : 502);
+  await world.deploy(stack('db:1'));
+  await world.submit(stack('db:2'));
+  t.like(await ended(world), { number: 2, state: 'failed', failedService: 'shop_web' });
+  t.deepEqual(world.images(), { web: 'web', db: 'db:2' });
+});
+
+test('a release waits for a site that recovers, and warns if it cannot be visited', async (t) => {
+  const world = t.context;
+  const { outside } = world.cluster;
+  const { statusOf } = outside;
+  await world.deploy([site(200)]);
+  await world.submit([site(504)]);
+  await world.cluster.run(4_000);
+  t.is(world.history()[0]?.state, 'deploying');
+  outside.statusOf = () => 200;
+  t.like(await ended(world), { state: 'deployed', workingAddresses: [] });
+  outside.statusOf = (task) => (statusOf(task) === 504 ? 200 : undefined);
+  await world.submit([site(201)]);
+  const { state, warnings } = await ended(world);
+  t.is(state, 'deployed');
+  t.regex(warnings.join(), /^shop_web worked before this release, and could not be visited/);
+});
+
+test('other statuses, and sites that did not work or have no probes, do not delay a release', async (t) => {
+  const world = t.context;
+  const unprobed = { 'shoal.http.probe': 'false' };
+  const statuses = [500, 502, 200, 503, 200, 400, 200, 404, 500, 200];
+  for (const one of [...statuses.map((status) => site(status)), site(500, unprobed)]) {
+    await world.submit([one]);
+    t.is((await world.untilEnded(10_000)).state, 'deployed');
+  }
+});
+
+test('a broken site fails no release while a manager is older', async (t) => {
+  const world = t.context;
+  await world.deploy([site(200)]);
+  const [manager] = world.store.byKey('node', 'raft', 'member');
+  if (manager?.description === undefined) return t.fail();
+  const features = manager.description.features.filter((name) => name !== 'site-visits');
+  const description = { ...manager.description, features };
+  world.cluster.commit('test', [updateAction('node', { ...manager, description })]);
+  t.is((await world.deploy([site(500)])).state, 'deployed');
+});
