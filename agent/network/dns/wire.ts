@@ -27,6 +27,10 @@ export function isResponse(bytes: Uint8Array): boolean {
   return ((bytes[2] ?? 0) & 0x80) !== 0;
 }
 
+export function hasAnswers(bytes: Uint8Array): boolean {
+  return (bytes[6] ?? 0) + (bytes[7] ?? 0) > 0;
+}
+
 /** Parses a message. Returns undefined if it is malformed. */
 export function readMessage(bytes: Uint8Array): MessageInfo | undefined {
   if (bytes.length < HEADER_BYTES) return undefined;

@@ -12,6 +12,7 @@ import { sameValue } from '../../../../shared/model/equal.ts';
 import { joinHostPort, splitHostPort } from '../../../../shared/model/network/host-port.ts';
 import { checkMeshPort } from '../../../../shared/model/network/mesh.ts';
 import { memoryBytesOf } from '../../../../shared/model/node/size.ts';
+import { isOneOff } from '../../../../shared/model/service/one-off.ts';
 import { isGuarded } from '../../../../shared/model/service/port-conflicts.ts';
 import { mountsDerivedVolume } from '../../../../shared/model/volume/unwritten.ts';
 import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identity.ts';
@@ -34,6 +35,7 @@ import { cpuDemandMs } from '../../../host/process/io/cpu-demand.ts';
 import { outdatedProcesses } from '../../../host/process/io/outdated-processes.ts';
 import type { PeerSignature } from '../../../image/peers/types.ts';
 import type { ImageTrust } from '../../../image/trust/image-trust.ts';
+import { FailedLookups } from '../../../network/dns/failed-lookups.ts';
 import { ListenerFollower } from '../../../network/host-listeners/follow.ts';
 import { hostCollisions, hostRoutes } from '../../../network/host-routes/io/host-routes.ts';
 import { enableTcpMtuProbing } from '../../../network/kernel/io/mtu-probing.ts';
@@ -331,6 +333,7 @@ export async function startMember(
       .catch((error) => log.error('cannot restart the membership', { error: messageOf(error) }));
   };
   let unwritten: NodeDescription['unwritten'];
+  const lookups: FailedLookups = new FailedLookups(clock, () => session.describe(description()));
   const description = () =>
     NodeDescription.fromPartial({
       ...host,
@@ -353,6 +356,7 @@ export async function startMember(
       imagePort: sharing.port,
       images: serviceImages.report,
       unwritten,
+      failedLookups: lookups.report,
       diskPressure: parts.disk.pressure,
       diskWarning: parts.disk.warning,
       maintenance: maintenance.report,
@@ -459,6 +463,10 @@ export async function startMember(
       driverTasks: csi.tasks,
       sendSamples: (samples) => session.sample(samples),
       peerListener: sharing.port ? { host: listening.host, port: sharing.port } : undefined,
+      onLookup: (taskId, name, isFound) => {
+        const task = tasks.task(taskId);
+        if (task !== undefined && !isOneOff(task)) lookups.add(task, name, isFound);
+      },
     },
   );
   const guardListeners = () => {
@@ -564,6 +572,7 @@ export async function startMember(
         }, signal),
         followVolumes(signal),
         followSizes(signal),
+        aborted(signal).then(() => lookups.close()),
         csi.follow(() => session.describe(description()), signal),
         replication.follow(() => session.describe(description()), signal),
       ]);

@@ -128,6 +128,7 @@ export function createTaskRuntime(
     driverTasks: DriverTasks;
     sendSamples: (samples: TaskSamples) => void;
     peerListener: PeerListener | undefined;
+    onLookup: (taskId: string, name: string, isFound: boolean) => void;
   }>,
 ) {
   const { flags } = parts;
@@ -143,6 +144,7 @@ export function createTaskRuntime(
     ports: parts.ports,
     rules: parts.rules,
     peerListener: managers?.peerListener,
+    onLookup: managers?.onLookup,
     localNames: (taskId, question) =>
       parts.containerNames.lookupShared(taskNamespace(taskId), question),
     log: log.with({ part: 'network' }),

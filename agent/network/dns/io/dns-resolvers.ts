@@ -23,6 +23,8 @@ export type DnsResolversOptions = Readonly<{
   dnsForwarders?: readonly string[] | undefined;
   /** The port of the upstream servers. Defaults to 53, and only tests change it. */
   dnsForwarderPort?: number | undefined;
+  /** Receives the result of each query for an IPv4 address. */
+  onLookup?: ((client: string, name: string, isFound: boolean) => void) | undefined;
 }>;
 
 type Resolver = Readonly<{
@@ -123,7 +125,7 @@ export class DnsResolvers {
   }
 
   #create(client: string, netnsPath: string): Omit<Resolver, 'inode'> {
-    const { clock, random, log } = this.#options;
+    const { clock, random, log, onLookup } = this.#options;
     const kinds = ['udp-listener', 'tcp-listener', 'netfilter', 'route'] as const;
     const [udp, tcp, netfilter, route] = openSockets(netnsPath, kinds, LISTENER);
     const container = { netnsPath, isLegacy: false };
@@ -132,6 +134,7 @@ export class DnsResolvers {
       names: this.#names,
       forwarder: this.#forwarder,
       upstreamsOf: (answer) => containerUpstreams(answer, container),
+      onLookup: onLookup && ((name, isFound) => onLookup(client, name, isFound)),
       clock,
       random,
       log,

@@ -11,7 +11,7 @@ import type { DnsAnswer, NameSource } from '../directory.ts';
 import type { ListenerPorts } from '../redirect.ts';
 import { encodeResponse } from '../response.ts';
 import type { Upstream } from '../upstreams.ts';
-import { errorMessage, isResponse, RCODE } from '../wire.ts';
+import { errorMessage, hasAnswers, isResponse, RCODE } from '../wire.ts';
 import type { DnsForwarder, ForwardRequest } from './dns-forwarder.ts';
 import { FrameReader, frame } from './dns-frames.ts';
 
@@ -33,6 +33,8 @@ export type DnsServerDeps = Readonly<{
   names: NameSource;
   forwarder: Pick<DnsForwarder, 'forward'>;
   upstreamsOf: (answer: Extract<DnsAnswer, { kind: 'forward' }>) => readonly Upstream[] | undefined;
+  /** Receives the result of each query for an IPv4 address. */
+  onLookup?: ((name: string, isFound: boolean) => void) | undefined;
   clock: Clock;
   random: Random;
   log: Log;
@@ -114,7 +116,7 @@ export class DnsServer {
   }
 
   async #respond(query: Uint8Array, transport: 'udp' | 'tcp'): Promise<Uint8Array | undefined> {
-    const { client, names, upstreamsOf, random } = this.#deps;
+    const { client, names, upstreamsOf, onLookup, random } = this.#deps;
     // Ignore messages that are DNS responses. Replying to one could start an endless exchange between two servers.
     if (isResponse(query)) return undefined;
     try {
@@ -125,8 +127,12 @@ export class DnsServer {
       const answer = names.lookup(client, question);
       if (answer.kind === 'forward') {
         const { signal } = this.#closing;
-        return await this.#forward({ query, transport, upstreams: upstreamsOf(answer), signal });
+        const upstreams = upstreamsOf(answer);
+        const response = await this.#forward({ query, transport, upstreams, signal });
+        if (question.type === 'A' && response) onLookup?.(question.name, hasAnswers(response));
+        return response;
       }
+      if (question.type === 'A') onLookup?.(question.name, answer.kind !== 'no-name');
       const opt = packet?.additionals?.find((each): each is OptAnswer => each.type === 'OPT');
       return encodeResponse(query, answer, { transport, ednsBytes: opt?.udpPayloadSize }, random);
     } catch (error) {
