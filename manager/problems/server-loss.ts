@@ -50,7 +50,7 @@ export type NodeLoss = Readonly<{
   doubts: readonly string[];
   /** The part of `doubts` that is about mounts. */
   dataDoubts: readonly string[];
-  /** The grade of the nodes that would receive its tasks. Undefined if it is unknown. */
+  /** The worst grade of the remaining nodes. Undefined if it is unknown. */
   memory: Readonly<{ grade: MemoryGrade; detail: string }> | undefined;
 }>;
 
@@ -159,7 +159,11 @@ export function nodeLossOf(
       ? ['its tasks could preempt others']
       : []),
   ];
-  const { grade = 'fits', detail = '' } = worstOf(fit?.shortages ?? []) ?? {};
+  // A node that receives no task can lack memory already.
+  const present = [...store.all('node')]
+    .filter((other) => other.id !== nodeId && !isDown(other))
+    .map((other) => check?.presentShortage(other));
+  const { grade = 'fits', detail = '' } = worstOf([...(fit?.shortages ?? []), ...present]) ?? {};
   return {
     services: stoppedBy(ties),
     data: [...new Map(data.map((one) => [one.name, one])).values()],

@@ -280,3 +280,9 @@ test('the answer for one node has its services, its unused volumes and the grade
   );
   t.is(loss.memory?.grade, 'may-not-fit');
 });
+
+test('the grade for one node includes a survivor that receives no task', async (t) => {
+  const store = await storeOf([service('web', 'bb')], { size: [400, 600] });
+  t.is(nodeLossOf(lossSourceOf(store), 'a').memory?.grade, 'may-not-fit');
+  t.is(nodeLossOf(lossSourceOf(store), 'b').memory?.grade, 'fits');
+});
