@@ -36,7 +36,7 @@ async function resync({ site, orders, uploads }: Scenario): Promise<string> {
   const [volume] = volumes;
   assert.ok(volume);
   await site.docker('node', 'update', '--availability', 'drain', secondary);
-  await waitFor('the new copy', () => onDevice(target, volume, 'pause-sync').then(() => true));
+  for (const each of volumes) await waitFor('the new copy', () => onDevice(target, each, 'pause-sync').then(() => true));
   const progress = async () =>
     (await site.copyStates(volume.name)).find(({ Resync }) => Resync?.RemainingBytes);
   const { Disk, Resync } = await waitFor('the progress of the resync', progress);
@@ -61,7 +61,7 @@ async function resync({ site, orders, uploads }: Scenario): Promise<string> {
     /cannot promote.*inconsistent/,
   );
   await guests('boot', primary);
-  await onDevice(target, volume, 'resume-sync');
+  for (const each of volumes) await onDevice(target, each, 'resume-sync');
   await Promise.all([orders.resumed(), uploads.resumed()]);
   await site.docker('node', 'update', '--availability', 'active', secondary);
   await site.redundant();
