@@ -6,6 +6,7 @@ import { isRedundant } from '../../../../shared/replication/record.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
+import { canGrowAlone, growingNodes } from './degraded-growth.ts';
 import { freeBytes } from './placement.ts';
 import { MAX_SIZE_BYTES, MIN_GROWTH } from './records.ts';
 
@@ -15,7 +16,7 @@ export type GrowthObstacle = Readonly<{ reason: string; remedy: string }>;
 export function growthObstacle(view: ReadView, volume: Volume): GrowthObstacle | undefined {
   const { spec, replication: record } = volume;
   if (spec === undefined || record === undefined) return undefined;
-  const { sizeBytes, capacityBytes, copies } = record;
+  const { sizeBytes, capacityBytes } = record;
   if (capacityBytes < sizeBytes) return unfinishedGrowth(view, volume, record);
   if (sizeBytes >= MAX_SIZE_BYTES)
     return { reason: 'it has the maximum size', remedy: 'move data to another volume' };
@@ -26,9 +27,8 @@ export function growthObstacle(view: ReadView, volume: Volume): GrowthObstacle |
       remedy: 'raise its limit under x-replicate and deploy again',
     };
   }
-  const full = copies
-    .flatMap((id) => view.get('node', id) ?? [])
-    .filter((node) => freeBytes(view, node, spec) < MIN_GROWTH);
+  const nodes = growingNodes(view, record);
+  const full = nodes.filter((node) => freeBytes(view, node, spec) < MIN_GROWTH);
   const running = full.filter((node) => !isDown(node));
   const hosts = (running.length > 0 ? running : full)
     .map(({ id }) => hostnameOf(view, id))
@@ -46,15 +46,18 @@ function unfinishedGrowth(
   record: Replication,
 ): GrowthObstacle {
   const reason = `its growth to ${formatBinarySize(record.sizeBytes)} has not finished${problem && ` (${problem})`}`;
-  const failing = record.copies.find((id) => id in record.errors);
-  const lost = record.copies.find((id) => isDown(view.get('node', id)));
+  const isAlone = canGrowAlone(view, record);
+  const needed = isAlone ? record.current : record.copies;
+  const failing = needed.find((id) => id in record.errors);
+  const lost = needed.find((id) => isDown(view.get('node', id)));
   if (failing !== undefined)
     return { reason, remedy: `fix the error on ${hostnameOf(view, failing)}` };
   if (lost !== undefined) return { reason, remedy: `start ${hostnameOf(view, lost)}` };
   return {
     reason,
-    remedy: isRedundant(record)
-      ? 'wait until the space has been added'
-      : 'let the second copy catch up',
+    remedy:
+      isAlone || isRedundant(record)
+        ? 'wait until the space has been added'
+        : 'let the second copy catch up',
   };
 }

@@ -455,7 +455,7 @@ test('a volume grows without a lost copy, unless that node or a manager is older
     { others: [withFeatures(small), manager], sizeBytes: 2 * GIB, deviceBytes: undefined },
   ];
   for (const { others, ...expected } of cases) {
-    const { write, volume, record, propose, claim, down } = await start(t, [
+    const { store, write, volume, record, propose, claim, down } = await start(t, [
       withFeatures(node('a')),
       ...others,
     ]);
@@ -468,6 +468,8 @@ test('a volume grows without a lost copy, unless that node or a manager is older
     await write(updateAction('volume', { ...volume(), spec, replication: { ...record(), usage } }));
     await propose('a', 'extended');
     t.like(record(), expected);
+    const remedy = expected.deviceBytes ? 'wait until the space has been added' : 'start b';
+    t.like(growthObstacle(store, volume()), { remedy });
   }
 });
 
