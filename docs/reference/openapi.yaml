@@ -4218,6 +4218,41 @@ paths:
                   - Digest
         default:
           $ref: '#/components/responses/Error'
+  /images/{name}/files:
+    get:
+      operationId: ImageFiles
+      tags:
+        - Images
+      summary: Find files in an image by their names
+      description: The search reads at most 10,000 entries, and omits the directories of packages.
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      parameters:
+        - name: name
+          in: path
+          description: Name or ID of the image. The name can contain slashes.
+          required: true
+          schema:
+            type: string
+        - name: name
+          in: query
+          description: Up to 20 file names.
+          required: true
+          schema:
+            type: array
+            items:
+              type: string
+      responses:
+        '200':
+          description: The files.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/ImageFiles'
+        default:
+          $ref: '#/components/responses/Error'
   /images/{name}/sbom:
     get:
       operationId: ImageSbom
@@ -5483,6 +5518,13 @@ paths:
           required: true
           schema:
             type: string
+        - name: ready
+          in: query
+          description: Omit the files that were last changed before this Unix time in milliseconds, but only within two minutes after the start.
+          required: false
+          schema:
+            type: integer
+            format: int64
       responses:
         '200':
           description: The directories.
@@ -5490,6 +5532,33 @@ paths:
             application/json:
               schema:
                 $ref: '#/components/schemas/WrittenFiles'
+        default:
+          $ref: '#/components/responses/Error'
+  /containers/{id}/hidden-files:
+    get:
+      operationId: ContainerHiddenFiles
+      tags:
+        - Host
+      summary: List the files of a container's image that its mounts hide
+      description: The search reads at most 2,000 entries and 32 MiB for each mount, and compares files above 4 MiB by size. A manager also reaches tasks on other nodes.
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      parameters:
+        - name: id
+          in: path
+          description: ID or name of the container.
+          required: true
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The mounts.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/HiddenFiles'
         default:
           $ref: '#/components/responses/Error'
   /containers/{id}/ports/{port}:
@@ -8015,6 +8084,11 @@ components:
             Importing:
               description: True while the task has new data, and has not listened on a TCP port yet.
               type: boolean
+            IncompleteData:
+              description: The targets of the mounts that were empty, if the task has failed during its first writes to them.
+              type: array
+              items:
+                type: string
             ClosedTargets:
               description: The targets of the published TCP ports, if the task has no route and listens on none of them.
               type: object
@@ -8975,6 +9049,28 @@ components:
       required:
         - ID
         - Reference
+    ImageFiles:
+      description: The response of `GET /images/{name}/files`.
+      type: object
+      properties:
+        Files:
+          type: array
+          items:
+            type: object
+            properties:
+              Path:
+                type: string
+              SizeBytes:
+                type: number
+            required:
+              - Path
+              - SizeBytes
+        Complete:
+          description: False if the search has reached its limit, so that further files can exist.
+          type: boolean
+      required:
+        - Files
+        - Complete
     VolumeOverview:
       type: object
       properties:
@@ -9292,6 +9388,43 @@ components:
         - Directories
         - Volumes
         - Complete
+    HiddenFiles:
+      description: The response of `GET /containers/{id}/hidden-files`. Logs, caches and temporary files are omitted.
+      type: object
+      properties:
+        Mounts:
+          description: At most 8 of the mounts that cover a directory of the image.
+          type: array
+          items:
+            type: object
+            properties:
+              Target:
+                type: string
+              HasWorkingDirectory:
+                type: boolean
+              Files:
+                description: The image's files that the mount lacks or has with other content. `Version` changes with the image's content, and is 0 for a whole directory.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    Path:
+                      type: string
+                    Version:
+                      type: number
+                  required:
+                    - Path
+                    - Version
+              SearchedDepth:
+                description: Set if the search has reached its limit. It is the number of levels below `Target` that were searched completely.
+                type: number
+            required:
+              - Target
+              - HasWorkingDirectory
+              - Files
+      required:
+        - Mounts
+      additionalProperties: false
     ReleaseService:
       type: object
       properties:

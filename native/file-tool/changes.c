@@ -41,8 +41,7 @@ static bool is_whiteout(const struct stat *s) {
   return S_ISCHR(s->st_mode) && s->st_rdev == 0;
 }
 
-/* Returns the index of the topmost lower layer that contains `name`, or -1 if none does or it is a whiteout. */
-static int find_lower(const int *lower, int count, const char *name, struct stat *s) {
+int find_lower(const int *lower, int count, const char *name, struct stat *s) {
   for (int i = 0; i < count; i++) {
     if (lower[i] < 0 || fstatat(lower[i], name, s, AT_SYMLINK_NOFOLLOW) != 0) continue;
     return is_whiteout(s) ? -1 : i;
@@ -53,6 +52,20 @@ static int find_lower(const int *lower, int count, const char *name, struct stat
 static bool is_opaque(int folder) {
   char value[4];
   return fgetxattr(folder, "trusted.overlay.opaque", value, sizeof value) == 1 && value[0] == 'y';
+}
+
+int open_lower(const int *lower, int layers, const char *name, int **result) {
+  int *below = malloc(sizeof *below * (size_t)(layers + 1)), count = 0;
+  if (below == NULL) fail(FAILED, "out of memory");
+  for (int i = 0; i < layers; i++) {
+    struct stat each;
+    if (lower[i] < 0 || fstatat(lower[i], name, &each, AT_SYMLINK_NOFOLLOW) != 0) continue;
+    if (!S_ISDIR(each.st_mode)) break; /* A non-directory hides all lower layers. */
+    below[count] = openat(lower[i], name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (below[count] >= 0 && is_opaque(below[count++])) break;
+  }
+  *result = below;
+  return count;
 }
 
 static bool same_capability(int upper, int lower, const char *name) {
@@ -112,10 +125,10 @@ static void list_hidden(struct dirent **names, int count, const int *lower, int 
   path[length] = 0;
 }
 
-static bool is_skipped(const char *name) {
-  for (const char *at = skipped_directories; *at != 0;) {
+bool is_listed_in(const char *list, const char *whole, const char *name) {
+  for (const char *at = list; *at != 0;) {
     size_t length = strcspn(at, ":");
-    const char *subject = *at == '/' ? path : name;
+    const char *subject = *at == '/' ? whole : name;
     if (strlen(subject) == length && strncasecmp(subject, at, length) == 0) return true;
     at += length + (at[length] == ':');
   }
@@ -146,7 +159,7 @@ static void look(int upper, const int *lower, int layers, const char *name) {
   bool is_listed = false;
   if (skipped_directories != NULL) {
     if (S_ISREG(s.st_mode)) list_content(&s, found < 0 ? NULL : &before);
-    else if (is_skipped(name)) return;
+    else if (is_listed_in(skipped_directories, path, name)) return;
   } else if (found < 0 ? !is_own() : !is_same(&s, &before) || (S_ISREG(s.st_mode) && !same_capability(upper, lower[found], name))) {
     list(found < 0 ? 'A' : 'C');
     is_listed = true;
@@ -154,15 +167,8 @@ static void look(int upper, const int *lower, int layers, const char *name) {
   if (!S_ISDIR(s.st_mode)) return;
   int folder = openat(upper, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   if (folder < 0) return;
-  int *below = malloc(sizeof *below * (size_t)(layers + 1)), count = 0;
-  if (below == NULL || depth == MOST_DEPTH) fail(FAILED, "%s: directories are nested too deeply", path);
-  for (int i = found; i >= 0 && i < layers; i++) {
-    struct stat each;
-    if (lower[i] < 0 || fstatat(lower[i], name, &each, AT_SYMLINK_NOFOLLOW) != 0) continue;
-    if (!S_ISDIR(each.st_mode)) break; /* A non-directory hides all lower layers. */
-    below[count] = openat(lower[i], name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    if (below[count] >= 0 && is_opaque(below[count++])) break;
-  }
+  if (depth == MOST_DEPTH) fail(FAILED, "%s: directories are nested too deeply", path);
+  int *below, count = found < 0 ? open_lower(lower, 0, name, &below) : open_lower(lower + found, layers - found, name, &below);
   levels[depth++] = (struct level){strlen(path), is_listed};
   walk(folder, below, count);
   depth--;
@@ -185,13 +191,18 @@ static void walk(int upper, const int *lower, int layers) {
   free_list(names, count);
 }
 
-void list_changes(int count, char **layers) {
+int *open_layers(int count, char **layers) {
   int *folders = malloc(sizeof *folders * (size_t)count);
   for (int i = 0; folders != NULL && i < count; i++) {
     folders[i] = open(layers[i], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (folders[i] < 0) fail_at(layers[i]);
   }
   if (folders == NULL) fail(FAILED, "out of memory");
+  return folders;
+}
+
+void list_changes(int count, char **layers) {
+  int *folders = open_layers(count, layers);
   walk(folders[0], folders + 1, count - 1);
 }
 

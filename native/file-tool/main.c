@@ -11,6 +11,11 @@
  *                                  Prints the size, the ctime in ms, the path and a zero byte for each regular file whose
  *                                  content is new. SKIP has the names or paths of directories to omit, separated by colons.
  *                                  A further zero byte follows unless the search has stopped after MAX entries.
+ *   hidden MAX SKIP ROOT PATH LOWER...
+ *                                  Prints a version, the path and a zero byte for each file of the layers below PATH that ROOT
+ *                                  lacks or has with other content. A missing directory has the version 0 (image-files.c).
+ *   named MAX SKIP NAMES LOWER...  Prints the size, the path and a zero byte for each file of the layers that has one of the
+ *                                  NAMES, which are separated by slashes (image-files.c).
  *   mount ROOT SOURCE PATH ro|rw   Bind-mounts the host path SOURCE at PATH, which is created if necessary.
  *   limit BYTES PROJECT FOLDER...  Limits the combined size of new directories (limit.c).
  *   find ROOT BYTES                Prints the files that match the patterns on stdin, with their contents if they have at
@@ -92,6 +97,10 @@ int file_tool_main(int argc, char **argv) {
     list_changes(argc - 2, argv + 2);
   } else if (strcmp(what, "written") == 0 && argc > 4) {
     list_written(atol(argv[2]), argv[3], argc - 4, argv + 4);
+  } else if (strcmp(what, "hidden") == 0 && argc > 6) {
+    list_hidden_files(atol(argv[2]), argv[3], argv[4], argv[5], argc - 6, argv + 6);
+  } else if (strcmp(what, "named") == 0 && argc > 5) {
+    list_named(atol(argv[2]), argv[3], argv[4], argc - 5, argv + 5);
   } else if (strcmp(what, "mount") == 0 && argc == 6) {
     mount_at(argv[2], argv[3], argv[4], strcmp(argv[5], "ro") == 0);
   } else if (strcmp(what, "limit") == 0 && argc > 4) {

@@ -73,6 +73,16 @@ void unpack(const char *path, bool keep_kinds, const char *owner);
 void unpack_volume(const char *path);
 void list_changes(int count, char **layers);
 void list_written(long max_entries, const char *skipped, int count, char **layers);
+/* Opens the directories of layers. The caller frees the result. */
+int *open_layers(int count, char **layers);
+/* Returns the index of the topmost lower layer that contains `name`, or -1 if none does or it is a whiteout. */
+int find_lower(const int *lower, int count, const char *name, struct stat *s);
+/* Opens the directory `name` in the layers that contribute to it, and returns their number. The caller frees `result`. */
+int open_lower(const int *lower, int layers, const char *name, int **result);
+/* Reports whether a list, which is separated by colons, has the name or the whole path of a directory. */
+bool is_listed_in(const char *list, const char *whole, const char *name);
+void list_hidden_files(long max_entries, const char *skip, const char *container, const char *target, int count, char **layers);
+void list_named(long max_entries, const char *skip, char *names, int count, char **layers);
 void mount_at(const char *root, const char *source, const char *path, bool is_read_only);
 /* `number` is the quota project ID. */
 void limit_folders(const char *size, const char *number, int count, char **folders);

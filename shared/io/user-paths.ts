@@ -144,3 +144,21 @@ function fileError(result: ProgramResult): Error {
   const message = result.stderr.trim() || exitReason(result);
   return Object.assign(new Error(message), { code: errorCodeOf(result) });
 }
+
+/** Reports whether a file in the top four levels of a directory was modified after a time. Names can be excluded by patterns. */
+export async function hasNewerFile(
+  path: string,
+  sinceMs: number,
+  excluded: readonly string[],
+  options?: PathOptions,
+): Promise<boolean> {
+  const tests = [
+    '-type',
+    'f',
+    '-newermt',
+    `@${sinceMs / 1000}`,
+    ...excluded.flatMap((name) => ['!', '-name', name]),
+  ];
+  const args = ['-H', path, '-maxdepth', '4', '-ignore_readdir_race', ...tests, '-print', '-quit'];
+  return (await outputOf(path, 'find', args, options)) !== '';
+}

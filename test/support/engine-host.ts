@@ -403,6 +403,7 @@ export class EngineHost {
       },
       images: this.images,
       packages: {
+        files: async () => ({ Files: [], Complete: true }),
         document: async ({ id: imageId }, name) =>
           spdxDocument({ name, imageId, createdAtMs: 0, uuid: 'u' }, this.inventory),
       },

@@ -46,7 +46,7 @@ export type EngineDeps = Readonly<{
   people: (caller: Caller) => UserAdministration;
   images: Images;
   /** Lists the packages installed in images. */
-  packages: Pick<ImagePackages, 'document'>;
+  packages: Pick<ImagePackages, 'document' | 'files'>;
   /** Handles image signatures. */
   trust: ImageTrust;
   runtime: Runtime;

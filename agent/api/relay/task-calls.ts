@@ -10,6 +10,7 @@ export const TASK_CALLS: Readonly<Record<string, string>> = {
   'GET /containers/{id}/stats': '',
   'GET /containers/{id}/changes': '',
   'GET /containers/{id}/written-files': '',
+  'GET /containers/{id}/hidden-files': '',
   'POST /containers/{id}/wait': '',
   'POST /containers/{id}/resize': '',
   'HEAD /containers/{id}/archive': '',

@@ -1,6 +1,7 @@
 import { driverServiceOf } from '../../../shared/csi/driver-labels.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { usesHostNetwork } from '../../../shared/model/network/host-network.ts';
+import { hostnamePrefix } from '../../../shared/model/service/hostname.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { expand } from '../../../shared/template/expand.ts';
@@ -29,7 +30,7 @@ export function hostnameOf(task: Task, host: HostFacts, containerId: string): st
  * the hostname, so the result for a given service and slot must never change.
  */
 function slotHostname({ serviceName, slot, nodeId }: Task): string {
-  const service = serviceName.toLowerCase().replace(/[^a-z0-9]/g, '-');
+  const service = hostnamePrefix(serviceName);
   const suffix = slot > 0 ? `-${slot}` : `-${nodeId.slice(0, SHORT_ID_CHARS)}`;
   if (service.length + suffix.length <= MAX_HOSTNAME_CHARS) return service + suffix;
   const tail = `-${hash32(serviceName, 0).toString(16)}${suffix}`;

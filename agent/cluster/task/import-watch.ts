@@ -8,25 +8,42 @@ import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
 import { usesHostNetwork } from '../../../shared/model/network/host-network.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { partitionPolicyOf } from '../../../shared/model/service/partition.ts';
+import { isWithin } from '../../../shared/model/volume/bind-paths.ts';
 import { writtenMounts } from '../../../shared/model/volume/incomplete-data.ts';
-import type { ContainerConfig } from '../../containers/runtime/types.ts';
+import type { ContainerConfig, Runtime } from '../../containers/runtime/types.ts';
 import { isTcp, type ReadPorts, withProtocol } from './listening.ts';
 
 /** Reports whether a directory of the host is missing or has no content. Never rejects. */
 export type IsEmpty = (path: string) => Promise<boolean>;
 
+export type WriteDeps = Readonly<{
+  runtime: Pick<Runtime, 'list' | 'processes'>;
+  /** Reports whether a directory of the host has a file that was modified after a time, except for `SCRATCH_FILES`. */
+  hasNewFiles: (path: string, sinceMs: number) => Promise<boolean>;
+  /** Returns the paths in its container that a process has opened for writing. Never rejects. */
+  openFiles: (pid: number) => Promise<readonly string[]>;
+}>;
+
+/** The endings of files that are no data. */
+export const SCRATCH_FILES = ['.log', '.pid', '.lock', '.pyc'];
+const MAX_PROCESSES = 32;
+/** Open files change, so the search for writes is repeated for this long before `FIRST_WRITE_MS`. */
+const SEARCH_MS = 5_000;
 /** A process that has written nothing by then is not importing. It is often a worker that has the image of a server. */
 const FIRST_WRITE_MS = 30_000;
 const POLL_INTERVALS = { firstMs: 50, lastMs: 1_000 };
+
+export function canInitializeData(task: Task): boolean {
+  return hasComposeLifecycle(task.serviceLabels) && !runsToCompletion(task);
+}
 
 /**
  * Returns the TCP ports by which a task shows that its import has ended, or none if its stop never waits. The policy
  * `stop-after` promises that a task has stopped at a certain time.
  */
 export function importPorts(task: Task, exposed: readonly string[]): string[] {
-  const { serviceLabels: labels } = task;
-  if (!hasComposeLifecycle(labels) || runsToCompletion(task)) return [];
-  return partitionPolicyOf(labels).kind === 'stop-after'
+  if (!canInitializeData(task)) return [];
+  return partitionPolicyOf(task.serviceLabels).kind === 'stop-after'
     ? []
     : exposed.map(withProtocol).filter(isTcp);
 }
@@ -47,13 +64,48 @@ export async function newDataPaths(
   return paths.filter((_, index) => results[index]);
 }
 
+/**
+ * Returns the targets of the new data that a container itself has written to. If another container can have written there,
+ * only a file that the container has open shows that. Files from the image keep their older times.
+ */
+export async function ownWrites(config: ContainerConfig, deps: WriteDeps): Promise<string[]> {
+  const { id, createdAtMs, newDataPaths: paths = [] } = config;
+  const writable = ({ mounts }: ContainerConfig) =>
+    mounts.flatMap((mount) =>
+      (mount.type === 'volume' || mount.type === 'bind') && !mount.readOnly ? mount : [],
+    );
+  const others = (await deps.runtime.list())
+    .filter(
+      ({ config, state }) =>
+        config.id !== id && (state.pid > 0 || state.finishedAtMs > createdAtMs),
+    )
+    .flatMap(({ config }) => writable(config));
+  const isOpen = async (target: string) => {
+    const pids = await deps.runtime.processes(id).catch(() => []);
+    const files = (await Promise.all(pids.slice(0, MAX_PROCESSES).map(deps.openFiles))).flat();
+    return files.some(
+      (file) => isWithin(target, file) && !SCRATCH_FILES.some((end) => file.endsWith(end)),
+    );
+  };
+  const written = writable(config)
+    .filter(({ source }) => paths.includes(source))
+    .map(async ({ source, target }) => {
+      const isShared = others.some(
+        (other) => isWithin(other.source, source) || isWithin(source, other.source),
+      );
+      return (await (isShared ? isOpen(target) : deps.hasNewFiles(source, createdAtMs)))
+        ? target
+        : [];
+    });
+  return (await Promise.all(written)).flat();
+}
+
 type Options = Readonly<{
   task: Task;
   ports: readonly string[];
-  /** The result of `newDataPaths`. */
-  paths: readonly string[];
   readPorts: ReadPorts;
-  isEmpty: IsEmpty;
+  /** Reports whether the process itself has written to its new data. */
+  isWriting: () => Promise<boolean>;
   clock: Clock;
   /** How long the process has already been running. */
   ranMs: number;
@@ -66,7 +118,7 @@ type Options = Readonly<{
  * can be configured for a port that its image does not expose, so any TCP port of the task's own network counts.
  */
 export async function untilImported(options: Options): Promise<boolean> {
-  const { task, ports, paths, readPorts, isEmpty, clock, signal } = options;
+  const { task, ports, readPorts, isWriting, clock, signal } = options;
   const startedAtMs = clock.monotonicMs() - options.ranMs;
   const counts = (port: string) =>
     usesHostNetwork(task.spec) ? ports.includes(port) : isTcp(port);
@@ -75,10 +127,8 @@ export async function untilImported(options: Options): Promise<boolean> {
     if ([...(await readPorts())].some(counts)) return true;
     const ranMs = clock.monotonicMs() - startedAtMs;
     if (ranMs >= MAX_IMPORT_MS) break;
-    if (!hasWritten && ranMs >= FIRST_WRITE_MS) {
-      if ((await Promise.all(paths.map(isEmpty))).every(Boolean)) break;
-      hasWritten = true;
-    }
+    if (ranMs >= FIRST_WRITE_MS - SEARCH_MS) hasWritten ||= await isWriting();
+    if (!hasWritten && ranMs >= FIRST_WRITE_MS) break;
     await sleepOrAbort(clock, doubledMs(polls, POLL_INTERVALS), signal);
   }
   return false;

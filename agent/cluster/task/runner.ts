@@ -349,6 +349,7 @@ export class TaskRunner {
       own ?? (portProblem ? { code: 'port-closed', text: portProblem } : undefined);
     const atMs = this.#reportTime(state);
     const importing = !isTerminal(state) && this.#process?.isImporting === true;
+    const interrupted = this.#process?.interruptedWrites ?? [];
     this.#lastReport = { report, portProblem, importing, atMs };
     const { id, hostname, ports } = this.#container;
     this.#deps.report(this.#task.id, {
@@ -359,6 +360,7 @@ export class TaskRunner {
       ports: [...ports],
       healthy,
       ...(importing && { importing }),
+      ...(interrupted.length > 0 && { incompleteData: { paths: [...interrupted] } }),
       ...(state === TaskState.RUNNING && this.#process?.isUnchecked && { unchecked: true }),
       ...(healthy && this.#process?.isSilent && { silent: true }),
       ...(finding?.kind === 'route' && { closedPorts: finding.closed }),

@@ -52,7 +52,7 @@ import {
 } from './container-config.ts';
 import { withContainerOptions } from './container-options.ts';
 import type { DriverSecrets } from './driver-secrets.ts';
-import { type IsEmpty, importPorts, newDataPaths } from './import-watch.ts';
+import { canInitializeData, type IsEmpty, newDataPaths } from './import-watch.ts';
 import { type Note, Preparation } from './preparation.ts';
 import { priorityOf } from './priority.ts';
 import {
@@ -223,8 +223,7 @@ export class TaskContainer {
       const own = await this.#joinNetwork(withContainerOptions(plain, task), steps);
       const packed = (await deps.driverTasks?.prepare(task, own)) ?? own;
       const { config: unpacked, contents } = await this.#unpack(packed, files, steps);
-      const canImport = importPorts(task, image.config.exposedPorts).length > 0;
-      const paths = canImport ? await newDataPaths(task, unpacked, deps.isEmpty) : [];
+      const paths = canInitializeData(task) ? await newDataPaths(task, unpacked, deps.isEmpty) : [];
       const config = paths.length > 0 ? { ...unpacked, newDataPaths: paths } : unpacked;
       signal.throwIfAborted();
       this.#id = id;

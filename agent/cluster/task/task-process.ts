@@ -1,10 +1,14 @@
 import { aborted } from '../../../shared/async/abort.ts';
 import { within } from '../../../shared/async/within.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
-import { isShoalError } from '../../../shared/errors.ts';
+import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import { type Healthcheck, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
-import { remainingGraceMs, stopGraceMs } from '../../../shared/model/http/stop-time.ts';
+import {
+  MAX_IMPORT_MS,
+  remainingGraceMs,
+  stopGraceMs,
+} from '../../../shared/model/http/stop-time.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { incompleteDataText } from '../../../shared/model/volume/incomplete-data.ts';
 import type { Diagnosis } from '../../../shared/reasons/codes.ts';
@@ -12,12 +16,12 @@ import { monitorHealth } from '../../containers/common/health.ts';
 import type { HealthStore } from '../../containers/common/health-store.ts';
 import { type Outcome, stopContainer } from '../../containers/common/stop-container.ts';
 import { withImageHealthcheck } from '../../containers/runtime/spec/image-defaults.ts';
-import type { Runtime } from '../../containers/runtime/types.ts';
+import type { ContainerConfig, Runtime } from '../../containers/runtime/types.ts';
 import type { Images } from '../../image/types.ts';
 import { containerSpec } from './container-config.ts';
 import type { Drain } from './drain.ts';
 import { type Evidence, type FailedProbe, withProbe } from './health-diagnosis.ts';
-import { type IsEmpty, importPorts, untilImported } from './import-watch.ts';
+import { importPorts, ownWrites, untilImported, type WriteDeps } from './import-watch.ts';
 import { expectedPorts, type ReadPendingInput, type ReadPorts, untilReady } from './listening.ts';
 import type { LoadBalancerSync } from './load-balancer-sync.ts';
 import { type PortFinding, PortWatch } from './port-watch.ts';
@@ -32,7 +36,8 @@ export type TaskProcessDeps = Readonly<{
   health: HealthStore;
   portReader: (pid: number) => ReadPorts;
   pendingInput: ReadPendingInput;
-  isEmpty: IsEmpty;
+  hasNewFiles: WriteDeps['hasNewFiles'];
+  openFiles: WriteDeps['openFiles'];
   ignoresSignal?: (pid: number, signal: number) => boolean;
   /** Reports whether a service has a ready task. */
   hasBackend?: (serviceId: string) => boolean;
@@ -87,6 +92,9 @@ export class TaskProcess {
   #isUnchecked = false;
   /** Set while the process may be importing its new data. `ended` resolves to whether it listens afterwards. */
   #dataImport: Readonly<{ ports: readonly string[]; ended: Promise<boolean> }> | undefined;
+  /** Reports whether the process may still be filling its new data. That ends when it listens or, without a port, is healthy. */
+  #isInitializing = () => false;
+  #interruptedWrites: readonly string[] = [];
 
   constructor(deps: TaskProcessDeps, options: TaskProcessOptions) {
     this.#deps = deps;
@@ -106,6 +114,11 @@ export class TaskProcess {
 
   get isImporting(): boolean {
     return this.#dataImport !== undefined;
+  }
+
+  /** The targets of the empty mounts that the process was filling when it failed. */
+  get interruptedWrites(): readonly string[] {
+    return this.#interruptedWrites;
   }
 
   get portFinding(): PortFinding | undefined {
@@ -167,8 +180,8 @@ export class TaskProcess {
     const config = (await runtime.get(containerId))?.config;
     const image = config && (await this.#deps.images.get(config.imageId))?.config;
     const readPorts = portReader(pid);
-    const paths = config?.newDataPaths ?? [];
-    this.#watchImport(paths, image?.exposedPorts ?? [], readPorts, uptimeMs);
+    if (config?.newDataPaths)
+      this.#watchImport(config, image?.exposedPorts ?? [], readPorts, uptimeMs);
     const portWatch = new PortWatch({
       task,
       readPorts,
@@ -265,33 +278,48 @@ export class TaskProcess {
       unhealthy,
       this.#untilNetworkOwnerStops(signal),
     ]);
+    const hasFailed =
+      result.kind === 'exited' && result.outcome.exitCode !== 0 && !result.outcome.isHostShutdown;
+    if (hasFailed && config && this.#isInitializing())
+      this.#interruptedWrites = (await this.#ownWrites(config)) ?? [];
     const hasImported = result.kind === 'stop-requested' && (await this.#waitForImport());
     return hasImported ? { kind: 'stop-requested' } : result;
   }
 
+  /** Returns undefined if the writes are unknown. */
+  #ownWrites(config: ContainerConfig): Promise<string[] | undefined> {
+    return ownWrites(config, this.#deps).catch((error: unknown) => {
+      this.#deps.log.warn('cannot check the writes of a task', { error: messageOf(error) });
+      return undefined;
+    });
+  }
+
   #watchImport(
-    paths: readonly string[],
+    config: ContainerConfig,
     exposed: readonly string[],
     readPorts: ReadPorts,
     ranMs: number,
   ): void {
-    const { isEmpty, clock } = this.#deps;
+    const { clock } = this.#deps;
     const task = this.#options.task();
-    const ports = paths.length > 0 ? importPorts(task, exposed) : [];
+    const ports = importPorts(task, exposed);
+    let isImported = false;
+    this.#isInitializing = () =>
+      ranMs < MAX_IMPORT_MS && !(ports.length > 0 ? isImported : this.#wasHealthy());
     if (ports.length === 0) return;
     const { signal } = this.#exited;
     const ended = untilImported({
       task,
       ports,
-      paths,
       readPorts,
-      isEmpty,
+      isWriting: async () => (await this.#ownWrites(config))?.length !== 0,
       clock,
       ranMs,
       signal,
     }).finally(() => {
       this.#dataImport = undefined;
-      if (!signal.aborted) this.#options.onImportEnded();
+      isImported = !signal.aborted;
+      if (isImported) this.#options.onImportEnded();
     });
     this.#dataImport = { ports, ended };
   }

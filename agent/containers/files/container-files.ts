@@ -1,18 +1,29 @@
+import type { HiddenFilesJson } from '../../../shared/docker/api/image-files.ts';
 import type { WrittenFilesJson } from '../../../shared/docker/api/written-files.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
+import { isWithin } from '../../../shared/model/volume/bind-paths.ts';
 import type { FileTool } from '../../host/file-tool/io/file-tool.ts';
 import { splitOnNul } from '../../host/file-tool/split-on-nul.ts';
-import { runningUserFiles } from '../runtime/spec/io/user-files.ts';
+import { resolveDirectoryIn, runningUserFiles } from '../runtime/spec/io/user-files.ts';
 import { resolveUser } from '../runtime/spec/user.ts';
 import type { ContainerConfig, Runtime } from '../runtime/types.ts';
 import { type Change, parseChanges } from './changes.ts';
 import { absolutePath, baseName } from './container-path.ts';
+import { parseImageSearch } from './image-search.ts';
 import type { ContainerLayers } from './io/container-layers.ts';
 import { syncContainerFiles } from './io/sync-files.ts';
 import { type PathStat, parsePathStat } from './path-stat.ts';
-import { MAX_SEARCHED_ENTRIES, SCRATCH_DIRECTORIES, summarizeWritten } from './written-files.ts';
+import {
+  GENERATED_DIRECTORIES,
+  isScratchFile,
+  MAX_SEARCHED_ENTRIES,
+  SCRATCH_DIRECTORIES,
+  summarizeWritten,
+} from './written-files.ts';
 
-const WRITTEN_TIMEOUT_MS = 5_000;
+const SEARCH_TIMEOUT_MS = 5_000;
+const MAX_COMPARED_MOUNTS = 8;
+const MAX_COMPARED_ENTRIES = 2_000;
 
 export type ContainerFilesOptions = Readonly<{
   runtime: Pick<Runtime, 'get' | 'withRoot'>;
@@ -107,21 +118,64 @@ export class ContainerFiles {
   }
 
   /** Returns the directories in which the container has written data outside its mounts. The work is bounded. */
-  async written(id: string, signal: AbortSignal): Promise<WrittenFilesJson> {
+  async written(id: string, signal: AbortSignal, readyAtMs = 0): Promise<WrittenFilesJson> {
     const container = await this.#runtime.get(id);
     if (container === undefined) throw new ShoalError('not-found', `No such container: ${id}`);
     const Volumes = container.config.mounts.flatMap((mount) =>
       mount.type === 'volume' && !mount.readOnly ? mount.target : [],
     );
-    const limits = [String(MAX_SEARCHED_ENTRIES), SCRATCH_DIRECTORIES.join(':')];
+    const skipped = [...SCRATCH_DIRECTORIES, ...GENERATED_DIRECTORIES];
+    const limits = [String(MAX_SEARCHED_ENTRIES), skipped.join(':')];
     const args = ['written', ...limits, ...(await this.#layers.directories(id))];
-    const late = AbortSignal.timeout(WRITTEN_TIMEOUT_MS);
-    const output = await this.#tool.read(args, AbortSignal.any([signal, late])).catch((error) => {
-      // An empty output is an incomplete result.
+    const output = await this.#search(args, signal, AbortSignal.timeout(SEARCH_TIMEOUT_MS));
+    return { ...summarizeWritten(output, container.state.startedAtMs, readyAtMs), Volumes };
+  }
+
+  /** Compares the mounts of a container with the directories of its image that they cover. The work is bounded. */
+  async hidden(id: string, signal: AbortSignal): Promise<HiddenFilesJson> {
+    const config = (await this.#runtime.get(id))?.config;
+    if (config === undefined) throw new ShoalError('not-found', `No such container: ${id}`);
+    const layers = (await this.#layers.directories(id)).slice(1);
+    const targets = [...config.mounts, ...config.files].map(({ target }) => absolutePath(target));
+    const covering = config.mounts
+      .filter(({ type }) => type === 'volume' || type === 'bind')
+      .map(({ target }) => absolutePath(target))
+      .flatMap((target) => {
+        const inside = resolveDirectoryIn(layers, target);
+        return inside ? { target, real: `/${inside}` } : [];
+      })
+      .slice(0, MAX_COMPARED_MOUNTS);
+    if (covering.length === 0) return { Mounts: [] };
+    const late = AbortSignal.timeout(SEARCH_TIMEOUT_MS);
+    const compare = async (root: string, { target, real }: (typeof covering)[number]) => {
+      const inner = targets.filter((other) => other !== target && isWithin(target, other));
+      const limits = [String(MAX_COMPARED_ENTRIES), [...SCRATCH_DIRECTORIES, ...inner].join(':')];
+      const args = ['hidden', ...limits, root, real, ...layers];
+      const { records, depth, isComplete } = parseImageSearch(
+        await this.#search(args, signal, late),
+      );
+      return {
+        Target: target,
+        HasWorkingDirectory: isWithin(target, config.workingDir || '/'),
+        Files: records
+          .map(({ path, value }) => ({ Path: target + path.slice(real.length), Version: value }))
+          .filter(({ Path }) => !isScratchFile(Path) && !inner.some((one) => isWithin(one, Path))),
+        ...(!isComplete && { SearchedDepth: depth }),
+      };
+    };
+    return this.#runtime.withRoot(id, async (root) => ({
+      Mounts: await Promise.all(covering.map((mount) => compare(root, mount))),
+    }));
+  }
+
+  /** Runs a search of the helper binary. If `late` aborts first, the output is empty, which is an incomplete result. */
+  async #search(args: readonly string[], signal: AbortSignal, late: AbortSignal): Promise<string> {
+    try {
+      return (await this.#tool.read(args, AbortSignal.any([signal, late]))).toString();
+    } catch (error) {
       if (late.aborted) return '';
       throw error;
-    });
-    return { ...summarizeWritten(output.toString(), container.state.startedAtMs), Volumes };
+    }
   }
 
   /**

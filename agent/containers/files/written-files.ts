@@ -7,27 +7,42 @@ export const SCRATCH_DIRECTORIES: readonly string[] = [
   ...['log', 'logs', '_logs', 'tmp', '.tmp', 'temp'],
   ...['cache', 'caches', '.cache', '__pycache__', '.npm'],
 ];
-const SCRATCH_FILE = /(\.log(\.[\d.-]+)?(\.gz)?|\.(pid|lock|tmp|pyc|cache)|\/\.[a-z]*sh_history)$/;
+/** Directories of installed packages and generated code, which a program creates again. */
+export const GENERATED_DIRECTORIES: readonly string[] = [
+  ...['node_modules', 'site-packages', 'dist-packages', '.yarn', '.pnpm-store', '.next', '.nuxt'],
+  ...['/var/lib/apt', '/var/lib/dpkg', '/var/lib/nginx', '/var/lib/php'],
+];
+const SCRATCH_FILE =
+  /(\.log(\.[\d.-]+)?(\.gz)?|\.(pid|lock|tmp|pyc|cache)|\/\.[a-z_]*history|\/celerybeat-schedule[^/]*|\/storage\/framework\/.*)$/;
+
+export const isScratchFile = (path: string): boolean => SCRATCH_FILE.test(path);
 
 /** Maximum number of directory entries that one search reads. */
 export const MAX_SEARCHED_ENTRIES = 10_000;
 /** An entrypoint generates configuration in /etc within this time, and does so again in each new container. */
 const STARTUP_MS = 10_000;
+/** Limits a client's `readyAtMs`, which is too late if the task has repeated its status. */
+const MAX_STARTUP_MS = 120_000;
 const MAX_DIRECTORIES = 10;
 
 type WrittenFile = Readonly<{ path: string; sizeBytes: number; changedAtMs: number }>;
 type Directory = WrittenFilesJson['Directories'][number];
 
-/** Summarizes the output of the `written` command of `native/file-tool`, for a container that started at `startedAtMs`. */
+/**
+ * Summarizes the output of the `written` command of `native/file-tool`, for a container that started at `startedAtMs`.
+ * It omits the files that were last changed before `readyAtMs`, because every start writes those.
+ */
 export function summarizeWritten(
   output: string,
   startedAtMs: number,
+  readyAtMs = 0,
 ): Omit<WrittenFilesJson, 'Volumes'> {
   const records = output.split('\0').slice(0, -1);
   const Complete = records.at(-1) === '';
   const files = records
     .filter((record) => record !== '')
     .map(parseRecord)
+    .filter(({ changedAtMs }) => changedAtMs >= Math.min(readyAtMs, startedAtMs + MAX_STARTUP_MS))
     .filter((file) => isData(file, startedAtMs));
   return { Directories: directoriesOf(files), Complete };
 }
@@ -43,7 +58,7 @@ function isData({ path, sizeBytes, changedAtMs }: WrittenFile, startedAtMs: numb
   // The runtime creates an empty file as the mount point of each mounted file.
   if (sizeBytes === 0 && changedAtMs <= startedAtMs) return false;
   if (path.startsWith('/etc/') && changedAtMs <= startedAtMs + STARTUP_MS) return false;
-  return !SCRATCH_FILE.test(path);
+  return !isScratchFile(path);
 }
 
 /** Counts each file towards the topmost directory that has a written file, and shortens the paths until few remain. */

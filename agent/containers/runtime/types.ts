@@ -226,7 +226,7 @@ export type ContainerConfig = Readonly<{
   network: ContainerNetwork;
   /** The container of another task whose network namespace, /etc/hosts and /etc/resolv.conf this task's container uses. */
   networkOwnerId?: string;
-  /** The sources of a task's data mounts that were empty when its container was created, if its stop waits for an import. */
+  /** The sources of a task's data mounts that were empty when its container was created. */
   newDataPaths?: readonly string[];
   /**
    * Published ports, for display only. The data plane does the publishing. Absent in containers from earlier versions.

@@ -190,6 +190,10 @@ export const DOCKER_ADDITIONS: Section = {
         'Importing?': boolean(
           'True while the task has new data, and has not listened on a TCP port yet.',
         ),
+        'IncompleteData?': array(
+          string(),
+          'The targets of the mounts that were empty, if the task has failed during its first writes to them.',
+        ),
         'ClosedTargets?': openObject(
           { Ports: array(integer()), ListensElsewhere: boolean('As in ClosedPorts.') },
           'The targets of the published TCP ports, if the task has no route and listens on none of them.',

@@ -1,6 +1,6 @@
 import { RAW_STREAM } from '../../../agent/api/http/http.ts';
 import { NO_CONTENT, returns, type Section } from './operation.ts';
-import { array, boolean, object, ref, string } from './schema.ts';
+import { array, boolean, integer, object, ref, string } from './schema.ts';
 
 const text = (description: string) => ({ description, type: 'text/plain', schema: string() });
 
@@ -49,7 +49,19 @@ export const HOST: Section = {
       summary: 'List the directories in which a container has written data outside its mounts',
       description:
         'The search reads at most 10,000 entries. A manager also reaches tasks on other nodes.',
+      query: {
+        'ready?': integer(
+          'Omit the files that were last changed before this Unix time in milliseconds, but only within two minutes after the start.',
+        ),
+      },
       responses: returns('The directories.', ref('WrittenFiles')),
+    },
+    'GET /containers/{id}/hidden-files': {
+      id: 'ContainerHiddenFiles',
+      summary: "List the files of a container's image that its mounts hide",
+      description:
+        'The search reads at most 2,000 entries and 32 MiB for each mount, and compares files above 4 MiB by size. A manager also reaches tasks on other nodes.',
+      responses: returns('The mounts.', ref('HiddenFiles')),
     },
     'GET /containers/{id}/ports/{port}': {
       id: 'ContainerConnect',

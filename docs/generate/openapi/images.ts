@@ -129,6 +129,14 @@ export const IMAGES: Section = {
       },
       responses: returns('The image has a valid signature.', object({ Digest: DIGEST })),
     },
+    'GET /images/{name*}/files': {
+      id: 'ImageFiles',
+      summary: 'Find files in an image by their names',
+      description:
+        'The search reads at most 10,000 entries, and omits the directories of packages.',
+      query: { name: array(string(), 'Up to 20 file names.') },
+      responses: returns('The files.', ref('ImageFiles')),
+    },
     'GET /images/{name*}/sbom': {
       id: 'ImageSbom',
       summary: 'List the packages that are installed in an image',

@@ -99,6 +99,8 @@ export type TaskJson = Readonly<{
     ContainerStatus?: Readonly<{ ContainerID?: string }>;
     /** Whether the task has new data, and has not listened on a TCP port yet. */
     Importing?: boolean;
+    /** The targets of the mounts that were empty, if the task has failed during its first writes to them. */
+    IncompleteData?: readonly string[];
   }> &
     ClosedPortFields;
 }>;

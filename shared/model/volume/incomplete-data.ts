@@ -20,3 +20,9 @@ export function incompleteDataText(
   const volumes = `${targets.length === 1 ? 'volume' : 'volumes'} at ${targets.join(', ')}`;
   return `stopped before it ${isImporting ? 'listened on its port' : 'was healthy'}, so its ${volumes} may be incomplete`;
 }
+
+/** Describes a task that has failed while it filled the empty mounts at `targets`. */
+export function failedFirstWritesText(targets: readonly string[]): string {
+  const volumes = `${targets.length === 1 ? 'volume' : 'volumes'} at ${targets.join(', ')}`;
+  return `has failed during its first writes to the empty ${volumes}, so the data there may be incomplete`;
+}

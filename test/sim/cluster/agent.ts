@@ -209,6 +209,8 @@ export class Agent {
       portReader: () => async () => new Set(['80/tcp']),
       pendingInput: async () => 'none',
       isEmpty: async () => false,
+      hasNewFiles: async () => false,
+      openFiles: async () => [],
       health: new HealthStore(),
       hostNames: async () => ({ resolvConf: '', hosts: '' }),
       host: { nodeId: hostname, hostname, architecture: 'x86_64', os: 'linux', address },

@@ -90,6 +90,7 @@ function statusJson(task: Task) {
     }),
     ...closedPortFields(status),
     ...(status?.importing && { Importing: true }),
+    ...(status?.incompleteData && { IncompleteData: status.incompleteData.paths }),
     PortStatus:
       status === undefined || status.ports.length === 0 || isTerminal(status.state)
         ? {}

@@ -36,6 +36,8 @@ type Deps = Pick<
 >;
 
 const SBOM_MS = 120_000;
+const FILES_MS = 3_000;
+const MAX_NAMES = 20;
 
 export function imageRoutes(deps: Deps): Route[] {
   return [
@@ -54,6 +56,7 @@ export function imageRoutes(deps: Deps): Route[] {
         ),
     ],
     ['GET /images/{name*}/sbom', (call) => sbom(deps, call)],
+    ['GET /images/{name*}/files', (call) => files(deps, call)],
     ['POST /images/{name*}/tag', (call) => tag(deps, call)],
     ['POST /images/{name*}/push', (call) => push(deps, call)],
     ['DELETE /images/{name*}', (call) => remove(deps, call)],
@@ -257,6 +260,23 @@ async function sbom(deps: Deps, { params, signal }: Call): Promise<Reply> {
   return json(
     await withDeadline(deps.clock, SBOM_MS, signal, (limited) =>
       deps.packages.document(image, name, limited),
+    ),
+  );
+}
+
+/** Finds files in an image by their names. Docker has no equivalent. */
+async function files(deps: Deps, { params, query, signal }: Call): Promise<Reply> {
+  const names = [...new Set(query.getAll('name'))];
+  if (
+    names.length === 0 ||
+    names.length > MAX_NAMES ||
+    !names.every((name) => /^[^/\0]{1,255}$/.test(name))
+  )
+    throw new HttpError(400, `name must be a file name, and must occur 1 to ${MAX_NAMES} times`);
+  const image = await deps.images.get(params.name ?? '');
+  return json(
+    await withDeadline(deps.clock, FILES_MS, signal, (limited) =>
+      deps.packages.files(image, names, limited),
     ),
   );
 }

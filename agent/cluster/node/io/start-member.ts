@@ -4,7 +4,7 @@ import { CSI_RELAY_PROTOCOL } from '../../../../shared/csi/io/relay-frames.ts';
 import { digestOfName } from '../../../../shared/docker/reference.ts';
 import { NANO_CPUS_PER_CPU } from '../../../../shared/docker/units.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
-import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { NodeDescription, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { listeningPorts } from '../../../../shared/io/listening-ports.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
@@ -453,7 +453,8 @@ export async function startMember(
     log,
     (taskId, status) => {
       session.report({ taskId, status });
-      if (mountsDerivedVolume(tasks.task(taskId)?.spec)) parts.unwrittenVolumes.wake();
+      if (mountsDerivedVolume(tasks.task(taskId)?.spec))
+        parts.unwrittenVolumes.wake(status.state === TaskState.READY);
     },
     {
       neighboursOf: (taskId) => sharing.neighboursOf(taskId),

@@ -4,7 +4,7 @@ import type { TaskSamples } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { NodeDescription, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { newHexId } from '../../../../shared/ids.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
-import { isEmptyUserDirectory } from '../../../../shared/io/user-paths.ts';
+import { hasNewerFile, isEmptyUserDirectory } from '../../../../shared/io/user-paths.ts';
 import type { Log } from '../../../../shared/log.ts';
 import {
   type AddressRanges,
@@ -51,8 +51,10 @@ import type { AgentFlags } from '../../../settings/flags.ts';
 import type { HostPaths } from '../../../settings/paths.ts';
 import { ProxyController, type ProxyControllerDeps } from '../../proxy/controller.ts';
 import type { FetchSecret } from '../../task/driver-secrets.ts';
+import { SCRATCH_FILES } from '../../task/import-watch.ts';
 import { assignmentFile } from '../../task/io/assignment-file.ts';
 import { pendingInput, portReader } from '../../task/io/listening.ts';
+import { filesOpenForWriting } from '../../task/io/open-files.ts';
 import { ignoresSignal } from '../../task/io/signals.ts';
 import { TaskManager } from '../../task/manager.ts';
 import { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
@@ -192,6 +194,14 @@ export function createTaskRuntime(
         });
         return false;
       }),
+    hasNewFiles: (path, sinceMs) =>
+      hasNewerFile(
+        path,
+        sinceMs,
+        SCRATCH_FILES.map((end) => `*${end}`),
+        { timeoutMs: 3_000 },
+      ),
+    openFiles: filesOpenForWriting,
     ignoresSignal,
     pendingInput: (pid) => pendingInput(pid, proxyAddress),
     host: {

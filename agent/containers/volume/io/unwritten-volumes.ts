@@ -40,6 +40,7 @@ export class UnwrittenVolumes {
   readonly #deps: Deps;
   readonly #seen = new Map<string, Seen>();
   #requested = new AbortController();
+  #urgent = new AbortController();
 
   constructor(deps: Deps) {
     this.#deps = deps;
@@ -50,19 +51,24 @@ export class UnwrittenVolumes {
     return (await this.#check(volume)) !== undefined;
   }
 
-  /** Requests a check, because a task may have created a volume. */
-  wake(): void {
+  /**
+   * Requests a check, because a task may have created a volume. With `isUrgent`, the check does not wait for the end of
+   * the pause, because a new volume counts as data until it is reported.
+   */
+  wake(isUrgent = false): void {
     this.#requested.abort();
+    if (isUrgent) this.#urgent.abort();
   }
 
   /** Calls `report` whenever the list changes. While the list is empty, it checks only on request. */
   async follow(report: (volumes: UnwrittenVolume[]) => void, signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#deps;
     let reported: UnwrittenVolume[] = [];
-    const stop = () => this.wake();
+    const stop = () => this.wake(true);
     signal.addEventListener('abort', stop, { once: true });
     while (!signal.aborted) {
       this.#requested = new AbortController();
+      this.#urgent = new AbortController();
       const startMs = clock.monotonicMs();
       const found = await this.#list().catch((error: unknown) => {
         log.warn('cannot check which volumes are written', { error: messageOf(error) });
@@ -71,7 +77,11 @@ export class UnwrittenVolumes {
       if (!sameValue(found, reported)) report(found);
       reported = found;
       const pauseMs = (clock.monotonicMs() - startMs) * PAUSE_FACTOR;
-      await sleepOrAbort(clock, Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, pauseMs)), signal);
+      await sleepOrAbort(
+        clock,
+        Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, pauseMs)),
+        this.#urgent.signal,
+      );
       if (found.length === 0) await aborted(this.#requested.signal);
     }
   }

@@ -200,6 +200,11 @@ export interface ContainerStatus {
   hostname?: string | undefined;
 }
 
+export interface IncompleteData {
+  /** The targets of the mounts. */
+  paths: string[];
+}
+
 export interface TaskStatus {
   atMs: number;
   state: TaskState;
@@ -241,6 +246,10 @@ export interface TaskStatus {
   /** True if the task has the Compose life cycle and runs without a health check, so that it counts as healthy at once. */
   unchecked?:
     | boolean
+    | undefined;
+  /** Set if the task has failed during its first writes to mounts that were empty. */
+  incompleteData?:
+    | IncompleteData
     | undefined;
   /** The code of `err`, or of `message` if there is no error. */
   reason?: StoredReason | undefined;
@@ -2585,6 +2594,61 @@ export const ContainerStatus: MessageFns<ContainerStatus> = {
   },
 };
 
+function createBaseIncompleteData(): IncompleteData {
+  return { paths: [] };
+}
+
+export const IncompleteData: MessageFns<IncompleteData> = {
+  encode(message: IncompleteData, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.paths) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): IncompleteData {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseIncompleteData();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.paths.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<IncompleteData>): IncompleteData {
+    return IncompleteData.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<IncompleteData>): IncompleteData {
+    const message = createBaseIncompleteData();
+    message.paths = object.paths?.map((e) => e) || [];
+    return message;
+  },
+};
+
 function createBaseTaskStatus(): TaskStatus {
   return {
     atMs: 0,
@@ -2599,6 +2663,7 @@ function createBaseTaskStatus(): TaskStatus {
     closedTargets: undefined,
     importing: undefined,
     unchecked: undefined,
+    incompleteData: undefined,
     reason: undefined,
   };
 }
@@ -2640,6 +2705,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     }
     if (message.unchecked !== undefined) {
       writer.uint32(96).bool(message.unchecked);
+    }
+    if (message.incompleteData !== undefined) {
+      IncompleteData.encode(message.incompleteData, writer.uint32(154).fork()).join();
     }
     if (message.reason !== undefined) {
       StoredReason.encode(message.reason, writer.uint32(162).fork()).join();
@@ -2756,6 +2824,14 @@ export const TaskStatus: MessageFns<TaskStatus> = {
             message.unchecked = reader.bool();
             continue;
           }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.incompleteData = IncompleteData.decode(reader, reader.uint32());
+            continue;
+          }
           case 20: {
             if (tag !== 162) {
               break;
@@ -2799,6 +2875,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
       : undefined;
     message.importing = object.importing ?? undefined;
     message.unchecked = object.unchecked ?? undefined;
+    message.incompleteData = (object.incompleteData !== undefined && object.incompleteData !== null)
+      ? IncompleteData.fromPartial(object.incompleteData)
+      : undefined;
     message.reason = (object.reason !== undefined && object.reason !== null)
       ? StoredReason.fromPartial(object.reason)
       : undefined;

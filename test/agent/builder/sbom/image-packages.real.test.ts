@@ -113,6 +113,20 @@ test("the inventory lists the packages in an image's merged layers without follo
   t.is(document.relationships.length, 3);
 });
 
+test('files() finds the files that no upper layer has deleted, outside of packages', async (t) => {
+  await load('env:1', [
+    await tarOf({ 'a/b/.env': 'x', 'gone/.env': 'x', 'a/node_modules/.env': 'x' }),
+    await tarOf({ '.env': 'xy', 'gone/.wh..env': '', 'a/other': 'x' }),
+  ]);
+  t.deepEqual(await packages.files(await images.get('env:1'), ['.env', 'id_rsa'], soon()), {
+    Files: [
+      { Path: '/.env', SizeBytes: 2 },
+      { Path: '/a/b/.env', SizeBytes: 1 },
+    ],
+    Complete: true,
+  });
+});
+
 test('the inventory handles a single-layer image and concurrent scans', async (t) => {
   await load('one:1', [await tarOf({ 'var/lib/dpkg/status': status('busybox') })]);
   const image = await images.get('one:1');

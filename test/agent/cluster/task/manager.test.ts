@@ -47,6 +47,8 @@ function manager(
     portReader: () => async () => new Set<string>(),
     pendingInput: async () => 'none',
     isEmpty: async () => false,
+    hasNewFiles: async () => false,
+    openFiles: async () => [],
     health: new HealthStore(),
     hostNames: async () => ({ resolvConf: '', hosts: '' }),
     host: {

@@ -68,6 +68,8 @@ function setUp() {
     health,
     pendingInput: async () => 'none',
     isEmpty: async (path) => !written.has(path),
+    hasNewFiles: async (path) => written.has(path),
+    openFiles: async () => [],
     driverSecrets: { get: () => Promise.reject(new Error('no secret here has a driver')) },
     loadBalancerSync: { caughtUp: async () => false },
     portReader: (pid) => async (scope) =>
@@ -1008,6 +1010,35 @@ test('the wait for an import ends if the task has written nothing after 30 s', a
   written.clear();
   t.false(await stopAndWait(25_000));
   t.true(await stopAndWait(5_000));
+});
+
+test("another container's writes to a new volume delay a stop only if the task has a file open there", async (t) => {
+  for (const files of [['/data/out.log'], ['/data/rows']]) {
+    const { runtime, deps, stopAndWait } = await importing();
+    const [own] = await runtime.list();
+    if (own === undefined) throw new Error('the container is missing');
+    runtime.put({ ...own, config: { ...own.config, id: 'other' } });
+    Object.assign(runtime, { processes: async () => [42] });
+    Object.assign(deps, { openFiles: async () => files });
+    t.is(await stopAndWait(31_000), files[0] !== '/data/rows');
+  }
+});
+
+test('a task that fails during its first writes reports the volume', async (t) => {
+  for (const [exitCode, isWritten, listens, paths] of [
+    [3, true, false, ['/data']],
+    [0, true, false, undefined],
+    [3, false, false, undefined],
+    [3, true, true, undefined],
+  ] as const) {
+    const { runtime, reports, written, listening, clock } = await importing();
+    if (!isWritten) written.clear();
+    if (listens) listening.add('5432/tcp');
+    await clock.advance(1_100);
+    runtime.end(runtime.onlyId, exitCode);
+    await clock.advance(1);
+    t.like(reports.at(-1), { container: { exitCode }, incompleteData: paths && { paths } });
+  }
 });
 
 test('a removal ends the wait for an import, and so does an exit', async (t) => {

@@ -127,3 +127,33 @@ test.serial('written() names the directories with new content outside the mounts
   t.deepEqual(await after(fill('/a')), [false]);
   await api.host.runtime.remove(id, { force: true });
 });
+
+test.serial("hidden() lists the image's files that a mount lacks or has changed", async (t) => {
+  const source = mkdtempSync(join(api.folder, 'data-'));
+  const bind = { readOnly: false, propagation: '', recursive: true };
+  const id = await api.host.run('exec sleep 600', {
+    ...(await image()),
+    workingDir: '/data',
+    mounts: ['/data', '/new'].map((target) => ({ type: 'bind', source, target, ...bind })),
+  });
+  const after = async (script: string) => {
+    t.is((await api.host.exec(id, script)).code, 0);
+    const { Mounts } = await api.files.hidden(id, AbortSignal.timeout(100_000));
+    t.like(Mounts, [{ Target: '/data', HasWorkingDirectory: true, SearchedDepth: undefined }]);
+    return Mounts.flatMap(({ Files }) =>
+      Files.map(({ Path, Version }) => Path + (Version ? '' : '/')),
+    );
+  };
+  t.deepEqual(await after('true'), ['/data/old/']);
+  t.deepEqual(await after('mkdir -p old/deep; echo x > old/a'), [
+    '/data/old/a',
+    '/data/old/deep/b',
+  ]);
+  t.deepEqual(await after('echo a > old/a; echo b > old/deep/b; echo c > own'), []);
+  await api.host.exec(id, 'rm old/a');
+  await api.host.runtime.kill(id, 9);
+  await api.host.runtime.wait(id, AbortSignal.timeout(100_000));
+  const { Mounts } = await api.files.hidden(id, AbortSignal.timeout(100_000));
+  t.like(Mounts, [{ Files: [{ Path: '/data/old/a' }] }]);
+  await api.host.runtime.remove(id, { force: true });
+});

@@ -47,3 +47,12 @@ test('summarizeWritten() is complete only with the final marker', (t) => {
     [true, false, false, false],
   );
 });
+
+test('summarizeWritten() omits what a task has written before it was ready, for up to two minutes', (t) => {
+  const output = `${record('/app/static/a', 5, 20_000)}${record('/app/media/b', 5, 150_000)}\0`;
+  for (const readyMs of [30_000, 900_000])
+    t.like(summarizeWritten(output, STARTED_MS, STARTED_MS + readyMs).Directories, [
+      { Path: '/app/media' },
+      undefined,
+    ]);
+});

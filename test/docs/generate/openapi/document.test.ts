@@ -207,6 +207,7 @@ test('image routes match their schemas', async (t) => {
   await check(t, 'GET /images/web:1/signatures');
   await check(t, 'POST /images/web:1/verify', { Keys: [SIGNER] });
   await check(t, 'GET /images/web:1/sbom');
+  await check(t, 'GET /images/web:1/files?name=.env');
 });
 
 test('host and volume routes match their schemas', async (t) => {
