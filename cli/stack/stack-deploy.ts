@@ -37,6 +37,7 @@ import { type WatchOptions, watchServices } from '../service/io/service-watch.ts
 import { convertVolumes } from '../volume/io/replace.ts';
 import { replaceVolumeSecrets } from '../volume/io/volume-update.ts';
 import { printReadyStack, printRelease } from './deployment-result.ts';
+import { startFileChecks } from './file-checks.ts';
 import { removeUnused } from './file-versions.ts';
 import { type FollowOptions, followRelease } from './follow-release.ts';
 import { type Consent, refusalError, reviewPlan } from './io/review-plan.ts';
@@ -209,8 +210,9 @@ export async function deploy(
     await repeat(() => changeLocation(engine, volume, { Action: 'restored', Node: nodeId }));
   if (!change.hasReleaseConversions) await convertVolumes(engine, change.conversions);
 
+  const withFileChecks = await startFileChecks(engine, plan.transition, options);
   const release = await recordRelease(engine, change, findings, options);
-  const ended = release && (await followRelease(engine, release, options));
+  const ended = release && (await withFileChecks(followRelease(engine, release, options)));
   const [[newest] = []] =
     ended === undefined
       ? await Promise.all([

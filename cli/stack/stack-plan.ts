@@ -15,7 +15,9 @@ import {
 } from '../../shared/project/stack/change-facts.ts';
 import { withResolvedMounts } from '../../shared/project/stack/replicated-mounts.ts';
 import type { Engine } from '../engine/io/engine.ts';
+import type { ComposeBuild } from './compose-file.ts';
 import type { ProjectFiles } from './io/compose-files.ts';
+import { secretFileFindings } from './secret-files.ts';
 
 /** The input of the plan that follows from the files and from the objects that a deployment reads anyway. */
 export type PlanInput = Readonly<{
@@ -35,6 +37,7 @@ type Deployment = Readonly<{
   stack: string;
   hasReleases: boolean;
   steps: readonly Step[];
+  builds: readonly ComposeBuild[];
   plan: PlanInput;
 }>;
 
@@ -74,9 +77,10 @@ export async function findingsOf(
   keepsData = false,
 ): Promise<Finding[]> {
   const { transition, networks, facts, envFiles } = deployment.plan;
-  const [ofContainers, ofCluster] = await Promise.all([
+  const [ofContainers, ofCluster, secretFiles] = await Promise.all([
     readContainerFacts(engine, transition),
     reported ? factsOfJson(reported, networks) : readClusterFacts(engine, deployment),
+    secretFileFindings(engine, deployment.stack, deployment.builds, transition),
   ]);
   const findings = planChanges(transition, {
     ...facts,
@@ -85,7 +89,7 @@ export async function findingsOf(
     keepsData,
     envFiles: { before: reported?.EnvFiles, after: envFiles },
   });
-  return byClass([...deployment.plan.findings, ...findings]);
+  return byClass([...deployment.plan.findings, ...secretFiles, ...findings]);
 }
 
 async function readClusterFacts(

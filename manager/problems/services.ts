@@ -37,6 +37,7 @@ import {
 } from './finding.ts';
 import { groupNotSpread } from './groups.ts';
 import { portConflict } from './host-ports.ts';
+import { dataIncomplete } from './incomplete-data.ts';
 import { tasksKilled } from './killed-tasks.ts';
 import { nameNotFound } from './lookups.ts';
 import { memoryLimitReached } from './memory.ts';
@@ -67,6 +68,7 @@ export function evaluateService(facts: Facts, id: string): Evaluation | undefine
     'memory-limit-reached': memoryLimitReached(facts, service),
     'tasks-killed': tasksKilled(facts, service),
     'service-overloaded': overloaded(view.get('autoscaling', id), service),
+    'data-incomplete': dataIncomplete(facts, service, tasks),
     'data-left-behind': dataLeftBehind(view, service),
     'group-not-spread': groupNotSpread(facts, service),
     'backup-missing': isPreview(view, stack) ? {} : backupMissing(facts, service),

@@ -155,6 +155,15 @@ const TABLE = {
     remedy:
       'set stop_grace_period to more than the longest job or request, make the program finish its work and exit after its stop signal, and deploy again',
   },
+  'data-incomplete': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      'A database has failed during its first writes to an empty volume, and does not repeat its initialization. It ends when the failed task leaves the history, or after a day.',
+    delayMs: 0,
+    remedy:
+      'fix the error in the log of the failed task. Then remove the service and that volume unless it has new data, and deploy again',
+  },
   'memory-limit-reached': {
     subject: 'service',
     severity: 'warning',

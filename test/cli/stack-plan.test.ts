@@ -190,7 +190,7 @@ test.serial(
   async (t) => {
     const { write, onTerminal } = await project('asked');
     const publish = (port: number) =>
-      write('compose.yaml', `services: {web: {image: web, ports: ["${port}:80"], ${FAST}}}`);
+      write('compose.yaml', `services: {web: {image: web, ports: ["${port}:5432"], ${FAST}}}`);
     await publish(8001);
     const before = objects();
     t.like(await onTerminal('DEPLOY', 'n'), { code: 1 });

@@ -1,6 +1,7 @@
 import { Fragment, h } from 'preact';
 import { useState } from 'preact/hooks';
 import { classOf, type Finding, ofClass } from '../../shared/project/changes/findings.ts';
+import { questionsOf } from '../../shared/project/changes/questions.ts';
 import {
   findingText,
   headingText,
@@ -82,10 +83,8 @@ function useChoice(label: string, changes: readonly string[]) {
   return { checkbox, isChecked, isMissing: shown !== '' && !isChecked };
 }
 
-/** Asks the user about the surprising changes of a plan. Returns true without a question if there are none. */
+/** Asks the user about the warnings of a plan that show a loss or an exposure. Returns true without a question if there are none. */
 export function confirmWarnings(findings: readonly Finding[] = []): boolean {
-  const warnings = ofClass(findings, 'surprising').map(
-    (one) => LABELS.surprising + findingText(one),
-  );
+  const warnings = questionsOf(findings).map((one) => LABELS.surprising + findingText(one));
   return warnings.length === 0 || confirm([...warnings, 'Continue?'].join('\n\n'));
 }

@@ -54,6 +54,7 @@ export async function* inTurns<T>(items: Iterable<T>): AsyncGenerator<T> {
 export async function contextFiles(
   directory: string,
   dockerfile?: Dockerfile,
+  maxDepth = Infinity,
 ): Promise<Iterable<ContextFile>> {
   await checkContext(directory);
   const { name, ignorePath, content } = dockerfile ?? {};
@@ -73,7 +74,7 @@ export async function contextFiles(
     replacementOf: (path) => (path === ignoreName && patterns !== text ? patterns : undefined),
   };
   return (function* () {
-    yield* filesIn(directory, '', chosen);
+    yield* filesIn(directory, '', chosen, maxDepth);
     if (name === undefined || content === undefined) return;
     yield madeFile(name, content);
     // The two added files exclude themselves, so that COPY does not see them.
@@ -91,7 +92,12 @@ async function optionalText(path: string): Promise<string | undefined> {
   }
 }
 
-function* filesIn(root: string, path: string, rules: ContextFilter): Generator<ContextFile> {
+function* filesIn(
+  root: string,
+  path: string,
+  rules: ContextFilter,
+  depth: number,
+): Generator<ContextFile> {
   for (const name of readdirSync(join(root, path)).sort()) {
     const here = path === '' ? name : `${path}/${name}`;
     const isIgnored = rules.ignores(here);
@@ -100,7 +106,7 @@ function* filesIn(root: string, path: string, rules: ContextFilter): Generator<C
     const text = rules.replacementOf(here);
     if (text !== undefined) yield madeFile(here, Buffer.from(text), modeOf(file), secondsOf(file));
     else if (!isIgnored) yield* localFile(here, join(root, here), file);
-    if (file.isDirectory()) yield* filesIn(root, here, rules);
+    if (file.isDirectory() && depth > 1) yield* filesIn(root, here, rules, depth - 1);
   }
 }
 

@@ -2,8 +2,9 @@ import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { type CopyTrial, withTriedCopies } from '../../../shared/project/changes/carries.ts';
-import { type Finding, ofClass } from '../../../shared/project/changes/findings.ts';
+import type { Finding } from '../../../shared/project/changes/findings.ts';
 import { changedServices } from '../../../shared/project/changes/history.ts';
+import { questionsOf } from '../../../shared/project/changes/questions.ts';
 import { type PlanHeading, planLines, refusalText } from '../../../shared/project/changes/text.ts';
 import { specTransition } from '../../../shared/project/plan/plan-facts.ts';
 import { printable } from '../../../shared/text/text.ts';
@@ -65,7 +66,7 @@ export function refusalError(
 
 /**
  * Prints a plan on stderr, because scripts read stdout. Throws if the plan is destructive and that is not allowed, if
- * the user declines its surprising changes, or if the plan is outdated by the time of the answer.
+ * the user answers its question with no, or if the plan is outdated by the time of the answer.
  */
 export async function reviewPlan(
   engine: Engine,
@@ -78,7 +79,7 @@ export async function reviewPlan(
     ? undefined
     : await destructiveRefusal(review.findings, trial);
   if (refusal !== undefined) throw new Error(`${refusal}\nNothing was changed.`);
-  if (consent.yes || ofClass(review.findings, 'surprising').length === 0 || !isAttended()) return;
+  if (consent.yes || questionsOf(review.findings).length === 0 || !isAttended()) return;
   const shown = await specsOf(engine, review);
   const answer = await confirmOnTerminal('Continue?');
   if (answer === false) throw new Error('nothing was changed');

@@ -1,5 +1,6 @@
 import { withCarries } from './carries.ts';
 import { dataFindings, newVolumesOf } from './data.ts';
+import { databaseSettingFindings } from './database-settings.ts';
 import { databaseFindings } from './databases.ts';
 import { differencesOf, summaryOf } from './differences.ts';
 import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
@@ -7,6 +8,7 @@ import { byClass, type Finding, ofClass, type Storage } from './findings.ts';
 import { otherEnvFiles, overwrittenChanges, unusedFormerVolumes } from './history.ts';
 import { settingFindings } from './settings.ts';
 import { writerFindings } from './writers.ts';
+import { withWrittenFiles } from './written-files.ts';
 
 /**
  * Compares the services that run with those that a release would run. Returns the destructive findings first, then the
@@ -16,23 +18,26 @@ export function planChanges(given: Transition, facts: Facts = {}): Finding[] {
   const transition = withKeptCounts(given, facts);
   const ordinary = serviceFindings(transition, facts);
   const isChanged = ordinary.some(({ code }) => code !== 'service-rerun');
-  return byClass([
+  const findings = [
     ...(isChanged ? otherEnvFiles(transition, facts) : []),
     ...withCarries(dataFindings(transition, facts), transition, facts),
     ...unusedFormerVolumes(transition, facts),
     ...writerFindings(transition, facts),
+    ...databaseSettingFindings(transition, facts),
     ...settingFindings(transition, facts),
     ...overwrittenChanges(transition, facts),
     ...ordinary,
     ...databaseFindings(transition),
     ...(facts.heldImages ?? []).map((held): Finding => ({ code: 'image-held', ...held })),
     ...(facts.leftOver ?? []).map((service): Finding => ({ code: 'service-left-over', service })),
-  ]);
+  ];
+  return byClass(withWrittenFiles(findings, transition, facts));
 }
 
 /** Returns the local volumes and host paths whose states can change the plan. Most deployments have none. */
 export function storageInQuestion(transition: Transition, facts: Facts = {}): string[] {
-  const names = [...dataFindings(transition, facts), ...writerFindings(transition, facts)]
+  const names = [dataFindings, writerFindings, databaseSettingFindings]
+    .flatMap((find) => find(transition, facts))
     .flatMap((finding): unknown[] => Object.values(finding).flat())
     .filter((field): field is Storage => typeof field === 'object' && 'subpath' in (field ?? {}))
     .filter(({ kind, name }) => ['volume', 'host-path'].includes(kind) && !name.includes('{{'))

@@ -6,7 +6,7 @@ import { REPLICATED_DRIVER } from '../../model/volume/cluster-mounts.ts';
 import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { absolutePath } from '../compose/paths.ts';
 import { absentFrom, type Facts, type Transition, type Update, updatesOf } from './facts.ts';
-import type { Finding } from './findings.ts';
+import type { Finding, Storage } from './findings.ts';
 import {
   contains,
   hasSameDriver,
@@ -28,6 +28,9 @@ type IsMounted = (place: Place) => boolean;
 
 /** Matches a path with a file extension. A spec does not show whether the source of a bind is a file. */
 const FILE_NAME = /[^/]\.[a-z]{2,5}$/;
+
+const isBind = ({ kind, name }: Storage) => kind === 'host-path' || isBindVolumeName(name);
+const isBoundFile = (storage: Storage, target: string) => isBind(storage) && FILE_NAME.test(target);
 
 export function dataFindings(transition: Transition, facts: Facts): Finding[] {
   const remaining = transition.after.flatMap(placesOf);
@@ -107,11 +110,9 @@ function changeAt(now: Place, update: Update, facts: Facts): Finding[] {
     if (around === undefined || !isSame(placeOf(before, now.mount, slot), around)) return [];
     // A single file or a read-only mount inside a volume usually adds to it, for example its configuration.
     const { mount, storage: to } = next;
-    const isBind = to.kind === 'host-path' || isBindVolumeName(to.name);
     if (to.kind !== 'temporary' && !isPersistent(next))
-      return isBind ? [] : [{ code: 'path-covered', service, path, to }];
-    if (isBind && FILE_NAME.test(mount.target))
-      return [{ code: 'path-covered', service, path, to }];
+      return isBind(to) ? [] : [{ code: 'path-covered', service, path, to }];
+    if (isBoundFile(to, mount.target)) return [{ code: 'path-covered', service, path, to }];
   }
   if (next !== undefined && takesPath(now, next, update)) {
     const isNew = next.storage.kind === 'temporary' || isMissing(next, facts);
@@ -179,7 +180,7 @@ function addedVolumes(update: Update, facts: Facts): Finding[] {
     const isNewInImage = mount.isOfImage && declared !== undefined;
     // If the volume only moves to this path, `changeAt` reports it.
     const isMoved = before.mounts.some(({ source }) => source === mount.source);
-    return isNewInImage || isMoved || before.hasReadOnlyRoot
+    return isNewInImage || isMoved || isBoundFile(to, path) || before.hasReadOnlyRoot
       ? []
       : [{ code: 'path-covered', ...fields }];
   });

@@ -29,6 +29,11 @@ export type Parts = ReadonlyMap<string, Part>;
 
 /** The settings that `partsOf` divides into parts. */
 const GROUPS = ['image', 'mode', 'environment', 'ports', 'volumes', 'secrets', 'configs', 'labels'];
+/** The settings whose change does not replace the tasks by itself. */
+const SERVICE_SETTINGS = [
+  ...['labels', 'mode', 'x-autoscale', 'update_config', 'rollback_config'],
+  ...['endpoint_mode', 'ports', 'placement', 'pre_start'],
+];
 /** A deployment derives these labels from other settings. */
 const DERIVED_LABELS = [BINDS_LABEL, IMAGE_PULLED_AT_LABEL, STACK_IMAGE_LABEL, STACK_MEANING_LABEL];
 
@@ -48,6 +53,18 @@ export function differencesOf(before: ServiceView, after: ServiceView): Differen
     ...keys.map((key) => differenceAt(key, old, next)),
     ...others.map((setting): Difference => ({ kind: 'changed', setting })),
   ];
+}
+
+/** Reports whether an update replaces the running tasks of a service. */
+export function replacesTasks(before: ServiceView, after: ServiceView): boolean {
+  // The first port or route attaches the tasks to the ingress network.
+  const isPublic = ({ ports, labels }: ServiceView) => ports.length + routesOf(labels).length > 0;
+  if (isPublic(before) !== isPublic(after)) return true;
+  return [...new Set([...before.settings.keys(), ...after.settings.keys()])].some(
+    (setting) =>
+      !SERVICE_SETTINGS.includes(setting) &&
+      !sameValue(before.settings.get(setting), after.settings.get(setting)),
+  );
 }
 
 /** Returns the main parts of a service that is created or removed. */

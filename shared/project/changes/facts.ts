@@ -15,13 +15,26 @@ export type EarlierSpec = Readonly<{
 /** A service that stays on its digest although its tag has moved, because of data or because of its pull policy. */
 export type HeldImage = Readonly<{ service: string; image: string; heldBy: 'data' | 'policy' }>;
 
+/** A directory with files that tasks have written outside their mounts. */
+export type WrittenDirectory = Readonly<{ path: string; files: number; sizeBytes: number }>;
+
+export type WrittenFiles = Readonly<{
+  directories: readonly WrittenDirectory[];
+  /** The mount points of the tasks' volumes, which are not searched. */
+  volumes: readonly string[];
+  /** Whether all files of all tasks were searched. */
+  isComplete: boolean;
+}>;
+
 export type Facts = Readonly<{
   /** The states of the volumes and host paths that `storageInQuestion` lists. One without a state counts as written. */
   storage?: ReadonlyMap<string, StorageState>;
   /** The `VOLUME` paths of the images that services run now, by service. `servicesWithNewVolumes` lists the services. */
   imageVolumes?: ReadonlyMap<string, readonly string[]>;
-  /** Those of the same services whose tasks have all stopped or failed to start. They have no files to lose. */
+  /** The services whose tasks have all stopped or failed to start. They have no files to lose. */
   stopped?: readonly string[];
+  /** What the running tasks have written since they became ready, by service. `replacedServices` lists the services. */
+  writtenFiles?: ReadonlyMap<string, WrittenFiles>;
   /** The result of `rotatedSecrets`. */
   rotatedSecrets?: ReadonlySet<string>;
   earlierSpecs?: readonly EarlierSpec[];

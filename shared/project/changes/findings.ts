@@ -1,6 +1,6 @@
 // The result of the plan. A finding is a code with fields. `text.ts` renders it, and it never holds the value of a variable.
 
-import type { HeldImage } from './facts.ts';
+import type { HeldImage, WrittenDirectory } from './facts.ts';
 
 export type ChangeClass = 'destructive' | 'surprising' | 'ordinary';
 
@@ -57,6 +57,7 @@ type AtPath = OfService & Readonly<{ path: string }>;
 /** `obstacle` is set if `--keep-data` cannot copy the data. `stopsReplicas` is set if the copy needs `--allow-downtime`. `isStopped` is set if the service has no replicas. */
 type Replaced = AtPath &
   Readonly<{ to: Storage; obstacle?: CarryObstacle; stopsReplicas?: true; isStopped?: true }>;
+type OfDatabase = OfService & Readonly<{ data: Storage }>;
 type Differing = OfService & Readonly<{ differences: readonly Difference[] }>;
 
 type Fields = {
@@ -90,9 +91,28 @@ type Fields = {
   };
   /** `other` is the service that already writes. It is absent if the service's own replicas are the writers. */
   'second-writer': OfService & { data: Storage; isPerNode: boolean; other?: string };
-  'image-with-data': OfService & { from: string; to: string; data: readonly Storage[] };
+  /** `isDatabaseUpgrade` is set if a database can get another major version. */
+  'image-with-data': OfService & {
+    from: string;
+    to: string;
+    data: readonly Storage[];
+    isDatabaseUpgrade?: true;
+  };
+  /** Without `isComplete`, further files can exist. */
+  'files-deleted': OfService & { directories: readonly WrittenDirectory[]; isComplete: boolean };
+  /** `setting` selects a directory that no volume covers. `isEmptied` is set if the release deletes data there. */
+  'database-outside-volume': OfService & { setting: string; isEmptied: boolean };
+  'database-relocated': OfDatabase & { setting: string };
+  /** RabbitMQ gets another hostname than `hostname`. */
+  'database-renamed': OfDatabase & { hostname: string };
+  /** Redis gets `appendonly`. */
+  'snapshot-ignored': OfDatabase;
+  'initialization-skipped': OfDatabase & { variables: readonly string[]; hasScripts: boolean };
+  /** `paths` are in the image. `isServed` is set if one of them is in the document root of a web server. */
+  'secret-in-image': OfService & { paths: readonly string[]; isServed: boolean };
   'database-emptied': OfService & { image: string };
-  'port-published': OfService & { ports: readonly string[] };
+  /** `isWeb` is set if all are usual ports of a web site, and none was restricted to an address before. */
+  'port-published': OfService & { ports: readonly string[]; isWeb?: true };
   'host-dropped': OfService & { hosts: readonly string[] };
   'variable-emptied': OfService & { variables: readonly string[] };
   'change-overwritten': Differing & { changedBy?: Readonly<{ release: number; user: string }> };
@@ -157,6 +177,13 @@ const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
   'second-writer': 'surprising',
   'image-with-data': 'surprising',
   'database-emptied': 'surprising',
+  'files-deleted': 'surprising',
+  'database-outside-volume': 'surprising',
+  'database-relocated': 'surprising',
+  'database-renamed': 'surprising',
+  'snapshot-ignored': 'surprising',
+  'initialization-skipped': 'surprising',
+  'secret-in-image': 'surprising',
   'port-published': 'surprising',
   'host-dropped': 'surprising',
   'variable-emptied': 'surprising',

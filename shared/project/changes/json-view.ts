@@ -101,6 +101,7 @@ export function viewOfJson(given: Spec, networks?: ReadonlyMap<string, string>):
     image: container.Image ?? '',
     args: container.Args ?? [],
     env: container.Env ?? [],
+    hostname: container.Hostname ?? '',
     hasReadOnlyRoot: container.ReadOnly ?? false,
     mounts,
     ports: (EndpointSpec?.Ports ?? []).map(portOf),

@@ -46,6 +46,8 @@ export type ServiceView = Readonly<{
   args: readonly string[];
   /** Entries of the form `NAME=value`. */
   env: readonly string[];
+  /** Empty for the default. */
+  hostname: string;
   hasReadOnlyRoot: boolean;
   mounts: readonly MountView[];
   ports: readonly PortView[];

@@ -3,10 +3,14 @@
 import { routeSecrets, routesOf } from '../../model/http/routes.ts';
 import { isLoopbackAddress } from '../../model/network/port-address.ts';
 import { withoutVersion } from '../../model/secret/versions.ts';
+import { databaseKindOf } from './database-kinds.ts';
 import { type Facts, type Transition, updatesOf } from './facts.ts';
 import type { Finding } from './findings.ts';
 import { type PortView, type ServiceView, variablesOf } from './service-view.ts';
 import { portText } from './terms.ts';
+
+/** The ports on which web servers and the usual frameworks listen by default. */
+const WEB_PORTS = [80, 443, 3000, 4000, 4200, 5000, 5173, 8000, 8080, 8443];
 
 export function settingFindings(transition: Transition, facts: Facts): Finding[] {
   return [
@@ -46,9 +50,19 @@ function newPorts({ before, after }: Transition): Finding[] {
       isLoopbackAddress(address) || same.some((port) => port.addresses.includes(address));
     return addresses.length === 0 || !addresses.every(isKnown);
   };
-  return after.flatMap(({ name: service, ports: all }): Finding[] => {
-    const ports = all.filter(isNew).map(portText);
-    return ports.length === 0 ? [] : [{ code: 'port-published', service, ports }];
+  const wasRestricted = ({ published }: PortView) =>
+    open.some((port) => port.published === published && port.addresses.length > 0);
+  return after.flatMap((one): Finding[] => {
+    const added = one.ports.filter(isNew);
+    if (added.length === 0) return [];
+    const routed = routesOf(one.labels).map(({ port }) => port);
+    const isOfSite = (port: PortView) =>
+      (WEB_PORTS.includes(port.target) ||
+        routed.includes(port.target) ||
+        [80, 443].includes(port.published)) &&
+      !wasRestricted(port);
+    const web = added.every(isOfSite) && !databaseKindOf(one) && { isWeb: true as const };
+    return [{ code: 'port-published', service: one.name, ports: added.map(portText), ...web }];
   });
 }
 

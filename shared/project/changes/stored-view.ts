@@ -83,6 +83,7 @@ export function viewOfStored(spec: ServiceSpec): ServiceView {
     image: container?.image ?? '',
     args: container?.args ?? [],
     env: container?.env ?? [],
+    hostname: container?.hostname ?? '',
     hasReadOnlyRoot: container?.readOnly ?? false,
     mounts: (container?.mounts ?? []).map(mountOf),
     ports: (spec.endpoint?.ports ?? []).map(portOf),

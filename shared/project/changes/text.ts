@@ -4,6 +4,8 @@ import { withoutDigest } from '../../docker/reference.ts';
 import { formatBinarySize } from '../../docker/size.ts';
 import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { printable } from '../../text/text.ts';
+import { SCRIPT_DIRECTORY } from './database-kinds.ts';
+import type { WrittenDirectory } from './facts.ts';
 import {
   byClass,
   type CarryObstacle,
@@ -39,6 +41,8 @@ const counted = (noun: string, items: readonly string[]) =>
   `${noun}${items.length === 1 ? '' : 's'} ${list(items)}`;
 const envFiles = (names: readonly string[]) => (names.length === 0 ? 'no env file' : list(names));
 const withDetails = (text: string, details: string) => (details ? `${text}: ${details}` : text);
+const directoryText = ({ path, files, sizeBytes }: WrittenDirectory) =>
+  `${path} (${files} ${files === 1 ? 'file' : 'files'}, ${formatBinarySize(sizeBytes, ' ')})`;
 const copiesText = (all: readonly Storage[]) =>
   `Each node has its own copy of ${storages(all)}. The copies on nodes without a task are kept, but are no longer mounted`;
 
@@ -104,6 +108,22 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     `${service} changes its image from ${imageText(from)} to ${imageText(to)}. A rollback does not undo what that image does to the data in ${storages(data)}`,
   'database-emptied': ({ service, image }) =>
     `${service} runs the database ${withoutDigest(image)} without a volume, so its data is deleted with its task. To keep the data, save it with "shoal cp" first, and mount a named volume`,
+  'files-deleted': ({ service, directories, isComplete }) =>
+    `this deletes the files that ${service} has written outside its volumes, in ${list(directories.map(directoryText))}${isComplete ? '' : ', and possibly elsewhere'}. To keep them, save them with "shoal cp" first, and mount a named volume there`,
+  'database-outside-volume': ({ service, setting, isEmptied }) =>
+    isEmptied
+      ? `${service} loses its data with its task, because ${setting} selects a directory outside its volumes. Dump the database first, and mount a named volume at that directory`
+      : `${setting} of ${service} selects a directory outside its volumes, so every new task starts empty. Mount a named volume at that directory`,
+  'database-relocated': ({ service, setting, data }) =>
+    `${service} no longer finds its data in ${storageText(data)}, because ${setting} changes where it looks. Restore the setting, unless you have moved the data`,
+  'database-renamed': ({ service, hostname, data }) =>
+    `${service} gets another host name, so RabbitMQ starts without its queues and users in ${storageText(data)}. To keep them, set "hostname: ${hostname}"`,
+  'snapshot-ignored': ({ service, data }) =>
+    `with --appendonly, ${service} starts without the keys of its snapshot in ${storageText(data)}, and later overwrites it. To keep them, first run "CONFIG SET appendonly yes" in the running server, and let it finish writing`,
+  'initialization-skipped': ({ service, variables, hasScripts, data }) =>
+    `${service} applies ${list([...variables, ...(hasScripts ? [`the scripts in ${SCRIPT_DIRECTORY}`] : [])])} only at its first start, so the existing database in ${storageText(data)} does not change. Make the same change with the database's client`,
+  'secret-in-image': ({ service, paths, isServed }) =>
+    `the image of ${service} contains the ${counted('secret file', paths)}${isServed ? ', which its web server can send to visitors' : ''}. Exclude such files in .dockerignore, and pass their values with env_file or secrets`,
   'port-published': ({ service, ports }) =>
     `${service} publishes the new ${counted('port', ports)}, which anyone who can reach a node can connect to`,
   'host-dropped': ({ service, hosts }) =>

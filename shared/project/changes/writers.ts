@@ -1,8 +1,15 @@
 // Finds the changes of the tasks that use a service's data: their number, their nodes and their image.
 
-import { digestOfName, isSameImageName, withoutDigest } from '../../docker/reference.ts';
+import {
+  digestOfName,
+  isSameImageName,
+  repositoryOf,
+  withoutDigest,
+} from '../../docker/reference.ts';
 import { PLACE_VOLUME_LABEL } from '../../labels/names.ts';
+import { isDatabaseImage } from '../../model/service/server-command.ts';
 import { isSharedMount } from '../../model/volume/shared-mounts.ts';
+import { databaseKindOf, versionOf } from './database-kinds.ts';
 import { type Facts, type Transition, type Update, updatesOf } from './facts.ts';
 import type { Finding, Storage } from './findings.ts';
 import {
@@ -16,6 +23,9 @@ import {
   placesOf,
 } from './places.ts';
 import { hasSeveralTasks, isJob, type ServiceView } from './service-view.ts';
+
+/** Matches the image of a build, whose tag is the start of its ID. */
+const BUILT_IMAGE = /:[0-9a-f]{12}@/;
 
 export function writerFindings(transition: Transition, facts: Facts): Finding[] {
   return [
@@ -134,5 +144,16 @@ function otherImage({ before, after }: Update, data: readonly Place[]): Finding[
   const [a, b] = [digestOfName(from), digestOfName(to)];
   const isSameImage = a && b ? a === b : isSameImageName(withoutDigest(from), withoutDigest(to));
   if (data.length === 0 || isSameImage) return [];
-  return [{ code: 'image-with-data', service: after.name, from, to, data: storageOf(data) }];
+  if (BUILT_IMAGE.test(from) && BUILT_IMAGE.test(to)) return [];
+  const kind = databaseKindOf(after);
+  const isDatabase = kind !== undefined || isDatabaseImage(to);
+  const [[major, minor], [nextMajor, nextMinor]] = [versionOf(from), versionOf(to)];
+  const isSameMajor =
+    repositoryOf(from) === repositoryOf(to) && major !== undefined && major === nextMajor;
+  // MySQL, MariaDB, MongoDB and Redis also convert their files for a new minor version.
+  if (isSameMajor && (!isDatabase || kind?.hasStableMinors || minor === nextMinor)) return [];
+  const upgrade = isDatabase && !isSameMajor && { isDatabaseUpgrade: true as const };
+  return [
+    { code: 'image-with-data', service: after.name, from, to, data: storageOf(data), ...upgrade },
+  ];
 }

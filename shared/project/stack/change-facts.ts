@@ -1,39 +1,94 @@
 // Reads the facts for the plan of `../changes` that a client can find out on its own.
 
+import { aborted } from '../../async/abort.ts';
 import type { ReleaseJson } from '../../docker/api/release.ts';
 import type { TaskJson } from '../../docker/api/swarm.ts';
+import type { WrittenFilesJson } from '../../docker/api/written-files.ts';
+import { writtenFilesPath } from '../../model/container/written-files.ts';
 import { isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { isVolumeName } from '../../model/volume/volume-name.ts';
 import { servicesWithNewVolumes, storageInQuestion } from '../changes/changes.ts';
-import type { EarlierSpec, Facts, StorageState, Transition } from '../changes/facts.ts';
+import type {
+  EarlierSpec,
+  Facts,
+  StorageState,
+  Transition,
+  WrittenFiles,
+} from '../changes/facts.ts';
 import { viewOfJson } from '../changes/json-view.ts';
 import { isPerNode, placesOf } from '../changes/places.ts';
+import { replacedServices } from '../changes/written-files.ts';
 import { stackPath } from '../plan/release.ts';
-import type { ClusterReader } from './client.ts';
+import { type ClusterReader, statusOfError } from './client.ts';
 import { ImageLookups } from './image-lookups.ts';
 import { lookUpSources } from './source-lookup.ts';
 
-/** Finds out what the services that get a new volume can have written so far. An unreadable image has no entry. */
+type ContainerFacts = Pick<Facts, 'imageVolumes' | 'stopped' | 'writtenFiles'>;
+
+/** Limits the search in a service with many replicas. */
+const MAX_SEARCHED_TASKS = 8;
+/** How long a plan waits for a node's search. */
+const SEARCH_MS = 2_000;
+
+/** Finds out what the tasks that a release replaces have written. An unreadable image has no entry. */
 export async function readContainerFacts(
   api: ClusterReader,
   transition: Transition,
-): Promise<Pick<Facts, 'imageVolumes' | 'stopped'>> {
-  const names = servicesWithNewVolumes(transition);
+): Promise<ContainerFacts> {
+  const gainsVolume = servicesWithNewVolumes(transition);
   const lookups = new ImageLookups(api);
   const imageVolumes = new Map<string, readonly string[]>();
+  const writtenFiles = new Map<string, WrittenFiles>();
   const stopped: string[] = [];
-  const services = transition.before.filter(({ name }) => names.includes(name));
   await Promise.all(
-    services.map(async ({ name, image }) => {
+    replacedServices(transition).map(async ({ name, image }) => {
       const filters = encodeURIComponent(JSON.stringify({ service: [name] }));
       const tasks = await api.get<TaskJson[]>(`/tasks?filters=${filters}`);
-      const isRunning = tasks.some(({ Status }) => ['starting', 'running'].includes(Status.State));
-      if (tasks.length > 0 && !isRunning) stopped.push(name);
+      const running = tasks.filter(({ Status }) => ['starting', 'running'].includes(Status.State));
+      if (tasks.length > 0 && running.length === 0) stopped.push(name);
+      const replicas = running.filter(
+        (one) => one.PreStartStep === undefined && one.DesiredState === 'running',
+      );
+      writtenFiles.set(name, await readWrittenFiles(api, replicas));
+      if (!gainsVolume.includes(name)) return;
       const found = await lookups.volumes(image);
       if ('paths' in found) imageVolumes.set(name, found.paths);
     }),
   );
-  return { imageVolumes, stopped };
+  return { imageVolumes, stopped, writtenFiles };
+}
+
+/** The result is incomplete if a node is older than 0.6.0 or does not respond. */
+async function readWrittenFiles(
+  api: ClusterReader,
+  tasks: readonly TaskJson[],
+): Promise<WrittenFiles> {
+  const late = aborted(AbortSignal.timeout(SEARCH_MS));
+  const search = ({ Status }: TaskJson) => {
+    const id = Status.ContainerStatus?.ContainerID;
+    // What a task writes before it is ready, its replacement writes again.
+    if (!id || Status.State !== 'running') return undefined;
+    const path = `${writtenFilesPath(id)}?ready=${Date.parse(Status.Timestamp)}`;
+    const found = api.get<WrittenFilesJson>(path).catch((error: unknown) => {
+      if (statusOfError(error) === undefined) throw error;
+    });
+    return Promise.race([found, late]);
+  };
+  const results = await Promise.all(tasks.slice(0, MAX_SEARCHED_TASKS).map(search));
+  const reports = results.flatMap((one) => one ?? []);
+  const byPath = Map.groupBy(
+    reports.flatMap(({ Directories }) => Directories),
+    ({ Path }) => Path,
+  );
+  return {
+    directories: Array.from(byPath, ([path, all]) => ({
+      path,
+      files: all.reduce((sum, { Files }) => sum + Files, 0),
+      sizeBytes: all.reduce((sum, { SizeBytes }) => sum + SizeBytes, 0),
+    })),
+    volumes: reports.flatMap(({ Volumes }) => Volumes),
+    isComplete: reports.length === tasks.length && reports.every(({ Complete }) => Complete),
+  };
 }
 
 /** Asks the nodes for the storage that the plan depends on. Managers of 0.5.0 and later report these states themselves. */

@@ -212,6 +212,7 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
   'volume-nearly-full': { notRun: 'It needs a driver, as test/e2e/csi.test.ts has.' },
   'crash-loop': PROGRAM,
   'tasks-killed': PROGRAM,
+  'data-incomplete': PROGRAM,
   'memory-limit-reached': PROGRAM,
   'memory-low': HOST,
   'node-out-of-memory': HOST,

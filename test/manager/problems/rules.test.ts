@@ -83,6 +83,20 @@ function web(fields: ServiceShape, ...tasks: TaskShape[]): Objects {
   return { service: [service], task };
 }
 
+const interrupted = (image: string) =>
+  web(
+    { spec: { task: { container: { image } } } },
+    {
+      ...FAILED,
+      status: {
+        ...FAILED.status,
+        atMs: new ManualClock().now(),
+        incompleteData: { paths: ['/data'] },
+      },
+    },
+    RUNNING,
+  );
+
 const firstRelease = (fields: Shape<typeof Release.fromPartial>): Objects => ({
   ...web({ spec: { labels: { [STACK_LABEL]: 'shop' } } }, FAILED, FAILED, FAILED, RUNNING),
   release: [Release.fromPartial({ id: 'shop/1', stack: 'shop', ...fields })],
@@ -196,6 +210,9 @@ const NONE = /^$/;
 const ROWS: readonly (readonly [title: string, objects: Objects, afterMs: number, expected: RegExp])[] = [
   ['a running service', web({}, RUNNING), DAY, NONE],
   ['tasks that a scale-down has killed', killed({}), HOUR, /^tasks-killed warning: scaling down killed 2 tasks at the end of their stop_grace_period of 10 s, last at .* UTC$/],
+  ['a database whose first start has failed', interrupted('postgres:17'), HOUR, /^data-incomplete warning: a task has failed during its first writes to the empty volume at \/data,/],
+  ['a first start that failed a day ago', interrupted('postgres:17'), DAY + MINUTE, NONE],
+  ['another program whose first start has failed', interrupted('web:1'), HOUR, NONE],
   ['tasks that were killed a day ago', killed({}), DAY + MINUTE, NONE],
   ['killed tasks of an earlier version', killed({ specVersion: 2 }), MINUTE, NONE],
   ['a killed worker that ignores its stop signal', killed({}, true), MINUTE, /^tasks-killed .*no handler for its stop signal$/],

@@ -352,8 +352,8 @@ const SURPRISING: readonly Case[] = [
   ],
   [
     'a moved tag with data',
-    db(['a:/data'], { image: `db:1@sha256:${'a'.repeat(64)}` }),
-    db(['a:/data'], { image: `db:1@sha256:${'b'.repeat(64)}` }),
+    db(['a:/data'], { image: `db:latest@sha256:${'a'.repeat(64)}` }),
+    db(['a:/data'], { image: `db:latest@sha256:${'b'.repeat(64)}` }),
     ['image-with-data'],
   ],
   ['a new port', web({}), web({ ports: ['5432:5432'] }), ['port-published'], /5432:5432\/tcp/],
