@@ -218,7 +218,7 @@ test.serial('a plan is not applied if the stack changes before the answer', asyn
   const { write, deploy, onTerminal } = await project('late');
   await write('compose.yaml', `services: {web: {image: web, ${FAST}}}`);
   await deploy();
-  await write('compose.yaml', `services: {web: {image: web, ports: ["8005:80"], ${FAST}}}`);
+  await write('compose.yaml', `services: {web: {image: web, ports: ["8005:5432"], ${FAST}}}`);
   const after =
     (...flags: string[]) =>
     async () => {

@@ -1,8 +1,10 @@
 // Decides which addresses of a service receive probes.
+
 import type { HttpRoute } from '../../../shared/gen/shoal/v1/ingress.ts';
 import type { PortConfig, Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { portProbeOf, probePathOf } from '../../../shared/model/http/probe.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
+import { WEB_PORTS } from '../../../shared/model/http/web-ports.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 
 /** A route or a published port, and the path that a probe requests from a task. */
@@ -14,11 +16,6 @@ export type Target = Readonly<
   } & ({ route: HttpRoute; port?: undefined } | { route?: undefined; port: PortConfig })
 >;
 
-/** The default ports of web servers and frameworks. 9000 is missing, because PHP-FPM uses it for FastCGI. */
-const WEB_PORTS = new Set([
-  80, 2368, 3000, 3001, 4000, 4200, 4321, 5000, 5173, 8000, 8001, 8008, 8069, 8080, 8081, 8501,
-  8888,
-]);
 /** Users publish other protocols on ports such as 3000 and 5000, but hardly on these. */
 const PUBLIC_WEB_PORTS = new Set([80, 8080]);
 const TLS_PORTS = new Set([443, 8443]);

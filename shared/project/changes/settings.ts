@@ -1,6 +1,7 @@
 // Finds the surprising changes of ports, host names and variables, and the secrets that return.
 
 import { routeSecrets, routesOf } from '../../model/http/routes.ts';
+import { WEB_PORTS } from '../../model/http/web-ports.ts';
 import { isLoopbackAddress } from '../../model/network/port-address.ts';
 import { withoutVersion } from '../../model/secret/versions.ts';
 import { databaseKindOf } from './database-kinds.ts';
@@ -9,8 +10,7 @@ import type { Finding } from './findings.ts';
 import { type PortView, type ServiceView, variablesOf } from './service-view.ts';
 import { portText } from './terms.ts';
 
-/** The ports on which web servers and the usual frameworks listen by default. */
-const WEB_PORTS = [80, 443, 3000, 4000, 4200, 5000, 5173, 8000, 8080, 8443];
+const HTTPS_PORTS = [443, 8443];
 
 export function settingFindings(transition: Transition, facts: Facts): Finding[] {
   return [
@@ -57,7 +57,8 @@ function newPorts({ before, after }: Transition): Finding[] {
     if (added.length === 0) return [];
     const routed = routesOf(one.labels).map(({ port }) => port);
     const isOfSite = (port: PortView) =>
-      (WEB_PORTS.includes(port.target) ||
+      (WEB_PORTS.has(port.target) ||
+        HTTPS_PORTS.includes(port.target) ||
         routed.includes(port.target) ||
         [80, 443].includes(port.published)) &&
       !wasRestricted(port);
