@@ -115,7 +115,7 @@ async function interruptionText(
 async function tasksOf(engine: Engine, { name }: ServiceView): Promise<TaskJson[]> {
   return (await engine.get<TaskJson[]>('/tasks', { service: [name] }))
     .filter(({ PreStartStep }) => PreStartStep === undefined)
-    .sort((a, b) => Date.parse(b.CreatedAt) - Date.parse(a.CreatedAt));
+    .sort((a, b) => Date.parse(b.CreatedAt ?? '') - Date.parse(a.CreatedAt ?? ''));
 }
 
 /** Returns undefined if the task's node is older than 0.6.0 or does not respond. */

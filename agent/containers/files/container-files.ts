@@ -127,7 +127,7 @@ export class ContainerFiles {
     const skipped = [...SCRATCH_DIRECTORIES, ...GENERATED_DIRECTORIES];
     const limits = [String(MAX_SEARCHED_ENTRIES), skipped.join(':')];
     const args = ['written', ...limits, ...(await this.#layers.directories(id))];
-    const output = await this.#search(args, signal, AbortSignal.timeout(SEARCH_TIMEOUT_MS));
+    const output = await this.#search(args, signal);
     return { ...summarizeWritten(output, container.state.startedAtMs, readyAtMs), Volumes };
   }
 
@@ -146,14 +146,11 @@ export class ContainerFiles {
       })
       .slice(0, MAX_COMPARED_MOUNTS);
     if (covering.length === 0) return { Mounts: [] };
-    const late = AbortSignal.timeout(SEARCH_TIMEOUT_MS);
     const compare = async (root: string, { target, real }: (typeof covering)[number]) => {
       const inner = targets.filter((other) => other !== target && isWithin(target, other));
       const limits = [String(MAX_COMPARED_ENTRIES), [...SCRATCH_DIRECTORIES, ...inner].join(':')];
       const args = ['hidden', ...limits, root, real, ...layers];
-      const { records, depth, isComplete } = parseImageSearch(
-        await this.#search(args, signal, late),
-      );
+      const { records, depth, isComplete } = parseImageSearch(await this.#search(args, signal));
       return {
         Target: target,
         HasWorkingDirectory: isWithin(target, config.workingDir || '/'),
@@ -168,8 +165,9 @@ export class ContainerFiles {
     }));
   }
 
-  /** Runs a search of the helper binary. If `late` aborts first, the output is empty, which is an incomplete result. */
-  async #search(args: readonly string[], signal: AbortSignal, late: AbortSignal): Promise<string> {
+  /** Runs a search of the helper binary. After a timeout, the output is empty, which is an incomplete result. */
+  async #search(args: readonly string[], signal: AbortSignal): Promise<string> {
+    const late = AbortSignal.timeout(SEARCH_TIMEOUT_MS);
     try {
       return (await this.#tool.read(args, AbortSignal.any([signal, late]))).toString();
     } catch (error) {
