@@ -25,7 +25,7 @@ import type {
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { PlanKind } from '../../../../shared/maintenance/plan.ts';
-import type { NodeResponse } from '../../../../shared/volumes/node-report.ts';
+import type { NodeGet, NodeResponse } from '../../../../shared/volumes/node-report.ts';
 import type { SeededRandom } from '../../random.ts';
 import type * as production from '../code.ts';
 import type { Disk } from './disk.ts';
@@ -130,7 +130,7 @@ export interface Environment {
   readonly backups: { readonly ports: BackupPorts };
   readonly usage: { inspect(nodeId: string, path: string): NodeResponse | undefined };
   readonly provider: HostProgram;
-  readonly outside: Readonly<{ metrics: ExternalReader; openSink: OpenSink }>;
+  readonly outside: Readonly<{ metrics: ExternalReader; openSink: OpenSink; probe: NodeGet }>;
   readonly zone: { readonly open: OpenDns; addressesOf(host: string): string[] };
   readonly replicated: {
     mounted(volumeId: string, nodeId: string): { lastWrite: number } | undefined;
