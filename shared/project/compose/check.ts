@@ -18,8 +18,8 @@ import type { Shape, Word } from './shape.ts';
 import { SINGLE_NODE_KEY } from './single-node.ts';
 import { REPLICATE_KEY } from './x-replicate.ts';
 
-/** A message about a location in a Compose file. */
-export type Note = Readonly<{ place: Place; path: string; text: string }>;
+/** A message about a location in a Compose file. `isStanding` marks a setting that is valid in Compose, and is no mistake. */
+export type Note = Readonly<{ place: Place; path: string; text: string; isStanding?: boolean }>;
 
 export const noteText = ({ place, path, text }: Note) =>
   printable(`${placeText(place)}: ${path === '' ? '' : `${path} `}${text}`);
@@ -34,17 +34,55 @@ export type Findings = Readonly<{ faults: readonly Note[]; idle: readonly Note[]
  * Validates a Compose file against the specification. Reports all problems, so that the user can fix them in one pass.
  */
 export function check(file: Node, meaningOf: MeaningOf = ALL_COMPOSE): Findings {
+  return checkAs(file, COMPOSE, meaningOf);
+}
+
+/** A mapping with known keys that encloses the visited node. */
+type Section = Readonly<{ path: string; keys: Readonly<Record<string, Shape>> }>;
+
+/** Returns the fault of an invalid entry that would be valid at another level. `outer` has the sections that enclose the entry. */
+function misplacement(key: string, node: Node, outer: readonly Section[]): string | undefined {
+  const home = outer.findLast(({ path, keys }) => {
+    const shape = Object.hasOwn(keys, key) ? keys[key] : undefined;
+    // A scalar such as `name` is rarely meant for the whole file.
+    if (shape === undefined || (path === '' && !isMapping(node.value))) return false;
+    return checkAs(node, shape, ALL_COMPOSE).faults.length === 0;
+  });
+  if (home === undefined) return undefined;
+  return home.path === ''
+    ? `is indented too far: to declare the ${key} of the file, start the line with "${key}:"`
+    : `is not valid here: if it is a setting of ${home.path}, indent it less`;
+}
+
+/** Returns the fault of an unknown key that has the content of a service. */
+function strayService(node: Node, file: Node): string | undefined {
+  if (!childOf(node, 'image') && !childOf(node, 'build')) return undefined;
+  return isMapping(file.value) && file.value.has('services')
+    ? 'has the keys of a service, but is not directly below "services:": correct its indentation'
+    : 'has the keys of a service, but the line "services:" is missing: add that line, and indent the services below it';
+}
+
+function checkAs(file: Node, root: Shape, meaningOf: MeaningOf): Findings {
   const faults: Note[] = [];
   const idle: Note[] = [];
+  const sections: Section[] = [];
   /** The meaning of the service that is being visited. */
   let meaning: Meaning = 'compose';
+
+  /** Visits an entry of a mapping, and replaces its faults with their cause if the entry is only misplaced. */
+  const visitEntry = (key: string, node: Node, shape: Shape, path: string): void => {
+    const count = faults.length;
+    visit(node, shape, path);
+    const text = root === COMPOSE && faults.length > count && misplacement(key, node, sections);
+    if (text) faults.splice(count, faults.length, { place: node.place, path, text });
+  };
 
   const visit = (node: Node, shape: Shape, path: string): void => {
     const { value, place } = node;
     const fault = (text: string) => faults.push({ place, path, text });
     if (shape.kind === 'idle') {
       const instead = shape.instead === '' ? '' : `: ${shape.instead}`;
-      idle.push({ place, path, text: `has no effect in a cluster${instead}` });
+      idle.push({ place, path, text: `has no effect in a cluster${instead}`, isStanding: true });
       return;
     }
     if (value === null || shape.kind === 'anything') return;
@@ -67,7 +105,7 @@ export function check(file: Node, meaningOf: MeaningOf = ALL_COMPOSE): Findings 
         else {
           for (const [key, each] of value) {
             if (path === 'services') meaning = meaningOf(key);
-            visit(each, shape.of, below(path, key));
+            visitEntry(key, each, shape.of, below(path, key));
           }
         }
         return;
@@ -76,14 +114,18 @@ export function check(file: Node, meaningOf: MeaningOf = ALL_COMPOSE): Findings 
           fault(`is ${describeValue(value)}: expected ${nameOf(shape)}`);
           return;
         }
+        sections.push({ path, keys: shape.keys });
         for (const [key, each] of value) {
           const known = Object.hasOwn(shape.keys, key) ? shape.keys[key] : undefined;
-          if (known) visit(each, known, below(path, key));
+          if (known) visitEntry(key, each, known, below(path, key));
           else if (!key.startsWith('x-')) {
             faults.push({
               place: each.place,
               path: below(path, key),
-              text: unknownKey(key, shape.keys),
+              text:
+                strayService(each, file) ??
+                misplacement(key, each, sections) ??
+                unknownKey(key, shape.keys),
             });
           } else {
             const meant = misspelledExtension(key, shape.keys);
@@ -92,6 +134,7 @@ export function check(file: Node, meaningOf: MeaningOf = ALL_COMPOSE): Findings 
             if (advice) idle.push({ place: each.place, path: below(path, key), text });
           }
         }
+        sections.pop();
         return;
       case 'choice':
         if (!shape.words.includes(String(value))) {
@@ -111,7 +154,8 @@ export function check(file: Node, meaningOf: MeaningOf = ALL_COMPOSE): Findings 
           });
         }
         const remark = shape.remark?.(String(value));
-        if (remark !== undefined) idle.push({ place, path, text: remark });
+        if (remark !== undefined)
+          idle.push({ place, path, text: remark, isStanding: meaning !== 'swarm' });
         try {
           READERS[shape.word](new Entry(value, ''));
         } catch (error) {
@@ -120,7 +164,7 @@ export function check(file: Node, meaningOf: MeaningOf = ALL_COMPOSE): Findings 
       }
     }
   };
-  visit(file, COMPOSE, '');
+  visit(file, root, '');
   return { faults: once(faults), idle: once(idle) };
 }
 

@@ -18,6 +18,8 @@ export function yamlText(value: unknown): string {
 
 /** Maximum number of nodes after alias expansion. With anchors, a short file can expand to a huge one. */
 const MAX_NODES = 1_000_000;
+/** The keys that both a service and the top level of a file have. */
+const SECTIONS = ['volumes', 'networks', 'secrets', 'configs'];
 
 /**
  * Parses one YAML document as the docker CLI does. Scalars follow YAML 1.2, except that `0440` is octal. Throws
@@ -158,7 +160,18 @@ class Builder {
       const first = places.get(name);
       if (name === '<<') merged.push(...(Array.isArray(value.value) ? value.value : [value]));
       else if (first !== undefined) {
-        throw errorAt(key.place, `duplicate key "${name}": first defined on line ${first.line}`);
+        // A service lists its volumes, and the file declares them in a mapping.
+        const isSection =
+          SECTIONS.includes(name) &&
+          Array.isArray(own.get(name)?.value) &&
+          value.value instanceof Map;
+        const hint = isSection
+          ? `. This line is indented too far: to declare the ${name} of the file, start it with "${name}:"`
+          : '';
+        throw errorAt(
+          key.place,
+          `duplicate key "${name}": first defined on line ${first.line}${hint}`,
+        );
       } else {
         places.set(name, key.place);
         // If the value starts on a later line, report it at the line of its key.

@@ -186,6 +186,64 @@ for (const [what, service, message] of [
   });
 }
 
+const DB = 'services:\n  db:\n    image: a\n';
+for (const [what, file, message] of [
+  [
+    'a missing "services:"',
+    'web:\n  build: .\n',
+    /^line 1: web has the keys of a service, but the line "services:" is missing/,
+  ],
+  [
+    'a service at the top level',
+    `${DB}web:\n  image: b\n`,
+    /^line 4: web has the keys .* not directly below "services:"/,
+  ],
+  [
+    'a service in a service',
+    `${DB}    web:\n      image: b\n`,
+    /^line 4: services.db.web has the keys .* not directly below/,
+  ],
+  [
+    'volumes among the services',
+    `${DB}  volumes:\n    data:\n    logs: {}\n`,
+    /^line 4: services.volumes is indented too far: [^\n]*"volumes:"$/,
+  ],
+  [
+    'volume declarations in a service',
+    `${DB}    volumes:\n      data:\n`,
+    /^line 4: services.db.volumes is indented too far/,
+  ],
+  [
+    'volume declarations beside mounts',
+    `${DB}    volumes: [data:/d]\n    volumes:\n      data:\n`,
+    /^line 5: duplicate key .* indented too far/,
+  ],
+  [
+    'networks among the services',
+    `${DB}  networks:\n    back: {internal: true}\n`,
+    /^line 4: services.networks is indented too far/,
+  ],
+  [
+    'mounts in the build section',
+    `${DB}    build:\n      context: .\n      volumes: [/d]\n`,
+    /^line 6: services.db.build.volumes .* setting of services.db, indent it less/,
+  ],
+  [
+    'mounts among the variables',
+    `${DB}    environment:\n      A: b\n      volumes: [/d]\n`,
+    /^line 6: services.db.environment.volumes .* indent it less/,
+  ],
+  [
+    'a typo in a service called volumes',
+    'services:\n  volumes:\n    imgae: a\n',
+    /did you mean "image"/,
+  ],
+] as const) {
+  test(`the error for ${what} names the cause`, (t) => {
+    t.throws(() => stackOf(file), { message });
+  });
+}
+
 test('all errors are reported together, and ignored keys are reported with their line numbers', (t) => {
   t.throws(() => stackOf('services:\n  a: {imag: x}\n  b: {tty: perhaps}'), {
     message: /^line 2: .*imag is unknown.*\nline 3: .*tty is invalid: expected true or false/,
