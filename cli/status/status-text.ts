@@ -1,3 +1,4 @@
+import { type ProblemGroup, problemGroups } from '../../shared/dashboard/problem-groups.ts';
 import { causeText, objectText, operationText } from '../../shared/dashboard/problem-text.ts';
 import { serverLossLines } from '../../shared/dashboard/server-loss-text.ts';
 import type { OperationJson } from '../../shared/docker/api/operations.ts';
@@ -36,9 +37,7 @@ export function statusText(status: Status, nowMs: number, showsAll = false): str
     ),
     imbalanceText(status, limits),
     section(status.Operations ?? [], limits, 'operation', (shown) => operationTable(shown, nowMs)),
-    section(status.Problems ?? [], limits, 'problem', (shown) =>
-      shown.map((problem) => problemText(problem, nowMs)).join(''),
-    ),
+    problemsText(status.Problems ?? [], limits, nowMs),
     `${resultText(status)}\n`,
   ];
   return sections.filter((text) => text !== '').join('\n');
@@ -127,16 +126,33 @@ function operationTable(operations: readonly OperationJson[], nowMs: number): st
   );
 }
 
-function problemText(problem: ProblemJson, nowMs: number): string {
-  const { Severity, Kind, Since, Remedy } = problem;
-  const mark = Severity === 'critical' ? 'CRITICAL' : Severity;
-  const indent = ' '.repeat(SEVERITY_WIDTH);
-  const lines = [
-    `${mark.padEnd(SEVERITY_WIDTH)}${objectText(problem)}: ${Kind}, for ${since(Since, nowMs)}`,
-    indent + causeText(problem),
-    ...(Remedy === '' ? [] : [`${indent}-> ${Remedy}`]),
-  ];
+function problemsText(problems: readonly ProblemJson[], { rows }: Limits, nowMs: number): string {
+  const groups = problemGroups(problems).slice(0, rows);
+  // Each group shows a problem, and the earlier groups get the remaining rows.
+  let spare = rows - groups.length;
+  let more = problems.length;
+  const lines = groups.flatMap((group) => {
+    const count = Math.min(group.problems.length, 1 + spare);
+    spare -= count - 1;
+    more -= count;
+    return groupLines(group, count, nowMs);
+  });
+  if (more > 0) lines.push(`... and ${counted(more, 'more problem')}: use --all`);
   return lines.map((line) => `${printable(line)}\n`).join('');
+}
+
+/** Returns the first `count` problems of a group, and their remedy. */
+function groupLines({ problems, remedy }: ProblemGroup, count: number, nowMs: number): string[] {
+  const indent = ' '.repeat(SEVERITY_WIDTH);
+  const isAlone = problems.length === 1;
+  const lines = problems.slice(0, count).flatMap((problem) => {
+    const { Severity, Kind, Since } = problem;
+    const mark = Severity === 'critical' ? 'CRITICAL' : Severity;
+    const heading = `${mark.padEnd(SEVERITY_WIDTH)}${objectText(problem)}: ${Kind}, for ${since(Since, nowMs)}`;
+    return isAlone ? [heading, indent + causeText(problem)] : `${heading}: ${causeText(problem)}`;
+  });
+  const scope = isAlone ? '' : ` (for ${problems.length} problems)`;
+  return remedy === '' ? lines : [...lines, `${indent}-> ${remedy}${scope}`];
 }
 
 function resultText({ Health, Quorum, Problems, Stacks, Services }: Status): string {

@@ -1,7 +1,9 @@
-import { h } from 'preact';
+import { Fragment, h } from 'preact';
+import { type ProblemGroup, problemGroups } from '../../shared/dashboard/problem-groups.ts';
 import { causeText, objectText, operationText } from '../../shared/dashboard/problem-text.ts';
 import type { OperationJson, OperationKind } from '../../shared/docker/api/operations.ts';
 import type { ProblemJson } from '../../shared/docker/api/problems.ts';
+import { faultsOf } from '../model.ts';
 import { hashOf, type Route } from '../route.ts';
 import { Age, Panel, StatusDot } from './parts.ts';
 
@@ -14,24 +16,41 @@ type Props = Readonly<{
 
 const MAX_ROWS = 100;
 
-/** Shows the managers' list of problems. */
+/** Shows the managers' list of problems. Advice has its own panel, because it does not count as a problem. */
 export function Problems({ problems, isOutdated }: Props) {
-  const listed = problems ?? [];
-  const note = noteOf(problems, isOutdated);
+  const faults = faultsOf(problems);
+  const advice = problems?.filter(({ Severity }) => Severity === 'info') ?? [];
+  return h(
+    Fragment,
+    null,
+    h(ProblemPanel, {
+      title: 'Problems',
+      listed: faults,
+      note: noteOf(problems && faults, isOutdated),
+    }),
+    advice.length > 0 && h(ProblemPanel, { title: 'Advice', listed: advice, note: '' }),
+  );
+}
+
+function ProblemPanel({
+  title,
+  listed,
+  note,
+}: Readonly<{ title: string; listed: readonly ProblemJson[]; note: string }>) {
   const more = listed.length - MAX_ROWS;
   return h(
     Panel,
     {
       name: 'problems',
-      title: 'Problems',
+      title,
       ...(listed.length > 0 && { count: listed.length }),
       aside: note !== '' && h('span', { class: 'quiet' }, note),
     },
     listed.length > 0 &&
       h(
         'ul',
-        { tabIndex: 0, 'aria-label': 'problems' },
-        listed.slice(0, MAX_ROWS).map(drawProblem),
+        { tabIndex: 0, 'aria-label': title.toLowerCase() },
+        problemGroups(listed.slice(0, MAX_ROWS)).map(drawGroup),
         more > 0 && h('li', { class: 'quiet' }, `And ${more} more. Run "shoal status --all".`),
       ),
   );
@@ -69,10 +88,8 @@ function noteOf(problems: Props['problems'], isOutdated: boolean): string {
 
 const MARKS = { critical: 'bad', warning: 'warning', info: 'off' } as const;
 
-function drawProblem(problem: ProblemJson) {
-  const { ID, Kind, Severity, Since, Remedy } = problem;
-  const route = routeOf(problem);
-  const name = objectText(problem);
+function drawGroup({ problems, remedy }: ProblemGroup) {
+  const { ID, Severity } = problems[0] as ProblemJson;
   return h(
     'li',
     { key: ID },
@@ -80,12 +97,23 @@ function drawProblem(problem: ProblemJson) {
     h(
       'div',
       null,
-      route ? h('a', { href: hashOf(route) }, name) : h('b', null, name),
-      h('span', { class: Severity === 'critical' ? 'bad' : 'quiet' }, ` ${Severity} · ${Kind}`),
-      h('p', null, causeText(problem)),
-      Remedy !== '' && h('p', { class: 'quiet' }, `To fix: ${Remedy}`),
+      problems.map((problem) => drawProblem(problem, problems.length === 1)),
+      remedy !== '' && h('p', { class: 'quiet' }, `To fix: ${remedy}`),
     ),
-    h(Age, { atMs: Date.parse(Since) }),
+    h(Age, { atMs: Math.min(...problems.map(({ Since }) => Date.parse(Since))) }),
+  );
+}
+
+function drawProblem(problem: ProblemJson, isAlone: boolean) {
+  const { ID, Kind, Severity } = problem;
+  const route = routeOf(problem);
+  const name = objectText(problem);
+  return h(
+    'div',
+    { key: ID },
+    route ? h('a', { href: hashOf(route) }, name) : h('b', null, name),
+    h('span', { class: Severity === 'critical' ? 'bad' : 'quiet' }, ` ${Severity} · ${Kind}`),
+    isAlone ? h('p', null, causeText(problem)) : ` ${causeText(problem)}`,
   );
 }
 

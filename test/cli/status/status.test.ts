@@ -93,6 +93,21 @@ test('a long list is shortened, and keeps the entries with problems', (t) => {
   t.regex(statusText(status({ nodes }, problems), 0, true), /^n28 /m);
 });
 
+test('problems with one remedy are grouped, and do not push other problems off the screen', (t) => {
+  const same = Array.from({ length: 9 }, (_, at) => problem('disk-pressure', 'warning', `n${at}`));
+  const problems = [...same, { ...problem('node-down', 'warning'), Remedy: 'another' }];
+  const short = text({}, problems);
+  t.regex(
+    short,
+    /(^warning +node n\d: disk-pressure, for 10 minutes: a cause\n){7} +-> a remedy \(for 9 problems\)\n/m,
+  );
+  t.regex(
+    short,
+    /node-down.*\n +a cause\n +-> another\n\.\.\. and 2 more problems: use --all\n\nHealth: 10 warnings/,
+  );
+  t.regex(statusText(status({}, problems), 0, true), /node n8: disk-pressure/);
+});
+
 test('an imbalance is listed once with its command, and is no problem', (t) => {
   const Reason = 'h1 has 5 tasks in total, h3 has 0';
   const imbalances = ['a', 'b'].map((name) => ({ ServiceID: name, ServiceName: name, Reason }));
