@@ -7,7 +7,7 @@ import { findingsJson } from '../../shared/project/changes/text.ts';
 import { MAX_EXPIRY_MS, noteOf } from '../../shared/project/deploy/limits.ts';
 import { removeStack } from '../../shared/project/plan/apply.ts';
 import { BUILD_ON_FLAG, parseBuildPlace } from '../build/build-options.ts';
-import { withBriefLog } from '../build/io/build-log.ts';
+import { withBuildLog } from '../build/io/build-log.ts';
 import { serviceBuilder } from '../build/io/service-builder.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import {
@@ -35,6 +35,7 @@ import { printRelease } from '../stack/deployment-result.ts';
 import { followRelease } from '../stack/follow-release.ts';
 import type { ProjectFiles } from '../stack/io/compose-files.ts';
 import { destructiveRefusal, PLAN_FLAGS, planText } from '../stack/io/review-plan.ts';
+import { reportingOf, VERBOSE_FLAG } from '../stack/reporting.ts';
 import { type ChangeOptions, type StackChange, stackChange } from '../stack/stack-change.ts';
 import { changeText } from '../stack/stack-change-text.ts';
 import {
@@ -118,6 +119,7 @@ const NOTE = {
 } as const satisfies Flags;
 
 const RELEASE_FLAGS = {
+  ...VERBOSE_FLAG,
   timeout: {
     ...TIMEOUT_FLAG.timeout,
     about:
@@ -168,7 +170,9 @@ export async function deployStack(
   { engine, flags, rest }: Call<typeof DEPLOY_FLAGS>,
   checkName?: NameCheck,
 ): Promise<void> {
+  const reporting = reportingOf(flags);
   const options = {
+    reporting,
     detach: flags.detach ?? false,
     withinMs: parseTimeoutMs(flags.timeout),
     timeoutMs: releaseTimeoutMs(flags.timeout),
@@ -185,13 +189,19 @@ export async function deployStack(
     const builder = serviceBuilder(engine, place, { isDisposable: true });
     const change = await changeOf(engine, flags, rest, {
       build: (all) =>
-        builtImages(builder, all, place, (names, run) => withBriefLog(names, run, signal)),
+        builtImages(builder, all, place, (names, run) =>
+          withBuildLog(names, run, { signal, isVerbose: reporting.isVerbose }),
+        ),
       ...(!flags['allow-destructive'] && {
         beforeBuild: (preview) => refuseBeforeBuild(engine, preview, options),
       }),
       checkName,
     });
-    for (const note of change.notes) warn(note);
+    reporting.advice.load(change.live);
+    for (const note of change.notes) {
+      const topic = change.standingNotes.get(note);
+      if (topic === undefined || reporting.advice.isDue(topic)) warn(note);
+    }
     outcome = RESUMABLE;
     await deployChange(engine, change, { ...options, signal });
   };
@@ -268,7 +278,7 @@ const diff = command({
       difference: change.difference,
       notes: [...change.notes, ...checked.warnings],
       others: change.others,
-      storage: change.storage.summary,
+      storage: change.storage.summary.map(({ text, volume }) => ({ text, volume })),
       held: change.held,
       refusals,
       traefik,
@@ -329,7 +339,9 @@ export const rollback = command({
       AllowEmptyVolumes: flags['allow-empty-volumes'],
       AllowSharedVolumes: flags['allow-shared-volumes'],
     };
+    const reporting = reportingOf(flags);
     const options = {
+      isVerbose: reporting.isVerbose,
       yes: flags.yes ?? false,
       allowDestructive: flags['allow-destructive'] ?? false,
     };
@@ -339,7 +351,12 @@ export const rollback = command({
       else
         await printRelease(
           engine,
-          await followRelease(engine, Release, { signal, detach: flags.detach ?? false }),
+          await followRelease(engine, Release, {
+            signal,
+            detach: flags.detach ?? false,
+            reporting,
+          }),
+          reporting,
         );
     });
   },

@@ -1,6 +1,5 @@
 // The last lines of a deployment or a rollback.
 
-import { serverLossLines } from '../../shared/dashboard/server-loss-text.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { formatCompactDuration } from '../../shared/docker/duration.ts';
@@ -9,15 +8,20 @@ import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { readServerLoss } from '../engine/io/problems.ts';
-import { printLine, printNote, warn } from '../output/io/output.ts';
+import { printLine, warn } from '../output/io/output.ts';
 import { readHttpsPort } from './io/https-port.ts';
 import { printVisits } from './io/print-visits.ts';
+import { concludeAdvice, type Reporting } from './reporting.ts';
 import { readyAddress } from './urls.ts';
 
 const NS_PER_SECOND = 1e9;
 
 /** Prints the result of a release that has succeeded, or that the command no longer follows. */
-export async function printRelease(engine: Engine, release: ReleaseJson): Promise<void> {
+export async function printRelease(
+  engine: Engine,
+  release: ReleaseJson,
+  reporting: Reporting,
+): Promise<void> {
   const { Stack, Number: number, State } = release;
   if (State !== 'deployed') {
     printLine(
@@ -28,7 +32,7 @@ export async function printRelease(engine: Engine, release: ReleaseJson): Promis
   printLine(
     `Deployed release ${number} of stack ${Stack} on ${clusterName(engine)} in ${durationOf(release)}`,
   );
-  await printUrls(engine, Stack);
+  await printUrls(engine, Stack, reporting);
 }
 
 /** Prints the result of a deployment that has recorded no release. `newest` is the release that the stack still matches. */
@@ -36,10 +40,11 @@ export async function printReadyStack(
   engine: Engine,
   stack: string,
   newest: ReleaseJson | undefined,
+  reporting: Reporting,
 ): Promise<void> {
   const release = newest === undefined ? '' : `, unchanged since release ${newest.Number}`;
   printLine(`Stack ${stack} is ready on ${clusterName(engine)}${release}`);
-  await printUrls(engine, stack);
+  await printUrls(engine, stack, reporting);
 }
 
 /** Names a failed release with its cluster and its duration. */
@@ -68,7 +73,7 @@ function durationOf({ CreatedAt, FinishedAt = CreatedAt }: ReleaseJson): string 
 }
 
 /** The deployment has succeeded, so a failed read is only a warning. */
-async function printUrls(engine: Engine, stack: string): Promise<void> {
+async function printUrls(engine: Engine, stack: string, reporting: Reporting): Promise<void> {
   try {
     const [services, losses = [], httpsPort, managers] = await Promise.all([
       engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] }),
@@ -80,8 +85,7 @@ async function printUrls(engine: Engine, stack: string): Promise<void> {
       httpsPort,
       nodeAddress: readyAddress(managers),
     });
-    for (const line of losses.flatMap((loss) => serverLossLines(loss, Date.now())))
-      printNote(`${printable(line)}\n`);
+    concludeAdvice(reporting, services, losses);
     for (const warning of warnings) warn(warning);
   } catch (error) {
     warn(`cannot check the URLs of stack ${stack}: ${messageOf(error)}`);

@@ -8,12 +8,12 @@ import { printable } from '../../shared/text/text.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { follow, type Operation, type Poll } from '../follow/io/follow.ts';
 import { repeat } from '../follow/io/repeat.ts';
-import { isTerminal, printLine, statusArea, warn } from '../output/io/output.ts';
-import { ProgressDisplay } from '../service/io/progress-display.ts';
+import { isTerminal, printLine, printNote, statusArea, warn } from '../output/io/output.ts';
 import { lastOutput } from '../service/io/service-logs.ts';
 import { isApplied, progressLines, releaseProgress } from '../service/progress-lines.ts';
 import { conversionLine } from '../volume/replacement-text.ts';
 import { failureAdvice, failureSummary } from './deployment-result.ts';
+import { NoticeFilter, type Reporting } from './reporting.ts';
 import { STEP_LABELS } from './step-labels.ts';
 
 /** The user waits for the end of a release, and one small read shows it. */
@@ -23,6 +23,7 @@ export type FollowOptions = Readonly<{
   signal: AbortSignal;
   /** If true, the client stops following once the services are changed, without waiting until they are ready. */
   detach: boolean;
+  reporting: Reporting;
 }>;
 
 /**
@@ -66,10 +67,10 @@ export async function followRelease(
 async function untilEnded(
   engine: Engine,
   first: ReleaseJson,
-  { signal, detach }: FollowOptions,
+  { signal, detach, reporting }: FollowOptions,
   skipped: number,
 ): Promise<ReleaseJson> {
-  const display = new ProgressDisplay();
+  const notices = new NoticeFilter(reporting);
   if (first.Kind !== 'deploy') printLine(rollbackHeading(first));
   let [printed, warned] = [skipped, 0];
   const converted = new Set<string>();
@@ -99,15 +100,22 @@ async function untilEnded(
     const isRunning = release.State === 'deploying' || release.State === 'paused';
     if (detach && isRunning && isApplied(release)) return { ...release, State: 'deploying' };
     if (release.State !== 'deploying') return release;
-    const notices = release.Waiting.map(({ Name, Notice }) => ({ name: Name, notice: Notice }));
-    show(display.update(notices, releaseProgress(release)));
+    for (const line of notices.update(release.Waiting, performance.now())) printNote(`${line}\n`);
+    show(progressLines(releaseProgress(release), statusArea()).join('\n'));
     return undefined;
   };
   try {
     return await follow({ ...operationOf(first, signal), intervalMs: POLL_MS }, poll);
   } finally {
+    if (latest.State === 'failed' || latest.State === 'paused')
+      for (const line of notices.withheld) printNote(`${line}\n`);
+    const Services = latest.Services.filter(
+      ({ Name, Action }) =>
+        reporting.isVerbose || Action !== 'keep' || Name === latest.FailedService,
+    );
     if (isLive)
-      for (const line of progressLines(releaseProgress(latest))) printLine(printable(line));
+      for (const line of progressLines(releaseProgress({ ...latest, Services })))
+        printLine(printable(line));
   }
 }
 

@@ -98,6 +98,10 @@ export type StackChange = Readonly<{
   plan: PlanInput;
   difference: readonly DifferenceLine[];
   notes: readonly string[];
+  /** The notes that every deployment of a correct file has, with a topic that does not depend on line numbers. */
+  standingNotes: ReadonlyMap<string, string>;
+  /** The stack's services before the deployment. */
+  live: readonly ServiceJson[];
   /** Names of all services in the Compose file. */
   services: readonly string[];
   /** The specs that those services have after the deployment. */
@@ -145,12 +149,10 @@ export async function stackChange(
   options: ChangeOptions,
 ): Promise<StackChange> {
   const { stack, build, imageRules, prune, acceptChanges } = options;
-  const liveSpecs = async () =>
-    (await engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] })).map(
-      ({ Spec }) => Spec,
-    );
-  const [first, features] = await Promise.all([liveSpecs(), clusterFeatures(engine)]);
-  let stored = first;
+  const readServices = () =>
+    engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] });
+  const [live, features] = await Promise.all([readServices(), clusterFeatures(engine)]);
+  let stored = live.map(({ Spec }) => Spec);
   let specs = stored.map(withDeclaredMounts);
   const published = await publishedServices(
     source.load(acceptChanges ? ALL_COMPOSE : deployedMeanings(specs, stack), stack),
@@ -195,7 +197,7 @@ export async function stackChange(
   }
   const images = await build?.(builds);
   if (images !== undefined && images.size > 0) {
-    stored = await liveSpecs();
+    stored = (await readServices()).map(({ Spec }) => Spec);
     specs = stored.map(withDeclaredMounts);
     wanted = await convert(meaningOf, images);
     replication = await replicationOf(wanted);
@@ -239,6 +241,10 @@ export async function stackChange(
           specs.length > 0 && features.has('stack-sources'),
         )
       : undefined;
+  const unbuilt = [...published].map(
+    (name) => `${name} uses its image and is not built: to build it, set pull_policy: build`,
+  );
+  const sockets = socketNotes(wanted.services).map(printable);
   return {
     stack,
     isNew: specs.length === 0,
@@ -275,13 +281,11 @@ export async function stackChange(
       ...project.notes.map(noteText),
       ...heldNotes,
       ...staleImageNotes(project.tree, builds, meaningOf),
-      ...[...published].map(
-        (name) => `${name} uses its image and is not built: to build it, set pull_policy: build`,
-      ),
+      ...unbuilt,
       ...files.notes,
       ...storage.notes,
       ...separateCopyNotes(storage.separate, replication.names),
-      ...socketNotes(wanted.services).map(printable),
+      ...sockets,
       ...groupSuggestions(stack, wanted.services, new Set(steps.map(({ name }) => name))).map(
         printable,
       ),
@@ -306,6 +310,13 @@ export async function stackChange(
           ]
         : []),
     ],
+    standingNotes: new Map([
+      ...project.notes
+        .filter(({ isStanding }) => isStanding)
+        .map((note) => [noteText(note), `${note.path} ${note.text}`] as const),
+      ...[...unbuilt, ...sockets].map((note) => [note, note] as const),
+    ]),
+    live,
     services: [...inFile],
     specs: after.services,
     others,

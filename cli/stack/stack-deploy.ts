@@ -1,8 +1,10 @@
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { isAnonymousVolumeName } from '../../shared/model/volume/derived-volumes.ts';
-import type { CopyTrial } from '../../shared/project/changes/carries.ts';
+import { isStanding, withoutGeneratedVolumes } from '../../shared/project/changes/brief.ts';
+import { type CopyTrial, filledVolumes } from '../../shared/project/changes/carries.ts';
 import { type Finding, ofClass } from '../../shared/project/changes/findings.ts';
+import { findingText } from '../../shared/project/changes/text.ts';
 import type { Need } from '../../shared/project/compose/stack.ts';
 import { foreignVolumeText } from '../../shared/project/deploy/limits.ts';
 import {
@@ -17,7 +19,7 @@ import {
 import type { ServiceStates } from '../../shared/project/deploy/service-state.ts';
 import { applyStep } from '../../shared/project/plan/apply.ts';
 import { checkSteps, clusterFeatures } from '../../shared/project/plan/check-steps.ts';
-import { claimsOf, type Step } from '../../shared/project/plan/plan.ts';
+import { claimsOf, hasGeneratedName, type Step } from '../../shared/project/plan/plan.ts';
 import {
   changesService,
   checkRelease,
@@ -98,7 +100,7 @@ export function copyTrial(engine: Engine, change: StackChange, options: CheckOpt
 export async function refuseBeforeBuild(
   engine: Engine,
   preview: StackChange,
-  options: CheckOptions,
+  options: CheckOptions & Pick<DeployOptions, 'reporting'>,
 ): Promise<void> {
   const { stack, builds, plan } = preview;
   const isBuilt = (service: string) => builds.some((one) => `${stack}_${one.service}` === service);
@@ -110,7 +112,7 @@ export async function refuseBeforeBuild(
   if (ofClass(findings, 'destructive').length > 0)
     await reviewPlan(
       engine,
-      { stack, files: plan.files, findings },
+      { stack, files: plan.files, findings, isBrief: !options.reporting.isVerbose },
       {},
       copyTrial(engine, preview, options),
     );
@@ -192,15 +194,21 @@ export async function deploy(
   const { stack, steps, plan, outdated, storage } = change;
   checkReleaseOptions(change, options);
   const { refusals, findings } = await checkChange(engine, change, options);
-  const review = { stack, files: plan.files, findings };
+  const { reporting } = options;
+  const { isVerbose, advice } = reporting;
+  const shown = findings.filter((one) => !isStanding(one) || advice.isDue(findingText(one)));
+  const review = { stack, files: plan.files, findings: shown, isBrief: !isVerbose };
   if (refusals.length > 0) throw refusalError(engine, review, options.consent, refusals);
   await reviewPlan(engine, review, options.consent, copyTrial(engine, change, options));
   // The summary describes what a volume starts with unless it gets carried data.
-  const filled = findings.flatMap((one) => (one.code === 'data-carried' ? one.to.name : []));
+  const filled = filledVolumes(findings);
   const summary = storage.summary.filter(({ volume = '' }) => !filled.includes(volume));
-  if (steps.length > 0) for (const { text } of summary) printLine(text);
+  for (const { text, isDeployed } of steps.length > 0 ? summary : []) {
+    if (isVerbose) printLine(text);
+    else if (!isDeployed) printLine(withoutGeneratedVolumes(text));
+  }
   for (const step of steps.filter((each) => !changesService(each)))
-    await run(engine, step, options.signal);
+    await run(engine, step, options.signal, isVerbose || !hasGeneratedName(step));
   for (const { kind, objects, current } of outdated) {
     if (kind === 'secret' && current !== undefined)
       await replaceVolumeSecrets(engine, new Set(objects.map(({ ID }) => ID)), current);
@@ -222,8 +230,8 @@ export async function deploy(
       : [];
   for (const { kind, objects } of options.detach ? [] : outdated)
     await removeUnused(engine, kind, objects);
-  if (ended !== undefined) await printRelease(engine, ended);
-  else if (!options.detach) await printReadyStack(engine, stack, newest);
+  if (ended !== undefined) await printRelease(engine, ended, reporting);
+  else if (!options.detach) await printReadyStack(engine, stack, newest, reporting);
 }
 
 /** Rejects the options that the release would be refused for, before anything is created. */
@@ -298,9 +306,9 @@ async function changeServices(
   for (const warning of unreadyWarnings(states)) warn(warning);
 }
 
-async function run(engine: Engine, step: Step, signal: AbortSignal): Promise<void> {
+async function run(engine: Engine, step: Step, signal: AbortSignal, isShown = true): Promise<void> {
   signal.throwIfAborted();
-  printLine(`${STEP_LABELS[step.kind][1]} ${step.name}`);
+  if (isShown) printLine(`${STEP_LABELS[step.kind][1]} ${step.name}`);
   try {
     const apply = () => applyStep(engine, step, false);
     const response = await (changesService(step) ? apply() : createOnce(apply));

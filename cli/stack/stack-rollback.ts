@@ -18,14 +18,14 @@ import { requireReleases } from './stack-history.ts';
 import { startRollback } from './start-release.ts';
 import { STEP_LABELS } from './step-labels.ts';
 
-type Options = Readonly<{ yes: boolean; allowDestructive: boolean }>;
+type Options = Readonly<{ yes: boolean; allowDestructive: boolean; isVerbose: boolean }>;
 
 /** Prints the plan of a rollback, and records the rollback unless it is refused or the user declines it. */
 export async function rollBackStack(
   engine: Engine,
   stack: string,
   given: RollbackBody,
-  { yes, allowDestructive }: Options,
+  { yes, allowDestructive, isVerbose }: Options,
 ): Promise<CreatedReleaseJson> {
   const features = await requireReleases(engine, '"stack rollback"');
   if (given.KeepData && !features.has('data-carries')) throw unsupportedFlag('--keep-data');
@@ -37,7 +37,7 @@ export async function rollBackStack(
     signal: engine.signal,
   });
   const { findings, facts } = await readPlan(engine, change);
-  const review = { stack, findings };
+  const review = { stack, findings, isBrief: !isVerbose };
   if (refusals.length > 0) {
     printNote(planText(engine, review));
     throw new Error([...refusals, 'Nothing was changed.'].join('\n'));

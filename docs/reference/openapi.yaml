@@ -8229,7 +8229,7 @@ components:
           items:
             type: string
         Waiting:
-          description: The services that a release in progress waits for.
+          description: The services that a release in progress waits for. `NoticeKind` is `failure` or `advice`, and absent for a wait.
           type: array
           items:
             type: object
@@ -8239,6 +8239,8 @@ components:
               Text:
                 type: string
               Notice:
+                type: string
+              NoticeKind:
                 type: string
             required:
               - Name

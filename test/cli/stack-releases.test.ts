@@ -19,6 +19,7 @@ function stack(...args: string[]): Promise<Docker> {
     ...process.env,
     DOCKER_HOST: `unix://${host.socketPath}`,
     DOCKER_CONFIG: host.folder,
+    XDG_CACHE_HOME: join(host.folder, 'cache'),
   };
   return new Promise((resolve) => {
     execFile(
@@ -80,7 +81,7 @@ test.serial(
       /- +by: hand\n(.*\n)*- +image: web:2\n\+ +image: web:1@sha256:\w+\n(.*\n)*update service shop_web\n$/,
     );
     t.regex((await stack('rollback', 'shop')).stdout, /^Rolling back to release 4 as release 5\n/);
-    const second = await stack('rollback', 'shop');
+    const second = await stack('rollback', '--verbose', 'shop');
     t.is(second.code, 0);
     t.regex(
       second.stderr,
@@ -102,9 +103,41 @@ test.serial('only a new stack can expire, and removing a stack removes its histo
   t.regex((await deploy('db:1', 'web:1', 'pr')).stderr, /deploy with --expires never/);
   const permanent = await deploy('db:1', 'web:1', '--expires', 'never', 'pr');
   t.is(permanent.code, 0);
-  t.regex(permanent.stderr, /^Plan for stack pr .*\nLosing h1 .*\n {2}-> .*\n$/);
+  t.regex(permanent.stderr, /^Plan for stack pr .*\n$/);
   t.like(await stack('rm', 'shop', 'pr'), { code: 0 });
   t.is(host.store.count('release'), 0);
+});
+
+test.serial('a small change prints only itself, and advice returns when it changes', async (t) => {
+  const apply = async (variable: string, mounts: string, ...args: string[]) => {
+    const fast = 'deploy: {update_config: {monitor: 1ms}}';
+    const file = `services:
+  web: {image: web, environment: [${variable}], volumes: [/cache, ${mounts}], ${fast}}
+  cache: {image: cache, domainname: example.org, ${fast}}
+volumes: {files: {}}`;
+    await writeFile(join(host.folder, 'compose.yaml'), `${'\n'.repeat(variable.length)}${file}`);
+    const { stdout, stderr } = await stack('deploy', '--resolve-image', 'never', ...args, 'calm');
+    // The fake hosts have no registry.
+    return stderr.replace(/^shoal: image .* could not be accessed .*\n/gm, '') + stdout;
+  };
+  const standing = [
+    /domainname has no effect/,
+
+    /^Losing h1/m,
+    /^anonymous volume/m,
+  ];
+  const first = await apply('A=1', '');
+  for (const line of standing) t.regex(first, line);
+  t.notRegex(first, /^(Create|anonymous) .*(Task\.Slot|sha256)/m);
+  const second = await apply('A=22', '');
+  t.regex(
+    second,
+    /^Plan .*\nUpdate calm_web: variable A\nUpdating service calm_web\nDeployed .*\n(.*\n)?$/,
+  );
+  const verbose = await apply('A=3', '', '--verbose');
+  for (const line of [...standing, /Task\.Slot/]) t.regex(verbose, line);
+  t.regex(await apply('A=3', 'files:/files'), /^Losing h1 .*calm_files/m);
+  await stack('rm', 'calm');
 });
 
 test.serial('a renaming needs --prune, and a release can be cancelled', async (t) => {

@@ -217,13 +217,13 @@ async function checkDeployments(
     const tasks = await runningTasks();
     t.is(tasks.length, 2);
     for (const task of tasks) t.is((await cluster.execIn(task, '/busybox cat /page')).stdout, page);
-    return { ids: tasks.map(({ ID }) => ID).sort(), stderr, sentBytes };
+    return { ids: tasks.map(({ ID }) => ID).sort(), sentBytes };
   };
   const first = await round(0, 'first\n');
   t.true(first.sentBytes > ASSET_BYTES);
   const same = await round(1, 'first\n');
   t.deepEqual(same.ids, first.ids);
-  t.regex(same.stderr, /^(Built web in [\d.]+ s$|No layers to upload)/m);
+  t.true(same.sentBytes < first.sentBytes * 0.05);
   writeFileSync(`${PROJECT}/page`, 'second\n');
   // A fresh checkout also changes the times of the other files.
   utimesSync(`${PROJECT}/asset`, 1e9, 1e9);

@@ -175,7 +175,7 @@ test.serial("an image's volume keeps its data, and an unwritten bind is no data"
     const own = Volumes.filter(({ Name, Copy }) => Name.startsWith('kept_') && Copy === 'current');
     return own.map(({ Name, Unwritten }) => [Name, Unwritten ?? false] as const);
   };
-  t.regex(await stack('deploy', 'kept'), /^VOLUME \/data of the image of kept_db: volume /m);
+  t.regex(await stack('deploy', 'kept'), /^VOLUME \/data of the image of kept_db: a volume$/m);
   t.is(await shell('kept_db', 'echo row >/data/rows'), '');
   const [[image = '', isImageUnwritten] = [], [, isBindUnwritten] = []] = await unwritten();
   t.deepEqual([isImageUnwritten, isBindUnwritten], [false, true]);

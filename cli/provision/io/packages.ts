@@ -1,8 +1,8 @@
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
-import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { messageOf } from '../../../shared/errors.ts';
 import { replaceFile } from '../../../shared/io/replace-file.ts';
+import { cacheDirectory } from '../../files/io/local-system.ts';
 import { warn } from '../../output/io/output.ts';
 import { buildScript, jobScript, WORK_DIRECTORY } from '../scripts.ts';
 import { readPackage, sha256 } from './package-files.ts';
@@ -45,8 +45,7 @@ export async function preparePackages(
 /** The client keeps the packages of its own version, so that `node add` reuses the build of `cluster init`. */
 async function cachedOrBuilt(server: Server): Promise<Uint8Array> {
   const source = await serverSource();
-  const cache = process.env.XDG_CACHE_HOME || process.env.LOCALAPPDATA || join(homedir(), '.cache');
-  const directory = join(cache, 'shoal', 'packages', sha256(source));
+  const directory = join(cacheDirectory('packages'), sha256(source));
   const suffix = `_${server.facts.architecture}.deb`;
   for (const name of await readdir(directory).catch(() => [])) {
     if (!name.endsWith(suffix)) continue;

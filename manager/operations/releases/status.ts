@@ -90,6 +90,6 @@ export function statusOf(
     transfers: isComplete ? transfersOf(view, release) : [],
     waiting: (copying.length > 0 ? copying : waiting)
       .filter(({ name }) => visible.has(name))
-      .map(({ name, text, notice = '' }) => ({ name, text, notice })),
+      .map(({ name, text, notice = '', noticeKind = '' }) => ({ name, text, notice, noticeKind })),
   };
 }

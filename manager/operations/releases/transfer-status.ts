@@ -35,7 +35,7 @@ export function transferProgress(view: ReadView, release: Release): ServiceProgr
     const text = `converting volume ${one.volume}: ${replacementProgress({ ...replacement, problem: '' })}`;
     return release.services
       .filter(({ serviceId }) => [...view.tasksOfService(serviceId)].some(covers))
-      .map(({ name }) => ({ name, text, notice: replacement.problem }));
+      .map(({ name }) => ({ name, text, notice: replacement.problem, noticeKind: '' }));
   });
   const copying = activeCarries(release).map((carry) => {
     const text = `copying ${carry.phase === CarryPhase.PENDING ? '' : 'the last changes from '}${carryText(view, carry)}`;
@@ -46,7 +46,7 @@ export function transferProgress(view: ReadView, release: Release): ServiceProgr
       node && isDown(node)
         ? `${hostnameOf(view, node.id)} has the data, and is down. The copy continues when that node is back`
         : (carry.obstacle ?? stopping?.status?.err);
-    return { name: carry.to?.service ?? '', text, notice: notice ?? '' };
+    return { name: carry.to?.service ?? '', text, notice: notice ?? '', noticeKind: '' };
   });
   return [...new Map(converting.map((one) => [one.name, one])).values(), ...copying];
 }

@@ -43,8 +43,8 @@ export type ReleaseJson = Readonly<{
   Transfers?: readonly ReleaseTransferJson[];
   /** The services that were changed, removed or added after the release. It is empty except for the newest release. */
   Modified: readonly string[];
-  /** The services that a release in progress waits for. */
-  Waiting: readonly Readonly<{ Name: string; Text: string; Notice: string }>[];
+  /** The services that a release in progress waits for. `NoticeKind` is `failure` or `advice`, and absent for a wait. */
+  Waiting: readonly Readonly<{ Name: string; Text: string; Notice: string; NoticeKind?: string }>[];
   /** The dependencies between the services. Present if the source was requested and the release has any. */
   Needs?: readonly Readonly<{ Service: string; On: string; Until: string; Optional: boolean }>[];
   /** Present if it was requested, the release has one, and the caller can change the whole stack. */

@@ -15,6 +15,11 @@ export function withoutVersion(name: string): string {
   return name.replace(/\.[0-9a-f]{10}$/, '');
 }
 
+/** Reports whether a deployment ships the files of a bind in the secret with this name. */
+export function isShipmentName(name: string): boolean {
+  return /_bind\.[^.]+$/.test(name);
+}
+
 /** Returns the names of the secrets that a spec mounts, or that its HTTP routes use. */
 export function secretNamesOf({ task, labels }: ServiceSpec): string[] {
   const mounted = (task?.container?.secrets ?? []).map(({ secretName }) => secretName);

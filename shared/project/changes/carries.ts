@@ -33,6 +33,16 @@ export function withCarries(
   return [...all, ...transition.after.flatMap((service) => originalInUse(service, carried))];
 }
 
+/** Reports whether a plan advises `--keep-data`. */
+export function advisesCopy(findings: readonly Finding[]): boolean {
+  return findings.some((one) => isReplacement(one) && one.obstacle === undefined);
+}
+
+/** Returns the volumes and host paths that get copied data. */
+export function filledVolumes(findings: readonly Finding[]): string[] {
+  return findings.flatMap((one) => (one.code === 'data-carried' ? one.to.name : []));
+}
+
 /** Returns a finding if a service stays on the original of a copy, without mounting that copy. */
 function originalInUse(
   service: ServiceView,

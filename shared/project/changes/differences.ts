@@ -9,7 +9,7 @@ import {
 } from '../../labels/names.ts';
 import { sameValue } from '../../model/equal.ts';
 import { routeAddresses, routeSecrets, routesOf } from '../../model/http/routes.ts';
-import { withoutVersion } from '../../model/secret/versions.ts';
+import { isShipmentName, withoutVersion } from '../../model/secret/versions.ts';
 import type { Difference } from './findings.ts';
 import { placeOf } from './places.ts';
 import { type FileView, type ServiceView, variablesOf } from './service-view.ts';
@@ -147,8 +147,7 @@ export function partsOf(service: ServiceView): Parts {
   return new Map(parts.map((part) => [`${part.setting}\n${part.item ?? ''}`, part]));
 }
 
-/** A deployment ships the files of a bind in a secret with such a name. */
-const isShipped = ({ name }: FileView) => /_bind\.[^.]+$/.test(name);
+const isShipped = ({ name }: FileView) => isShipmentName(name);
 
 function byName(files: readonly FileView[], key: 'name' | 'target' = 'name') {
   return Map.groupBy(files, (file) => (key === 'name' ? withoutVersion(file.name) : file.target));

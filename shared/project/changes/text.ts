@@ -4,6 +4,7 @@ import { withoutDigest } from '../../docker/reference.ts';
 import { formatBinarySize } from '../../docker/size.ts';
 import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { printable } from '../../text/text.ts';
+import { briefFinding } from './brief.ts';
 import { SCRIPT_DIRECTORY } from './database-kinds.ts';
 import type { WrittenDirectory } from './facts.ts';
 import {
@@ -27,6 +28,8 @@ export type PlanHeading = Readonly<{
   stack?: string | undefined;
   /** The Compose files and env files that were read. */
   files?: readonly string[] | undefined;
+  /** Whether the plan omits digests and generated names, and has one line for services with the same update. */
+  isBrief?: boolean | undefined;
 }>;
 
 const PREFIXES: Readonly<Record<ChangeClass, string>> = {
@@ -191,8 +194,21 @@ export function headingText({ cluster, stack, files = [] }: PlanHeading): string
 
 /** Returns the heading and one line for each finding. */
 export function planLines(heading: PlanHeading, findings: readonly Finding[]): string[] {
-  const lines = byClass(findings).map((one) => PREFIXES[classOf(one)] + findingText(one));
+  const shown = heading.isBrief ? withMergedUpdates(findings.map(briefFinding)) : findings;
+  const lines = byClass(shown).map((one) => PREFIXES[classOf(one)] + findingText(one));
   return [headingText(heading), ...lines];
+}
+
+/** Merges equal updates, such as those of a web service and a worker that share a variable. */
+function withMergedUpdates(findings: readonly Finding[]): Finding[] {
+  const groups = Map.groupBy(findings, (one) =>
+    one.code === 'service-updated' ? JSON.stringify(one.differences) : one,
+  );
+  return [...groups.values()].flatMap((group): Finding[] => {
+    const updates = group.filter((one) => one.code === 'service-updated');
+    const service = list(updates.map((one) => one.service));
+    return updates[0] ? [{ ...updates[0], service }] : group;
+  });
 }
 
 /** Returns the findings as `--format json` prints them. */
@@ -216,13 +232,13 @@ export function refusalText(
   ].join('\n');
 }
 
-/** Returns how to avoid the loss that a destructive finding describes. */
-export function remedyText(finding: Finding): string | undefined {
-  const text = remedyOf(finding);
+/** Returns how to avoid the loss that a destructive finding describes. Without `canCopy`, the remedy omits `--keep-data`. */
+export function remedyText(finding: Finding, canCopy = true): string | undefined {
+  const text = remedyOf(finding, canCopy);
   return text && printable(text);
 }
 
-function remedyOf(finding: Finding): string | undefined {
+function remedyOf(finding: Finding, canCopy: boolean): string | undefined {
   if (finding.code === 'secret-returns')
     return `To keep the new value of secret ${finding.secret}, put it in the secret's file or variable, or declare the secret with "external: true" and "name: ${finding.secret}".`;
   if (finding.code !== 'data-replaced' && finding.code !== 'data-deleted') return undefined;
@@ -230,11 +246,11 @@ function remedyOf(finding: Finding): string | undefined {
   const keep = `To keep the data of ${service} at ${path}`;
   const copy = `save it with "shoal cp ${service}:${path} DIRECTORY", and copy it back after a deployment with --allow-destructive`;
   const other = finding.code === 'data-deleted' ? copy : remountText(finding.from);
-  if (obstacle === undefined)
+  if (obstacle === undefined && canCopy)
     return stopsReplicas
       ? `${keep}, add --keep-data --allow-downtime, which stops all of its tasks and copies it to ${storageText(to)}, or ${other}.`
       : `${keep}, add --keep-data, which copies it to ${storageText(to)}, or ${other}.`;
-  if (obstacle === 'not-writable') return `${keep}, ${other}.`;
+  if (obstacle === undefined || obstacle === 'not-writable') return `${keep}, ${other}.`;
   // `shoal cp` reads from a task.
   const first = isStopped ? `start it with "shoal scale ${service}=1"` : 'stop its writes';
   const ways = other === copy ? copy : `${other}, or ${first}, ${copy}`;

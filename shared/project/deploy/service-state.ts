@@ -74,6 +74,8 @@ export type ServiceState = Readonly<{
   lastError: string | undefined;
   /** A progress message for `lastError` that distinguishes a failed task from a waiting one. */
   notice: string | undefined;
+  /** Absent if `notice` describes a wait. */
+  noticeKind?: 'failure' | 'advice' | undefined;
   /** Whether the service has a published port or a route, but all of its tasks have finished. */
   isUnserved: boolean;
   /** Whether the service is a server, but a task has exited with status 0 and is not restarted. */
@@ -194,6 +196,7 @@ export function serviceState(
   const repeating = new Set(replicas.filter(isRepeating));
   const isEverRestarted = started.length > 0 && started[0]?.restart.condition === 'any';
   const server = tasks.find((task) => isRunning(task) && runsServer(task.reason));
+
   const older = isStopped || isBusy ? (service.runningTasks ?? 0) - started.length : 0;
   return {
     name,
@@ -227,10 +230,7 @@ export function serviceState(
         'see "service ps"'
       : undefined,
     lastError: delay ?? lastError,
-    notice:
-      delay ??
-      (lastError && `a task ${hasFailed ? 'failed' : 'is waiting'}: ${lastError}`) ??
-      (isBusy ? slowStopText([...tasks, ...replaced]) : undefined),
+    ...noticeOf(delay, lastError, hasFailed, isBusy ? [...tasks, ...replaced] : []),
     isUnserved: !job && isDone && hasClients(labels, service.targetPorts),
     hasExited: replicas.some(({ state }) => state === 'exited'),
     lacksCommand:
@@ -263,6 +263,21 @@ export function serviceState(
         })
       : undefined,
   };
+}
+
+/** `updated` has the old and new tasks of an update in progress. */
+function noticeOf(
+  delay: string | undefined,
+  lastError: string | undefined,
+  hasFailed: boolean,
+  updated: readonly TaskFacts[],
+): Pick<ServiceState, 'notice' | 'noticeKind'> {
+  if (delay !== undefined) return { notice: delay };
+  if (lastError && hasFailed)
+    return { notice: `a task failed: ${lastError}`, noticeKind: 'failure' };
+  if (lastError) return { notice: `a task is waiting: ${lastError}` };
+  const notice = slowStopText(updated);
+  return notice === undefined ? { notice } : { notice, noticeKind: 'advice' };
 }
 
 function slowStopText(tasks: readonly TaskFacts[]): string | undefined {

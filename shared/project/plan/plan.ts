@@ -2,6 +2,7 @@ import type { ClusterVolumeBody } from '../../docker/api/cluster-volume.ts';
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { sameValue } from '../../model/equal.ts';
 import { routeAddresses, routesOf } from '../../model/http/routes.ts';
+import { isShipmentName, withoutVersion } from '../../model/secret/versions.ts';
 import { type Meaning, withMeaning } from '../compose/meaning.ts';
 import type { Tree } from '../compose/reader.ts';
 import type { NetworkBody, Stack, StackFile } from '../compose/stack.ts';
@@ -111,4 +112,10 @@ function releasingFirst(
     return claimsOf(old.get(spec.Name)).some((address) => !kept.has(address));
   });
   return [...new Set([...releasing, ...services])];
+}
+
+/** Reports whether a step creates a version of a secret or config, or the secret of shipped files. The plan names their changes. */
+export function hasGeneratedName({ kind, name }: Step): boolean {
+  const isFile = kind === 'create-secret' || kind === 'create-config';
+  return isFile && (withoutVersion(name) !== name || isShipmentName(name));
 }

@@ -32,8 +32,8 @@ export function withNamedVolumes(
       Name.slice(stack.length + 1),
       absolutePath('/', Target),
     );
-    const isKept = hasOneTask(spec) || deployed.some((each) => each.Source === Source);
-    if (Mode.Replicated === undefined || !isKept) {
+    const isDeployed = deployed.some((each) => each.Source === Source);
+    if (Mode.Replicated === undefined || !(hasOneTask(spec) || isDeployed)) {
       notes.push(
         `${Name}: the anonymous volume ${Target} starts empty in every new task. To keep its data, use a named volume`,
       );
@@ -42,6 +42,7 @@ export function withNamedVolumes(
     summary.push({
       text: `anonymous volume ${Target} of ${Name}: volume ${Source}`,
       volume: Source,
+      isDeployed,
     });
     const VolumeOptions = { ...mount.VolumeOptions, Labels: { [STACK_LABEL]: stack } };
     return { ...mount, Source, VolumeOptions };

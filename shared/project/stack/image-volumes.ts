@@ -120,6 +120,7 @@ function withImageVolumes(
     summary.push({
       text: `VOLUME ${Target} of the image of ${Name}: volume ${Source}`,
       volume: Source,
+      isDeployed,
     });
     const Labels = { [IMAGE_VOLUME_LABEL]: 'true', [STACK_LABEL]: stack };
     return [{ Type: 'volume', Source, Target, VolumeOptions: { Labels } }];

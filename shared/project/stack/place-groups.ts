@@ -12,6 +12,7 @@ import { PlaceError } from '../compose/reader.ts';
 import { ANY_NODE, SINGLE_NODE_KEY, singleNodeOf } from '../compose/single-node.ts';
 import { constraintsOf, withConstraints } from './bind-plan.ts';
 import { mountsOf } from './bind-records.ts';
+import type { SummaryLine } from './summary-line.ts';
 
 export type GroupInputs = Readonly<{
   stack: string;
@@ -120,7 +121,7 @@ export function withGroups(
 ) {
   const grouped = new Map<string, ServiceSpecJson>();
   const names = new Set<string>();
-  const [summary, separate]: [string[], Separate[]] = [[], []];
+  const [summary, separate]: [SummaryLine[], Separate[]] = [[], []];
   for (const { members, shared } of sets) {
     const obstacle = obstacleTo(members, inputs, nodes);
     if (obstacle !== undefined) {
@@ -143,7 +144,13 @@ export function withGroups(
     const reason = isSingleGroup(members)
       ? `the file sets ${SINGLE_NODE_KEY}`
       : `they share ${textOf(shared)}`;
-    summary.push(`services ${namesOf(members)} run on one node, because ${reason}`);
+    const isDeployed = members.every((member) =>
+      inputs.live.some(
+        ({ Name, Labels }) => Name === member.Name && Labels?.[PLACE_GROUP_LABEL] === name,
+      ),
+    );
+    const text = `services ${namesOf(members)} run on one node, because ${reason}`;
+    summary.push({ text, isDeployed });
   }
   return {
     services: inputs.services.map((spec) => grouped.get(spec.Name) ?? spec),

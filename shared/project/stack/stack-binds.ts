@@ -115,7 +115,7 @@ export class StackBinds {
         ...bound.summary,
         ...named.flatMap(({ summary }) => summary),
         ...existing.summary,
-        ...groups.summary.map((text) => ({ text })),
+        ...groups.summary,
       ],
       notes: [...bound.notes, ...named.flatMap(({ notes }) => notes), ...existing.notes],
       separate: groups.separate,
@@ -199,6 +199,7 @@ export class StackBinds {
         text: `bind ${bind.source}: ${summaryOf(bind, decision, facts)}`,
         volume:
           decision.kind === 'volume' ? bindVolumeName(facts.stack, decision.source) : undefined,
+        isDeployed: isAsDeployed(bind, decision, recorded),
       })),
       notes: [
         ...described.flatMap(({ bind, decision }) => notesOf(bind, decision, facts)),
@@ -219,6 +220,17 @@ function once<T>(cache: Map<string, T>, input: unknown, compute: () => T): T {
   const result = cache.get(key) ?? compute();
   cache.set(key, result);
   return result;
+}
+
+/** A host path that all nodes have is not recorded. */
+function isAsDeployed(
+  bind: BindSource,
+  decision: BindDecision,
+  recorded: readonly BindRecord[],
+): boolean {
+  const record = recorded.find(({ source }) => source === decision.source);
+  if (record === undefined) return decision.kind === 'host' && bind.isDeployed;
+  return record.kind === decision.kind && String(record.nodes) === String(decision.nodes);
 }
 
 function summaryOf(bind: BindSource, decision: BindDecision, facts: BindFacts): string {

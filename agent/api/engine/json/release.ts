@@ -210,7 +210,12 @@ export function releaseJson(status: ReleaseStatus): ReleaseJson {
       })),
     }),
     Modified: modified,
-    Waiting: waiting.map(({ name, text, notice }) => ({ Name: name, Text: text, Notice: notice })),
+    Waiting: waiting.map(({ name, text, notice, noticeKind }) => ({
+      Name: name,
+      Text: text,
+      Notice: notice,
+      ...(noticeKind !== '' && { NoticeKind: noticeKind }),
+    })),
     ...(release.needs.length > 0 && {
       Needs: release.needs.map((one) => ({
         Service: one.service,

@@ -206,6 +206,8 @@ export interface ServiceProgress {
   text: string;
   /** The most recent error of a task. */
   notice: string;
+  /** `failure` if a task has failed, `advice` for a slow stop, or empty for a wait. */
+  noticeKind: string;
 }
 
 export interface CheckDeploymentRequest {
@@ -2000,7 +2002,7 @@ export const ReleaseTransfer: MessageFns<ReleaseTransfer> = {
 };
 
 function createBaseServiceProgress(): ServiceProgress {
-  return { name: "", text: "", notice: "" };
+  return { name: "", text: "", notice: "", noticeKind: "" };
 }
 
 export const ServiceProgress: MessageFns<ServiceProgress> = {
@@ -2013,6 +2015,9 @@ export const ServiceProgress: MessageFns<ServiceProgress> = {
     }
     if (message.notice !== "") {
       writer.uint32(26).string(message.notice);
+    }
+    if (message.noticeKind !== "") {
+      writer.uint32(34).string(message.noticeKind);
     }
     return writer;
   },
@@ -2054,6 +2059,14 @@ export const ServiceProgress: MessageFns<ServiceProgress> = {
             message.notice = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.noticeKind = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2074,6 +2087,7 @@ export const ServiceProgress: MessageFns<ServiceProgress> = {
     message.name = object.name ?? "";
     message.text = object.text ?? "";
     message.notice = object.notice ?? "";
+    message.noticeKind = object.noticeKind ?? "";
     return message;
   },
 };

@@ -140,7 +140,10 @@ test('a timeout states what is pending for a service whose tasks are all running
 
 test('a slow pull is not reported as a failure', (t) => {
   t.is(stateOf(REPLICATED, ['preparing']).notice, 'a task is waiting: pulling image web');
-  t.is(stateOf(REPLICATED, ['failed']).notice, 'a task failed: exit 1');
+  t.like(stateOf(REPLICATED, ['failed']), {
+    notice: 'a task failed: exit 1',
+    noticeKind: 'failure',
+  });
   t.is(stateOf(REPLICATED, ['running']).notice, undefined);
 });
 
