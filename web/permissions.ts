@@ -12,6 +12,8 @@ export type SessionInfo = Readonly<{
   others: readonly OtherManager[];
   /** The name of the host that serves this page. */
   host: string;
+  /** The context of `shoal dashboard`, if it has one. */
+  context?: string;
 }>;
 
 type Owned = Readonly<{ name: string; stack?: string }>;

@@ -231,6 +231,11 @@ volumes: {${volume}: {}}
     t.is(await edit.locator('.line-numbers').innerText(), '1\n2\n3\n4\n5\n6\n7\n8');
     const apply = edit.getByRole('button', { name: 'Apply' });
     t.true(await apply.isDisabled());
+    await edit.getByText('Plan for stack vault on cluster h1').waitFor();
+    await edit.getByLabel('--keep-data').check();
+    await edit.getByText('Copy the data of vault_db at /data').waitFor();
+    t.false(await edit.getByLabel('Allow the destructive changes').isVisible());
+    await edit.getByLabel('--keep-data').uncheck();
     await edit.getByLabel('Allow the destructive changes').check();
     const [question] = await Promise.all([
       page.waitForEvent('dialog').then((one) => one.dismiss().then(() => one.message())),
@@ -247,6 +252,9 @@ volumes: {${volume}: {}}
     const preview = opened(page, 'Roll back vault to release 1');
     await preview.getByText('Destructive: vault_db loses its data at /data').waitFor();
     t.true(await preview.getByRole('button', { name: 'Roll back' }).isDisabled());
+    await preview.getByLabel('--keep-data').check();
+    await preview.getByText('Copy the data of vault_db at /data').waitFor();
+    await preview.getByLabel('--keep-data').uncheck();
     await preview.getByLabel('Allow the destructive changes').check();
     await preview.getByRole('button', { name: 'Roll back' }).click();
     await stack.getByText('release 3 (deployed)').waitFor();

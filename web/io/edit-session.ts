@@ -2,6 +2,7 @@
 
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import { filledVolumes } from '../../shared/project/changes/carries.ts';
 import type { Finding } from '../../shared/project/changes/findings.ts';
 import { applyEdit, reviewEdit } from '../../shared/project/edit/apply-edit.ts';
 import {
@@ -13,12 +14,12 @@ import { EditPlanner, type Hashes } from '../../shared/project/edit/planner.ts';
 import { rebased } from '../../shared/project/edit/rebase.ts';
 import { ROOT_FILE, type Source, sourceWith } from '../../shared/project/edit/source.ts';
 import type { DifferenceLine } from '../../shared/project/plan/io/difference.ts';
+import type { Allowed, Lifted } from '../../shared/project/plan/overrides.ts';
 import type { Step } from '../../shared/project/plan/plan.ts';
 import { stackPath } from '../../shared/project/plan/release.ts';
 import { cluster } from './api.ts';
 import { messageOf, refresh } from './feeds.ts';
 import { browserHashes } from './hashes.ts';
-import type { Allowed } from './releases.ts';
 import { applyPlan, loadOriginal, planText } from './service-edit.ts';
 
 const START_POLL_MS = 200;
@@ -37,8 +38,9 @@ export type Preview = Readonly<{
   errors: readonly string[];
   missingFiles: readonly string[];
   changes?: Changes;
-  /** Why the changes need the user's consent to share data with another stack. */
-  sharing?: readonly string[];
+  lifted?: Lifted;
+  /** Whether the changes can copy replaced data. */
+  canCopy?: boolean;
   /** Applies the changes, and reports whether a release was recorded. Absent if there are errors or nothing to do. */
   apply?: (onStep: (step: Step) => void, allowed: Allowed) => Promise<boolean>;
 }>;
@@ -50,7 +52,7 @@ export type EditSession = Readonly<{
   notices: readonly string[];
   /** Present if `base` is stored. Returns a session with a file that is generated from the running services instead. */
   generate?: () => EditSession;
-  preview: (draft: Source) => Promise<Preview>;
+  preview: (draft: Source, keepData: boolean) => Promise<Preview>;
   /** Reads the cluster again. `warning` is not empty if somebody else has deployed other files in the meantime. */
   reopen: (draft: Source) => Promise<Reopened>;
 }>;
@@ -75,18 +77,28 @@ function stackSession(deployed: Deployed, base: Source | undefined, hashes: Hash
   const planner = new EditPlanner(cluster, hashes, deployed, base);
   const isStored = base !== undefined && base === stored;
   const modified = release?.Modified ?? [];
-  const preview = async (draft: Source): Promise<Preview> => {
+  const preview = async (draft: Source, keepData: boolean): Promise<Preview> => {
     if (base === undefined && live.length > 0)
       return { errors: [`A stack named ${stack} already exists.`], missingFiles: [] };
     const { plan, ...result } = await planner.plan(draft);
     if (plan === undefined) return result;
-    const { refusals: errors, sharing, warnings, findings } = await reviewEdit(cluster, plan);
-    const changes = { ...plan, findings, notes: [...warnings, ...plan.notes] };
+    const {
+      refusals: errors,
+      lifted,
+      warnings,
+      findings,
+    } = await reviewEdit(cluster, plan, keepData);
+    // The summary describes what a volume starts with unless it gets copied data.
+    const filled = filledVolumes(findings);
+    const summary = plan.summary.flatMap(({ text, volume = '' }) =>
+      filled.includes(volume) ? [] : text,
+    );
+    const changes = { ...plan, findings, summary, notes: [...warnings, ...plan.notes] };
     const hasEffect =
       plan.steps.length > 0 || (plan.source !== undefined && !sameValue(draft, base));
     const apply = async (onStep: (step: Step) => void, allowed: Allowed) => {
       try {
-        const recorded = await applyEdit(cluster, plan, { onStep, ...allowed });
+        const recorded = await applyEdit(cluster, plan, { onStep, ...allowed, keepData, findings });
         if (recorded !== undefined && base === undefined) await untilStarted(recorded);
         return recorded !== undefined;
       } finally {
@@ -96,7 +108,8 @@ function stackSession(deployed: Deployed, base: Source | undefined, hashes: Hash
     return {
       ...result,
       errors,
-      sharing,
+      lifted,
+      canCopy: deployed.features.has('data-carries'),
       changes,
       ...(errors.length === 0 && hasEffect && { apply }),
     };

@@ -13,6 +13,7 @@ import {
   previewRollback,
   type RollbackPreview,
 } from '../../shared/project/plan/io/rollback-preview.ts';
+import { type Allowed, type Lifted, withOverrides } from '../../shared/project/plan/overrides.ts';
 import { stackPath } from '../../shared/project/plan/release.ts';
 import { readPlan } from '../../shared/project/stack/read-plan.ts';
 import { change, cluster } from './api.ts';
@@ -45,41 +46,54 @@ export async function modifications(
   return compareSpecs(cluster, stack, from, to);
 }
 
-/** The changes of a plan that the user has allowed. */
-export type Allowed = Readonly<{ allowDestructive: boolean; allowSharedVolumes: boolean }>;
-
 /** The preview of a rollback, and a function that starts exactly that rollback. */
 export type Rollback = Readonly<{
   findings: readonly Finding[];
   difference: Difference;
-  /** Why the rollback needs the user's consent to share data with another stack. */
-  sharing?: readonly string[];
+  lifted?: Lifted;
+  /** Whether the rollback can copy replaced data. */
+  canCopy?: boolean;
   start: (allowed: Allowed) => Promise<void>;
 }>;
+
+const OVERRIDES = [
+  'allowSharedVolumes',
+  'allowDowntime',
+  'allowEmptyVolumes',
+  'allowDestructive',
+] as const;
 
 /** If `to` is 0, the managers choose the release as for `shoal rollback`. */
 export async function previewStackRollback(
   stack: string,
   to: number,
+  keepData: boolean,
 ): Promise<Rollback & RollbackPreview> {
-  const checksPlans = (await clusterFeatures(cluster)).has('release-plans');
-  const bodyOf = (To: number, { allowDestructive, allowSharedVolumes }: Allowed) => ({
+  const features = await clusterFeatures(cluster);
+  const checksPlans = features.has('release-plans');
+  const bodyOf = (To: number, allowed: Allowed) => ({
     To,
-    ...(checksPlans && { AllowDestructive: allowDestructive }),
-    ...(allowSharedVolumes && { AllowSharedVolumes: true }),
+    ...(checksPlans && { AllowDestructive: allowed.allowDestructive ?? false }),
+    ...(allowed.allowSharedVolumes && { AllowSharedVolumes: true }),
+    ...(allowed.allowDowntime && { AllowDowntime: true }),
+    ...(allowed.allowEmptyVolumes && { AllowEmptyVolumes: true }),
+    ...(keepData && { KeepData: true }),
   });
-  const previewWith = (allowSharedVolumes: boolean) =>
-    previewRollback(cluster, stack, bodyOf(to, { allowDestructive: false, allowSharedVolumes }));
-  const strict = await previewWith(false);
-  const preview = checksPlans && strict.refusals.length > 0 ? await previewWith(true) : strict;
-  const sharing = strict.refusals.filter((refusal) => !preview.refusals.includes(refusal));
+  const preview = await withOverrides(checksPlans ? OVERRIDES : [], (allowed) =>
+    previewRollback(cluster, stack, bodyOf(to, allowed)),
+  );
   const start = async (allowed: Allowed) => {
     await cluster.post(
       `${stackPath(stack)}/rollback`,
       bodyOf(preview.release.RollbackTo ?? to, allowed),
     );
   };
-  return { ...preview, ...(await readPlan(cluster, preview.change)), sharing, start };
+  return {
+    ...preview,
+    ...(await readPlan(cluster, preview.change)),
+    canCopy: features.has('data-carries'),
+    start,
+  };
 }
 
 export async function previewServiceRollback(

@@ -13,7 +13,7 @@ import { DraftLock, useDraftLock } from './draft-lock.ts';
 import { EditorFiles, FileButton, withText } from './editor-files.ts';
 import { EditorVariables } from './editor-variables.ts';
 import { Icon } from './icons.ts';
-import { confirmWarnings, Plan, Sharing, useConsent } from './plan.ts';
+import { confirmWarnings, KeepData, Plan, Refusals, useConsent } from './plan.ts';
 import { Steps, VERBS } from './steps.ts';
 
 type Props = Readonly<{
@@ -94,9 +94,11 @@ export function Editor(props: Props) {
       clearTimeout(timer);
     };
   }, [target, isLocked, attempt]);
-  const { preview, isCurrent } = usePreview(session, draft);
+  const [keepData, setKeepData] = useState(false);
+  const { preview, isCurrent } = usePreview(session, draft, keepData);
+  const canCopy = preview?.canCopy ?? false;
   const findings = preview?.changes?.findings ?? [];
-  const consent = useConsent(findings, preview?.sharing);
+  const consent = useConsent(findings, preview?.lifted);
   const canApply =
     nameProblem === '' &&
     !consent.isMissing &&
@@ -114,7 +116,7 @@ export function Editor(props: Props) {
         releaseDraft();
         return showReleases(name);
       }
-      const fresh = await next.session.preview(next.draft);
+      const fresh = await next.session.preview(next.draft, keepData);
       if (next.warning !== '' || fresh.apply === undefined || effectOf(fresh) !== effectOf(preview))
         throw new Error(
           `${next.warning || 'The cluster has changed in the meantime.'} Nothing was applied. Review the changes again.`,
@@ -192,12 +194,13 @@ export function Editor(props: Props) {
         [...new Set(errors)].map((each) =>
           h('p', { key: each, class: 'problem', role: 'alert' }, each),
         ),
-        h(Sharing, { reasons: preview?.sharing }),
+        h(Refusals, { lifted: preview?.lifted }),
         h(Plan, {
           steps: preview?.changes?.steps,
           stack: name || undefined,
           files: service ? [] : filesOf(draft),
           findings,
+          canCopy,
         }),
         preview?.changes && h(Steps, { plan: preview.changes, doing: activeStep }),
         !isNew &&
@@ -212,7 +215,12 @@ export function Editor(props: Props) {
           { class: 'quiet checking', role: 'status' },
           !isCurrent && problem === '' && 'Checking…',
         ),
-        consent.checkboxes,
+        h(
+          'div',
+          { class: 'choices' },
+          h(KeepData, { findings, canCopy, isChecked: keepData, change: setKeepData }),
+          consent.checkboxes,
+        ),
         (problem !== '' || Boolean(preview?.errors.length)) &&
           h('button', { type: 'button', onClick: () => setAttempt(attempt + 1) }, 'Check again'),
         h('button', { type: 'button', onClick: leave }, 'Cancel'),
@@ -230,37 +238,42 @@ export function Editor(props: Props) {
   );
 }
 
-/** Returns the most recent preview, and whether it belongs to the given session and draft. */
-function usePreview(session: EditSession | undefined, draft: Source) {
+/** Returns the most recent preview, and whether it belongs to the given arguments. */
+function usePreview(session: EditSession | undefined, draft: Source, keepData: boolean) {
   const [last, setLast] =
-    useState<Readonly<{ session: EditSession; draft: Source; preview: Preview }>>();
+    useState<
+      Readonly<{ session: EditSession; draft: Source; keepData: boolean; preview: Preview }>
+    >();
   useEffect(() => {
     if (session === undefined) return;
     let isCurrent = true;
     const run = async () => {
       const preview = await session
-        .preview(draft)
+        .preview(draft, keepData)
         .catch((error: unknown) => ({ errors: [messageOf(error)], missingFiles: [] }));
-      if (isCurrent) setLast({ session, draft, preview });
+      if (isCurrent) setLast({ session, draft, keepData, preview });
     };
     const timer = setTimeout(run, last?.session === session ? DEBOUNCE_MS : 0);
     return () => {
       isCurrent = false;
       clearTimeout(timer);
     };
-  }, [session, draft]);
-  return { preview: last?.preview, isCurrent: last?.draft === draft && last.session === session };
+  }, [session, draft, keepData]);
+  return {
+    preview: last?.preview,
+    isCurrent: last?.draft === draft && last.session === session && last.keepData === keepData,
+  };
 }
 
 /** Returns a string that is equal for two previews with the same changes. */
-function effectOf({ changes, sharing }: Preview): string {
+function effectOf({ changes, lifted }: Preview): string {
   const lines = changes?.difference.filter(({ kind }) => kind === 'added' || kind === 'removed');
   return JSON.stringify([
-    sharing,
+    lifted,
     changes?.steps.map(({ kind, name }) => [kind, name]),
     lines,
     changes?.summary,
-    changes?.findings.filter((one) => classOf(one) !== 'ordinary'),
+    changes?.findings.filter((one) => classOf(one) !== 'ordinary' || one.code === 'data-carried'),
   ]);
 }
 

@@ -5,7 +5,7 @@ import { previewServiceRollback, previewStackRollback, type Rollback } from '../
 import type { ServiceRow } from '../model.ts';
 import { Dialog } from './dialog.ts';
 import { Difference } from './difference.ts';
-import { Plan, Sharing, useConsent } from './plan.ts';
+import { KeepData, Plan, Refusals, useConsent } from './plan.ts';
 import { useLoaded } from './use-loaded.ts';
 
 type Close = (hasStarted: boolean) => void;
@@ -16,15 +16,24 @@ export function StackRollback({
   to,
   close,
 }: Readonly<{ stack: string; to: number; close: Close }>) {
-  const { value: plan, problem } = useLoaded(() => previewStackRollback(stack, to));
+  const [keepData, setKeepData] = useState(false);
+  const loaded = useLoaded(() => previewStackRollback(stack, to, keepData), keepData);
+  const { value: plan, problem, isStale } = loaded;
   const number = plan?.release.RollbackTo ?? to;
   return h(
     Preview,
     {
       title: number === 0 ? `Roll back ${stack}` : `Roll back ${stack} to release ${number}`,
       effect: 'The rollback is a new release. It does not change the data in volumes.',
-      refusal: problem,
+      refusal: problem || plan?.refusals.join(' '),
       stack,
+      isStale,
+      choice: h(KeepData, {
+        findings: plan?.findings ?? [],
+        canCopy: plan?.canCopy ?? false,
+        isChecked: keepData,
+        change: setKeepData,
+      }),
       plan: plan?.steps.length ? plan : undefined,
       close,
     },
@@ -73,18 +82,23 @@ type PreviewProps = Readonly<{
   /** Undefined while there is nothing to start. */
   plan: Rollback | undefined;
   close: Close;
+  /** A choice that changes the plan. */
+  choice?: ComponentChildren;
+  /** Set while `plan` belongs to the previous choice. */
+  isStale?: boolean;
   children?: ComponentChildren;
 }>;
 
 /** Shows what a rollback would change, and starts it when the user confirms. */
-function Preview({ title, effect, refusal, stack, plan, close, children }: PreviewProps) {
+function Preview({ title, effect, refusal, stack, plan, close, ...rest }: PreviewProps) {
+  const { choice, isStale = false, children } = rest;
   const [problem, setProblem] = useState('');
   const [isBusy, setBusy] = useState(false);
   const { findings = [], difference = [] } = plan ?? {};
-  const consent = useConsent(findings, plan?.sharing);
+  const consent = useConsent(findings, plan?.lifted);
   const submit = async (event: Event) => {
     event.preventDefault();
-    if (plan === undefined || consent.isMissing) return;
+    if (plan === undefined || isStale || consent.isMissing) return;
     setBusy(true);
     try {
       await plan.start(consent.allowed);
@@ -104,10 +118,11 @@ function Preview({ title, effect, refusal, stack, plan, close, children }: Previ
       h('h2', null, title),
       h('p', null, effect),
       (refusal || problem) && h('p', { class: 'problem', role: 'alert' }, refusal || problem),
-      h(Sharing, { reasons: plan?.sharing }),
-      h(Plan, { stack, findings }),
+      h(Refusals, { lifted: plan?.lifted }),
+      h(Plan, { stack, findings, canCopy: plan?.canCopy ?? false }),
       children,
       difference.length > 0 && h(Difference, { lines: difference }),
+      choice,
       consent.checkboxes,
       h(
         'div',
@@ -118,7 +133,7 @@ function Preview({ title, effect, refusal, stack, plan, close, children }: Previ
           {
             type: 'submit',
             class: 'main',
-            disabled: plan === undefined || consent.isMissing || isBusy,
+            disabled: plan === undefined || isStale || consent.isMissing || isBusy,
           },
           'Roll back',
         ),

@@ -1,6 +1,7 @@
 import { h } from 'preact';
+import { withoutGeneratedVolumes } from '../../shared/project/changes/brief.ts';
 import { ofClass } from '../../shared/project/changes/findings.ts';
-import type { Step } from '../../shared/project/plan/plan.ts';
+import { hasGeneratedName, type Step } from '../../shared/project/plan/plan.ts';
 import { changesService } from '../../shared/project/plan/release.ts';
 import type { Changes } from '../io/edit-session.ts';
 import { TaskEffect } from './plan.ts';
@@ -22,7 +23,9 @@ export function Steps({ plan, doing }: Readonly<{ plan: Changes; doing: Step | u
   const planned = new Set(
     ofClass(plan.findings, 'ordinary').flatMap((one) => ('service' in one ? one.service : [])),
   );
-  const others = plan.steps.filter((step) => !changesService(step) || !planned.has(step.name));
+  const others = plan.steps.filter((step) =>
+    changesService(step) ? !planned.has(step.name) : !hasGeneratedName(step),
+  );
   return h(
     'ul',
     { class: 'steps' },
@@ -42,7 +45,9 @@ export function Steps({ plan, doing }: Readonly<{ plan: Changes; doing: Step | u
         step.kind === 'update' && h(TaskEffect, { replaces: step.replaces }),
       ),
     ),
-    plan.summary?.map((line) => h('li', { key: line, class: 'quiet' }, line)),
+    plan.summary?.map((line) =>
+      h('li', { key: line, class: 'quiet' }, withoutGeneratedVolumes(line)),
+    ),
     plan.notes.map((note) => h('li', { key: note, class: 'note' }, note)),
   );
 }

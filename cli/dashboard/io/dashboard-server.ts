@@ -94,7 +94,9 @@ export class DashboardServer {
   async #sendSession(response: ServerResponse): Promise<void> {
     const { Name: host } = await this.#engine.get<{ Name: string }>('/info');
     response.setHeader('content-type', 'application/json');
-    response.end(JSON.stringify({ caller: SOCKET_CALLER, host, others: [] }));
+    response.end(
+      JSON.stringify({ caller: SOCKET_CALLER, host, context: this.#engine.context, others: [] }),
+    );
   }
 
   /** Proxies a WebSocket connection. The daemon completes the handshake, and the bytes are piped in both directions. */

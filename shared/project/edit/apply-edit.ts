@@ -1,9 +1,11 @@
 import type { ReleaseJson } from '../../docker/api/release.ts';
 import { ShoalError } from '../../errors.ts';
+import { filledVolumes } from '../changes/carries.ts';
 import type { Finding } from '../changes/findings.ts';
 import { inDependencyOrder } from '../deploy/order.ts';
 import { applyStep, type ClusterApi } from '../plan/apply.ts';
 import { checkSteps } from '../plan/check-steps.ts';
+import { type Allowed, type Lifted, withOverrides } from '../plan/overrides.ts';
 import type { Step } from '../plan/plan.ts';
 import {
   changesService,
@@ -34,33 +36,44 @@ type Submission = Pick<
 export type EditReview = Pick<ReleaseCheck, 'refusals' | 'warnings'> &
   Readonly<{
     findings: readonly Finding[];
-    /** The refusals that `allowSharedVolumes` lifts. `refusals` omits them. */
-    sharing: readonly string[];
+    /** `refusals` omits these. */
+    lifted: Lifted;
   }>;
 
-type ApplyOptions = Readonly<{
-  /** Called before each step. */
-  onStep?: (step: Step) => void;
-  allowDestructive?: boolean;
-  allowSharedVolumes?: boolean;
-}>;
+type Choices = Allowed & Pick<PlanFields, 'keepData' | 'findings'>;
+
+type ApplyOptions = Choices &
+  Readonly<{
+    /** Called before each step. */
+    onStep?: (step: Step) => void;
+  }>;
+
+const OVERRIDES = ['allowSharedVolumes', 'allowDowntime', 'allowDestructive'] as const;
 
 /** Returns the plan of an edit's changes, with the reasons why the managers would reject it and with their warnings. */
-export async function reviewEdit(api: ClusterApi, plan: EditPlan): Promise<EditReview> {
+export async function reviewEdit(
+  api: ClusterApi,
+  plan: EditPlan,
+  keepData = false,
+): Promise<EditReview> {
   const { specs, networks } = plan;
-  const strict = await checkEdit(api, plan, false);
-  // Managers that do not check plans reject the field.
-  const isRefused = strict.refusals.length > 0 && plan.ownVolumes !== undefined;
-  const { refusals, warnings, facts } = isRefused ? await checkEdit(api, plan, true) : strict;
-  const sharing = strict.refusals.filter((refusal) => !refusals.includes(refusal));
-  const { findings } = await readPlan(api, { ...specs, networks, reported: facts });
-  return { refusals, sharing, warnings, findings };
+  // Managers that do not check plans reject the fields.
+  const { facts, ...check } = await withOverrides(plan.ownVolumes ? OVERRIDES : [], (allowed) =>
+    checkEdit(api, plan, { ...allowed, keepData }),
+  );
+  const { findings } = await readPlan(api, {
+    ...specs,
+    networks,
+    reported: facts,
+    keepsData: keepData,
+  });
+  return { ...check, findings };
 }
 
 async function checkEdit(
   api: ClusterApi,
   plan: Submission,
-  allowSharedVolumes: boolean,
+  choices: Choices,
 ): Promise<ReleaseCheck> {
   const { stack, steps, services, hasReleases } = plan;
   const refused = await checkSteps(api, orderedSteps(plan));
@@ -69,16 +82,15 @@ async function checkEdit(
       refusals: refused.map(({ step, message }) => `${step.name}: ${message}`),
       warnings: [],
     };
-  return checkRelease(api, stack, {
-    steps,
-    services,
-    allowSharedVolumes,
-    plan: fieldsOf(plan, false),
-  });
+  return checkRelease(api, stack, { steps, services, ...fieldsOf(plan, choices) });
 }
 
-function fieldsOf({ ownVolumes }: Submission, allowDestructive: boolean): PlanFields | undefined {
-  return ownVolumes && { ownVolumes, allowDestructive, isEdit: true };
+function fieldsOf(
+  { ownVolumes }: Submission,
+  { allowDestructive = false, allowDowntime, allowSharedVolumes, keepData, findings }: Choices,
+) {
+  const plan = ownVolumes && { ownVolumes, allowDestructive, keepData, findings, isEdit: true };
+  return { allowDowntime, allowSharedVolumes, plan };
 }
 
 /**
@@ -88,14 +100,10 @@ function fieldsOf({ ownVolumes }: Submission, allowDestructive: boolean): PlanFi
 export async function applyEdit(
   api: ClusterApi,
   plan: Submission,
-  {
-    onStep = () => undefined,
-    allowDestructive = false,
-    allowSharedVolumes = false,
-  }: ApplyOptions = {},
+  { onStep = () => undefined, ...choices }: ApplyOptions = {},
 ): Promise<ReleaseJson | undefined> {
   const { stack, steps, services, needs, source, adoptions, hasReleases } = plan;
-  const { refusals } = await checkEdit(api, plan, allowSharedVolumes);
+  const { refusals } = await checkEdit(api, plan, choices);
   if (refusals.length > 0) throw new ShoalError('failed-precondition', refusals.join('\n'));
   const run = async (some: readonly Step[]) => {
     for (const step of some) {
@@ -104,7 +112,8 @@ export async function applyEdit(
     }
   };
   await run(steps.filter((step) => !changesService(step)));
-  for (const { volume, nodeId } of adoptions)
+  const filled = filledVolumes(choices.findings ?? []);
+  for (const { volume, nodeId } of adoptions.filter((one) => !filled.includes(one.volume)))
     await changeLocation(api, volume, { Action: 'restored', Node: nodeId });
   const changes = orderedSteps(plan).filter(changesService);
   if (!hasReleases) {
@@ -112,7 +121,7 @@ export async function applyEdit(
     return undefined;
   }
   if (changes[0] !== undefined) onStep(changes[0]);
-  const fields = fieldsOf(plan, allowDestructive);
-  const request = { steps, services, needs, source, allowSharedVolumes, plan: fields };
+
+  const request = { steps, services, needs, source, ...fieldsOf(plan, choices) };
   return (await submitRelease(api, stack, request)).Release;
 }

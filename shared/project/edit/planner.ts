@@ -1,6 +1,7 @@
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { isShoalError, messageOf } from '../../errors.ts';
 import { SHIPPED_LABEL } from '../../labels/names.ts';
+import { isShipmentName } from '../../model/secret/versions.ts';
 import { emptyDirectory } from '../../shipped/archive.ts';
 import { printable } from '../../text/text.ts';
 import { findingText } from '../changes/text.ts';
@@ -34,6 +35,7 @@ import { publishedServices, withoutBuilds } from '../stack/published-images.ts';
 import { planReplication } from '../stack/replication.ts';
 import { shipmentCreations } from '../stack/shipments.ts';
 import { socketNotes } from '../stack/socket-notes.ts';
+import type { SummaryLine } from '../stack/summary-line.ts';
 import type { Deployed } from './deployed.ts';
 import { buildErrors, keptBuilds } from './edit-builds.ts';
 import { editedFiles, type Version } from './edit-files.ts';
@@ -61,7 +63,7 @@ export type EditPlan = Readonly<{
   networks: ReadonlyMap<string, string>;
   difference: readonly DifferenceLine[];
   /** What happens to binds and volumes. */
-  summary: readonly string[];
+  summary: readonly SummaryLine[];
   notes: readonly string[];
 }>;
 
@@ -193,12 +195,14 @@ export class EditPlanner {
       specs: { before: this.#deployed.live, after: services.specs },
       networks: this.#deployed.networks,
       difference: specDifference(
-        this.#deployed.live,
-        services.specs,
+        this.#deployed.live.map(withoutShipments),
+        services.specs.map(withoutShipments),
         stack,
         this.#deployed.networks,
       ),
-      summary: isNew(({ storage }) => storage.summary.map(({ text }) => text)),
+      summary: after.storage.summary.filter(
+        ({ text }) => !before?.storage.summary.some((line) => line.text === text),
+      ),
       notes: [
         ...edited.project.notes.map(noteText),
         ...isNew(({ storage }) => storage.notes),
@@ -336,6 +340,17 @@ function missingVolumeNotes(wanted: Stack, { steps, specs }: ServiceSteps): stri
         ),
       );
   });
+}
+
+/** Removes the generated secrets that hold the files of binds. */
+function withoutShipments(spec: ServiceSpecJson): ServiceSpecJson {
+  const { ContainerSpec: container } = spec.TaskTemplate;
+  if (container?.Secrets === undefined) return spec;
+  const Secrets = container.Secrets.filter(({ SecretName = '' }) => !isShipmentName(SecretName));
+  return {
+    ...spec,
+    TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...container, Secrets } },
+  };
 }
 
 /** Warns about the read-only sources that the dashboard has no files for. */

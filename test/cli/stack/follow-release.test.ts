@@ -12,7 +12,11 @@ test('a release that waits for a lost node reports its pause without naming an u
   };
   // The client has no reason to read a release that is already paused.
   const engine = new Engine('unix:///nonexistent/shoal.sock');
-  const options = { signal: new AbortController().signal, detach: false, reporting: reportingOf({}) };
+  const options = {
+    signal: new AbortController().signal,
+    detach: false,
+    reporting: reportingOf({}),
+  };
   await t.throwsAsync(followRelease(engine, paused as ReleaseJson, options), {
     message: `${Message}\nRelease 2 is paused. It continues automatically once the cause is resolved. To check it, run "shoal stack history shop".`,
   });

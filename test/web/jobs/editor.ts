@@ -56,7 +56,7 @@ export const EDITOR_JOBS: readonly Job[] = [
       await editor.getByText('compose.yaml:6: variable GREETING is not set').waitFor();
       await editor.getByRole('button', { name: 'Add .env' }).click();
       await editor.getByRole('textbox', { name: '.env' }).fill('GREETING=hello\n');
-      await editor.getByText('bind ./data: volume wiki_bind-data').waitFor();
+      await editor.getByText('bind ./data: a volume, which starts empty').waitFor();
       await editor.getByRole('button', { name: 'Deploy' }).click();
       await opened(page, 'Stack wiki').getByText('release 1 (deployed)').waitFor();
       const { env, mounts } = host.store.byName('service', 'wiki_app')?.spec?.task?.container ?? {};

@@ -24,6 +24,7 @@ export type RollbackBody = Readonly<{
   /** 0 selects the previous successful release. */
   To: number;
   AllowEmptyVolumes?: boolean | undefined;
+  AllowDowntime?: boolean | undefined;
   /** Send it only if the cluster has the feature `release-plans`. */
   AllowSharedVolumes?: boolean | undefined;
   /** Send it only if the cluster has the feature `release-plans`. Without it, the plan has no facts. */

@@ -170,7 +170,10 @@ configs: {page: {content: "hello $GREETED"}}`;
     ...sourceWith(text),
     EnvFiles,
   }));
-  t.regex(summary.join('\n'), /bind \.\/data: volume pasted_bind-data-\w+, which starts empty/);
+  t.regex(
+    summary.map(({ text }) => text).join('\n'),
+    /bind \.\/data: volume pasted_bind-data-\w+, which starts empty/,
+  );
   const change = await cliChange('pasted', { 'compose.yaml': text, ...EnvFiles });
   t.deepEqual([stepsOf(change), change.notes, change.needs], [[], [], needs]);
   // The variables file is also an env file, so it stays the only place of its variables.
@@ -363,9 +366,9 @@ test.serial("the editor writes another stack's host path once the user allows it
   const { plan } = await planEdit(engine, 'guest', () => sourceWith(file));
   if (plan === undefined) return t.fail();
   const message = /another stack writes to \/srv\/pg/;
-  const { refusals, sharing } = await reviewEdit(engine, plan);
+  const { refusals, lifted } = await reviewEdit(engine, plan);
   t.deepEqual(refusals, []);
-  t.regex(sharing.join(), message);
+  t.regex(String(lifted.allowSharedVolumes), message);
   await t.throwsAsync(applyEdit(engine, plan), { message });
   t.truthy(await applyEdit(engine, plan, { allowSharedVolumes: true }));
   await untilReleased(engine, 'guest');
