@@ -1,5 +1,4 @@
 // The rules for the volumes of `x-replicate`. A file declares them like local volumes, and the managers set their driver.
-import type { Replication } from '../../gen/shoal/v1/replication.ts';
 import { VOLUME_REPLICATE_LABEL } from '../../labels/names.ts';
 import { isAnonymousVolumeName } from './derived-volumes.ts';
 
@@ -35,8 +34,13 @@ export function marginFor(diskFreeBytes: number, bytesPerSecond: number): number
   );
 }
 
+type Reported = Readonly<{
+  sizeBytes: number;
+  usage?: Readonly<{ usedBytes: number; wantedBytes?: number | undefined }> | undefined;
+}>;
+
 /** Returns the size that the primary's last report calls for, up to `limitBytes` unless that is 0. It can be less than the present size. */
-export function wantedSize({ usage, sizeBytes }: Replication, limitBytes: number): number {
+export function wantedSize({ usage, sizeBytes }: Reported, limitBytes: number): number {
   const { usedBytes = 0, wantedBytes = 0 } = usage ?? {};
   const forUse = usedBytes >= GROWTH_THRESHOLD * sizeBytes ? sizeForUse(usedBytes, 0) : 0;
   const forMargin = Math.min(wantedBytes, sizeBytes + MAX_MARGIN_BYTES);
