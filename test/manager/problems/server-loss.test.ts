@@ -98,7 +98,7 @@ async function storeOf(placed: readonly Placed[], state: State = {}) {
     Volume.fromPartial({
       id: name,
       spec: { name, driver: 'replicated' },
-      replication: { copies: ['a', 'b'], current, primary: current[0], formatted: true },
+      replication: { copies: ['a', 'b'], current, primary: current[0] ?? '', formatted: true },
     });
   const status = { state: TaskState.RUNNING, healthy: true };
   const { store } = await storeFixture({

@@ -75,7 +75,9 @@ async function drawState(scene: Scene): Promise<void> {
   for (const [name, [chance, enter]] of Object.entries(STATES)) {
     if (!random.chance(chance)) continue;
     journal.note('state', name);
-    await Promise.try(enter, scene).then(() => journal.count(`state: ${name}`), refused(world));
+    await Promise.resolve(scene)
+      .then(enter)
+      .then(() => journal.count(`state: ${name}`), refused(world));
   }
   await world.run(45_000);
   if (random.chance(0.6) && (await startTransfer(scene))) journal.count('state: a transfer');
