@@ -19,6 +19,9 @@ import {
 } from './holders.ts';
 import { GUESTS, NEW_GUEST, type Scenario, seconds } from './site.ts';
 
+/** On a link as slow as an emulated one, DRBD's controller requests parts of blocks, whose zeros are then sent. */
+const STEADY_RESYNC = 'disk-options --c-plan-ahead=0 --resync-rate=3840k';
+
 const since = (startMs: number) => seconds((performance.now() - startMs) / 1_000);
 
 async function kernel({ site }: Scenario): Promise<string> {
@@ -62,7 +65,10 @@ async function resync({ site, orders, uploads }: Scenario): Promise<string> {
     /cannot promote.*inconsistent/,
   );
   await guests('boot', primary);
-  for (const each of volumes) await onDevice(target, each, 'resume-sync');
+  for (const each of volumes) {
+    await onDevice(target, each, STEADY_RESYNC);
+    await onDevice(target, each, 'resume-sync');
+  }
   await Promise.all([orders.resumed(), uploads.resumed()]);
   await site.docker('node', 'update', '--availability', 'active', secondary);
   await site.redundant();
@@ -123,6 +129,7 @@ async function growAlone({ site, orders }: Scenario): Promise<string> {
     assert.equal(await deviceBytes(secondary, volume), oldBytes);
     assert.ok((await deviceBytes(primary, volume)) >= newBytes, 'the device has shrunk');
   }
+  for (const volume of volumes) await onDevice(secondary, volume, STEADY_RESYNC);
   await guests('exec', secondary, 'rm /filler');
   const startMs = performance.now();
   await site.redundant();

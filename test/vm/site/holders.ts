@@ -47,7 +47,8 @@ export async function spaceOf(guest: string, path: string) {
 /** Runs a command of drbdsetup on a volume's device. */
 export function onDevice(guest: string, { id }: Volume, command: string): Promise<string> {
   const minor = `drbdsetup events2 --now shoal-${id} | grep -oP 'minor:\\K\\d+'`;
-  return guests('exec', guest, `drbdsetup ${command} $(${minor})`);
+  const [verb, ...options] = command.split(' ');
+  return guests('exec', guest, `drbdsetup ${verb} $(${minor}) ${options.join(' ')}`);
 }
 
 /** Allocates a file of `mebibytes` each second, until `bytes` or the first error. It writes no data, which an emulated link could not copy. */
