@@ -55,7 +55,11 @@ test('a deployment that changes no mount asks for nothing', async (t) => {
     specTransition(specsOf('a:/data'), specsOf('a:/data')),
   ];
   t.is((await readStorageStates(api, transition, {})).size, 0);
-  t.deepEqual(await readContainerFacts(api, transition), { imageVolumes: new Map(), stopped: [] });
+  t.deepEqual(await readContainerFacts(api, transition), {
+    imageVolumes: new Map(),
+    stopped: [],
+    writtenFiles: new Map(),
+  });
 });
 
 test('readContainerFacts() reads the running image and the tasks of a service that gets a volume', async (t) => {
@@ -68,6 +72,7 @@ test('readContainerFacts() reads the running image and the tasks of a service th
       '/distribution/db:1/volumes': { Volumes: ['/data'] },
     });
     t.deepEqual(await readContainerFacts(api, specTransition(specsOf(), specsOf('a:/data'))), {
+      writtenFiles: new Map([['shop_db', { directories: [], isComplete: true, volumes: [] }]]),
       imageVolumes: new Map([['shop_db', ['/data']]]),
       stopped,
     });
