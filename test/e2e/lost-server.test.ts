@@ -98,7 +98,7 @@ test.serial('node replace alone brings the site back, also after an interruption
   t.regex(mistyped.stdout, /h3 is already a node of the cluster.*No server was changed/);
   const replace = `shoal ${remedies[0]?.replace('SERVER', fresh.address)}`;
   const asked = await laptop.run(replace);
-  t.regex(asked.stdout, /volume shop_pgdata loses what was written after.*--yes/s);
+  t.regex(asked.stdout, /shop_pgdata of shop_db loses what was written after.*--yes/s);
   t.is((await cluster.nodes(cluster.host(1))).length, 3);
 
   await laptop.run(
