@@ -137,7 +137,7 @@ test('node remove --force does not touch a running node that has a blocker', asy
 test('node remove waits for a blocker that appears during the drain', async (t) => {
   const { output, writes } = await shoal(t, 'node remove h2 --force', {
     'GET /nodes/h2': node({ Availability: 'drain' }),
-    [PREVIEW]: { inTurn: ['', '', 'a backup is running', ''].map(previewOf) },
+    [PREVIEW]: { inTurn: ['', '', '', 'a backup is running', ''].map(previewOf) },
   });
   t.regex(output, /draining h2\nwaiting: a backup is running\nh2 was removed/);
   t.is(writes.at(-1)?.call, 'DELETE /nodes/h2');
