@@ -1,11 +1,12 @@
 // Checks a restore of volumes, prints its plan, and asks the user on a terminal.
 import { openStoredVolume } from '../../../shared/backups/io/volume-backup.ts';
 import type { NamedBackup } from '../../../shared/backups/names.ts';
-import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import type { StoredBackupJson } from '../../../shared/docker/api/volume-replacement.ts';
 import { headingText } from '../../../shared/project/changes/text.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { type Engine, EngineError, NotManagerError } from '../../engine/io/engine.ts';
+import { hostnameOf } from '../../output/hostname.ts';
 import { printNote, warn } from '../../output/io/output.ts';
 import { confirmOnTerminal } from '../../terminal/io/confirm.ts';
 import { explainOldVersion } from '../../volume/io/replace.ts';
@@ -50,7 +51,12 @@ export async function reviewRestore(
   for (const one of wanted)
     restores.push({ ...one, copiedAtMs: await copyTimeOf(engine, one.backup, own) });
   const heading = headingText({ stack, cluster: engine.context ?? engine.url });
-  const lines = restoreLines(restores, services, replaces);
+  const nodes = wanted.some(({ Node }) => Node) ? await engine.get<NodeJson[]>('/nodes') : [];
+  const named = restores.map((one) => {
+    const node = nodes.find(({ ID }) => ID === one.Node);
+    return node ? { ...one, Node: hostnameOf(node) } : one;
+  });
+  const lines = restoreLines(named, services, replaces);
   printNote(`${[heading, ...lines].map(printable).join('\n')}\n`);
   const refusals = consent['allow-shared-volumes'] ? [] : foreignRestores(restores, facts);
   if (refusals.length > 0)
