@@ -74,7 +74,7 @@ test('only a caller with the hosts permission gets results, and none for a silen
   t.is(await ask({ ...SOCKET_CALLER, role: 'operator', mayUseHosts: false }), undefined);
   t.deepEqual(await ask(SOCKET_CALLER), [
     { ID: 'own', Hostname: 'own', Sources: { '/srv': 'present' } },
-    { ID: 'down', Hostname: 'down', Sources: {}, Problem: 'it is down' },
+    { ID: 'down', Hostname: 'down', Sources: {}, Problem: 'it is down', Down: true },
     { ID: 'cut', Hostname: 'cut', Sources: {}, Problem: 'no route to host' },
     {
       ID: 'old',
