@@ -88,7 +88,9 @@ export class LossOracle {
     const isHere = ({ name, nodeId, service }: Data) => {
       // A transfer can have finished since the task started.
       const record = world.store.byKey('location', 'volume', name)[0];
-      const isSingle = replicasOf(client.service(service)?.spec) === 1;
+      const slots = [...this.#written.values()].filter((one) => one.service === service).length;
+      const replicas = replicasOf(client.service(service)?.spec);
+      const isSingle = replicas === 1 || (replicas === 0 && slots === 1);
       if (world.store.byName('volume', name)?.replication?.formatted && !record?.nodeId)
         return false;
       return ((isSingle && record?.nodeId) || nodeId) === id;
