@@ -2,7 +2,7 @@
 
 import { type Node, NodeRole } from '../../shared/gen/shoal/v1/objects.ts';
 import { displayName } from '../model/find.ts';
-import { isJoining, takesNewTasks } from '../model/nodes/node-state.ts';
+import { takesNewTasks } from '../model/nodes/node-state.ts';
 import { setOfLocation } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
 
@@ -46,7 +46,6 @@ export function growthText(view: ReadView, count: number): string {
 }
 
 function spareWorkers(view: ReadView, count: number): string[] {
-  const isSpare = (node: Node) =>
-    node.spec?.role === NodeRole.WORKER && takesNewTasks(node) && !isJoining(node);
+  const isSpare = (node: Node) => node.spec?.role === NodeRole.WORKER && takesNewTasks(node);
   return [...view.sorted('node', isSpare)].slice(0, count).map((one) => displayName('node', one));
 }
