@@ -81,11 +81,11 @@ async function printUrls(engine: Engine, stack: string, reporting: Reporting): P
       readHttpsPort(engine),
       engine.get<NodeJson[]>('/nodes', { role: ['manager'] }),
     ]);
-    const warnings = await printVisits(engine, services, {
-      httpsPort,
-      nodeAddress: readyAddress(managers),
-    });
-    concludeAdvice(reporting, services, losses);
+    const { advice } = reporting;
+    advice.load(services);
+    const base = { httpsPort, nodeAddress: readyAddress(managers) };
+    const warnings = await printVisits(engine, services, base, advice);
+    concludeAdvice(advice, losses);
     for (const warning of warnings) warn(warning);
   } catch (error) {
     warn(`cannot check the URLs of stack ${stack}: ${messageOf(error)}`);

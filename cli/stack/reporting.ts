@@ -3,7 +3,6 @@
 import { serverLossLines } from '../../shared/dashboard/server-loss-text.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { ServerLossJson } from '../../shared/docker/api/server-loss.ts';
-import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Flags, Values } from '../command-line/command.ts';
 import { printNote } from '../output/io/output.ts';
@@ -25,12 +24,7 @@ export function reportingOf({ verbose = false }: Values<typeof VERBOSE_FLAG>): R
 }
 
 /** Prints the answer about server loss if it has changed, and records all advice of a successful release as given. */
-export function concludeAdvice(
-  { advice }: Reporting,
-  services: readonly ServiceJson[],
-  losses: readonly ServerLossJson[],
-): void {
-  advice.load(services);
+export function concludeAdvice(advice: GivenAdvice, losses: readonly ServerLossJson[]): void {
   for (const loss of losses.filter((one) => advice.isDue('server loss', substanceOf(one))))
     for (const line of serverLossLines(loss, Date.now())) printNote(`${printable(line)}\n`);
   advice.save();

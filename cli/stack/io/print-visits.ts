@@ -11,6 +11,7 @@ import { printLine } from '../../output/io/output.ts';
 import { lastOutput } from '../../service/io/service-logs.ts';
 import { type Address, serviceAddresses, type UrlBase } from '../urls.ts';
 import { addressLine, isVisitOf, visitedUrl } from '../visit-text.ts';
+import type { GivenAdvice } from './given-advice.ts';
 
 /** The clocks of the leader and of a task's node differ slightly. */
 const CLOCK_MARGIN_MS = 100;
@@ -22,6 +23,7 @@ export async function printVisits(
   engine: Engine,
   services: readonly ServiceJson[],
   base: UrlBase,
+  advice: GivenAdvice,
 ): Promise<string[]> {
   const warnings: string[] = [];
   const failed = (action: string) => (error: unknown) => {
@@ -50,7 +52,9 @@ export async function printVisits(
   warnings.push(
     ...(faults === undefined
       ? probeWarnings(routes)
-      : await Promise.all(faults.map((visit) => visitWarning(engine, visit, services, addresses)))),
+      : await Promise.all(
+          faults.map((visit) => visitWarning(engine, visit, services, addresses, advice)),
+        )),
   );
   const unanswered = services.filter((service) => isUnanswered(service, routes));
   const crashes = unanswered.map((service) =>
@@ -68,16 +72,20 @@ async function visitWarning(
   visit: VisitJson,
   services: readonly ServiceJson[],
   addresses: readonly Address[],
+  advice: GivenAdvice,
 ): Promise<string> {
   const { ServiceID, ServiceName, TaskID: id, Time } = visit;
   const url = addresses.find((address) => isVisitOf(visit, address))?.url;
   const subject = url ? visitedUrl(url, visit) : ServiceName;
   // The visit of a port names a node's address as its host, because the site's own name is unknown.
+  const isRejectedHost = visit.Status === 400 && visit.PublishedPort !== undefined;
   const summary = printable(
-    visit.Status === 400 && visit.PublishedPort
+    isRejectedHost
       ? `${subject} does not work at that address: ${visit.Error}. It is unknown whether it works under a host name. If it does, set ${PORT_PROBE_LABEL}=false in "deploy.labels".`
       : `${subject} does not work: ${visit.Error}.`,
   );
+  // A correct site can reject that address at every deployment, so its log lines are standing advice.
+  if (isRejectedHost && !advice.isDue(`port ${visit.PublishedPort}`, visit.Error)) return summary;
   const spec = services.find(({ ID }) => ID === ServiceID)?.Spec;
   const hasTty = spec?.TaskTemplate.ContainerSpec?.TTY === true;
   await sleep(LOG_DELAY_MS);

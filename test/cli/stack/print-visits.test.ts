@@ -1,6 +1,7 @@
 import { PassThrough } from 'node:stream';
 import test from 'ava';
 import type { Engine } from '../../../cli/engine/io/engine.ts';
+import { GivenAdvice } from '../../../cli/stack/io/given-advice.ts';
 import { printVisits } from '../../../cli/stack/io/print-visits.ts';
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 
@@ -20,7 +21,11 @@ const failedAt = (Timestamp: string) => ({
 });
 
 /** Without `tasks`, a request for the tasks fails. */
-function warningsOf(routes: object, tasks?: readonly object[]): Promise<string[]> {
+function warningsOf(
+  routes: object,
+  tasks?: readonly object[],
+  advice = new GivenAdvice(false),
+): Promise<string[]> {
   const get = async (path: string) => {
     if (path.startsWith('/routes')) return { Routes: [], ...routes };
     if (path.startsWith('/problems')) return { Problems: [] };
@@ -30,7 +35,7 @@ function warningsOf(routes: object, tasks?: readonly object[]): Promise<string[]
   const stream = async () =>
     Object.assign(new PassThrough().end('no settings\n'), { setTimeout: () => undefined });
   const engine = { get, stream } as unknown as Engine;
-  return printVisits(engine, [WEB], { httpsPort: 443, nodeAddress: '10.0.0.1' });
+  return printVisits(engine, [WEB], { httpsPort: 443, nodeAddress: '10.0.0.1' }, advice);
 }
 
 test('printVisits() shows the crash of a task whose port or route does not respond', async (t) => {
@@ -56,4 +61,16 @@ test('printVisits() names the label for a port that rejects the address of a nod
     warning,
     /^http:\/\/10\.0\.0\.1:8080 does not work at that address: .*unknown.*shoal\.port-probe=false.*\n.*\n {2}no settings$/,
   );
+});
+
+test('printVisits() repeats the log lines of a failure, except for a rejected address', async (t) => {
+  for (const [Status, expected] of [
+    [400, [3, 1]],
+    [500, [3, 3]],
+  ] as const) {
+    const advice = new GivenAdvice(false);
+    const routes = { Visits: [{ ...VISIT, Status, Error: `GET / gets status ${Status}` }] };
+    const lines = async () => (await warningsOf(routes, undefined, advice))[0]?.split('\n').length;
+    t.deepEqual([await lines(), await lines()], expected);
+  }
 });
