@@ -4,7 +4,7 @@ export function listedDigest(list: string, name: string): string | undefined {
   return entries.find(([, , listed]) => listed === name)?.[1]?.toLowerCase();
 }
 
-/** Returns the architecture in a name such as `shoal_0.5.0_amd64.deb`. */
+/** Returns the architecture in a name such as `shoal_0.6.0_amd64.deb`. */
 export function packageArchitecture(name: string): string | undefined {
   return /_(amd64|arm64)\.deb$/.exec(name)?.[1];
 }

@@ -152,7 +152,7 @@ function versionOf(packages: readonly string[]): string {
     const [, version] = /_(\d+\.\d+\.\d+[\w.+~-]*)_[a-z\d]+\.deb$/.exec(name) ?? [];
     if (version === undefined)
       throw new UsageError(
-        `invalid package "${name}": expected a name such as shoal_0.5.0_amd64.deb`,
+        `invalid package "${name}": expected a name such as shoal_0.6.0_amd64.deb`,
       );
     return version;
   });
