@@ -22,7 +22,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'agent/settings/flags.ts': 1,
   'shared/project/compose/check.ts': 1,
   'shared/project/compose/load.ts': 1,
-  'shared/project/edit/planner.ts': 1,
+  'shared/project/edit/prepare-edit.ts': 1,
   'shared/project/edit/read-source.ts': 3,
   'web/views/new-service.ts': 1,
   // These only choose the advice or the prefix that is displayed with a message.

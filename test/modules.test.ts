@@ -91,7 +91,7 @@ for (const [a, b, isCycle] of [
   ['agent/api/engine', 'agent/api/buildkit', true],
   ['agent/image', 'agent/image/trust', true],
   ['shared/model/service', 'shared/model/network', true],
-  ['shared/project/plan', 'shared/project/compose', true],
+  ['shared/project/steps', 'shared/project/compose', true],
   ['manager/model/volumes', 'manager/model/routes', true],
   ['cli/stack', 'cli/service', true],
   ['shared/io', 'shared/async', true],

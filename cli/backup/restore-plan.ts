@@ -5,7 +5,7 @@ import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { replicatedNameOf } from '../../shared/model/volume/auto-replication.ts';
 import { isSharedMount } from '../../shared/model/volume/shared-mounts.ts';
-import { mountsOf } from '../../shared/project/stack/bind-records.ts';
+import { mountsOf } from '../../shared/project/resolve/bind-records.ts';
 import { timeText } from './recovery/point-in-time.ts';
 
 /** `copiedAtMs` is undefined if an older manager cannot report it. The backup's name only has the start of its run. */

@@ -5,7 +5,7 @@ import {
   storedVariables,
   variableRows,
 } from '../../shared/project/edit/variables.ts';
-import { stackPath } from '../../shared/project/plan/release.ts';
+import { stackPath } from '../../shared/project/steps/release.ts';
 import { printable } from '../../shared/text/text.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';

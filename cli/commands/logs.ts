@@ -1,7 +1,7 @@
 import { MAX_LOG_TAIL } from '../../shared/docker/api/merged-log.ts';
 import type { TaskLogEntryJson } from '../../shared/docker/api/task-logs.ts';
 import { SeenLines } from '../../shared/model/logging/seen-lines.ts';
-import { clusterFeatures } from '../../shared/project/plan/check-steps.ts';
+import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
 import { positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';

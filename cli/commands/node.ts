@@ -1,7 +1,7 @@
 import type { InfoJson } from '../../shared/docker/api/engine.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
-import { readLocations } from '../../shared/project/stack/volume-locations.ts';
+import { readLocations } from '../../shared/project/resolve/volume-locations.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, STALE } from '../command-line/command.ts';
 import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';

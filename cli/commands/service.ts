@@ -1,8 +1,8 @@
 import type { NetworkJson } from '../../shared/docker/api/engine.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
-import { creationRefusal } from '../../shared/project/plan/check-steps.ts';
-import { scalingFacts, scalingFindings } from '../../shared/project/plan/scaling.ts';
+import { scalingFacts, scalingFindings } from '../../shared/project/preview/scaling.ts';
+import { creationRefusal } from '../../shared/project/steps/check-steps.ts';
 import { serviceExplain } from '../autoscale/autoscale.ts';
 import {
   BUILD_FLAGS,

@@ -8,7 +8,7 @@ import {
 } from '../../shared/backups/names.ts';
 import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { readLocations } from '../../shared/project/stack/volume-locations.ts';
+import { readLocations } from '../../shared/project/resolve/volume-locations.ts';
 import { printable } from '../../shared/text/text.ts';
 import { readCoverage } from '../backup/io/coverage.ts';
 import { passphrase } from '../backup/io/passphrase.ts';

@@ -1,6 +1,6 @@
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
-import { changeLocation, readLocations } from '../../shared/project/stack/volume-locations.ts';
+import { changeLocation, readLocations } from '../../shared/project/resolve/volume-locations.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { hostnameOf } from '../output/hostname.ts';

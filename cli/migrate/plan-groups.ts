@@ -1,5 +1,5 @@
 import { ANONYMOUS_VOLUME_LABEL, MIGRATE_STARTS_LABEL } from '../../shared/labels/names.ts';
-import { keepingVolumePolicy, withVolumePolicy } from '../../shared/project/plan/volume-policy.ts';
+import { keepingVolumePolicy, withVolumePolicy } from '../../shared/project/steps/volume-policy.ts';
 import { groupsOf } from './groups.ts';
 import { type ContainerMember, type Member, type ServiceMember, targetState } from './members.ts';
 import {

@@ -12,8 +12,8 @@ import {
   SSH_ADDRESS_LABEL,
   STACK_LABEL,
 } from '../../shared/labels/names.ts';
-import { constraintsOf } from '../../shared/project/stack/bind-plan.ts';
-import { eligible } from '../../shared/project/stack/place-groups.ts';
+import { eligible } from '../../shared/project/resolve/place-groups.ts';
+import { constraintsOf } from '../../shared/project/resolve/replace-binds.ts';
 import { timeText } from '../backup/recovery/point-in-time.ts';
 import { hostnameOf } from '../output/hostname.ts';
 import { writtenPaths } from './removal.ts';

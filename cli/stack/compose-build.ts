@@ -1,6 +1,6 @@
 import { messageOf } from '../../shared/errors.ts';
 import { ALL_COMPOSE } from '../../shared/project/compose/meaning.ts';
-import { usersOfBuilds, withBuiltImages } from '../../shared/project/stack/built-images.ts';
+import { usersOfBuilds, withBuiltImages } from '../../shared/project/resolve/built-images.ts';
 import { isOutsideError } from '../../shared/reasons/outside.ts';
 import type { Output } from '../autoscale/autoscale.ts';
 import type { BuildPlace } from '../build/build-options.ts';

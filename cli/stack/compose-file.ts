@@ -1,7 +1,7 @@
 import { splitReference } from '../../shared/docker/reference.ts';
 import { hostsOf, ulimitsOf } from '../../shared/project/compose/read-service.ts';
 import { Entry, invalidValue, PlaceError, type Tree } from '../../shared/project/compose/reader.ts';
-import { defaultImageName } from '../../shared/project/stack/built-images.ts';
+import { defaultImageName } from '../../shared/project/resolve/built-images.ts';
 import type { BuildOptions, BuildSecret } from '../build/build-options.ts';
 import { contextPathOf } from '../files/io/local-system.ts';
 

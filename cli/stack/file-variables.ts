@@ -1,9 +1,9 @@
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { referencesOf } from '../../shared/project/edit/source.ts';
 import { storedVariables } from '../../shared/project/edit/variables.ts';
-import type { FileVariables, NamedValue } from '../../shared/project/plan/hidden-values.ts';
-import { stackPath } from '../../shared/project/plan/release.ts';
-import type { Project } from '../../shared/project/stack/client.ts';
+import type { Project } from '../../shared/project/resolve/client.ts';
+import type { FileVariables, NamedValue } from '../../shared/project/steps/hidden-values.ts';
+import { stackPath } from '../../shared/project/steps/release.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import type { ProjectFiles } from './io/compose-files.ts';
 import { releasesOf } from './stack-history.ts';

@@ -8,8 +8,8 @@ import {
   VERSION_OF_LABEL,
 } from '../../shared/labels/names.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import type { FileBody } from '../../shared/project/plan/plan.ts';
-import type { FileVersion } from '../../shared/project/stack/file-version.ts';
+import type { FileVersion } from '../../shared/project/resolve/file-version.ts';
+import type { FileBody } from '../../shared/project/steps/steps.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { repeat, updateOnce } from '../follow/io/repeat.ts';
 

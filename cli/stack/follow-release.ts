@@ -3,7 +3,7 @@
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { TaskJson } from '../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { stackPath } from '../../shared/project/plan/release.ts';
+import { stackPath } from '../../shared/project/steps/release.ts';
 import { printable } from '../../shared/text/text.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { follow, type Operation, type Poll } from '../follow/io/follow.ts';

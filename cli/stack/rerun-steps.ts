@@ -5,8 +5,8 @@ import { replicasOfJson } from '../../shared/model/replica/json.ts';
 import { finishesOnSuccess } from '../../shared/model/service/lifecycle.ts';
 import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 import type { Stack } from '../../shared/project/compose/stack.ts';
-import { stateOfJson } from '../../shared/project/deploy/json-state.ts';
-import type { Step } from '../../shared/project/plan/plan.ts';
+import type { Step } from '../../shared/project/steps/steps.ts';
+import { stateOfJson } from '../../shared/project/wait/json-state.ts';
 import { updateJsonReason } from '../../shared/reasons/read.ts';
 import type { Engine } from '../engine/io/engine.ts';
 

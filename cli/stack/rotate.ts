@@ -1,7 +1,7 @@
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { routeSecrets, routesOf, withRouteSecrets } from '../../shared/model/http/routes.ts';
-import { fileVersion, originalName } from '../../shared/project/stack/file-version.ts';
+import { fileVersion, originalName } from '../../shared/project/resolve/file-version.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { createOnce, repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';

@@ -3,8 +3,8 @@
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { SHIPPED_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
-import type { Step } from '../../shared/project/plan/plan.ts';
-import { type Shipment, shipmentCreations } from '../../shared/project/stack/shipments.ts';
+import { type Shipment, shipmentCreations } from '../../shared/project/resolve/shipments.ts';
+import type { Step } from '../../shared/project/steps/steps.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';

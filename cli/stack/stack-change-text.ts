@@ -1,4 +1,4 @@
-import type { DifferenceLine } from '../../shared/project/plan/io/difference.ts';
+import type { DifferenceLine } from '../../shared/project/steps/io/difference.ts';
 import type { StackChange } from './stack-change.ts';
 import { STEP_LABELS } from './step-labels.ts';
 

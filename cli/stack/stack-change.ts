@@ -13,6 +13,7 @@ import { reservationWarnings } from '../../shared/model/service/reservation-warn
 import { rolloutErrors } from '../../shared/model/service/rollout-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
 import { mayBeDestructive } from '../../shared/project/changes/changes.ts';
+import { specTransition } from '../../shared/project/changes/json-facts.ts';
 import { rotatedSecrets } from '../../shared/project/changes/rotated-secrets.ts';
 import { noteText } from '../../shared/project/compose/check.ts';
 import { loadCompose } from '../../shared/project/compose/load.ts';
@@ -26,43 +27,42 @@ import { PlaceError } from '../../shared/project/compose/reader.ts';
 import { type Need, readStack, type Stack } from '../../shared/project/compose/stack.ts';
 import { writeStack } from '../../shared/project/compose/write-stack.ts';
 import { captureSource } from '../../shared/project/edit/capture.ts';
-import { clusterFeatures } from '../../shared/project/plan/check-steps.ts';
-import { type DifferenceLine, differenceOf } from '../../shared/project/plan/io/difference.ts';
-import { planOf, recordingMeaning, type Step } from '../../shared/project/plan/plan.ts';
-import { specTransition } from '../../shared/project/plan/plan-facts.ts';
-import {
-  clusterVolumesIn,
-  planVolumes,
-  withVolumes,
-} from '../../shared/project/plan/plan-volumes.ts';
 import {
   checkGroupSupport,
   groupDiscoveryNotes,
   groupSuggestions,
   misspelledGroupNotes,
-} from '../../shared/project/stack/availability-groups.ts';
-import { defaultImageName, staleImageNotes } from '../../shared/project/stack/built-images.ts';
-import type { Project } from '../../shared/project/stack/client.ts';
-import { StackConverter } from '../../shared/project/stack/converter.ts';
+} from '../../shared/project/resolve/availability-groups.ts';
+import type { StorageChange } from '../../shared/project/resolve/binds.ts';
+import { defaultImageName, staleImageNotes } from '../../shared/project/resolve/built-images.ts';
+import type { Project } from '../../shared/project/resolve/client.ts';
+import { StackConverter } from '../../shared/project/resolve/converter.ts';
 import {
   desiredFiles,
   namesOfFiles,
   withFileVersions,
-} from '../../shared/project/stack/desired-files.ts';
-import { existingNetworkNotes } from '../../shared/project/stack/existing-networks.ts';
+} from '../../shared/project/resolve/desired-files.ts';
+import { existingNetworkNotes } from '../../shared/project/resolve/existing-networks.ts';
 import {
   type DesiredFile,
   fileVersion,
   originalName,
-} from '../../shared/project/stack/file-version.ts';
-import { heldImagesOf, type ImageRules } from '../../shared/project/stack/image-choice.ts';
-import { withLiveSettings } from '../../shared/project/stack/live-settings.ts';
-import { separateCopyNotes } from '../../shared/project/stack/place-groups.ts';
-import { publishedServices, withoutBuilds } from '../../shared/project/stack/published-images.ts';
-import { withDeclaredMounts } from '../../shared/project/stack/replicated-mounts.ts';
-import { planReplication, type ReplicationPlan } from '../../shared/project/stack/replication.ts';
-import { socketNotes } from '../../shared/project/stack/socket-notes.ts';
-import type { StorageChange } from '../../shared/project/stack/stack-binds.ts';
+} from '../../shared/project/resolve/file-version.ts';
+import { heldImagesOf, type ImageRules } from '../../shared/project/resolve/image-choice.ts';
+import { withLiveSettings } from '../../shared/project/resolve/live-settings.ts';
+import { separateCopyNotes } from '../../shared/project/resolve/place-groups.ts';
+import { publishedServices, withoutBuilds } from '../../shared/project/resolve/published-images.ts';
+import { withDeclaredMounts } from '../../shared/project/resolve/replicated-mounts.ts';
+import { planReplication, type ReplicationPlan } from '../../shared/project/resolve/replication.ts';
+import { socketNotes } from '../../shared/project/resolve/socket-notes.ts';
+import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
+import { type DifferenceLine, differenceOf } from '../../shared/project/steps/io/difference.ts';
+import { planOf, recordingMeaning, type Step } from '../../shared/project/steps/steps.ts';
+import {
+  clusterVolumesIn,
+  planVolumes,
+  withVolumes,
+} from '../../shared/project/steps/volume-steps.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { buildsOfCompose, type ComposeBuild } from './compose-file.ts';

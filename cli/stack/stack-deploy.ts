@@ -6,7 +6,18 @@ import { type CopyTrial, filledVolumes } from '../../shared/project/changes/carr
 import { type Finding, ofClass } from '../../shared/project/changes/findings.ts';
 import { findingText } from '../../shared/project/changes/text.ts';
 import type { Need } from '../../shared/project/compose/stack.ts';
-import { foreignVolumeText } from '../../shared/project/deploy/limits.ts';
+import { changeLocation } from '../../shared/project/resolve/volume-locations.ts';
+import { applyStep } from '../../shared/project/steps/apply.ts';
+import { checkSteps, clusterFeatures } from '../../shared/project/steps/check-steps.ts';
+import {
+  changesService,
+  checkRelease,
+  type PlanFields,
+  type ReleaseCheck,
+  type ReleaseRequest,
+} from '../../shared/project/steps/release.ts';
+import { foreignVolumeText } from '../../shared/project/steps/release-limits.ts';
+import { claimsOf, hasGeneratedName, type Step } from '../../shared/project/steps/steps.ts';
 import {
   dependenciesOf,
   inDependencyOrder,
@@ -15,19 +26,8 @@ import {
   satisfied,
   unblocked,
   unreadyWarnings,
-} from '../../shared/project/deploy/order.ts';
-import type { ServiceStates } from '../../shared/project/deploy/service-state.ts';
-import { applyStep } from '../../shared/project/plan/apply.ts';
-import { checkSteps, clusterFeatures } from '../../shared/project/plan/check-steps.ts';
-import { claimsOf, hasGeneratedName, type Step } from '../../shared/project/plan/plan.ts';
-import {
-  changesService,
-  checkRelease,
-  type PlanFields,
-  type ReleaseCheck,
-  type ReleaseRequest,
-} from '../../shared/project/plan/release.ts';
-import { changeLocation } from '../../shared/project/stack/volume-locations.ts';
+} from '../../shared/project/wait/order.ts';
+import type { ServiceStates } from '../../shared/project/wait/service-state.ts';
 import { isLegacyClusterWarning } from '../../shared/reasons/legacy.ts';
 import { isOutsideError, missingFile } from '../../shared/reasons/outside.ts';
 import { printable } from '../../shared/text/text.ts';

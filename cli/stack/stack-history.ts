@@ -2,8 +2,8 @@
 
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { humanDuration } from '../../shared/docker/duration.ts';
-import { clusterFeatures } from '../../shared/project/plan/check-steps.ts';
-import { changesText, stackPath } from '../../shared/project/plan/release.ts';
+import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
+import { changesText, stackPath } from '../../shared/project/steps/release.ts';
 import { printable } from '../../shared/text/text.ts';
 import { type Engine, EngineError, isUnknownRoute } from '../engine/io/engine.ts';
 import { table } from '../terminal/table.ts';

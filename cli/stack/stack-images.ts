@@ -8,8 +8,8 @@ import {
   type ImageRules,
   imageOf,
   withChosenImage,
-} from '../../shared/project/stack/image-choice.ts';
-import { ImageLookups } from '../../shared/project/stack/image-lookups.ts';
+} from '../../shared/project/resolve/image-choice.ts';
+import { ImageLookups } from '../../shared/project/resolve/image-lookups.ts';
 import { printable } from '../../shared/text/text.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';

@@ -9,7 +9,7 @@ import {
 } from '../../shared/project/compose/meaning.ts';
 import { meaningDifference } from '../../shared/project/compose/meaning-difference.ts';
 import type { Stack } from '../../shared/project/compose/stack.ts';
-import { imageVolumePaths } from '../../shared/project/stack/image-volumes.ts';
+import { imageVolumePaths } from '../../shared/project/resolve/image-volumes.ts';
 import { FEATURES, VERSION_GATES } from '../../shared/version-gates/table.ts';
 
 /** A service that keeps an older meaning, with the changes that `--accept-changes` would apply. */

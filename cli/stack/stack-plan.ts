@@ -5,15 +5,15 @@ import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import { planChanges } from '../../shared/project/changes/changes.ts';
 import type { Facts, Transition } from '../../shared/project/changes/facts.ts';
 import { byClass, type Finding } from '../../shared/project/changes/findings.ts';
+import { factsOfJson, specTransition } from '../../shared/project/changes/json-facts.ts';
 import { fileNameOf } from '../../shared/project/edit/source.ts';
-import type { Step } from '../../shared/project/plan/plan.ts';
-import { factsOfJson, specTransition } from '../../shared/project/plan/plan-facts.ts';
 import {
   readContainerFacts,
   readEarlierSpecs,
   readStorageStates,
-} from '../../shared/project/stack/change-facts.ts';
-import { withResolvedMounts } from '../../shared/project/stack/replicated-mounts.ts';
+} from '../../shared/project/preview/read-facts.ts';
+import { withResolvedMounts } from '../../shared/project/resolve/replicated-mounts.ts';
+import type { Step } from '../../shared/project/steps/steps.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import type { ComposeBuild } from './compose-file.ts';
 import type { ProjectFiles } from './io/compose-files.ts';

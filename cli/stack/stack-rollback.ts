@@ -1,13 +1,10 @@
 // Shows the plan of a stack's rollback, and starts it.
 
 import type { CreatedReleaseJson } from '../../shared/docker/api/release.ts';
+import { refusedFindings } from '../../shared/project/changes/json-facts.ts';
 import { findingsJson } from '../../shared/project/changes/text.ts';
-import {
-  previewRollback,
-  type RollbackBody,
-} from '../../shared/project/plan/io/rollback-preview.ts';
-import { refusedFindings } from '../../shared/project/plan/plan-facts.ts';
-import { readPlan } from '../../shared/project/stack/read-plan.ts';
+import { previewRollback, type RollbackBody } from '../../shared/project/preview/io/rollback.ts';
+import { readPlan } from '../../shared/project/preview/read-plan.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';
 import { repeat } from '../follow/io/repeat.ts';

@@ -9,7 +9,7 @@ import {
   type ReleaseRequest,
   stackPath,
   submitRelease,
-} from '../../shared/project/plan/release.ts';
+} from '../../shared/project/steps/release.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { repeat } from '../follow/io/repeat.ts';
 import { releasesOf } from './stack-history.ts';

@@ -1,4 +1,4 @@
-import type { Step } from '../../shared/project/plan/plan.ts';
+import type { Step } from '../../shared/project/steps/steps.ts';
 
 /** How each kind of step is named in a preview, and while it runs. */
 export const STEP_LABELS: Readonly<Record<Step['kind'], readonly [will: string, doing: string]>> = {

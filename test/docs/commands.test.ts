@@ -19,7 +19,7 @@ import { parseYaml } from '../../shared/project/compose/io/yaml.ts';
 import { loadCompose } from '../../shared/project/compose/load.ts';
 import { ALL_COMPOSE } from '../../shared/project/compose/meaning.ts';
 import { readStack } from '../../shared/project/compose/stack.ts';
-import { withBuiltImages } from '../../shared/project/stack/built-images.ts';
+import { withBuiltImages } from '../../shared/project/resolve/built-images.ts';
 import { LANES, NOT_RUN } from '../e2e/tables/guides.ts';
 import {
   type CodeBlock,

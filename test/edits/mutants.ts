@@ -20,7 +20,7 @@ const inPlan = (file: string, find: string, replace: string): Edit => ({
 
 /** The managers run the same plan, so they would have the bug too. This edit disables their check instead. */
 const UNCHECKED: Edit = {
-  file: 'shared/project/plan/release.ts',
+  file: 'shared/project/steps/release.ts',
   find: 'AllowDestructive: options.plan.allowDestructive,',
   replace: 'AllowDestructive: true,',
 };

@@ -4,7 +4,7 @@ import { contentVersion } from '../../cli/stack/io/content-version.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { applyEdit } from '../../shared/project/edit/apply-edit.ts';
 import { generatedSource, readDeployed } from '../../shared/project/edit/deployed.ts';
-import { type EditPlan, EditPlanner } from '../../shared/project/edit/planner.ts';
+import { type EditPlan, EditPlanner } from '../../shared/project/edit/prepare-edit.ts';
 import { type Source, sourceWith } from '../../shared/project/edit/source.ts';
 import { pack } from '../../shared/shipped/io/package.ts';
 import { until } from './until.ts';

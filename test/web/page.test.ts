@@ -10,7 +10,7 @@ import { createAction, taskStatusAction } from '../../manager/store/tables.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { RouteCertificate, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { sourceWith } from '../../shared/project/edit/source.ts';
-import { changeObject, removeStack } from '../../shared/project/plan/apply.ts';
+import { changeObject, removeStack } from '../../shared/project/steps/apply.ts';
 import { until } from '../e2e/support/cluster.ts';
 import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
 import { EngineHost } from '../support/engine-host.ts';

@@ -2,7 +2,7 @@ import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import type { StoredBackupJson } from '../../shared/docker/api/volume-replacement.ts';
-import { removeStack } from '../../shared/project/plan/apply.ts';
+import { removeStack } from '../../shared/project/steps/apply.ts';
 import { type Action, scaledTo, tasksText, withForceUpdate } from '../actions.ts';
 import type { Restorable } from '../backups.ts';
 import type { NodeRow, ServiceRow } from '../model.ts';
@@ -24,7 +24,7 @@ export function scale({ id, name, stack, wanted }: ServiceRow, isScaled: boolean
     stack: stack || undefined,
     loadPlan: async () => {
       const { scalingFacts, scalingFindings } = await import(
-        '../../shared/project/plan/scaling.ts'
+        '../../shared/project/preview/scaling.ts'
       );
       const { Spec: spec } = await cluster.get<ServiceJson>(`/services/${id}`);
       const to = (count: number) => [{ spec, mode: scaledTo(spec, count).Mode }];

@@ -1,5 +1,5 @@
 import { exactInteger, parseExactJson } from '../../shared/json/integers.ts';
-import { type ClusterApi, changeObject } from '../../shared/project/plan/apply.ts';
+import { type ClusterApi, changeObject } from '../../shared/project/steps/apply.ts';
 import type { ReasonJson } from '../../shared/reasons/encoding.ts';
 import { handleSignedOut } from './unsaved.ts';
 

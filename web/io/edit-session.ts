@@ -10,13 +10,13 @@ import {
   generatedSource,
   readDeployed,
 } from '../../shared/project/edit/deployed.ts';
-import { EditPlanner, type Hashes } from '../../shared/project/edit/planner.ts';
+import { EditPlanner, type Hashes } from '../../shared/project/edit/prepare-edit.ts';
 import { rebased } from '../../shared/project/edit/rebase.ts';
 import { ROOT_FILE, type Source, sourceWith } from '../../shared/project/edit/source.ts';
-import type { DifferenceLine } from '../../shared/project/plan/io/difference.ts';
-import type { Allowed, Lifted } from '../../shared/project/plan/overrides.ts';
-import type { Step } from '../../shared/project/plan/plan.ts';
-import { stackPath } from '../../shared/project/plan/release.ts';
+import type { Allowed, Lifted } from '../../shared/project/preview/overrides.ts';
+import type { DifferenceLine } from '../../shared/project/steps/io/difference.ts';
+import { stackPath } from '../../shared/project/steps/release.ts';
+import type { Step } from '../../shared/project/steps/steps.ts';
 import { cluster } from './api.ts';
 import { messageOf, refresh } from './feeds.ts';
 import { browserHashes } from './hashes.ts';

@@ -1,6 +1,6 @@
 // Computes the versions of secrets as the CLI does, so that a later deployment of the same files changes nothing.
 
-import type { Hashes } from '../../shared/project/edit/planner.ts';
+import type { Hashes } from '../../shared/project/edit/prepare-edit.ts';
 import { encodeArchive } from '../../shared/shipped/archive.ts';
 import {
   CONTENT_VERSION_BYTES,

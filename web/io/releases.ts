@@ -4,18 +4,22 @@ import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import type { Finding } from '../../shared/project/changes/findings.ts';
-import { clusterFeatures } from '../../shared/project/plan/check-steps.ts';
-import { type DifferenceLine, specDifference } from '../../shared/project/plan/io/difference.ts';
 import {
   compareSpecs,
   liveSpecs,
   networkNames,
   previewRollback,
   type RollbackPreview,
-} from '../../shared/project/plan/io/rollback-preview.ts';
-import { type Allowed, type Lifted, withOverrides } from '../../shared/project/plan/overrides.ts';
-import { stackPath } from '../../shared/project/plan/release.ts';
-import { readPlan } from '../../shared/project/stack/read-plan.ts';
+} from '../../shared/project/preview/io/rollback.ts';
+import {
+  type Allowed,
+  type Lifted,
+  withOverrides,
+} from '../../shared/project/preview/overrides.ts';
+import { readPlan } from '../../shared/project/preview/read-plan.ts';
+import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
+import { type DifferenceLine, specDifference } from '../../shared/project/steps/io/difference.ts';
+import { stackPath } from '../../shared/project/steps/release.ts';
 import { change, cluster } from './api.ts';
 
 type Difference = readonly DifferenceLine[];

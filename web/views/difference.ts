@@ -1,5 +1,5 @@
 import { h } from 'preact';
-import type { DifferenceLine } from '../../shared/project/plan/io/difference.ts';
+import type { DifferenceLine } from '../../shared/project/steps/io/difference.ts';
 
 const SIGNS = { added: '+ ', removed: '− ', same: '  ', gap: '⋯' } as const;
 

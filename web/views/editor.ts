@@ -3,7 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { sameValue } from '../../shared/model/equal.ts';
 import { classOf } from '../../shared/project/changes/findings.ts';
 import { type Source, sourceWith, textOf } from '../../shared/project/edit/source.ts';
-import type { Step } from '../../shared/project/plan/plan.ts';
+import type { Step } from '../../shared/project/steps/steps.ts';
 import { type EditSession, openService, openStack, type Preview } from '../io/edit-session.ts';
 import { messageOf } from '../io/feeds.ts';
 import { confirmLeaving, releaseDraft } from '../io/unsaved.ts';

@@ -10,8 +10,8 @@ import {
   type PlanHeading,
   remedyText,
 } from '../../shared/project/changes/text.ts';
-import type { Allowed, Lifted, Override } from '../../shared/project/plan/overrides.ts';
-import type { Step } from '../../shared/project/plan/plan.ts';
+import type { Allowed, Lifted, Override } from '../../shared/project/preview/overrides.ts';
+import type { Step } from '../../shared/project/steps/steps.ts';
 import { clusterName } from '../io/session.ts';
 
 type Props = Omit<PlanHeading, 'cluster'> &

@@ -1,8 +1,8 @@
 import { h } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
-import type { DifferenceLine } from '../../shared/project/plan/io/difference.ts';
-import { changesText } from '../../shared/project/plan/release.ts';
+import type { DifferenceLine } from '../../shared/project/steps/io/difference.ts';
+import { changesText } from '../../shared/project/steps/release.ts';
 import { modifications, releaseDifference } from '../io/releases.ts';
 import { RELEASE_LEVELS, stateText } from '../releases.ts';
 import { Difference } from './difference.ts';

@@ -3,7 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { serverLossLines } from '../../shared/dashboard/server-loss-text.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { ServerLossJson } from '../../shared/docker/api/server-loss.ts';
-import { stackPath } from '../../shared/project/plan/release.ts';
+import { stackPath } from '../../shared/project/steps/release.ts';
 import { removeStackAction } from '../io/actions.ts';
 import { cluster } from '../io/api.ts';
 import { watchValue } from '../io/feeds.ts';

@@ -1,8 +1,8 @@
 import { h } from 'preact';
 import { withoutGeneratedVolumes } from '../../shared/project/changes/brief.ts';
 import { ofClass } from '../../shared/project/changes/findings.ts';
-import { hasGeneratedName, type Step } from '../../shared/project/plan/plan.ts';
-import { changesService } from '../../shared/project/plan/release.ts';
+import { changesService } from '../../shared/project/steps/release.ts';
+import { hasGeneratedName, type Step } from '../../shared/project/steps/steps.ts';
 import type { Changes } from '../io/edit-session.ts';
 import { TaskEffect } from './plan.ts';
 

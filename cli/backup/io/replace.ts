@@ -13,7 +13,7 @@ import { newId } from '../../../shared/ids.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
 import { REPLICATED_DRIVER } from '../../../shared/model/volume/cluster-mounts.ts';
 import { stagedName } from '../../../shared/model/volume/volume-name.ts';
-import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
+import { readLocations } from '../../../shared/project/resolve/volume-locations.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { OutageError } from '../../follow/io/follow.ts';
 import { clearProgress, progressLogger, showBytes, warn } from '../../output/io/output.ts';

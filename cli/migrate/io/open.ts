@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { clusterFeatures } from '../../../shared/project/plan/check-steps.ts';
+import { clusterFeatures } from '../../../shared/project/steps/check-steps.ts';
 import { NoDaemonError } from '../../engine/io/connection.ts';
 import { Engine } from '../../engine/io/engine.ts';
 import { untilStopped } from '../../output/io/until-stopped.ts';

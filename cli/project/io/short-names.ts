@@ -4,7 +4,7 @@ import type { FileJson, ServiceJson } from '../../../shared/docker/api/swarm.ts'
 import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
-import { originalName } from '../../../shared/project/stack/file-version.ts';
+import { originalName } from '../../../shared/project/resolve/file-version.ts';
 import { type Command, command } from '../../command-line/command.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { warn } from '../../output/io/output.ts';

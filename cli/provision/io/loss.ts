@@ -6,7 +6,7 @@ import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api
 import type { StoredBackupJson } from '../../../shared/docker/api/volume-replacement.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { AVAILABILITY_GROUP_LABEL } from '../../../shared/labels/names.ts';
-import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
+import { readLocations } from '../../../shared/project/resolve/volume-locations.ts';
 import type { BackupSource } from '../../backup/io/backup-source.ts';
 import { readCoverage } from '../../backup/io/coverage.ts';
 import type { Engine } from '../../engine/io/engine.ts';

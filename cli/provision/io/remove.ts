@@ -5,7 +5,7 @@ import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
+import { readLocations } from '../../../shared/project/resolve/volume-locations.ts';
 import { addressesOfNode, OtherClusterError, withoutNode } from '../../engine/cluster-tie.ts';
 import { requireContext } from '../../engine/io/contexts.ts';
 import type { Engine } from '../../engine/io/engine.ts';

@@ -7,7 +7,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { PUBLIC_ADDRESS_LABEL, REPLACES_LABEL } from '../../../shared/labels/names.ts';
 import { inheritedLabels } from '../../../shared/model/node/server-labels.ts';
 import { expectedTasks } from '../../../shared/model/service/expected-tasks.ts';
-import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
+import { readLocations } from '../../../shared/project/resolve/volume-locations.ts';
 import { reasonFromJson } from '../../../shared/reasons/encoding.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { loadBackupImages } from '../../backup/io/load-images.ts';

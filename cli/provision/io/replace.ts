@@ -1,7 +1,7 @@
 // Replaces the old node of a reinstalled server during `node add`.
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { inheritedLabels } from '../../../shared/model/node/server-labels.ts';
-import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
+import { readLocations } from '../../../shared/project/resolve/volume-locations.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { sshAddress } from '../../engine/io/ssh.ts';
 import { hostnameOf } from '../../output/hostname.ts';

@@ -1,9 +1,9 @@
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../../../shared/labels/names.ts';
 import { completions } from '../../../shared/model/jobs/completions.ts';
-import { stateOfJson } from '../../../shared/project/deploy/json-state.ts';
-import { isSettled, unreadyWarnings } from '../../../shared/project/deploy/order.ts';
-import type { ServiceStates } from '../../../shared/project/deploy/service-state.ts';
+import { stateOfJson } from '../../../shared/project/wait/json-state.ts';
+import { isSettled, unreadyWarnings } from '../../../shared/project/wait/order.ts';
+import type { ServiceStates } from '../../../shared/project/wait/service-state.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { warn } from '../../output/io/output.ts';

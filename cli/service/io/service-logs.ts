@@ -1,8 +1,8 @@
 import { FrameReader } from '../../../shared/docker/stream-frames.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { logExcerpt, SEARCHED_LINES } from '../../../shared/model/replica/log-excerpt.ts';
-import { logRemedy } from '../../../shared/project/deploy/remedies.ts';
-import type { FailedTask } from '../../../shared/project/deploy/service-state.ts';
+import { logRemedy } from '../../../shared/project/wait/remedies.ts';
+import type { FailedTask } from '../../../shared/project/wait/service-state.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 

@@ -1,8 +1,8 @@
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
-import { stateOfJson } from '../../../shared/project/deploy/json-state.ts';
-import { monitor, type Observations } from '../../../shared/project/deploy/monitor.ts';
-import { isOpen, type ServiceStates } from '../../../shared/project/deploy/service-state.ts';
-import { beginWait, checkWait, type WaitRules } from '../../../shared/project/deploy/wait.ts';
+import { stateOfJson } from '../../../shared/project/wait/json-state.ts';
+import { monitor, type Observations } from '../../../shared/project/wait/monitor.ts';
+import { isOpen, type ServiceStates } from '../../../shared/project/wait/service-state.ts';
+import { beginWait, checkWait, type WaitRules } from '../../../shared/project/wait/wait.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { ProgressDisplay } from './progress-display.ts';

@@ -15,7 +15,7 @@ import { childOf, type Node } from '../../../shared/project/compose/node.ts';
 import { mountPathOf } from '../../../shared/project/compose/paths.ts';
 import { UNSET_IN_DOTENV, unsetText } from '../../../shared/project/compose/unset-variables.ts';
 import type { ProjectInputs } from '../../../shared/project/edit/capture.ts';
-import type { Project } from '../../../shared/project/stack/client.ts';
+import type { Project } from '../../../shared/project/resolve/client.ts';
 import { fileReason } from '../../../shared/text/io/text-file.ts';
 import { decodeText } from '../../../shared/text/text.ts';
 import { inputFile } from '../../files/io/input-file.ts';

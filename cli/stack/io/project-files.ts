@@ -3,7 +3,7 @@ import { join, posix } from 'node:path';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import { isWithin } from '../../../shared/model/volume/bind-paths.ts';
 import { mountPathOf, windowsPathOf } from '../../../shared/project/compose/paths.ts';
-import type { BindFiles, LocalFiles } from '../../../shared/project/stack/client.ts';
+import type { BindFiles, LocalFiles } from '../../../shared/project/resolve/client.ts';
 import {
   isLinkInside,
   MAX_SHIPPED_BYTES,

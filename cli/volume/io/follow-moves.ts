@@ -1,5 +1,5 @@
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
-import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
+import { readLocations } from '../../../shared/project/resolve/volume-locations.ts';
 import { isAvailabilityRefusal, moveJsonReason } from '../../../shared/reasons/read.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';

@@ -1,6 +1,6 @@
 import type { InfoJson } from '../../../shared/docker/api/engine.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { changeLocation, readLocations } from '../../../shared/project/stack/volume-locations.ts';
+import { changeLocation, readLocations } from '../../../shared/project/resolve/volume-locations.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { warn } from '../../output/io/output.ts';

@@ -1,6 +1,6 @@
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
-import { changeLocation, readLocations } from '../../../shared/project/stack/volume-locations.ts';
+import { changeLocation, readLocations } from '../../../shared/project/resolve/volume-locations.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { requiringSupport } from '../../engine/io/unsupported-flag.ts';
 import { repeat } from '../../follow/io/repeat.ts';

@@ -1,6 +1,6 @@
 import { addAbortSignal } from 'node:stream';
 import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
-import { readLocations } from '../../../shared/project/stack/volume-locations.ts';
+import { readLocations } from '../../../shared/project/resolve/volume-locations.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { follow, OutageError } from '../../follow/io/follow.ts';
 import { isOutage } from '../../follow/io/repeat.ts';

@@ -8,7 +8,7 @@ import type {
 import { newId } from '../../../shared/ids.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
 import { isCancellablePhase, isOpenPhase } from '../../../shared/model/volume/replacement.ts';
-import { clusterVolumesIn } from '../../../shared/project/plan/plan-volumes.ts';
+import { clusterVolumesIn } from '../../../shared/project/steps/volume-steps.ts';
 import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { requestReason } from '../../../shared/reasons/read.ts';
 import { printable } from '../../../shared/text/text.ts';

@@ -12,7 +12,7 @@ import { newId } from '../../../shared/ids.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
 import { STACK_LABEL, STACK_VARIABLES_LABEL } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { MAX_SOURCE_BYTES, sourceBytes } from '../../../shared/project/deploy/limits.ts';
+import { MAX_SOURCE_BYTES, sourceBytes } from '../../../shared/project/steps/release-limits.ts';
 import { createFile } from '../../api/control/files.ts';
 import { subjectOf } from '../../api/control/permissions/method-permissions.ts';
 import { invalid } from '../../model/errors.ts';

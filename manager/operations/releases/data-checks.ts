@@ -6,7 +6,7 @@ import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { isSharedMount } from '../../../shared/model/volume/shared-mounts.ts';
-import { foreignVolumeText } from '../../../shared/project/deploy/limits.ts';
+import { foreignVolumeText } from '../../../shared/project/steps/release-limits.ts';
 import { reasonText } from '../../../shared/reasons/text.ts';
 import { foreignWrites } from '../../safety/foreign-writers.ts';
 import { unrestoredMount } from '../../safety/unrestored.ts';

@@ -4,7 +4,7 @@ import type { ReleaseAction } from '../../../shared/docker/api/release.ts';
 import type { Release, Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Deployment, ServiceChange } from '../../../shared/gen/shoal/v1/releases.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
-import { inDependencyOrder } from '../../../shared/project/deploy/order.ts';
+import { inDependencyOrder } from '../../../shared/project/wait/order.ts';
 import { invalid, notFound, precondition } from '../../model/errors.ts';
 import { isRecreation, isRunning, stateOf } from '../../model/services/releases.ts';
 import type { ReadView } from '../../store/types.ts';

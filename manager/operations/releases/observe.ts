@@ -1,7 +1,7 @@
 import { nsToMs } from '../../../shared/docker/units.ts';
 import type { ReleaseService, Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
-import { type ServiceFacts, serviceState } from '../../../shared/project/deploy/service-state.ts';
+import { type ServiceFacts, serviceState } from '../../../shared/project/wait/service-state.ts';
 import { taskReason, updateReason } from '../../../shared/reasons/read.ts';
 import { countTasks } from '../../api/control/reads/list.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';

@@ -15,7 +15,7 @@ import { sizeOfNode } from '../../../shared/model/node/size.ts';
 import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { rolloutOf } from '../../../shared/model/service/rollout-labels.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { DISK_REMEDY, type Obstacle } from '../../../shared/project/deploy/service-state.ts';
+import { DISK_REMEDY, type Obstacle } from '../../../shared/project/wait/service-state.ts';
 import type { Code, PlacementRule, Reason } from '../../../shared/reasons/codes.ts';
 import { findReason, isUnplaced, taskReason, updateReason } from '../../../shared/reasons/read.ts';
 import { placementDetails, reasonText } from '../../../shared/reasons/text.ts';

@@ -25,7 +25,7 @@ import {
   refusalText as destructiveText,
   findingText,
 } from '../../../shared/project/changes/text.ts';
-import { MAX_EXPIRY_MS, noteProblem } from '../../../shared/project/deploy/limits.ts';
+import { MAX_EXPIRY_MS, noteProblem } from '../../../shared/project/steps/release-limits.ts';
 import { blockingNode, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import type { Feature } from '../../../shared/version-gates/table.ts';
 import type { AuditTrail } from '../../api/audit/audit-log.ts';

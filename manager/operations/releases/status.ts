@@ -2,7 +2,7 @@ import type { Caller } from '../../../shared/access/caller.ts';
 import { can } from '../../../shared/access/can.ts';
 import { type Release, ReleaseAuthor } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { ReleaseStatus } from '../../../shared/gen/shoal/v1/releases.ts';
-import { isOpen } from '../../../shared/project/deploy/service-state.ts';
+import { isOpen } from '../../../shared/project/wait/service-state.ts';
 import { subjectOf } from '../../api/control/permissions/method-permissions.ts';
 import { redactServiceSpec } from '../../api/control/reads/redact.ts';
 import { declaredNeeds, isRunning, stateOf } from '../../model/services/releases.ts';

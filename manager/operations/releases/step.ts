@@ -2,7 +2,7 @@
 
 import type { Release, ReleaseService } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Need, Wait } from '../../../shared/project/compose/stack.ts';
-import { monitor, type Now, type Observations } from '../../../shared/project/deploy/monitor.ts';
+import { monitor, type Now, type Observations } from '../../../shared/project/wait/monitor.ts';
 import {
   dependenciesOf,
   isSettled,
@@ -12,13 +12,13 @@ import {
   uncheckedWarnings,
   unreadyWarnings,
   withEndlessWait,
-} from '../../../shared/project/deploy/order.ts';
+} from '../../../shared/project/wait/order.ts';
 import {
   type ServiceState,
   type ServiceStates,
   waitingState,
-} from '../../../shared/project/deploy/service-state.ts';
-import { beginWait, checkWait, type WaitTimes } from '../../../shared/project/deploy/wait.ts';
+} from '../../../shared/project/wait/service-state.ts';
+import { beginWait, checkWait, type WaitTimes } from '../../../shared/project/wait/wait.ts';
 import { legacyOmission } from '../../../shared/reasons/legacy.ts';
 import { kindOf, stateOf } from '../../model/services/releases.ts';
 import type { Handover } from '../../safety/writers.ts';

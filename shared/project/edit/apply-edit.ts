@@ -2,21 +2,21 @@ import type { ReleaseJson } from '../../docker/api/release.ts';
 import { ShoalError } from '../../errors.ts';
 import { filledVolumes } from '../changes/carries.ts';
 import type { Finding } from '../changes/findings.ts';
-import { inDependencyOrder } from '../deploy/order.ts';
-import { applyStep, type ClusterApi } from '../plan/apply.ts';
-import { checkSteps } from '../plan/check-steps.ts';
-import { type Allowed, type Lifted, withOverrides } from '../plan/overrides.ts';
-import type { Step } from '../plan/plan.ts';
+import { type Allowed, type Lifted, withOverrides } from '../preview/overrides.ts';
+import { readPlan } from '../preview/read-plan.ts';
+import { changeLocation } from '../resolve/volume-locations.ts';
+import { applyStep, type ClusterApi } from '../steps/apply.ts';
+import { checkSteps } from '../steps/check-steps.ts';
 import {
   changesService,
   checkRelease,
   type PlanFields,
   type ReleaseCheck,
   submitRelease,
-} from '../plan/release.ts';
-import { readPlan } from '../stack/read-plan.ts';
-import { changeLocation } from '../stack/volume-locations.ts';
-import type { EditPlan } from './planner.ts';
+} from '../steps/release.ts';
+import type { Step } from '../steps/steps.ts';
+import { inDependencyOrder } from '../wait/order.ts';
+import type { EditPlan } from './prepare-edit.ts';
 
 const isService = ({ kind }: Step) => kind === 'create' || kind === 'update';
 

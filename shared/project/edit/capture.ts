@@ -2,8 +2,8 @@ import { isShoalError } from '../../errors.ts';
 import { sameValue } from '../../model/equal.ts';
 import type { Variables } from '../compose/interpolate.ts';
 import { isTree, type Tree } from '../compose/reader.ts';
-import { MAX_SOURCE_BYTES, sourceBytes } from '../deploy/limits.ts';
-import type { Project } from '../stack/client.ts';
+import type { Project } from '../resolve/client.ts';
+import { MAX_SOURCE_BYTES, sourceBytes } from '../steps/release-limits.ts';
 import {
   fileNameOf,
   type LoadContext,

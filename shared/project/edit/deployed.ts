@@ -9,11 +9,11 @@ import { yamlText } from '../compose/io/yaml.ts';
 import { meaningOfSpec } from '../compose/meaning.ts';
 import { isTree, type Tree } from '../compose/reader.ts';
 import { writeStack } from '../compose/write-stack.ts';
-import type { ClusterApi } from '../plan/apply.ts';
-import { clusterFeatures } from '../plan/check-steps.ts';
-import { liveSpecs } from '../plan/io/rollback-preview.ts';
-import { clusterVolumesIn } from '../plan/plan-volumes.ts';
-import { stackPath } from '../plan/release.ts';
+import { liveSpecs } from '../preview/io/rollback.ts';
+import type { ClusterApi } from '../steps/apply.ts';
+import { clusterFeatures } from '../steps/check-steps.ts';
+import { stackPath } from '../steps/release.ts';
+import { clusterVolumesIn } from '../steps/volume-steps.ts';
 import { type Source, sourceWith } from './source.ts';
 
 export type Deployed = Readonly<{

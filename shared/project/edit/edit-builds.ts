@@ -5,8 +5,8 @@ import { STACK_IMAGE_LABEL } from '../../labels/names.ts';
 import { sameValue } from '../../model/equal.ts';
 import { errorAt } from '../compose/node.ts';
 import { Entry } from '../compose/reader.ts';
-import { type Build, defaultImageName } from '../stack/built-images.ts';
-import type { Project } from '../stack/client.ts';
+import { type Build, defaultImageName } from '../resolve/built-images.ts';
+import type { Project } from '../resolve/client.ts';
 
 export type KeptBuilds = Readonly<{
   builds: readonly Build[];

@@ -5,15 +5,15 @@ import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { isShoalError, messageOf } from '../../errors.ts';
 import { sameValue } from '../../model/equal.ts';
 import type { Stack, StackFile } from '../compose/stack.ts';
-import type { Step } from '../plan/plan.ts';
-import type { Project } from '../stack/client.ts';
-import { desiredFiles, namesOfFiles } from '../stack/desired-files.ts';
+import type { Project } from '../resolve/client.ts';
+import { desiredFiles, namesOfFiles } from '../resolve/desired-files.ts';
 import {
   type ContentVersion,
   type DesiredFile,
   fileVersion,
   originalName,
-} from '../stack/file-version.ts';
+} from '../resolve/file-version.ts';
+import type { Step } from '../steps/steps.ts';
 import type { Deployed } from './deployed.ts';
 import { fileNameOf, missingFile, type Source, textOf } from './source.ts';
 

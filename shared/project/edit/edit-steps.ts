@@ -5,7 +5,7 @@ import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { sameValue } from '../../model/equal.ts';
 import { type MeaningOf, meaningOfSpec, withMeaning } from '../compose/meaning.ts';
 import type { Stack } from '../compose/stack.ts';
-import { planOf, type Step } from '../plan/plan.ts';
+import { planOf, type Step } from '../steps/steps.ts';
 import type { Deployed } from './deployed.ts';
 import { mergedEdit } from './merge-edit.ts';
 

@@ -4,8 +4,8 @@
 import { isShoalError } from '../../errors.ts';
 import { isList, isMapping, type Node, withEntries } from '../compose/node.ts';
 import { readStack, type Stack } from '../compose/stack.ts';
-import { withBuiltImages } from '../stack/built-images.ts';
-import type { Project } from '../stack/client.ts';
+import { withBuiltImages } from '../resolve/built-images.ts';
+import type { Project } from '../resolve/client.ts';
 import { keptBuilds } from './edit-builds.ts';
 import {
   fileNameOf,

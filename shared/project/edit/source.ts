@@ -24,7 +24,7 @@ import {
 import { absolutePath, isWindowsPath } from '../compose/paths.ts';
 import { SINGLE_NODE_KEY } from '../compose/single-node.ts';
 import { REPLICATE_KEY } from '../compose/x-replicate.ts';
-import type { Project } from '../stack/client.ts';
+import type { Project } from '../resolve/client.ts';
 import { composeReferences, contentSources, envFileReferences } from './references.ts';
 
 export type Source = StackSourceJson;

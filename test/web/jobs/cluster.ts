@@ -9,7 +9,7 @@ import {
   type Cluster,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
-import { changeObject } from '../../../shared/project/plan/apply.ts';
+import { changeObject } from '../../../shared/project/steps/apply.ts';
 import type { EngineHost } from '../../support/engine-host.ts';
 import { until } from '../../support/until.ts';
 import { createService, type Job, MARKUP, opened, row } from './job.ts';

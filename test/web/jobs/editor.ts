@@ -1,6 +1,6 @@
 import { readDeployed } from '../../../shared/project/edit/deployed.ts';
 import { sourceWith } from '../../../shared/project/edit/source.ts';
-import { removeStack } from '../../../shared/project/plan/apply.ts';
+import { removeStack } from '../../../shared/project/steps/apply.ts';
 import { editStack, FAST } from '../../support/stack-edit.ts';
 import { type Job, opened, row } from './job.ts';
 

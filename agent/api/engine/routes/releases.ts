@@ -2,7 +2,7 @@ import type { CreatedReleaseJson } from '../../../../shared/docker/api/release.t
 import { digestOfName } from '../../../../shared/docker/reference.ts';
 import { ReleaseStatus, type ServiceChange } from '../../../../shared/gen/shoal/v1/releases.ts';
 import { routesOfSpec } from '../../../../shared/model/http/service-routes.ts';
-import { DEFAULT_RELEASE_TIMEOUT_MS } from '../../../../shared/project/deploy/limits.ts';
+import { DEFAULT_RELEASE_TIMEOUT_MS } from '../../../../shared/project/steps/release-limits.ts';
 import { type Call, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';

@@ -1,5 +1,5 @@
 import { BackupFileError } from '../../../../shared/backups/format.ts';
-import { changeLocation } from '../../../../shared/project/stack/volume-locations.ts';
+import { changeLocation } from '../../../../shared/project/resolve/volume-locations.ts';
 import { requestReason } from '../../../../shared/reasons/read.ts';
 import { printable } from '../../../../shared/text/text.ts';
 import { type Engine, EngineError } from '../../../engine/io/engine.ts';

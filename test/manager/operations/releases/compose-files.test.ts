@@ -5,7 +5,7 @@ import { redact } from '../../../../manager/api/control/reads/redact.ts';
 import { toStoreObject } from '../../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { StackSource } from '../../../../shared/gen/shoal/v1/releases.ts';
-import { MAX_SOURCE_BYTES } from '../../../../shared/project/deploy/limits.ts';
+import { MAX_SOURCE_BYTES } from '../../../../shared/project/steps/release-limits.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { STACK } from '../../../sim/operations/client.ts';
 import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';

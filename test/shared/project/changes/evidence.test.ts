@@ -10,8 +10,8 @@ import {
 import { viewOfJson } from '../../../../shared/project/changes/json-view.ts';
 import { questionsOf } from '../../../../shared/project/changes/questions.ts';
 import { findingText } from '../../../../shared/project/changes/text.ts';
-import { readContainerFacts } from '../../../../shared/project/stack/change-facts.ts';
-import type { ClusterReader } from '../../../../shared/project/stack/client.ts';
+import { readContainerFacts } from '../../../../shared/project/preview/read-facts.ts';
+import type { ClusterReader } from '../../../../shared/project/resolve/client.ts';
 import { stackOf } from '../../../support/compose.ts';
 
 const FILES = {

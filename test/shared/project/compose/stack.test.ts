@@ -4,8 +4,8 @@ import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec
 import { noteText } from '../../../../shared/project/compose/check.ts';
 import { yamlText } from '../../../../shared/project/compose/io/yaml.ts';
 import { writeStack } from '../../../../shared/project/compose/write-stack.ts';
-import { differenceOf } from '../../../../shared/project/plan/io/difference.ts';
-import { planOf } from '../../../../shared/project/plan/plan.ts';
+import { differenceOf } from '../../../../shared/project/steps/io/difference.ts';
+import { planOf } from '../../../../shared/project/steps/steps.ts';
 import { loadFiles, stackOf } from '../../../support/compose.ts';
 import fc from '../../../support/properties.ts';
 

@@ -3,8 +3,8 @@ import { parseYaml, yamlText } from '../../../../shared/project/compose/io/yaml.
 import { loadCompose } from '../../../../shared/project/compose/load.ts';
 import { readStack } from '../../../../shared/project/compose/stack.ts';
 import { writeStack } from '../../../../shared/project/compose/write-stack.ts';
-import { planOf } from '../../../../shared/project/plan/plan.ts';
-import { planVolumes } from '../../../../shared/project/plan/plan-volumes.ts';
+import { planOf } from '../../../../shared/project/steps/steps.ts';
+import { planVolumes } from '../../../../shared/project/steps/volume-steps.ts';
 
 const FILE = `
 services:

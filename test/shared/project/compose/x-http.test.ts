@@ -1,7 +1,7 @@
 import test from 'ava';
 import { routesOf } from '../../../../shared/model/http/routes.ts';
 import { writeStack } from '../../../../shared/project/compose/write-stack.ts';
-import { planOf } from '../../../../shared/project/plan/plan.ts';
+import { planOf } from '../../../../shared/project/steps/steps.ts';
 import { loadFiles, stackOf } from '../../../support/compose.ts';
 
 const file = (http: string, rest = '') =>

@@ -7,7 +7,7 @@ import type { ServiceSpecJson } from '../../../../../shared/docker/api/service-s
 import type { Service } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { type UpdateOrder, updateOrderOf } from '../../../../../shared/model/http/update-order.ts';
 import { writeStack } from '../../../../../shared/project/compose/write-stack.ts';
-import { planOf } from '../../../../../shared/project/plan/plan.ts';
+import { planOf } from '../../../../../shared/project/steps/steps.ts';
 import { stackOf } from '../../../../support/compose.ts';
 import { serviceFixture } from '../../../../support/objects.ts';
 

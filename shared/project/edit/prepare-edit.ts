@@ -1,0 +1,375 @@
+import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import { isShoalError, messageOf } from '../../errors.ts';
+import { SHIPPED_LABEL } from '../../labels/names.ts';
+import { isShipmentName } from '../../model/secret/versions.ts';
+import { emptyDirectory } from '../../shipped/archive.ts';
+import { printable } from '../../text/text.ts';
+import { findingText } from '../changes/text.ts';
+import { noteText } from '../compose/check.ts';
+import {
+  LIFECYCLE_GATE,
+  type MeaningOf,
+  meaningOfSpec,
+  writableMeanings,
+} from '../compose/meaning.ts';
+import { absolutePath, mountPathOf } from '../compose/paths.ts';
+import type { PullPolicy } from '../compose/pull-policy.ts';
+import type { Need, Stack } from '../compose/stack.ts';
+import { mountsOf, recordsOf } from '../resolve/bind-records.ts';
+import type { BindFiles, Project } from '../resolve/client.ts';
+import { type ConvertedStack, StackConverter } from '../resolve/converter.ts';
+import { namesOfFiles, withFileVersions } from '../resolve/desired-files.ts';
+import type { Adoption } from '../resolve/existing-volumes.ts';
+import type { ContentVersion } from '../resolve/file-version.ts';
+import { imageOf, withChosenImage } from '../resolve/image-choice.ts';
+import { ImageLookups } from '../resolve/image-lookups.ts';
+import { imageVolumePaths } from '../resolve/image-volumes.ts';
+import { withLiveSettings } from '../resolve/live-settings.ts';
+import { separateCopyNotes } from '../resolve/place-groups.ts';
+import { publishedServices, withoutBuilds } from '../resolve/published-images.ts';
+import { planReplication } from '../resolve/replication.ts';
+import { shipmentCreations } from '../resolve/shipments.ts';
+import { socketNotes } from '../resolve/socket-notes.ts';
+import type { SummaryLine } from '../resolve/summary-line.ts';
+import type { ClusterApi } from '../steps/apply.ts';
+import { type DifferenceLine, specDifference } from '../steps/io/difference.ts';
+import { MAX_SOURCE_BYTES, sourceBytes } from '../steps/release-limits.ts';
+import type { Step } from '../steps/steps.ts';
+import { planVolumes } from '../steps/volume-steps.ts';
+import type { Deployed } from './deployed.ts';
+import { buildErrors, keptBuilds } from './edit-builds.ts';
+import { editedFiles, type Version } from './edit-files.ts';
+import { pendingSpecs, type ServiceSteps, serviceSteps } from './edit-steps.ts';
+import { readSource } from './read-source.ts';
+import type { Source } from './source.ts';
+
+/** The hashes that name secrets. The CLI computes the same values with Node's modules. */
+export type Hashes = Pick<BindFiles, 'pack'> & Readonly<{ contentVersion: ContentVersion }>;
+
+export type EditPlan = Readonly<{
+  stack: string;
+  steps: readonly Step[];
+  /** The services that must be ready. */
+  services: readonly string[];
+  needs: readonly Need[];
+  adoptions: readonly Adoption[];
+  /** The source to store. Absent if the cluster cannot store it. */
+  source: Source | undefined;
+  hasReleases: boolean;
+  /** The cluster volumes that the files declare as their own. Undefined unless the managers check plans. */
+  ownVolumes: readonly string[] | undefined;
+  /** The stack's services before and after the steps, and the names of the networks by id. */
+  specs: Readonly<Record<'before' | 'after', readonly ServiceSpecJson[]>>;
+  networks: ReadonlyMap<string, string>;
+  difference: readonly DifferenceLine[];
+  /** What happens to binds and volumes. */
+  summary: readonly SummaryLine[];
+  notes: readonly string[];
+}>;
+
+export type EditResult = Readonly<{
+  /** Absent if there are errors. */
+  plan?: EditPlan;
+  errors: readonly string[];
+  /** The names of the files that the errors ask for. */
+  missingFiles: readonly string[];
+}>;
+
+/** Plans the edits of one stack. It caches what it looks up, so it serves one state of the cluster. */
+export class EditPlanner {
+  readonly #api: ClusterApi;
+  readonly #hashes: Hashes;
+  readonly #deployed: Deployed;
+  readonly #base: Source | undefined;
+  readonly #pending: readonly ServiceSpecJson[];
+  /** The last known spec of each service that is running or part of the release. */
+  readonly #specs: readonly ServiceSpecJson[];
+  readonly #lookups: ImageLookups;
+  #converter: StackConverter | undefined;
+
+  /** `base` is the source before the edit. It is undefined for a new stack. */
+  constructor(api: ClusterApi, hashes: Hashes, deployed: Deployed, base: Source | undefined) {
+    this.#api = api;
+    this.#lookups = new ImageLookups(api);
+    this.#hashes = hashes;
+    this.#deployed = deployed;
+    this.#base = base;
+    const isStored = base !== undefined && base === deployed.stored;
+    this.#pending = isStored ? pendingSpecs(deployed) : [];
+    const recorded = isStored
+      ? (deployed.release?.Services ?? []).flatMap(({ Spec }) => Spec ?? [])
+      : [];
+    const all = [...recorded, ...deployed.live, ...this.#pending];
+    this.#specs = [...new Map(all.map((spec) => [spec.Name, spec])).values()];
+  }
+
+  async plan(source: Source): Promise<EditResult> {
+    // Messages name files as the editor does.
+    const prefix = absolutePath(source.Directory, 'x').slice(0, -1);
+    const shown = (text: string) => (prefix === '/' ? text : text.replaceAll(prefix, ''));
+    try {
+      const { plan, errors, missingFiles } = await this.#plan(source);
+      return {
+        ...(plan && { plan: { ...plan, notes: plan.notes.map(shown) } }),
+        errors: errors.map(shown),
+        missingFiles,
+      };
+    } catch (error) {
+      if (!isShoalError(error, 'invalid-argument') && !isShoalError(error, 'failed-precondition'))
+        throw error;
+      return { errors: shown(messageOf(error)).split('\n'), missingFiles: [] };
+    }
+  }
+
+  async #plan(source: Source): Promise<EditResult> {
+    const { stack, features, files: objects } = this.#deployed;
+    const base = this.#base && (await this.#read(this.#base));
+    if (base && base.errors.length > 0) {
+      const errors = base.errors.map((error) => `the deployed file cannot be read: ${error}`);
+      return { errors, missingFiles: [] };
+    }
+    const [old, read] = [base?.version, await this.#read(source)];
+    const edited = read.version;
+    const context = { objects, specs: this.#specs, contentVersion: this.#hashes.contentVersion };
+    const files = edited && (await editedFiles(old, edited, context));
+    const errors = [
+      ...read.errors,
+      ...(edited ? buildErrors(old?.project, edited.project) : []),
+      ...(files?.errors ?? []),
+      ...(sourceBytes(source) > MAX_SOURCE_BYTES
+        ? [`the files and variables exceed ${MAX_SOURCE_BYTES >> 10} KiB`]
+        : []),
+    ];
+    if (!edited || !files || errors.length > 0) {
+      const isNamed = (name: string) => errors.some((error) => error.includes(name));
+      return {
+        errors,
+        missingFiles: [...read.missingFiles, ...(files?.missingFiles ?? [])].filter(isNamed),
+      };
+    }
+
+    const before = old && (await this.#convert(old, files.before));
+    const after = await this.#convert(edited, files.after);
+    const pinned = this.#withDigests(before, after, edited.project);
+    const services = serviceSteps(
+      this.#deployed,
+      this.#pending,
+      [before, pinned],
+      this.#meaningOf(source),
+    );
+    if (services.errors.length > 0) return { errors: services.errors, missingFiles: [] };
+    const volumes = planVolumes(after.volumes, this.#deployed.volumes);
+    const { live } = this.#deployed;
+    const replicated = { stack, project: edited.project, services: after.services, live, features };
+    const replication = await planReplication(this.#api, replicated);
+    if (replication.conversions.length > 0) {
+      const converted = replication.conversions.map(({ Volume }) => Volume).join(', ');
+      const error = `the dashboard cannot convert ${converted} for x-replicate: use "shoal deploy"`;
+      return { errors: [error], missingFiles: [] };
+    }
+    const names = after.services
+      .map(({ Name }) => Name)
+      .filter((name) => services.specs.some(({ Name }) => Name === name));
+    const needs = after.needs.filter(
+      ({ service, on }) => names.includes(service) && names.includes(on),
+    );
+    const isNew = (lines: (one: ConvertedStack) => readonly string[]) =>
+      lines(after).filter((line) => !(before ? lines(before) : []).includes(line));
+    const plan: EditPlan = {
+      stack,
+      steps: [
+        ...files.steps,
+        ...shipmentCreations(stack, after.storage.shipments, objects.secret).filter(({ name }) =>
+          services.specs.flatMap(namesOfFiles).includes(`secret ${name}`),
+        ),
+        ...volumes.steps,
+        ...replication.steps,
+        ...services.steps,
+      ],
+      services: names,
+      needs,
+      adoptions: after.storage.adoptions,
+      source: features.has('stack-sources') ? withFileKinds(source, read.composeFiles) : undefined,
+      hasReleases: features.has('stack-releases'),
+      ownVolumes: features.has('release-plans') ? after.volumes.map(({ Name }) => Name) : undefined,
+      specs: { before: this.#deployed.live, after: services.specs },
+      networks: this.#deployed.networks,
+      difference: specDifference(
+        this.#deployed.live.map(withoutShipments),
+        services.specs.map(withoutShipments),
+        stack,
+        this.#deployed.networks,
+      ),
+      summary: after.storage.summary.filter(
+        ({ text }) => !before?.storage.summary.some((line) => line.text === text),
+      ),
+      notes: [
+        ...edited.project.notes.map(noteText),
+        ...isNew(({ storage }) => storage.notes),
+        ...isNew(({ storage }) => separateCopyNotes(storage.separate, replication.names)),
+        ...isNew(missingFileNotes),
+        ...isNew((one) => socketNotes(one.services)),
+        ...volumes.notes,
+        ...replication.findings.map(findingText),
+        ...services.notes,
+        ...missingVolumeNotes(after, services),
+        ...this.#clusterNotes(edited.project, needs),
+      ],
+    };
+    return { plan, errors: [], missingFiles: [] };
+  }
+
+  #clusterNotes(project: Project, needs: readonly Need[]): string[] {
+    const { stack, features, release } = this.#deployed;
+    const pending = this.#pending.map(({ Name }) => Name).join(', ');
+    const built = keptBuilds(project, stack, this.#specs)
+      .builds.map(({ service }) => service)
+      .join(', ');
+    const notes = [
+      pending &&
+        `release ${release?.Number} has not applied its changes to ${pending}, so they are included`,
+      built &&
+        `these services keep their built images, also if you change a build argument: ${built}`,
+      !features.has('stack-sources') &&
+        'the files and variables are not stored until all managers are upgraded',
+      !features.has('stack-releases') &&
+        needs.length > 0 &&
+        'depends_on is ignored until all managers are upgraded',
+    ];
+    return notes.filter((note) => typeof note === 'string').filter(Boolean);
+  }
+
+  /** An existing service keeps the meaning with which its file was written. */
+  #meaningOf({ Generated }: Source): MeaningOf {
+    const { stack, features } = this.#deployed;
+    const newest = features.has(LIFECYCLE_GATE) ? 'compose' : 'compose-0.3';
+    return (key) => {
+      const spec = this.#specs.find(({ Name }) => Name === `${stack}_${key}`);
+      if (spec === undefined) return newest;
+      return Generated ? writableMeanings([spec], stack)(key) : meaningOfSpec(spec);
+    };
+  }
+
+  async #read(source: Source) {
+    const { stack } = this.#deployed;
+    const { valid, ...rest } = readSource(source, { stack, meaningOf: this.#meaningOf(source) });
+    if (valid === undefined) return { ...rest, version: undefined };
+    const exists = (image: string, policy: PullPolicy | undefined) =>
+      this.#lookups.exists(image, policy);
+    const published = await publishedServices(valid.project, stack, this.#specs, exists);
+    const version: Version = {
+      source,
+      stack: valid.stack,
+      project: withoutBuilds(valid.project, published),
+    };
+    return { ...rest, version };
+  }
+
+  async #convert(
+    { source, project }: Version,
+    versions: ReadonlyMap<string, string>,
+  ): Promise<ConvertedStack> {
+    const { stack, features } = this.#deployed;
+    const live = this.#specs;
+    const directory = source.Directory;
+    this.#converter ??= new StackConverter(this.#api, {
+      stack,
+      directory,
+      files: this.#bindFiles(directory),
+      imageRules: { resolve: 'changed' },
+    });
+    const conversion = {
+      ...keptBuilds(project, stack, live),
+      meaningOf: this.#meaningOf(source),
+      live,
+      isUnbuilt: false,
+    };
+    const converted = await this.#converter.convert(project, conversion);
+    return {
+      ...converted,
+      ...withLiveSettings(withFileVersions(converted, versions), live, features),
+    };
+  }
+
+  /** Returns a project directory that has the deployed bind sources, and no other files. */
+  #bindFiles(directory: string): BindFiles {
+    const inUse = this.#specs.flatMap(namesOfFiles);
+    const paths = this.#specs
+      .flatMap(recordsOf)
+      .filter(({ kind }) => kind === 'shipped')
+      .map(({ source }) => absolutePath(mountPathOf(directory), source));
+    return {
+      isRemote: false,
+      exists: (path) => paths.includes(path),
+      read: () => ({ entries: [emptyDirectory('')], notes: [] }),
+      pack: this.#hashes.pack,
+      deployedSecret: (source) =>
+        this.#deployed.files.secret.find(
+          ({ Spec }) =>
+            Spec.Labels?.[SHIPPED_LABEL] === source && inUse.includes(`secret ${Spec.Name}`),
+        )?.Spec.Name,
+    };
+  }
+
+  /** Pins the images that the edit introduces. The other services keep their digests. */
+  #withDigests(before: Stack | undefined, after: ConvertedStack, project: Project): Stack {
+    const built = [...keptBuilds(project, this.#deployed.stack, this.#specs).images.values()];
+    const services = after.services.map((spec) => {
+      const image = imageOf(spec);
+      const isKept = image === imageOf(before?.services.find(({ Name }) => Name === spec.Name));
+      return isKept || built.includes(image)
+        ? spec
+        : withChosenImage(spec, after.images.get(spec.Name));
+    });
+    return { ...after, services };
+  }
+}
+
+/** Warns if an edit replaces a task that lacks the volume of its image, because the image could not be read earlier. */
+function missingVolumeNotes(wanted: Stack, { steps, specs }: ServiceSteps): string[] {
+  return wanted.services.flatMap((spec) => {
+    const isReplaced = steps.some(
+      (step) => step.kind === 'update' && step.name === spec.Name && step.replaces,
+    );
+    const mounts = specs.filter(({ Name }) => Name === spec.Name).flatMap(mountsOf);
+    return (isReplaced ? imageVolumePaths(spec) : [])
+      .filter((path) => !mounts.some(({ Target }) => Target === path))
+      .map((path) =>
+        printable(
+          `${spec.Name} has no volume for the VOLUME ${path} of its image, so this edit deletes the data there. Save it with "shoal cp" first`,
+        ),
+      );
+  });
+}
+
+/** Removes the generated secrets that hold the files of binds. */
+function withoutShipments(spec: ServiceSpecJson): ServiceSpecJson {
+  const { ContainerSpec: container } = spec.TaskTemplate;
+  if (container?.Secrets === undefined) return spec;
+  const Secrets = container.Secrets.filter(({ SecretName = '' }) => !isShipmentName(SecretName));
+  return {
+    ...spec,
+    TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...container, Secrets } },
+  };
+}
+
+/** Warns about the read-only sources that the dashboard has no files for. */
+function missingFileNotes({ services, storage }: ConvertedStack): string[] {
+  const shipped = services.flatMap(recordsOf).filter(({ kind }) => kind === 'shipped');
+  return storage.shipments
+    .filter(
+      (each) => each.package !== undefined && shipped.some(({ source }) => source === each.source),
+    )
+    .map(
+      ({ source }) =>
+        `${source} is mounted as an empty directory, because the dashboard cannot ship files: use "shoal deploy", or a config with inline content`,
+    );
+}
+
+/** Moves each file to the part of the source that protects it. Only Compose files are stored outside of the secret. */
+function withFileKinds(source: Source, composeFiles: ReadonlySet<string>): Source {
+  const all = Object.entries({ ...source.EnvFiles, ...source.Files });
+  const part = (isCompose: boolean) =>
+    Object.fromEntries(all.filter(([name]) => composeFiles.has(name) === isCompose));
+  return { ...source, Files: part(true), EnvFiles: part(false) };
+}

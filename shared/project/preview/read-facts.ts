@@ -1,0 +1,132 @@
+// Reads the facts for the plan of `../changes` that a client can find out on its own.
+
+import { aborted } from '../../async/abort.ts';
+import type { ReleaseJson } from '../../docker/api/release.ts';
+import type { TaskJson } from '../../docker/api/swarm.ts';
+import type { WrittenFilesJson } from '../../docker/api/written-files.ts';
+import { writtenFilesPath } from '../../model/container/written-files.ts';
+import { isBindVolumeName } from '../../model/volume/derived-volumes.ts';
+import { isVolumeName } from '../../model/volume/volume-name.ts';
+import { servicesWithNewVolumes, storageInQuestion } from '../changes/changes.ts';
+import type {
+  EarlierSpec,
+  Facts,
+  StorageState,
+  Transition,
+  WrittenFiles,
+} from '../changes/facts.ts';
+import { viewOfJson } from '../changes/json-view.ts';
+import { isPerNode, placesOf } from '../changes/places.ts';
+import { replacedServices } from '../changes/written-files.ts';
+import { type ClusterReader, statusOfError } from '../resolve/client.ts';
+import { ImageLookups } from '../resolve/image-lookups.ts';
+import { lookUpSources } from '../resolve/source-lookup.ts';
+import { stackPath } from '../steps/release.ts';
+
+type ContainerFacts = Pick<Facts, 'imageVolumes' | 'stopped' | 'writtenFiles'>;
+
+/** Limits the search in a service with many replicas. */
+const MAX_SEARCHED_TASKS = 8;
+/** How long a plan waits for a node's search. */
+const SEARCH_MS = 2_000;
+
+/** Finds out what the tasks that a release replaces have written. An unreadable image has no entry. */
+export async function readContainerFacts(
+  api: ClusterReader,
+  transition: Transition,
+): Promise<ContainerFacts> {
+  const gainsVolume = servicesWithNewVolumes(transition);
+  const lookups = new ImageLookups(api);
+  const imageVolumes = new Map<string, readonly string[]>();
+  const writtenFiles = new Map<string, WrittenFiles>();
+  const stopped: string[] = [];
+  await Promise.all(
+    replacedServices(transition).map(async ({ name, image }) => {
+      const filters = encodeURIComponent(JSON.stringify({ service: [name] }));
+      const tasks = await api.get<TaskJson[]>(`/tasks?filters=${filters}`);
+      const running = tasks.filter(({ Status }) => ['starting', 'running'].includes(Status.State));
+      if (tasks.length > 0 && running.length === 0) stopped.push(name);
+      const replicas = running.filter(
+        (one) => one.PreStartStep === undefined && one.DesiredState === 'running',
+      );
+      writtenFiles.set(name, await readWrittenFiles(api, replicas));
+      if (!gainsVolume.includes(name)) return;
+      const found = await lookups.volumes(image);
+      if ('paths' in found) imageVolumes.set(name, found.paths);
+    }),
+  );
+  return { imageVolumes, stopped, writtenFiles };
+}
+
+/** The result is incomplete if a node is older than 0.6.0 or does not respond. */
+async function readWrittenFiles(
+  api: ClusterReader,
+  tasks: readonly TaskJson[],
+): Promise<WrittenFiles> {
+  const deadline = AbortSignal.timeout(SEARCH_MS);
+  const search = ({ Status }: TaskJson) => {
+    const id = Status.ContainerStatus?.ContainerID;
+    // What a task writes before it is ready, its replacement writes again.
+    if (!id || Status.State !== 'running') return undefined;
+    const path = `${writtenFilesPath(id)}?ready=${Date.parse(Status.Timestamp)}`;
+    if (api.tryGet) return api.tryGet<WrittenFilesJson>(path, deadline);
+    const found = api.get<WrittenFilesJson>(path).catch((error: unknown) => {
+      if (statusOfError(error) === undefined) throw error;
+    });
+    return Promise.race([found, aborted(deadline)]);
+  };
+  const results = await Promise.all(tasks.slice(0, MAX_SEARCHED_TASKS).map(search));
+  const reports = results.flatMap((one) => one ?? []);
+  const byPath = Map.groupBy(
+    reports.flatMap(({ Directories }) => Directories),
+    ({ Path }) => Path,
+  );
+  return {
+    directories: Array.from(byPath, ([path, all]) => ({
+      path,
+      files: all.reduce((sum, { Files }) => sum + Files, 0),
+      sizeBytes: all.reduce((sum, { SizeBytes }) => sum + SizeBytes, 0),
+    })),
+    volumes: reports.flatMap(({ Volumes }) => Volumes),
+    isComplete: reports.length === tasks.length && reports.every(({ Complete }) => Complete),
+  };
+}
+
+/** Asks the nodes for the storage that the plan depends on. Managers of 0.5.0 and later report these states themselves. */
+export async function readStorageStates(
+  api: ClusterReader,
+  transition: Transition,
+  facts: Facts,
+): Promise<Map<string, StorageState>> {
+  // The data of a volume with a driver or with options can exist although no node has the volume.
+  const local = [...transition.before, ...transition.after].flatMap(placesOf).filter(isPerNode);
+  const sources = storageInQuestion(transition, facts)
+    .filter((name) => name.startsWith('/') || isVolumeName(name))
+    .filter((name) => local.some(({ storage }) => storage.name === name));
+  const { Nodes = [] } = sources.length === 0 ? {} : await lookUpSources(api, sources);
+  return new Map(
+    sources.flatMap((name): [string, StorageState][] => {
+      const states = Nodes.map(({ Sources }) => Sources[name]).filter((one) => one !== 'missing');
+      if (Nodes.length === 0) return [];
+      if (states.length === 0) return [[name, 'missing']];
+      const isUnwritten = isBindVolumeName(name) && states.every((one) => one === 'present');
+      return isUnwritten ? [[name, 'unwritten']] : [];
+    }),
+  );
+}
+
+/** Returns the recorded specs of the services that were changed after the newest release. */
+export async function readEarlierSpecs(
+  api: ClusterReader,
+  stack: string,
+  networks: ReadonlyMap<string, string>,
+): Promise<EarlierSpec[]> {
+  const path = `${stackPath(stack)}/releases`;
+  const [newest] = await api.get<ReleaseJson[]>(path);
+  // After a release that has not succeeded, a service can also have the spec from before that release.
+  if (newest?.State !== 'deployed' || newest.Modified.length === 0) return [];
+  const { Services } = await api.get<ReleaseJson>(`${path}/${newest.Number}?specs=1`);
+  return Services.flatMap(({ Name, Spec }) =>
+    Spec && newest.Modified.includes(Name) ? { spec: viewOfJson(Spec, networks) } : [],
+  );
+}

@@ -1,0 +1,22 @@
+import { planChanges } from '../changes/changes.ts';
+import type { Facts } from '../changes/facts.ts';
+import type { Finding } from '../changes/findings.ts';
+import { factsOfJson, type SpecChange, specTransition } from '../changes/json-facts.ts';
+import type { ClusterReader } from '../resolve/client.ts';
+import { readContainerFacts, readStorageStates } from './read-facts.ts';
+
+/** Returns the plan of an edit or a rollback with its facts. If the managers have reported none, the client reads what it can. */
+export async function readPlan(
+  api: ClusterReader,
+  { before, after, networks, reported, keepsData }: SpecChange,
+): Promise<Readonly<{ findings: readonly Finding[]; facts: Facts }>> {
+  const transition = specTransition(before, after, networks);
+  const [ofContainers, ofCluster] = await Promise.all([
+    readContainerFacts(api, transition),
+    reported
+      ? factsOfJson(reported, networks)
+      : readStorageStates(api, transition, {}).then((storage) => ({ storage })),
+  ]);
+  const facts = { ...ofContainers, ...ofCluster, keepsData };
+  return { findings: planChanges(transition, facts), facts };
+}

@@ -1,0 +1,48 @@
+// Plans a change of replica counts, for the CLI and the dashboard.
+import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import { STACK_LABEL } from '../../labels/names.ts';
+import { planChanges, storageInQuestion } from '../changes/changes.ts';
+import type { Facts, Transition } from '../changes/facts.ts';
+import type { Finding } from '../changes/findings.ts';
+import { viewOfJson } from '../changes/json-view.ts';
+import type { ClusterApi } from '../steps/apply.ts';
+import { clusterFeatures } from '../steps/check-steps.ts';
+import { checkRelease } from '../steps/release.ts';
+import type { Step } from '../steps/steps.ts';
+
+/** A running service, and the mode with its new count. */
+export type Scaling = Readonly<{ spec: ServiceSpecJson; mode: ServiceSpecJson['Mode'] }>;
+
+export function scalingFindings(scalings: readonly Scaling[], facts: Facts): Finding[] {
+  return planChanges(transitionOf(scalings), facts);
+}
+
+/** Asks the managers which volumes hold data. Sends no request unless the plan names a volume of a stack's service. */
+export async function scalingFacts(api: ClusterApi, scalings: readonly Scaling[]): Promise<Facts> {
+  const stackOf = ({ spec }: Scaling) => spec.Labels?.[STACK_LABEL] ?? '';
+  const open = scalings.filter(
+    (one) => stackOf(one) !== '' && storageInQuestion(transitionOf([one])).length > 0,
+  );
+  if (open.length === 0 || !(await clusterFeatures(api)).has('release-plans')) return {};
+  const checks = [...Map.groupBy(open, stackOf)].map(([stack, own]) => {
+    const steps = own.map(
+      ({ spec, mode }): Step => ({
+        kind: 'update',
+        name: spec.Name,
+        replaces: false,
+        change: (live) => ({ ...live, Mode: mode }),
+      }),
+    );
+    const plan = { allowDestructive: false, ownVolumes: [] };
+    return checkRelease(api, stack, { steps, services: [], plan });
+  });
+  const found = await Promise.all(checks);
+  return { storage: new Map(found.flatMap(({ facts }) => Object.entries(facts?.Storage ?? {}))) };
+}
+
+function transitionOf(scalings: readonly Scaling[]): Transition {
+  return {
+    before: scalings.map(({ spec }) => viewOfJson(spec)),
+    after: scalings.map(({ spec, mode }) => viewOfJson({ ...spec, Mode: mode })),
+  };
+}

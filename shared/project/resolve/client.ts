@@ -1,0 +1,36 @@
+import type { ShippedEntry, ShippedPackage } from '../../shipped/archive.ts';
+import type { Loaded } from '../compose/load.ts';
+import type { ClusterApi } from '../steps/apply.ts';
+
+/** The merged Compose files of a project, and the variables with which they were interpolated. */
+export type Project = Loaded &
+  Readonly<{ variables: Readonly<Record<string, string | undefined>> }>;
+
+export type ClusterReader = Pick<ClusterApi, 'get'> &
+  Readonly<{
+    /** Sends one request that ends at `deadline`, and returns undefined if it fails. A client that repeats requests needs it. */
+    tryGet?: <T>(path: string, deadline: AbortSignal) => Promise<T | undefined>;
+  }>;
+
+export type LocalFiles = Readonly<{
+  entries: readonly ShippedEntry[];
+  /** Describes each file that is omitted or changed. */
+  notes: readonly string[];
+}>;
+
+/** Provides the sources of binds. The CLI reads them from disk, and the dashboard has only what is deployed. */
+export type BindFiles = Readonly<{
+  /** Whether the daemon is on another machine. */
+  isRemote: boolean;
+  exists: (path: string) => boolean;
+  /** Reads the file or directory `root` of the project in `directory`, without the content of the paths in `hollow`. */
+  read: (directory: string, root: string, hollow: readonly string[]) => LocalFiles;
+  pack: (entries: readonly ShippedEntry[], salt: string) => Promise<ShippedPackage>;
+  /** If present, deployed binds stay as they are. Returns the secret that holds the deployed files of a source. */
+  deployedSecret?: (source: string) => string | undefined;
+}>;
+
+/** Returns the status of an API error, or undefined for any other error. */
+export function statusOfError(error: unknown): unknown {
+  return error instanceof Error && 'status' in error ? error.status : undefined;
+}

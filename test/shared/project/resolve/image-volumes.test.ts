@@ -1,0 +1,140 @@
+import test from 'ava';
+import { EngineError } from '../../../../cli/engine/io/engine.ts';
+import { chooseMeanings } from '../../../../cli/stack/stack-meanings.ts';
+import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
+import { anonymousVolumeSource } from '../../../../shared/model/volume/derived-volumes.ts';
+import {
+  ALL_COMPOSE,
+  type MeaningOf,
+  withMeaning,
+} from '../../../../shared/project/compose/meaning.ts';
+import { readStack } from '../../../../shared/project/compose/stack.ts';
+import { writeStack } from '../../../../shared/project/compose/write-stack.ts';
+import { mountsOf } from '../../../../shared/project/resolve/bind-records.ts';
+import { ImageLookups } from '../../../../shared/project/resolve/image-lookups.ts';
+import { ImageVolumes } from '../../../../shared/project/resolve/image-volumes.ts';
+import {
+  updatingVolumePolicy,
+  withVolumePolicy,
+} from '../../../../shared/project/steps/volume-policy.ts';
+import { FEATURES } from '../../../../shared/version-gates/table.ts';
+
+type Options = Readonly<{
+  live?: ServiceSpecJson | undefined;
+  meaningOf?: MeaningOf;
+  isUnbuilt?: boolean;
+}>;
+
+const IMAGES: Readonly<Record<string, string[]>> = {
+  'db:1': ['/var/lib/db/data/'],
+  'db:2': [],
+};
+const TARGET = '/var/lib/db/data';
+const SOURCE = anonymousVolumeSource('app', 'db', TARGET);
+
+async function resolve(
+  service: object,
+  { live, meaningOf = ALL_COMPOSE, isUnbuilt }: Options = {},
+) {
+  const asked: string[] = [];
+  const get = async (path: string) => {
+    const image = path.split('/')[2] ?? '';
+    asked.push(image);
+    if (IMAGES[image] === undefined) throw new EngineError(500, 'the registry is unreachable');
+    return { Volumes: IMAGES[image] };
+  };
+  const file = { services: { db: { image: 'db:1', ...service } }, volumes: { rows: {} } };
+  const api = { get: get as never };
+  const { services, notes } = await new ImageVolumes(new ImageLookups(api), 'app').resolve(
+    readStack(file, 'app', meaningOf).services,
+    {
+      meaningOf,
+      images: new Map(),
+      live: live ? [live] : [],
+      unbuilt: new Set(isUnbuilt ? ['db'] : []),
+    },
+  );
+  const spec = services[0] as ServiceSpecJson;
+  return {
+    spec,
+    asked,
+    notes: notes.join('\n'),
+    sources: mountsOf(spec).map((one) => one.Source),
+  };
+}
+
+test("an image's VOLUME gets a volume, also below a named one, unless the file mounts its path", async (t) => {
+  t.like(await resolve({}), { sources: [SOURCE], notes: '' });
+  t.deepEqual((await resolve({ volumes: ['rows:/var/lib/db'] })).sources, ['app_rows', SOURCE]);
+  t.deepEqual((await resolve({ volumes: [`rows:${TARGET}`] })).sources, ['app_rows']);
+  t.deepEqual((await resolve({ tmpfs: TARGET })).sources, [undefined]);
+});
+
+test("a service with an image's volume equals its Compose file, and keeps the policy prefer", async (t) => {
+  const { spec } = await resolve({ tmpfs: '/run:exec' });
+  const read = readStack(writeStack([spec], 'app', String), 'app', ALL_COMPOSE).services;
+  t.deepEqual(read.map(mountsOf), [mountsOf(spec)]);
+  t.is(withVolumePolicy(spec, new Set(['volume-copies'])), spec);
+  t.like(await resolve({ tmpfs: '/run:exec' }, { live: spec }), { spec, notes: '' });
+});
+
+test('a deployed service gets the policy follow with its first named volume', async (t) => {
+  const named = (await resolve({ volumes: [`rows:${TARGET}`] })).spec;
+  const policyAfter = (live: ServiceSpecJson) =>
+    updatingVolumePolicy(named, live, new Set(['volume-copies'])).Labels?.['shoal.place-volume'];
+  const { spec } = await resolve({});
+  t.is(policyAfter(spec), 'follow');
+  t.is(policyAfter(named), undefined, 'it already had a volume');
+  t.is(policyAfter({ ...spec, Labels: {} }), undefined, 'it has an older meaning');
+});
+
+test('services with several tasks get a warning, unless they already have the volume', async (t) => {
+  for (const deploy of [{ replicas: 2 }, { mode: 'global' }, { mode: 'replicated-job' }]) {
+    const { sources, notes } = await resolve({ deploy });
+    t.deepEqual(sources, []);
+    t.regex(notes, /VOLUME \/var\/lib\/db\/data of its image starts empty in every new task/);
+  }
+  const live = (await resolve({})).spec;
+  t.like(await resolve({ deploy: { replicas: 2 } }, { live }), { sources: [SOURCE], notes: '' });
+});
+
+test('an existing service gets the volume only with the current meaning', async (t) => {
+  const held = await resolve({}, { meaningOf: () => 'compose-0.3' });
+  t.deepEqual([held.sources, held.asked, held.notes], [[], [], '']);
+  t.deepEqual((await resolve({}, { live: held.spec })).sources, [SOURCE]);
+});
+
+test('the held changes say that accepting them deletes the current data', async (t) => {
+  const live = withMeaning(
+    (await resolve({}, { meaningOf: () => 'compose-0.3' })).spec,
+    'compose-0.3',
+  );
+  const { notes } = await chooseMeanings(
+    { stack: 'app', live: [live], features: new Set(FEATURES), acceptChanges: false },
+    async (meaningOf) => ({
+      ...readStack({ services: { db: { image: 'db:1' } } }, 'app', meaningOf),
+      services: [(await resolve({}, { live, meaningOf })).spec],
+    }),
+  );
+  t.regex(notes.join(), /app_db: the current data in the VOLUME \/var\/lib\/db\/data is deleted/);
+});
+
+test('a service keeps its volumes if its image cannot be read, and a new one gets a warning', async (t) => {
+  const live = (await resolve({})).spec;
+  t.like(await resolve({ image: 'db:3' }, { live }), { sources: [SOURCE], notes: '' });
+  t.regex((await resolve({ image: 'db:3' })).notes, /cannot read its image.*is unreachable/);
+  const unreadable = (await resolve({ image: 'db:3' })).spec;
+  t.is((await resolve({ image: 'db:3' }, { live: unreadable })).notes, '');
+  const unbuilt = await resolve({ image: 'db:3' }, { isUnbuilt: true });
+  t.deepEqual([unbuilt.asked, unbuilt.notes], [[], '']);
+});
+
+test("two tasks never share an image's volume in an update or a rollback", async (t) => {
+  const config = { order: 'start-first', parallelism: 2 };
+  const deploy = { update_config: config, rollback_config: config };
+  const { spec, notes } = await resolve({ deploy });
+  const expected = { Order: 'stop-first', Parallelism: 2 };
+  t.like(spec, { UpdateConfig: expected, RollbackConfig: expected });
+  t.regex(notes, /uses stop-first instead of start-first/);
+  t.is((await resolve({ deploy, tmpfs: TARGET })).spec.UpdateConfig?.Order, 'start-first');
+});
