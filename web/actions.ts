@@ -1,6 +1,6 @@
 import type { ServiceSpecJson } from '../shared/docker/api/service-spec.ts';
 import { nextForceUpdate } from '../shared/json/integers.ts';
-import type { Finding } from '../shared/project/changes/findings.ts';
+import type { Finding } from '../shared/project/plan/findings.ts';
 
 /** An action that the user must confirm. If the dialog asks for a count, `run` receives it. */
 export type Action = Readonly<{

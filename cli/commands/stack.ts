@@ -3,7 +3,7 @@ import { parseDuration } from '../../shared/docker/duration.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { completions } from '../../shared/model/jobs/completions.ts';
 import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
-import { findingsJson } from '../../shared/project/changes/text.ts';
+import { findingsJson } from '../../shared/project/plan/text.ts';
 import { removeStack } from '../../shared/project/steps/apply.ts';
 import { MAX_EXPIRY_MS, noteOf } from '../../shared/project/steps/release-limits.ts';
 import { BUILD_ON_FLAG, parseBuildPlace } from '../build/build-options.ts';

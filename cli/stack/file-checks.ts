@@ -4,14 +4,14 @@ import type { HiddenFilesJson } from '../../shared/docker/api/image-files.ts';
 import type { TaskJson } from '../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { failedFirstWritesText } from '../../shared/model/volume/incomplete-data.ts';
-import { replacesTasks } from '../../shared/project/changes/differences.ts';
-import type { Transition } from '../../shared/project/changes/facts.ts';
+import { replacesTasks } from '../../shared/project/plan/differences.ts';
+import type { Transition } from '../../shared/project/plan/facts.ts';
 import {
   hiddenDirectoryHints,
   populatedTargets,
   staleVolumeWarnings,
-} from '../../shared/project/changes/hidden-files.ts';
-import type { ServiceView } from '../../shared/project/changes/service-view.ts';
+} from '../../shared/project/plan/hidden-files.ts';
+import type { ServiceView } from '../../shared/project/plan/service-view.ts';
 import { printable } from '../../shared/text/text.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { warn } from '../output/io/output.ts';

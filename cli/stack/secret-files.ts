@@ -2,8 +2,8 @@
 
 import type { ImageFilesJson } from '../../shared/docker/api/image-files.ts';
 import { isRemoteContext } from '../../shared/docker/build-context.ts';
-import type { Transition } from '../../shared/project/changes/facts.ts';
-import type { Finding } from '../../shared/project/changes/findings.ts';
+import type { Transition } from '../../shared/project/plan/facts.ts';
+import type { Finding } from '../../shared/project/plan/findings.ts';
 import { dockerfileOf } from '../build/io/build-files.ts';
 import { contextFiles } from '../build/io/context-files.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';

@@ -12,9 +12,6 @@ import { availabilityGroupErrors } from '../../shared/model/service/availability
 import { reservationWarnings } from '../../shared/model/service/reservation-warnings.ts';
 import { rolloutErrors } from '../../shared/model/service/rollout-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
-import { mayBeDestructive } from '../../shared/project/changes/changes.ts';
-import { specTransition } from '../../shared/project/changes/json-facts.ts';
-import { rotatedSecrets } from '../../shared/project/changes/rotated-secrets.ts';
 import { noteText } from '../../shared/project/compose/check.ts';
 import { loadCompose } from '../../shared/project/compose/load.ts';
 import {
@@ -27,6 +24,9 @@ import { PlaceError } from '../../shared/project/compose/reader.ts';
 import { type Need, readStack, type Stack } from '../../shared/project/compose/stack.ts';
 import { writeStack } from '../../shared/project/compose/write-stack.ts';
 import { captureSource } from '../../shared/project/edit/capture.ts';
+import { specTransition } from '../../shared/project/plan/json-facts.ts';
+import { mayBeDestructive } from '../../shared/project/plan/plan.ts';
+import { rotatedSecrets } from '../../shared/project/plan/rotated-secrets.ts';
 import {
   checkGroupSupport,
   groupDiscoveryNotes,

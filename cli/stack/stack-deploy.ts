@@ -1,11 +1,11 @@
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { isAnonymousVolumeName } from '../../shared/model/volume/derived-volumes.ts';
-import { isStanding, withoutGeneratedVolumes } from '../../shared/project/changes/brief.ts';
-import { type CopyTrial, filledVolumes } from '../../shared/project/changes/carries.ts';
-import { type Finding, ofClass } from '../../shared/project/changes/findings.ts';
-import { findingText } from '../../shared/project/changes/text.ts';
 import type { Need } from '../../shared/project/compose/stack.ts';
+import { isStanding, withoutGeneratedVolumes } from '../../shared/project/plan/brief.ts';
+import { type CopyTrial, filledVolumes } from '../../shared/project/plan/carries.ts';
+import { type Finding, ofClass } from '../../shared/project/plan/findings.ts';
+import { findingText } from '../../shared/project/plan/text.ts';
 import { changeLocation } from '../../shared/project/resolve/volume-locations.ts';
 import { applyStep } from '../../shared/project/steps/apply.ts';
 import { checkSteps, clusterFeatures } from '../../shared/project/steps/check-steps.ts';

@@ -1,7 +1,7 @@
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
-import type { Finding } from '../../shared/project/changes/findings.ts';
 import { meaningOfSpec } from '../../shared/project/compose/meaning.ts';
+import type { Finding } from '../../shared/project/plan/findings.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { warn } from '../output/io/output.ts';
 import type { ProjectNames } from './io/compose-files.ts';

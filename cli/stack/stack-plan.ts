@@ -1,12 +1,12 @@
-// Supplies the plan of `shared/project/changes` with the services and the facts of a deployment.
+// Supplies the plan of `shared/project/plan` with the services and the facts of a deployment.
 
 import type { PlanFactsJson } from '../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import { planChanges } from '../../shared/project/changes/changes.ts';
-import type { Facts, Transition } from '../../shared/project/changes/facts.ts';
-import { byClass, type Finding } from '../../shared/project/changes/findings.ts';
-import { factsOfJson, specTransition } from '../../shared/project/changes/json-facts.ts';
 import { fileNameOf } from '../../shared/project/edit/source.ts';
+import type { Facts, Transition } from '../../shared/project/plan/facts.ts';
+import { byClass, type Finding } from '../../shared/project/plan/findings.ts';
+import { factsOfJson, specTransition } from '../../shared/project/plan/json-facts.ts';
+import { planChanges } from '../../shared/project/plan/plan.ts';
 import {
   readContainerFacts,
   readEarlierSpecs,

@@ -1,8 +1,8 @@
 // Shows the plan of a stack's rollback, and starts it.
 
 import type { CreatedReleaseJson } from '../../shared/docker/api/release.ts';
-import { refusedFindings } from '../../shared/project/changes/json-facts.ts';
-import { findingsJson } from '../../shared/project/changes/text.ts';
+import { refusedFindings } from '../../shared/project/plan/json-facts.ts';
+import { findingsJson } from '../../shared/project/plan/text.ts';
 import { previewRollback, type RollbackBody } from '../../shared/project/preview/io/rollback.ts';
 import { readPlan } from '../../shared/project/preview/read-plan.ts';
 import type { Engine } from '../engine/io/engine.ts';

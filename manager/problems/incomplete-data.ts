@@ -1,7 +1,7 @@
 import type { Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { failedFirstWritesText } from '../../shared/model/volume/incomplete-data.ts';
-import { databaseKindOf } from '../../shared/project/changes/database-kinds.ts';
-import { viewOfStored } from '../../shared/project/changes/stored-view.ts';
+import { databaseKindOf } from '../../shared/project/plan/database-kinds.ts';
+import { viewOfStored } from '../../shared/project/plan/stored-view.ts';
 import type { Facts, Finding } from './finding.ts';
 
 const REPORTED_MS = 86_400_000;

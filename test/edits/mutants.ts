@@ -13,7 +13,7 @@ export type Mutant = Readonly<{
 }>;
 
 const inPlan = (file: string, find: string, replace: string): Edit => ({
-  file: `shared/project/changes/${file}`,
+  file: `shared/project/plan/${file}`,
   find,
   replace,
 });

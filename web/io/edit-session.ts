@@ -2,8 +2,6 @@
 
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { filledVolumes } from '../../shared/project/changes/carries.ts';
-import type { Finding } from '../../shared/project/changes/findings.ts';
 import { applyEdit, reviewEdit } from '../../shared/project/edit/apply-edit.ts';
 import {
   type Deployed,
@@ -13,6 +11,8 @@ import {
 import { EditPlanner, type Hashes } from '../../shared/project/edit/prepare-edit.ts';
 import { rebased } from '../../shared/project/edit/rebase.ts';
 import { ROOT_FILE, type Source, sourceWith } from '../../shared/project/edit/source.ts';
+import { filledVolumes } from '../../shared/project/plan/carries.ts';
+import type { Finding } from '../../shared/project/plan/findings.ts';
 import type { Allowed, Lifted } from '../../shared/project/preview/overrides.ts';
 import type { DifferenceLine } from '../../shared/project/steps/io/difference.ts';
 import { stackPath } from '../../shared/project/steps/release.ts';

@@ -3,7 +3,7 @@
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
-import type { Finding } from '../../shared/project/changes/findings.ts';
+import type { Finding } from '../../shared/project/plan/findings.ts';
 import {
   compareSpecs,
   liveSpecs,

@@ -2,9 +2,6 @@
 
 import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
-import { planChanges } from '../../shared/project/changes/changes.ts';
-import type { Finding } from '../../shared/project/changes/findings.ts';
-import { specTransition } from '../../shared/project/changes/json-facts.ts';
 import { type Note, noteText } from '../../shared/project/compose/check.ts';
 import { parseYaml, yamlText } from '../../shared/project/compose/io/yaml.ts';
 import { loadCompose } from '../../shared/project/compose/load.ts';
@@ -14,6 +11,9 @@ import { isTree } from '../../shared/project/compose/reader.ts';
 import { readStack, type Stack } from '../../shared/project/compose/stack.ts';
 import { writeStack } from '../../shared/project/compose/write-stack.ts';
 import { mergedEdit } from '../../shared/project/edit/merge-edit.ts';
+import type { Finding } from '../../shared/project/plan/findings.ts';
+import { specTransition } from '../../shared/project/plan/json-facts.ts';
+import { planChanges } from '../../shared/project/plan/plan.ts';
 import { applyStep } from '../../shared/project/steps/apply.ts';
 import { checkSteps, clusterFeatures } from '../../shared/project/steps/check-steps.ts';
 import { type DifferenceLine, differenceOf } from '../../shared/project/steps/io/difference.ts';

@@ -1,8 +1,8 @@
 import { h } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { sameValue } from '../../shared/model/equal.ts';
-import { classOf } from '../../shared/project/changes/findings.ts';
 import { type Source, sourceWith, textOf } from '../../shared/project/edit/source.ts';
+import { classOf } from '../../shared/project/plan/findings.ts';
 import type { Step } from '../../shared/project/steps/steps.ts';
 import { type EditSession, openService, openStack, type Preview } from '../io/edit-session.ts';
 import { messageOf } from '../io/feeds.ts';

@@ -1,15 +1,15 @@
 import { Fragment, h } from 'preact';
 import { useState } from 'preact/hooks';
-import { briefFinding } from '../../shared/project/changes/brief.ts';
-import { advisesCopy, filledVolumes } from '../../shared/project/changes/carries.ts';
-import { classOf, type Finding, ofClass } from '../../shared/project/changes/findings.ts';
-import { questionsOf } from '../../shared/project/changes/questions.ts';
+import { briefFinding } from '../../shared/project/plan/brief.ts';
+import { advisesCopy, filledVolumes } from '../../shared/project/plan/carries.ts';
+import { classOf, type Finding, ofClass } from '../../shared/project/plan/findings.ts';
+import { questionsOf } from '../../shared/project/plan/questions.ts';
 import {
   findingText,
   headingText,
   type PlanHeading,
   remedyText,
-} from '../../shared/project/changes/text.ts';
+} from '../../shared/project/plan/text.ts';
 import type { Allowed, Lifted, Override } from '../../shared/project/preview/overrides.ts';
 import type { Step } from '../../shared/project/steps/steps.ts';
 import { clusterName } from '../io/session.ts';

@@ -1,6 +1,6 @@
 import { h } from 'preact';
-import { withoutGeneratedVolumes } from '../../shared/project/changes/brief.ts';
-import { ofClass } from '../../shared/project/changes/findings.ts';
+import { withoutGeneratedVolumes } from '../../shared/project/plan/brief.ts';
+import { ofClass } from '../../shared/project/plan/findings.ts';
 import { changesService } from '../../shared/project/steps/release.ts';
 import { hasGeneratedName, type Step } from '../../shared/project/steps/steps.ts';
 import type { Changes } from '../io/edit-session.ts';

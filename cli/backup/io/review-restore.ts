@@ -3,7 +3,7 @@ import { openStoredVolume } from '../../../shared/backups/io/volume-backup.ts';
 import type { NamedBackup } from '../../../shared/backups/names.ts';
 import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import type { StoredBackupJson } from '../../../shared/docker/api/volume-replacement.ts';
-import { headingText } from '../../../shared/project/changes/text.ts';
+import { headingText } from '../../../shared/project/plan/text.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { type Engine, EngineError, NotManagerError } from '../../engine/io/engine.ts';
 import { hostnameOf } from '../../output/hostname.ts';

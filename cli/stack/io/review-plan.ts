@@ -1,12 +1,12 @@
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
-import { type CopyTrial, withTriedCopies } from '../../../shared/project/changes/carries.ts';
-import type { Finding } from '../../../shared/project/changes/findings.ts';
-import { changedServices } from '../../../shared/project/changes/history.ts';
-import { specTransition } from '../../../shared/project/changes/json-facts.ts';
-import { questionsOf } from '../../../shared/project/changes/questions.ts';
-import { type PlanHeading, planLines, refusalText } from '../../../shared/project/changes/text.ts';
+import { type CopyTrial, withTriedCopies } from '../../../shared/project/plan/carries.ts';
+import type { Finding } from '../../../shared/project/plan/findings.ts';
+import { changedServices } from '../../../shared/project/plan/history.ts';
+import { specTransition } from '../../../shared/project/plan/json-facts.ts';
+import { questionsOf } from '../../../shared/project/plan/questions.ts';
+import { type PlanHeading, planLines, refusalText } from '../../../shared/project/plan/text.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Flags } from '../../command-line/command.ts';
 import type { Engine } from '../../engine/io/engine.ts';

@@ -13,11 +13,11 @@ import { PLACE_VOLUME_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts
 import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { isHostPath, isWithin } from '../../../shared/model/volume/bind-paths.ts';
-import { isWholeVolume } from '../../../shared/project/changes/carries.ts';
-import type { Facts } from '../../../shared/project/changes/facts.ts';
-import type { Finding } from '../../../shared/project/changes/findings.ts';
-import { findingText } from '../../../shared/project/changes/text.ts';
 import { absolutePath } from '../../../shared/project/compose/paths.ts';
+import { isWholeVolume } from '../../../shared/project/plan/carries.ts';
+import type { Facts } from '../../../shared/project/plan/facts.ts';
+import type { Finding } from '../../../shared/project/plan/findings.ts';
+import { findingText } from '../../../shared/project/plan/text.ts';
 import { isAvailabilityRefusal } from '../../../shared/reasons/read.ts';
 import { retiredText } from '../../../shared/reasons/text.ts';
 import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';

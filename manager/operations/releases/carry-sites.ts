@@ -2,10 +2,10 @@
 import { Service, type ServiceSpec, type Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import type { Storage } from '../../../shared/project/changes/findings.ts';
-import { placeAt } from '../../../shared/project/changes/places.ts';
-import { viewOfStored } from '../../../shared/project/changes/stored-view.ts';
 import { absolutePath } from '../../../shared/project/compose/paths.ts';
+import type { Storage } from '../../../shared/project/plan/findings.ts';
+import { placeAt } from '../../../shared/project/plan/places.ts';
+import { viewOfStored } from '../../../shared/project/plan/stored-view.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { slotCount, slotVolumes } from '../../model/volumes/locations/slot-volumes.ts';
 import { hasStarted } from '../../model/volumes/locations/volume-set.ts';

@@ -1,4 +1,4 @@
-// Collects the facts for the plan of `shared/project/changes` that only the managers know, and checks that plan again.
+// Collects the facts for the plan of `shared/project/plan` that only the managers know, and checks that plan again.
 
 import type { Caller } from '../../../shared/access/caller.ts';
 import { can } from '../../../shared/access/can.ts';
@@ -13,12 +13,12 @@ import { VERSION_OF_LABEL } from '../../../shared/labels/names.ts';
 import { followsLoad } from '../../../shared/model/autoscale/labels.ts';
 import { secretNamesOf, withoutVersion } from '../../../shared/model/secret/versions.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
-import { planChanges, storageInQuestion } from '../../../shared/project/changes/changes.ts';
-import type { Facts, Transition } from '../../../shared/project/changes/facts.ts';
-import type { Finding } from '../../../shared/project/changes/findings.ts';
-import { refusedFindings } from '../../../shared/project/changes/json-facts.ts';
-import { rotatedSecrets } from '../../../shared/project/changes/rotated-secrets.ts';
-import { viewOfStored } from '../../../shared/project/changes/stored-view.ts';
+import type { Facts, Transition } from '../../../shared/project/plan/facts.ts';
+import type { Finding } from '../../../shared/project/plan/findings.ts';
+import { refusedFindings } from '../../../shared/project/plan/json-facts.ts';
+import { planChanges, storageInQuestion } from '../../../shared/project/plan/plan.ts';
+import { rotatedSecrets } from '../../../shared/project/plan/rotated-secrets.ts';
+import { viewOfStored } from '../../../shared/project/plan/stored-view.ts';
 import { redactServiceSpec } from '../../api/control/reads/redact.ts';
 import { countedSpec } from '../../api/control/services/scaled-replicas.ts';
 import type { ReadView } from '../../store/types.ts';

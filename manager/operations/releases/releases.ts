@@ -20,11 +20,8 @@ import {
 } from '../../../shared/gen/shoal/v1/releases.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { preStartSteps, stepTimeoutMs } from '../../../shared/model/service/pre-start.ts';
-import type { Facts } from '../../../shared/project/changes/facts.ts';
-import {
-  refusalText as destructiveText,
-  findingText,
-} from '../../../shared/project/changes/text.ts';
+import type { Facts } from '../../../shared/project/plan/facts.ts';
+import { refusalText as destructiveText, findingText } from '../../../shared/project/plan/text.ts';
 import { MAX_EXPIRY_MS, noteProblem } from '../../../shared/project/steps/release-limits.ts';
 import { blockingNode, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import type { Feature } from '../../../shared/version-gates/table.ts';

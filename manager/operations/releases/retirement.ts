@@ -15,7 +15,7 @@ import {
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { isBindVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
-import type { Facts } from '../../../shared/project/changes/facts.ts';
+import type { Facts } from '../../../shared/project/plan/facts.ts';
 import { retiredText } from '../../../shared/reasons/text.ts';
 import { CONTENT_PATH } from '../../../shared/shipped/archive.ts';
 import { kindOf } from '../../model/services/releases.ts';

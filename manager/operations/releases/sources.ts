@@ -13,7 +13,7 @@ import { isDataPath } from '../../../shared/model/volume/bind-paths.ts';
 import { isBindVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { unwrittenOn } from '../../../shared/model/volume/unwritten.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
-import type { StorageState } from '../../../shared/project/changes/facts.ts';
+import type { StorageState } from '../../../shared/project/plan/facts.ts';
 import { supports } from '../../../shared/version-gates/support.ts';
 import {
   bodyOf,

@@ -1,7 +1,7 @@
 import type { ReleaseJson } from '../../docker/api/release.ts';
 import { ShoalError } from '../../errors.ts';
-import { filledVolumes } from '../changes/carries.ts';
-import type { Finding } from '../changes/findings.ts';
+import { filledVolumes } from '../plan/carries.ts';
+import type { Finding } from '../plan/findings.ts';
 import { type Allowed, type Lifted, withOverrides } from '../preview/overrides.ts';
 import { readPlan } from '../preview/read-plan.ts';
 import { changeLocation } from '../resolve/volume-locations.ts';

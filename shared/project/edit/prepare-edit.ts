@@ -4,7 +4,6 @@ import { SHIPPED_LABEL } from '../../labels/names.ts';
 import { isShipmentName } from '../../model/secret/versions.ts';
 import { emptyDirectory } from '../../shipped/archive.ts';
 import { printable } from '../../text/text.ts';
-import { findingText } from '../changes/text.ts';
 import { noteText } from '../compose/check.ts';
 import {
   LIFECYCLE_GATE,
@@ -15,6 +14,7 @@ import {
 import { absolutePath, mountPathOf } from '../compose/paths.ts';
 import type { PullPolicy } from '../compose/pull-policy.ts';
 import type { Need, Stack } from '../compose/stack.ts';
+import { findingText } from '../plan/text.ts';
 import { mountsOf, recordsOf } from '../resolve/bind-records.ts';
 import type { BindFiles, Project } from '../resolve/client.ts';
 import { type ConvertedStack, StackConverter } from '../resolve/converter.ts';

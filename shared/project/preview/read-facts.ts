@@ -1,4 +1,4 @@
-// Reads the facts for the plan of `../changes` that a client can find out on its own.
+// Reads the facts for the plan of `../plan` that a client can find out on its own.
 
 import { aborted } from '../../async/abort.ts';
 import type { ReleaseJson } from '../../docker/api/release.ts';
@@ -7,17 +7,11 @@ import type { WrittenFilesJson } from '../../docker/api/written-files.ts';
 import { writtenFilesPath } from '../../model/container/written-files.ts';
 import { isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { isVolumeName } from '../../model/volume/volume-name.ts';
-import { servicesWithNewVolumes, storageInQuestion } from '../changes/changes.ts';
-import type {
-  EarlierSpec,
-  Facts,
-  StorageState,
-  Transition,
-  WrittenFiles,
-} from '../changes/facts.ts';
-import { viewOfJson } from '../changes/json-view.ts';
-import { isPerNode, placesOf } from '../changes/places.ts';
-import { replacedServices } from '../changes/written-files.ts';
+import type { EarlierSpec, Facts, StorageState, Transition, WrittenFiles } from '../plan/facts.ts';
+import { viewOfJson } from '../plan/json-view.ts';
+import { isPerNode, placesOf } from '../plan/places.ts';
+import { servicesWithNewVolumes, storageInQuestion } from '../plan/plan.ts';
+import { replacedServices } from '../plan/written-files.ts';
 import { type ClusterReader, statusOfError } from '../resolve/client.ts';
 import { ImageLookups } from '../resolve/image-lookups.ts';
 import { lookUpSources } from '../resolve/source-lookup.ts';

@@ -1,7 +1,7 @@
-import { planChanges } from '../changes/changes.ts';
-import type { Facts } from '../changes/facts.ts';
-import type { Finding } from '../changes/findings.ts';
-import { factsOfJson, type SpecChange, specTransition } from '../changes/json-facts.ts';
+import type { Facts } from '../plan/facts.ts';
+import type { Finding } from '../plan/findings.ts';
+import { factsOfJson, type SpecChange, specTransition } from '../plan/json-facts.ts';
+import { planChanges } from '../plan/plan.ts';
 import type { ClusterReader } from '../resolve/client.ts';
 import { readContainerFacts, readStorageStates } from './read-facts.ts';
 

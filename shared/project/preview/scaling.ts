@@ -1,10 +1,10 @@
 // Plans a change of replica counts, for the CLI and the dashboard.
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { STACK_LABEL } from '../../labels/names.ts';
-import { planChanges, storageInQuestion } from '../changes/changes.ts';
-import type { Facts, Transition } from '../changes/facts.ts';
-import type { Finding } from '../changes/findings.ts';
-import { viewOfJson } from '../changes/json-view.ts';
+import type { Facts, Transition } from '../plan/facts.ts';
+import type { Finding } from '../plan/findings.ts';
+import { viewOfJson } from '../plan/json-view.ts';
+import { planChanges, storageInQuestion } from '../plan/plan.ts';
 import type { ClusterApi } from '../steps/apply.ts';
 import { clusterFeatures } from '../steps/check-steps.ts';
 import { checkRelease } from '../steps/release.ts';

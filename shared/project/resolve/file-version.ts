@@ -1,7 +1,7 @@
 import type { FileJson } from '../../docker/api/swarm.ts';
 import { VERSION_LABEL, VERSION_OF_LABEL } from '../../labels/names.ts';
 import { base64Of } from '../../text/base64.ts';
-import { rotatedVersions, rotationLabels } from '../changes/rotated-secrets.ts';
+import { rotatedVersions, rotationLabels } from '../plan/rotated-secrets.ts';
 import type { FileBody } from '../steps/steps.ts';
 
 /** Returns a short hash that identifies the content of a secret or config in its name and labels. */

@@ -5,9 +5,9 @@ import { AVAILABILITY_GROUP_LABEL, PLACE_VOLUME_LABEL, STACK_LABEL } from '../..
 import { replicatedNameOf } from '../../model/volume/auto-replication.ts';
 import { isDataPath, isSystemPath } from '../../model/volume/bind-paths.ts';
 import { REPLICATED_DRIVER } from '../../model/volume/cluster-mounts.ts';
-import type { Finding, Unreplicated } from '../changes/findings.ts';
 import { hasOneTask } from '../compose/one-task.ts';
 import { mountKey, type ReplicateSettings, type VolumeReplicate } from '../compose/x-replicate.ts';
+import type { Finding, Unreplicated } from '../plan/findings.ts';
 import { mountsOf } from './bind-records.ts';
 import { eligible } from './place-groups.ts';
 import { constraintsOf } from './replace-binds.ts';

@@ -15,8 +15,8 @@ import {
   replicatedNameOf,
 } from '../../model/volume/auto-replication.ts';
 import { REPLICATED_DRIVER } from '../../model/volume/cluster-mounts.ts';
-import type { Finding } from '../changes/findings.ts';
 import { type ReplicateSettings, readReplicate } from '../compose/x-replicate.ts';
+import type { Finding } from '../plan/findings.ts';
 import type { Step } from '../steps/steps.ts';
 import { clusterVolumesIn } from '../steps/volume-steps.ts';
 import { mountsOf } from './bind-records.ts';

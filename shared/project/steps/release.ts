@@ -10,8 +10,8 @@ import type {
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import type { ServiceJson } from '../../docker/api/swarm.ts';
 import type { VolumeContentJson } from '../../docker/api/volume-replacement.ts';
-import type { Finding } from '../changes/findings.ts';
 import type { Need } from '../compose/stack.ts';
+import type { Finding } from '../plan/findings.ts';
 import type { ClusterApi } from './apply.ts';
 import { readTogether } from './read-together.ts';
 import type { Step } from './steps.ts';

@@ -14,9 +14,9 @@ import { projectFiles } from '../../../cli/project/io/selected-project.ts';
 import type { ProjectFlags } from '../../../cli/project/project-flags.ts';
 import { formerStackFindings } from '../../../cli/stack/stack-name.ts';
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
-import { findingText } from '../../../shared/project/changes/text.ts';
 import { ALL_COMPOSE } from '../../../shared/project/compose/meaning.ts';
 import { captureSource } from '../../../shared/project/edit/capture.ts';
+import { findingText } from '../../../shared/project/plan/text.ts';
 
 const NAMED = namedCommands(COMMANDS);
 const noServices: Pick<Engine, 'get'> = { get: async <T>() => [] as T };

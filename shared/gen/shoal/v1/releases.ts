@@ -113,7 +113,7 @@ export interface CreateReleaseResponse {
   refusals: string[];
 }
 
-/** What only the managers know about the changes of a release. Clients pass it to the plan in `shared/project/changes`. */
+/** What only the managers know about the changes of a release. Clients pass it to the plan in `shared/project/plan`. */
 export interface PlanFacts {
   /** written, unwritten or missing, by local volume or host path. A source whose state is unknown has no entry. */
   storage: { [key: string]: string };

@@ -3,7 +3,7 @@ import type { NetworkJson } from '../../../docker/api/engine.ts';
 import type { CreatedReleaseJson, ReleaseJson } from '../../../docker/api/release.ts';
 import type { ServiceSpecJson } from '../../../docker/api/service-spec.ts';
 import type { ServiceJson } from '../../../docker/api/swarm.ts';
-import type { SpecChange } from '../../changes/json-facts.ts';
+import type { SpecChange } from '../../plan/json-facts.ts';
 import { type ClusterApi, ofStack } from '../../steps/apply.ts';
 import { type DifferenceLine, specDifference } from '../../steps/io/difference.ts';
 import { stackPath } from '../../steps/release.ts';

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { specTransition } from '../../../../shared/project/changes/json-facts.ts';
+import { specTransition } from '../../../../shared/project/plan/json-facts.ts';
 import {
   readContainerFacts,
   readEarlierSpecs,

@@ -1,6 +1,6 @@
 import test from 'ava';
-import type { Difference, Finding } from '../../../../shared/project/changes/findings.ts';
-import { planLines } from '../../../../shared/project/changes/text.ts';
+import type { Difference, Finding } from '../../../../shared/project/plan/findings.ts';
+import { planLines } from '../../../../shared/project/plan/text.ts';
 
 const update = (service: string, difference: Difference): Finding => ({
   code: 'service-updated',

@@ -1,21 +1,18 @@
 import test from 'ava';
 import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
 import { IMAGE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
-import { type CopyTrial, withTriedCopies } from '../../../../shared/project/changes/carries.ts';
+import { type CopyTrial, withTriedCopies } from '../../../../shared/project/plan/carries.ts';
+import type { Facts, Transition } from '../../../../shared/project/plan/facts.ts';
+import { classOf, type FindingCode } from '../../../../shared/project/plan/findings.ts';
+import { viewOfJson } from '../../../../shared/project/plan/json-view.ts';
 import {
   mayBeDestructive,
   planChanges,
   servicesWithNewVolumes,
   storageInQuestion,
-} from '../../../../shared/project/changes/changes.ts';
-import type { Facts, Transition } from '../../../../shared/project/changes/facts.ts';
-import { classOf, type FindingCode } from '../../../../shared/project/changes/findings.ts';
-import { viewOfJson } from '../../../../shared/project/changes/json-view.ts';
-import {
-  rotatedSecrets,
-  rotationLabels,
-} from '../../../../shared/project/changes/rotated-secrets.ts';
-import { planLines, refusalText } from '../../../../shared/project/changes/text.ts';
+} from '../../../../shared/project/plan/plan.ts';
+import { rotatedSecrets, rotationLabels } from '../../../../shared/project/plan/rotated-secrets.ts';
+import { planLines, refusalText } from '../../../../shared/project/plan/text.ts';
 import { stackOf } from '../../../support/compose.ts';
 
 type Services = Readonly<Record<string, object>>;

@@ -1,8 +1,8 @@
 import test from 'ava';
-import { planChanges } from '../../../../shared/project/changes/changes.ts';
-import { classOf } from '../../../../shared/project/changes/findings.ts';
-import { viewOfJson } from '../../../../shared/project/changes/json-view.ts';
 import { readStack } from '../../../../shared/project/compose/stack.ts';
+import { classOf } from '../../../../shared/project/plan/findings.ts';
+import { viewOfJson } from '../../../../shared/project/plan/json-view.ts';
+import { planChanges } from '../../../../shared/project/plan/plan.ts';
 
 function viewsOf(service: object | undefined) {
   const file = { services: { db: { image: 'redis:8', ...service } }, volumes: { rows: {} } };

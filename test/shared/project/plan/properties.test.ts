@@ -3,11 +3,11 @@
 import test from 'ava';
 import { serviceSpec } from '../../../../agent/api/engine/json/service.ts';
 import type { MountJson, ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
-import { planChanges } from '../../../../shared/project/changes/changes.ts';
-import { classOf, type Finding, ofClass } from '../../../../shared/project/changes/findings.ts';
-import { viewOfJson } from '../../../../shared/project/changes/json-view.ts';
-import { viewOfStored } from '../../../../shared/project/changes/stored-view.ts';
-import { planLines } from '../../../../shared/project/changes/text.ts';
+import { classOf, type Finding, ofClass } from '../../../../shared/project/plan/findings.ts';
+import { viewOfJson } from '../../../../shared/project/plan/json-view.ts';
+import { planChanges } from '../../../../shared/project/plan/plan.ts';
+import { viewOfStored } from '../../../../shared/project/plan/stored-view.ts';
+import { planLines } from '../../../../shared/project/plan/text.ts';
 import fc from '../../../support/properties.ts';
 
 const PATHS = ['/a', '/a/b', '/a/b/c', '/d'];

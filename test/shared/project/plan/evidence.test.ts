@@ -1,15 +1,15 @@
 import test from 'ava';
 import type { HiddenFilesJson } from '../../../../shared/docker/api/image-files.ts';
-import { planChanges } from '../../../../shared/project/changes/changes.ts';
-import type { Facts } from '../../../../shared/project/changes/facts.ts';
-import { ofClass } from '../../../../shared/project/changes/findings.ts';
+import type { Facts } from '../../../../shared/project/plan/facts.ts';
+import { ofClass } from '../../../../shared/project/plan/findings.ts';
 import {
   hiddenDirectoryHints,
   staleVolumeWarnings,
-} from '../../../../shared/project/changes/hidden-files.ts';
-import { viewOfJson } from '../../../../shared/project/changes/json-view.ts';
-import { questionsOf } from '../../../../shared/project/changes/questions.ts';
-import { findingText } from '../../../../shared/project/changes/text.ts';
+} from '../../../../shared/project/plan/hidden-files.ts';
+import { viewOfJson } from '../../../../shared/project/plan/json-view.ts';
+import { planChanges } from '../../../../shared/project/plan/plan.ts';
+import { questionsOf } from '../../../../shared/project/plan/questions.ts';
+import { findingText } from '../../../../shared/project/plan/text.ts';
 import { readContainerFacts } from '../../../../shared/project/preview/read-facts.ts';
 import type { ClusterReader } from '../../../../shared/project/resolve/client.ts';
 import { stackOf } from '../../../support/compose.ts';
