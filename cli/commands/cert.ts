@@ -9,7 +9,7 @@ import { requireSettings } from '../engine/known-settings.ts';
 import { follow } from '../follow/io/follow.ts';
 import { repeat } from '../follow/io/repeat.ts';
 import { printLine, printList, printOutput } from '../output/io/output.ts';
-import { bytesIn } from '../stack/io/compose-files.ts';
+import { bytesIn } from '../project/io/read-project.ts';
 
 const ACME_PATH = '/cluster/ingress/acme';
 const CERTIFICATES_PATH = '/cluster/ingress/certificates';

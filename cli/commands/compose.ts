@@ -3,7 +3,7 @@ import { serviceBuilder } from '../build/io/service-builder.ts';
 import { oneArgument } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import { printOutput } from '../output/io/output.ts';
-import { composeBuild } from '../stack/compose-build.ts';
+import { composeBuild } from '../stack/build/images.ts';
 
 const autoscale = command({
   name: 'autoscale',

@@ -14,7 +14,7 @@ import { printLine, printList, warn } from '../output/io/output.ts';
 import { writePrivateFile } from '../output/io/private-file.ts';
 import { argumentStack } from '../project/io/project.ts';
 import { PROJECT_FLAGS } from '../project/project-flags.ts';
-import { releasesOf, requireReleases } from '../stack/stack-history.ts';
+import { releasesOf, requireReleases } from '../stack/history.ts';
 
 export const env = command({
   name: 'env',

@@ -3,10 +3,10 @@ import { requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { argumentStack, resolveServices } from '../project/io/project.ts';
+import type { ProjectFiles } from '../project/io/read-project.ts';
 import { PROJECT_FLAGS } from '../project/project-flags.ts';
+import { servicesIn } from '../project/stack-name.ts';
 import { scalePair } from '../service/service-spec.ts';
-import type { ProjectFiles } from '../stack/io/compose-files.ts';
-import { servicesIn } from '../stack/stack-name.ts';
 import { scale as serviceScale } from './service.ts';
 import { DEPLOY_FLAGS, deployStack, rollback as stackRollback } from './stack.ts';
 

@@ -9,8 +9,8 @@ import { printData, printLine, printList } from '../output/io/output.ts';
 import { confirmRemoval, YES } from '../output/io/removal.ts';
 import { fileRows } from '../output/rows.ts';
 import { withFileNames } from '../project/io/short-names.ts';
-import type { FileKind } from '../stack/file-versions.ts';
-import { idsIn, rotate } from '../stack/rotate.ts';
+import { idsIn, rotate } from '../stack/secrets/rotate.ts';
+import type { FileKind } from '../stack/secrets/versions.ts';
 
 /** `name` and `file` appear in the examples. */
 type Subject = Readonly<{ kind: FileKind; name: string; file: string }>;

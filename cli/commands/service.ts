@@ -41,7 +41,7 @@ import {
   serviceSpec,
   withImage,
 } from '../service/service-spec.ts';
-import { reviewPlan, YES_TO_PLAN } from '../stack/io/review-plan.ts';
+import { reviewPlan, YES_TO_PLAN } from '../stack/ask/review.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
 import { serviceRestart } from './restart.ts';
 import { autoscale } from './service-autoscale.ts';

@@ -26,24 +26,20 @@ import { announceRemoval } from '../output/io/removal.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
 import { deployedStack } from '../project/io/deployed-stack.ts';
 import { argumentStack } from '../project/io/project.ts';
+import type { ProjectFiles } from '../project/io/read-project.ts';
 import { projectFiles } from '../project/io/selected-project.ts';
 import { withProjectStack, withSelectedStack } from '../project/io/short-names.ts';
 import { PROJECT_FLAGS } from '../project/project-flags.ts';
 import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
-import { buildRefusals, builtImages } from '../stack/compose-build.ts';
-import { printRelease } from '../stack/deployment-result.ts';
-import { followRelease } from '../stack/follow-release.ts';
-import type { ProjectFiles } from '../stack/io/compose-files.ts';
-import { destructiveRefusal, PLAN_FLAGS, planText } from '../stack/io/review-plan.ts';
-import { reportingOf, VERBOSE_FLAG } from '../stack/reporting.ts';
-import { type ChangeOptions, type StackChange, stackChange } from '../stack/stack-change.ts';
-import { changeText } from '../stack/stack-change-text.ts';
+import { destructiveRefusal, PLAN_FLAGS, planText } from '../stack/ask/review.ts';
+import { buildRefusals, builtImages } from '../stack/build/images.ts';
 import {
   checkChange,
   copyTrial,
   deploy as deployChange,
   refuseBeforeBuild,
-} from '../stack/stack-deploy.ts';
+} from '../stack/deploy.ts';
+import { changeText } from '../stack/diff.ts';
 import {
   cancelRelease,
   cancelText,
@@ -51,9 +47,13 @@ import {
   pruneReleases,
   releasesOf,
   requireReleases,
-} from '../stack/stack-history.ts';
-import { parseImageRules } from '../stack/stack-images.ts';
-import { rollBackStack, rollbackDifference } from '../stack/stack-rollback.ts';
+} from '../stack/history.ts';
+import { type ChangeOptions, type StackChange, stackChange } from '../stack/plan/change.ts';
+import { parseImageRules } from '../stack/plan/images.ts';
+import { followRelease } from '../stack/release/follow.ts';
+import { printRelease } from '../stack/report/report.ts';
+import { reportingOf, VERBOSE_FLAG } from '../stack/report/reporting.ts';
+import { rollBackStack, rollbackDifference } from '../stack/rollback.ts';
 import { traefikRoutes } from '../stack/traefik-routes.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
 import { traefikText } from '../traefik/text.ts';

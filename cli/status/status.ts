@@ -11,7 +11,7 @@ import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
 import { hostnameOf } from '../output/hostname.ts';
 import { shortName } from '../project/service-names.ts';
-import { serviceUrls, type UrlBase } from '../stack/urls.ts';
+import { serviceUrls, type UrlBase } from '../stack/report/urls.ts';
 
 export type StatusFacts = Readonly<{
   /** False if the manager has no leader, so that the facts come from its own replica. */

@@ -5,7 +5,7 @@ import { checkedServiceSpec } from '../../agent/api/engine/routes/services.ts';
 import { readCommandLine, splitCommandLine } from '../../cli/command-line/io/command-line.ts';
 import { namedCommands } from '../../cli/command-line/lookup.ts';
 import { COMMANDS } from '../../cli/commands/all.ts';
-import { buildsOfCompose } from '../../cli/stack/compose-file.ts';
+import { buildsOfCompose } from '../../cli/stack/load/builds.ts';
 import {
   checkServiceSpec,
   completeServiceSpec,

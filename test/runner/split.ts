@@ -41,7 +41,7 @@ export const LONG = [
   'test/manager/raft/io/crash.test.ts',
   'test/manager/operations/backups/restic-debian-*.real.test.ts',
   'test/cli/backup/backup.test.ts',
-  'test/cli/stack-{command,releases}.test.ts',
+  'test/cli/stack/{commands,releases}.test.ts',
   'test/cli/engine/remote.real.test.ts',
   'test/agent/builder/solver/builder.real.test.ts',
   'test/agent/api/volumes/copy.real.test.ts',

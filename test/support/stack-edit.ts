@@ -1,6 +1,6 @@
 // Deploys and edits stacks as the dashboard does, without a browser.
 import type { Engine } from '../../cli/engine/io/engine.ts';
-import { contentVersion } from '../../cli/stack/io/content-version.ts';
+import { contentVersion } from '../../cli/stack/secrets/io/content-version.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { applyEdit } from '../../shared/project/edit/apply-edit.ts';
 import { generatedSource, readDeployed } from '../../shared/project/edit/deployed.ts';

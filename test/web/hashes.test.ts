@@ -1,5 +1,5 @@
 import test from 'ava';
-import { contentVersion } from '../../cli/stack/io/content-version.ts';
+import { contentVersion } from '../../cli/stack/secrets/io/content-version.ts';
 import { emptyDirectory } from '../../shared/shipped/archive.ts';
 import { pack, unpack } from '../../shared/shipped/io/package.ts';
 import { browserHashes } from '../../web/io/hashes.ts';

@@ -17,7 +17,7 @@ import { readLocations } from '../../../shared/project/resolve/volume-locations.
 import type { Engine } from '../../engine/io/engine.ts';
 import { OutageError } from '../../follow/io/follow.ts';
 import { clearProgress, progressLogger, showBytes, warn } from '../../output/io/output.ts';
-import { servicesIn } from '../../stack/stack-name.ts';
+import { servicesIn } from '../../project/stack-name.ts';
 import { InterruptedError } from '../../terminal/interrupted-error.ts';
 import { explainOldVersion, replaceContent } from '../../volume/io/replace.ts';
 import { pathAt } from '../../volume/io/volume-file.ts';

@@ -8,10 +8,10 @@ import { Engine } from '../../engine/io/engine.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { withEnvironmentContext } from '../../project/io/enter-environment.ts';
 import { argumentStack, findStack } from '../../project/io/project.ts';
+import { readEnvironments } from '../../project/io/read-project.ts';
 import type { ProjectFlags } from '../../project/project-flags.ts';
 import { membersOf, shortName } from '../../project/service-names.ts';
-import { readEnvironments } from '../../stack/io/compose-files.ts';
-import { releasesOf } from '../../stack/stack-history.ts';
+import { releasesOf } from '../../stack/history.ts';
 import type { ObjectKind } from '../placeholders.ts';
 
 export type NameQuery = Readonly<{

@@ -2,11 +2,11 @@ import { basename } from 'node:path';
 import { UsageError } from '../../command-line/arguments.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { warn } from '../../output/io/output.ts';
-import { checkStackOf, environmentOfFile } from '../../stack/environment.ts';
-import type { ProjectFiles } from '../../stack/io/compose-files.ts';
-import { defaultStack, servicesIn } from '../../stack/stack-name.ts';
+import { checkStackOf, environmentOfFile } from '../environment.ts';
 import type { ProjectFlags } from '../project-flags.ts';
+import { defaultStack, servicesIn } from '../stack-name.ts';
 import { namedStack } from './project.ts';
+import type { ProjectFiles } from './read-project.ts';
 
 /** Returns the stack to which a project is deployed. Throws if that stack belongs to another environment. */
 export async function deployedStack(

@@ -6,10 +6,10 @@ import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { oneArgument, UsageError } from '../../command-line/arguments.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { warn } from '../../output/io/output.ts';
-import { checkStackOf } from '../../stack/environment.ts';
-import { defaultStack, type ServicesOf, servicesIn } from '../../stack/stack-name.ts';
+import { checkStackOf } from '../environment.ts';
 import { type ProjectFlags, selectsStack } from '../project-flags.ts';
 import { memberNamed, membersOf, shortName } from '../service-names.ts';
+import { defaultStack, type ServicesOf, servicesIn } from '../stack-name.ts';
 import { projectNames } from './selected-project.ts';
 
 type Reader = Pick<Engine, 'get'>;

@@ -1,13 +1,13 @@
 // Reads the project that the flags of a command select.
 
+import type { ProjectFlags } from '../project-flags.ts';
 import {
   type ProjectFiles,
   type ProjectNames,
   type ProjectOptions,
   readProject,
   readProjectNames,
-} from '../../stack/io/compose-files.ts';
-import type { ProjectFlags } from '../project-flags.ts';
+} from './read-project.ts';
 
 export function projectFiles(
   flags: ProjectFlags,

@@ -8,8 +8,8 @@ import { originalName } from '../../../shared/project/resolve/file-version.ts';
 import { type Command, command } from '../../command-line/command.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { warn } from '../../output/io/output.ts';
-import { servicesIn } from '../../stack/stack-name.ts';
 import { PROJECT_FLAGS, type ProjectFlags, selectsStack } from '../project-flags.ts';
+import { servicesIn } from '../stack-name.ts';
 import { argumentStack, findStack, requireStack } from './project.ts';
 
 type Reader = Pick<Engine, 'get'>;

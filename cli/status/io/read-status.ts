@@ -7,8 +7,8 @@ import {
   readProblems,
   readServerLoss,
 } from '../../engine/io/problems.ts';
-import { readHttpsPort } from '../../stack/io/https-port.ts';
-import { readyAddress } from '../../stack/urls.ts';
+import { readHttpsPort } from '../../stack/report/io/https-port.ts';
+import { readyAddress } from '../../stack/report/urls.ts';
 import type { StatusFacts } from '../status.ts';
 
 type Reader = Pick<Engine, 'get'>;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { buildOptions } from '../../../cli/build/build-options.ts';
 import { contextTar } from '../../../cli/build/io/context-files.ts';
-import { buildsOfCompose } from '../../../cli/stack/compose-file.ts';
+import { buildsOfCompose } from '../../../cli/stack/load/builds.ts';
 import { parseIgnore } from '../../../shared/docker/dockerignore.ts';
 import { loadFiles } from '../../support/compose.ts';
 

@@ -12,7 +12,7 @@ import { withEnvironmentContext } from '../../../cli/project/io/enter-environmen
 import { findStack } from '../../../cli/project/io/project.ts';
 import { projectFiles } from '../../../cli/project/io/selected-project.ts';
 import type { ProjectFlags } from '../../../cli/project/project-flags.ts';
-import { formerStackFindings } from '../../../cli/stack/stack-name.ts';
+import { formerStackFindings } from '../../../cli/project/stack-name.ts';
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { ALL_COMPOSE } from '../../../shared/project/compose/meaning.ts';
 import { captureSource } from '../../../shared/project/edit/capture.ts';

@@ -282,7 +282,7 @@ export const NOT_RUN: Readonly<Record<string, readonly string[]>> = {
     'dns',
     'lost-server',
   ],
-  'The page shows a refusal, which test/cli/stack-plan.test.ts provokes': ['plan'],
+  'The page shows a refusal, which test/cli/stack/plan/plan.test.ts provokes': ['plan'],
   'The page needs a second cluster, and test/cli/project runs its commands': ['environments'],
   'The page drains nodes that the lanes use': ['availability-groups', 'local-volumes', 'nodes'],
   'The page changes the hosts or needs new ones': [

@@ -31,7 +31,7 @@ export type Mistake = Readonly<{
   trigger?: readonly string[];
   /** What `shoal status` reports in addition to the deployment. */
   status?: RegExp;
-  /** If true, reading the project finds the mistake, and test/cli/stack/mistakes.test.ts checks it without a cluster. */
+  /** If true, reading the project finds the mistake, and test/cli/project/mistakes.test.ts checks it without a cluster. */
   isLocal?: true;
 }>;
 

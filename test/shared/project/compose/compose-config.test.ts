@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { readProject } from '../../../../cli/stack/io/compose-files.ts';
+import { readProject } from '../../../../cli/project/io/read-project.ts';
 import { noteText } from '../../../../shared/project/compose/check.ts';
 import { readStack } from '../../../../shared/project/compose/stack.ts';
 import { loadFiles, stackOf } from '../../../support/compose.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { buildOptions } from '../../../../cli/build/build-options.ts';
-import { builtImages } from '../../../../cli/stack/compose-build.ts';
+import { builtImages } from '../../../../cli/stack/build/images.ts';
 import { ALL_COMPOSE } from '../../../../shared/project/compose/meaning.ts';
 import {
   staleImageNotes,

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { EngineError } from '../../../../cli/engine/io/engine.ts';
-import { chooseMeanings } from '../../../../cli/stack/stack-meanings.ts';
+import { chooseMeanings } from '../../../../cli/stack/load/meanings.ts';
 import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
 import { anonymousVolumeSource } from '../../../../shared/model/volume/derived-volumes.ts';
 import {

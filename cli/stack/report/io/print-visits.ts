@@ -1,0 +1,133 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { addressText } from '../../../../shared/dashboard/route-text.ts';
+import type { RouteJson, RoutesJson, VisitJson } from '../../../../shared/docker/api/routes.ts';
+import type { ServiceJson, TaskJson } from '../../../../shared/docker/api/swarm.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import { PORT_PROBE_LABEL } from '../../../../shared/labels/names.ts';
+import { printable } from '../../../../shared/text/text.ts';
+import type { Engine } from '../../../engine/io/engine.ts';
+import { ifUnsupported, readProblems } from '../../../engine/io/problems.ts';
+import { printLine } from '../../../output/io/output.ts';
+import { lastOutput } from '../../../service/io/service-logs.ts';
+import { type Address, serviceAddresses, type UrlBase } from '../urls.ts';
+import { addressLine, isVisitOf, visitedUrl } from '../visit-text.ts';
+import type { GivenAdvice } from './given-advice.ts';
+
+/** The clocks of the leader and of a task's node differ slightly. */
+const CLOCK_MARGIN_MS = 100;
+/** A server can log an error after it has sent the response. */
+const LOG_DELAY_MS = 500;
+
+/** Prints each address of a stack with the result of its visit. Returns the warnings about what the cluster has observed. */
+export async function printVisits(
+  engine: Engine,
+  services: readonly ServiceJson[],
+  base: UrlBase,
+  advice: GivenAdvice,
+): Promise<string[]> {
+  const warnings: string[] = [];
+  const failed = (action: string) => (error: unknown) => {
+    warnings.push(`cannot ${action}: ${messageOf(error)}`);
+    return undefined;
+  };
+  // The URLs of routes are unknown without the port of the proxies, but the routes exist.
+  const ids = new Set(
+    serviceAddresses(services, { ...base, httpsPort: 443 }).map((one) => one.serviceId),
+  );
+  const query = [...ids].map((id) => `probe=${id}`).join('&');
+  const [routes, problems] = await Promise.all([
+    ids.size > 0
+      ? engine
+          .get<RoutesJson>(`/routes?${query}`)
+          .catch(ifUnsupported)
+          .catch(failed('visit the stack'))
+      : undefined,
+    readProblems(engine).catch(failed('read the problems of the stack')),
+  ]);
+  const addresses = serviceAddresses(services, base);
+  for (const address of addresses) printLine(`  ${addressLine(address, routes)}`);
+  if (ids.size === 0) printLine('  No public address: no service has "ports" or "x-http"');
+
+  const faults = routes?.Visits?.filter((visit) => visit.Error !== undefined);
+  warnings.push(
+    ...(faults === undefined
+      ? probeWarnings(routes)
+      : await Promise.all(
+          faults.map((visit) => visitWarning(engine, visit, services, addresses, advice)),
+        )),
+  );
+  const unanswered = services.filter((service) => isUnanswered(service, routes));
+  const crashes = unanswered.map((service) =>
+    crashWarning(engine, service).catch(failed(`read the tasks of ${service.Spec.Name}`)),
+  );
+  for (const warning of await Promise.all(crashes)) if (warning) warnings.push(warning);
+  for (const { Kind, Object: subject, Cause } of problems?.Problems ?? [])
+    if (Kind === 'name-not-found' && services.some(({ ID }) => ID === subject.ID))
+      warnings.push(printable(`${subject.Name}: ${Cause}`));
+  return warnings;
+}
+
+async function visitWarning(
+  engine: Engine,
+  visit: VisitJson,
+  services: readonly ServiceJson[],
+  addresses: readonly Address[],
+  advice: GivenAdvice,
+): Promise<string> {
+  const { ServiceID, ServiceName, TaskID: id, Time } = visit;
+  const url = addresses.find((address) => isVisitOf(visit, address))?.url;
+  const subject = url ? visitedUrl(url, visit) : ServiceName;
+  // The visit of a port names a node's address as its host, because the site's own name is unknown.
+  const isRejectedHost = visit.Status === 400 && visit.PublishedPort !== undefined;
+  const summary = printable(
+    isRejectedHost
+      ? `${subject} does not work at that address: ${visit.Error}. It is unknown whether it works under a host name. If it does, set ${PORT_PROBE_LABEL}=false in "deploy.labels".`
+      : `${subject} does not work: ${visit.Error}.`,
+  );
+  // A correct site can reject that address at every deployment, so its log lines are standing advice.
+  if (isRejectedHost && !advice.isDue(`port ${visit.PublishedPort}`, visit.Error)) return summary;
+  const spec = services.find(({ ID }) => ID === ServiceID)?.Spec;
+  const hasTty = spec?.TaskTemplate.ContainerSpec?.TTY === true;
+  await sleep(LOG_DELAY_MS);
+  const output = await lastOutput(engine, { id, hasTty }, Date.parse(Time) - CLOCK_MARGIN_MS);
+  return output.length > 0
+    ? [summary, ...output].join('\n')
+    : `${summary} ${logAdvice(ServiceName)}`;
+}
+
+/** Reports whether an address of a service has sent no response, although the service should have a task. */
+function isUnanswered({ ID }: ServiceJson, routes: RoutesJson | undefined): boolean {
+  const isDown = (route: RouteJson) =>
+    route.ServiceID === ID && route.ReadyBackends === 0 && route.DesiredBackends > 0;
+  const isSilent = (visit: VisitJson) =>
+    visit.ServiceID === ID && visit.Status === undefined && visit.Error === undefined;
+  return routes !== undefined && (routes.Routes.some(isDown) || !!routes.Visits?.some(isSilent));
+}
+
+/** Describes a task that has failed after the release had accepted it, such as a server that listens before it loads its code. */
+async function crashWarning(
+  engine: Engine,
+  { ID, Spec, UpdatedAt }: ServiceJson,
+): Promise<string | undefined> {
+  const timeOf = (task: TaskJson) => Date.parse(task.Status.Timestamp ?? '');
+  const [task] = (await engine.get<TaskJson[]>('/tasks', { service: [ID] }))
+    .filter((one) => one.Status.State === 'failed' && timeOf(one) >= Date.parse(UpdatedAt ?? ''))
+    .sort((a, b) => timeOf(b) - timeOf(a));
+  if (task === undefined) return undefined;
+  const hasTty = task.Spec.ContainerSpec?.TTY === true;
+  const summary = `${Spec.Name} does not respond, and a task has failed: ${task.Status.Err}`;
+  return [printable(summary), ...(await lastOutput(engine, { id: task.ID, hasTty }))].join('\n');
+}
+
+/** Managers before version 0.6.0 report only the errors of their probes. */
+function probeWarnings(routes: RoutesJson | undefined): string[] {
+  return (routes?.Routes ?? []).flatMap((route) => {
+    const { ProbeError, ServiceName, Hosts } = route;
+    if (ProbeError === undefined || Hosts[0] === undefined) return [];
+    return `${addressText(Hosts[0], route)} does not work: ${ProbeError}. ${logAdvice(ServiceName)}`;
+  });
+}
+
+function logAdvice(service: string): string {
+  return `Read "shoal service logs --tail 50 ${service}".`;
+}

@@ -1,0 +1,76 @@
+// Shows the plan of a stack's rollback, and starts it.
+
+import type { CreatedReleaseJson } from '../../shared/docker/api/release.ts';
+import { refusedFindings } from '../../shared/project/plan/json-facts.ts';
+import { findingsJson } from '../../shared/project/plan/text.ts';
+import { previewRollback, type RollbackBody } from '../../shared/project/preview/io/rollback.ts';
+import { readPlan } from '../../shared/project/preview/read-plan.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';
+import { repeat } from '../follow/io/repeat.ts';
+import { printNote } from '../output/io/output.ts';
+import { planText, reviewPlan } from './ask/review.ts';
+import { differenceText } from './diff.ts';
+import { requireReleases } from './history.ts';
+import { startRollback } from './release/start.ts';
+import { STEP_LABELS } from './steps.ts';
+
+type Options = Readonly<{ yes: boolean; allowDestructive: boolean; isVerbose: boolean }>;
+
+/** Prints the plan of a rollback, and records the rollback unless it is refused or the user declines it. */
+export async function rollBackStack(
+  engine: Engine,
+  stack: string,
+  given: RollbackBody,
+  { yes, allowDestructive, isVerbose }: Options,
+): Promise<CreatedReleaseJson> {
+  const features = await requireReleases(engine, '"stack rollback"');
+  if (given.KeepData && !features.has('data-carries')) throw unsupportedFlag('--keep-data');
+  const body = {
+    ...given,
+    ...(features.has('release-plans') && { AllowDestructive: allowDestructive }),
+  };
+  const { release, change, refusals } = await repeat(() => previewRollback(engine, stack, body), {
+    signal: engine.signal,
+  });
+  const { findings, facts } = await readPlan(engine, change);
+  const review = { stack, findings, isBrief: !isVerbose };
+  if (refusals.length > 0) {
+    printNote(planText(engine, review));
+    throw new Error([...refusals, 'Nothing was changed.'].join('\n'));
+  }
+  const refused = refusedFindings(findings, facts, body.AllowEmptyVolumes ?? false);
+  const consent = { yes, 'allow-destructive': allowDestructive || refused.length === 0 };
+  const trial = async (allowsDowntime: boolean) => {
+    if (!features.has('data-carries')) return [unsupportedFlag('--keep-data').message];
+    const kept = { ...body, KeepData: true, ...(allowsDowntime && { AllowDowntime: true }) };
+    return (await previewRollback(engine, stack, kept)).refusals;
+  };
+  if (findings.length > 0) await reviewPlan(engine, review, consent, trial);
+  // The default target can change while the user reads the plan.
+  return startRollback(engine, stack, { ...body, To: release.RollbackTo ?? body.To });
+}
+
+/** Returns the output of `stack diff --release`, which shows what a rollback to that release would change. */
+export async function rollbackDifference(
+  engine: Engine,
+  stack: string,
+  to: number,
+): Promise<Readonly<{ json: object; text: string; notes: readonly string[] }>> {
+  const features = await requireReleases(engine, '--release');
+  const body = { To: to, ...(features.has('release-plans') && { AllowDestructive: false }) };
+  const { release, steps, difference, change } = await previewRollback(engine, stack, body);
+  const { findings } = await readPlan(engine, change);
+  const notes = release.Warnings;
+  const lines = [
+    planText(engine, { stack, findings }),
+    ...differenceText(difference),
+    ...steps.map(({ kind, name }) => `${STEP_LABELS[kind][0]} ${name}`),
+    '',
+  ];
+  return {
+    notes,
+    json: { steps, difference, notes, plan: findingsJson(findings) },
+    text: steps.length === 0 ? 'No changes.\n' : lines.join('\n'),
+  };
+}

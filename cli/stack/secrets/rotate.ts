@@ -1,0 +1,203 @@
+import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
+import type { FileJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import { routeSecrets, routesOf, withRouteSecrets } from '../../../shared/model/http/routes.ts';
+import { fileVersion, originalName } from '../../../shared/project/resolve/file-version.ts';
+import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { createOnce, repeat } from '../../follow/io/repeat.ts';
+import { printLine, warn } from '../../output/io/output.ts';
+import { updateService } from '../../service/io/change-service.ts';
+import { type WatchOptions, watchServices } from '../../service/io/service-watch.ts';
+import { replaceVolumeSecrets } from '../../volume/io/volume-update.ts';
+import { contentVersion } from './io/content-version.ts';
+import {
+  type FileKind,
+  matchingVersion,
+  obsoleteVersions,
+  ownLabels,
+  recordRotation,
+  removeUnused,
+} from './versions.ts';
+
+/** Maximum length of a secret or config name. A version suffix adds a dot and ten digits. */
+const MAX_NAME_LENGTH = 64;
+
+/**
+ * Rotates a secret or config. Creates a new version, updates the services to it one at a time, then the volumes and the
+ * backup schedule, and removes the unused versions. The original name then also refers to the new content, for future
+ * services. An interrupted rotation resumes when it is run again.
+ */
+export async function rotate(
+  engine: Engine,
+  kind: FileKind,
+  given: string,
+  data: Uint8Array,
+  options: Omit<WatchOptions, 'updated'>,
+): Promise<void> {
+  const objects = await engine.get<FileJson[]>(`/${kind}s`);
+  const known =
+    objects.find(({ Spec }) => Spec.Name === given) ??
+    objects.find((each) => originalName(each) === given);
+  if (known === undefined) {
+    throw new Error(`${kind} "${given}" not found: create it with "shoal ${kind} create"`);
+  }
+  if (known.Spec.Driver) {
+    throw new Error(
+      `cannot rotate secret ${given}, because its value comes from the driver ${known.Spec.Driver.Name}: change the value in the driver's store, then run "shoal service restart"`,
+    );
+  }
+  const name = originalName(known);
+  const template = known.Spec.Templating?.Name ?? '';
+  const wanted = { kind, name, labels: ownLabels(known), template, data, isRotation: true };
+  const version = await fileVersion(wanted, objects, contentVersion);
+  const services = await engine.get<ServiceJson[]>('/services');
+  const usedIds = (spec: ServiceSpecJson) => idsIn(spec, kind, objects);
+  const isUsed = ({ ID }: FileJson) => services.some(({ Spec }) => usedIds(Spec).includes(ID));
+  const found = await matchingVersion(engine, kind, version, name, isUsed);
+  const own = found?.Spec.Name ?? `${name}.${version.version}`;
+  if (own.length > MAX_NAME_LENGTH) {
+    throw new Error(
+      `cannot rotate ${kind} ${name}: the name with a version suffix would exceed ${MAX_NAME_LENGTH} characters`,
+    );
+  }
+  const create = (as: string) =>
+    createOnce(() => engine.post<{ ID: string }>(`/${kind}s/create`, version.body(as)));
+  if (found !== undefined) await recordRotation(engine, found, version.body(own));
+  let id = found?.ID;
+  if (id === undefined) {
+    printLine(`Creating ${kind} ${own}`);
+    const created = await create(own);
+    id = (created ?? (await engine.get<FileJson>(`/${kind}s/${encodeURIComponent(own)}`))).ID;
+  }
+  const earlier = obsoleteVersions(version, name, id);
+  const replaced = new Set(earlier.map(({ ID }) => ID));
+  const users = services.filter(({ Spec }) => usedIds(Spec).some((each) => replaced.has(each)));
+  for (const { ID, Spec } of users) {
+    options.signal.throwIfAborted();
+    printLine(`Updating service ${Spec.Name}`);
+    const target = { id, name: own };
+    const rotated = ({ Spec: spec }: ServiceJson) =>
+      withFile(
+        kind === 'secret' ? withRoutesUsing(spec, earlier, own) : spec,
+        kind,
+        replaced,
+        target,
+      );
+    await updateService(engine, ID, {
+      change: rotated,
+      isApplied: (current) => !usedIds(current.Spec).some((each) => replaced.has(each)),
+    });
+    const watch = { ...options, updated: new Set([Spec.Name]) };
+    await watchServices(
+      engine,
+      [Spec.Name],
+      watch,
+      (states) => states.get(Spec.Name)?.reached.healthy === true,
+    );
+  }
+  const updated = users.map(({ Spec }) => Spec.Name);
+  if (kind === 'secret' && earlier.length > 0) {
+    const volumes = await replaceVolumeSecrets(engine, replaced, own);
+    updated.push(...volumes.map((volume) => `volume ${volume}`));
+    if (await updateBackupSchedule(engine, earlier, own)) updated.push('the backup schedule');
+  }
+  const inUse = await removeUnused(engine, kind, earlier, name);
+  const isIdle = updated.length === 0 && !services.some(({ Spec }) => usedIds(Spec).includes(id));
+  if (isIdle && inUse.length > 0) {
+    throw new Error(
+      `cannot rotate ${kind} ${name}: ${inUse.join('; ')}. The new content is stored as ${own}`,
+    );
+  }
+  for (const why of inUse) {
+    warn(`cannot remove the previous version: ${why}`);
+  }
+  const left = await engine.get<FileJson[]>(`/${kind}s`);
+  if (!left.some(({ Spec }) => Spec.Name === name)) {
+    await create(name);
+  }
+  if (isIdle) {
+    // No service uses the rotated secret or config, so keep only the copy that has no version suffix. Managers that
+    // select configs by label would otherwise load the same content twice.
+    const spare = left.filter(({ ID, Spec }) => ID === id && Spec.Name !== name);
+    await removeUnused(engine, kind, spare);
+  }
+  printLine(
+    updated.length === 0
+      ? `No service was using a previous version of ${kind} ${name}`
+      : `${kind} ${name} is now ${own} in ${updated.join(', ')}`,
+  );
+}
+
+/** Replaces the earlier versions of a secret in the backup schedule. Returns false if the schedule uses none. */
+async function updateBackupSchedule(
+  engine: Engine,
+  earlier: readonly FileJson[],
+  name: string,
+): Promise<boolean> {
+  const path = '/cluster/backup-schedule';
+  const schedule = await engine.get<Readonly<Record<string, unknown>>>(path).catch((error) => {
+    // Docker has no schedule, and not every user can read it. The managers keep a secret that the schedule uses.
+    if (error instanceof EngineError && [403, 404].includes(error.status)) return undefined;
+    throw error;
+  });
+  if (!schedule?.Target) return false;
+  const fields = ['PassphraseSecret', 'CredentialsSecret', 'CASecret'].filter((field) =>
+    earlier.some(({ Spec }) => Spec.Name === schedule[field]),
+  );
+  if (fields.length === 0) return false;
+  printLine('Updating the backup schedule');
+  const changes = Object.fromEntries(fields.map((field) => [field, name]));
+  await repeat(() => engine.post(path, { ...schedule, ...changes }));
+  if (fields.includes('PassphraseSecret')) {
+    warn(
+      'the existing backups open only with the previous passphrase, which the cluster no longer stores. Keep it until they have expired, and run "shoal backup now" to get a backup with the new one',
+    );
+  }
+  return true;
+}
+
+/** Returns the IDs of the secrets or configs that a service mounts, or that its HTTP routes use. */
+export function idsIn(
+  { Labels, TaskTemplate }: ServiceSpecJson,
+  kind: FileKind,
+  objects: readonly FileJson[],
+): readonly string[] {
+  const { Secrets, Configs } = TaskTemplate.ContainerSpec ?? {};
+  const references = kind === 'secret' ? Secrets : Configs;
+  const ofRoutes = kind === 'secret' ? routeSecrets(routesOf(Labels ?? {})) : [];
+  return [
+    ...(references ?? []).map((each) => each.SecretID ?? each.ConfigID ?? ''),
+    ...ofRoutes.flatMap((name) => objects.find(({ Spec }) => Spec.Name === name)?.ID ?? []),
+  ];
+}
+
+/** Returns a spec whose HTTP routes use the secret `name` instead of the replaced ones. */
+function withRoutesUsing(
+  spec: ServiceSpecJson,
+  replaced: readonly FileJson[],
+  name: string,
+): ServiceSpecJson {
+  const rename = (secret: string) =>
+    replaced.some(({ Spec }) => Spec.Name === secret) ? name : secret;
+  return { ...spec, Labels: withRouteSecrets(spec.Labels ?? {}, rename) };
+}
+
+/**
+ * Returns a spec that refers to the new version instead of the replaced ones. The file path in the tasks is unchanged.
+ */
+function withFile(
+  spec: ServiceSpecJson,
+  kind: FileKind,
+  replaced: ReadonlySet<string>,
+  { id, name }: Readonly<{ id: string; name: string }>,
+): ServiceSpecJson {
+  const { ContainerSpec } = spec.TaskTemplate;
+  const [field, next] =
+    kind === 'secret'
+      ? (['Secrets', { SecretID: id, SecretName: name }] as const)
+      : (['Configs', { ConfigID: id, ConfigName: name }] as const);
+  const references = ContainerSpec?.[field]?.map((each) =>
+    replaced.has(each.SecretID ?? each.ConfigID ?? '') ? { ...each, ...next } : each,
+  );
+  const container = { ...ContainerSpec, ...(references && { [field]: references }) };
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: container } };
+}

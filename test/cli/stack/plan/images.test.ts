@@ -1,0 +1,105 @@
+// Tests which images and replica counts a deployment leaves alone, with the real control plane.
+
+import { execFile } from 'node:child_process';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import test from 'ava';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { CLI } from '../../../support/cli.ts';
+import { type Docker, EngineHost } from '../../../support/engine-host.ts';
+
+let host: EngineHost;
+/** The digit that fills the digest of every tag. The registry refuses all requests if it is undefined. */
+let build: string | undefined;
+const digestOf = (digit: string) => `sha256:${digit.repeat(64)}`;
+
+test.before(async () => {
+  host = await EngineHost.start();
+  const current = () => {
+    if (build === undefined) throw new ShoalError('unavailable', 'toomanyrequests');
+    return digestOf(build);
+  };
+  host.images.resolve = async () => ({
+    digest: current(),
+    mediaType: '',
+    sizeBytes: 1,
+    platforms: [],
+  });
+  host.images.declaredVolumes = async (name) =>
+    current() && name.startsWith('postgres') ? ['/data'] : [];
+});
+test.after.always(() => host?.close());
+
+function shoal(...args: string[]): Promise<Docker> {
+  const env = {
+    ...process.env,
+    DOCKER_HOST: `unix://${host.socketPath}`,
+    DOCKER_CONFIG: host.folder,
+  };
+  return new Promise((resolve) => {
+    execFile(process.execPath, [CLI, ...args], { cwd: host.folder, env }, (error, stdout, stderr) =>
+      resolve({ code: Number(error?.code ?? 0), stdout, stderr }),
+    );
+  });
+}
+
+async function deploy(stack: string, services: Record<string, object>, ...flags: string[]) {
+  const settings = { deploy: { update_config: { monitor: '1ms' } } };
+  const all = Object.entries(services).map(([key, service]) => [key, { ...settings, ...service }]);
+  const file = { services: Object.fromEntries(all), volumes: { rows: {} } };
+  await writeFile(join(host.folder, 'compose.yaml'), JSON.stringify(file));
+  return shoal('stack', 'deploy', ...flags, stack);
+}
+
+const specOf = (name: string) => host.store.byName('service', name)?.spec;
+const digestsOf = (...names: string[]) =>
+  names.map((name) => specOf(name)?.task?.container?.image.split('@')[1]);
+
+test.serial('an edit keeps the image of a database and the live number of replicas', async (t) => {
+  const [db, web] = [{ image: 'mysql', volumes: ['rows:/data'] }, { image: 'acme/site' }];
+  build = 'a';
+  await deploy('shop', { db, web, old: web });
+  await shoal('service', 'scale', 'shop_web=3');
+  build = 'b';
+  const { stderr } = await deploy('shop', { db, web });
+  t.deepEqual(digestsOf('shop_db', 'shop_web'), ['a', 'b'].map(digestOf));
+  t.like(specOf('shop_web')?.mode, { value: { replicas: 3 } });
+  t.regex(
+    stderr,
+    /^shop_db keeps its image, although a newer mysql:latest exists.*--pull always$/m,
+  );
+  t.regex(stderr, /^Keep shop_old, which is no longer in the Compose files/m);
+
+  t.like(await deploy('shop', { db, web }, '--resolve-image', 'always'), { code: 0 });
+  t.deepEqual(digestsOf('shop_db'), [digestOf('b')]);
+  t.like(await deploy('shop', { db, web }, '--pull', 'sometimes'), { code: 2 });
+});
+
+test.serial('the time of a pull is recorded without an update of its own', async (t) => {
+  const web = { image: 'acme/site', pull_policy: 'daily' };
+  build = 'a';
+  await deploy('daily', { web });
+  const created = specOf('daily_web');
+  build = 'b';
+  t.regex((await deploy('daily', { web })).stderr, /daily_web keeps its image.*the pull policy/);
+  t.deepEqual(specOf('daily_web'), created);
+  await deploy('daily', { web: { ...web, pull_policy: 'every_0s' } });
+  t.deepEqual(digestsOf('daily_web'), [digestOf('b')]);
+  const pulledAt = (spec = specOf('daily_web')) => spec?.labels['stack.image-pulled-at'] ?? '';
+  t.true(pulledAt() > pulledAt(created));
+});
+
+test.serial(
+  'the volume of an image that could not be read is added only with consent',
+  async (t) => {
+    const db = { image: 'postgres:17' };
+    build = undefined;
+    t.regex((await deploy('limited', { db })).stderr, /limited_db: cannot read its image/);
+    const created = specOf('limited_db');
+    build = 'a';
+    const refused = await deploy('limited', { db });
+    t.is(refused.code, 1);
+    t.regex(refused.stderr, /^Destructive: limited_db loses its data at \/data/m);
+    t.deepEqual(specOf('limited_db'), created);
+  },
+);

@@ -1,0 +1,257 @@
+// Tests the plan of `shoal stack deploy` and `shoal stack diff`, with the real control plane.
+
+import { execFile } from 'node:child_process';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import test from 'ava';
+import { CLI } from '../../../support/cli.ts';
+import { type Docker, EngineHost } from '../../../support/engine-host.ts';
+
+let host: EngineHost;
+test.before(async () => {
+  host = await EngineHost.start();
+});
+test.after.always(() => host?.close());
+
+const FAST = 'deploy: {update_config: {monitor: 1ms}}';
+const OPTIONS = ['--resolve-image', 'never'];
+
+type Answer = string | (() => Promise<string>);
+
+async function project(stack: string) {
+  const cwd = await mkdtemp(join(host.folder, 'project-'));
+  const env = {
+    ...process.env,
+    CI: '',
+    DOCKER_HOST: `unix://${host.socketPath}`,
+    DOCKER_CONFIG: cwd,
+  };
+  /** Types `answer` if the program asks. */
+  const run = (program: string, args: readonly string[], answer: Answer = '') =>
+    new Promise<Docker>((resolve) => {
+      const child = execFile(program, args, { cwd, env }, (error, stdout, stderr) =>
+        resolve({ code: Number(error?.code ?? 0), stdout, stderr }),
+      );
+      child.stdout?.on(
+        'data',
+        async (text) =>
+          String(text).includes('[y/N]') &&
+          child.stdin?.write(`${typeof answer === 'string' ? answer : await answer()}\n`),
+      );
+    });
+  const shoal = (...args: string[]) => run(process.execPath, [CLI, ...args]);
+  const line = [process.execPath, CLI, 'stack', 'deploy', '-d', ...OPTIONS, stack].join(' ');
+  return {
+    cwd,
+    shoal,
+    write: (name: string, text: string) => writeFile(join(cwd, name), text),
+    deploy: (...args: string[]) => shoal('stack', 'deploy', ...OPTIONS, ...args, stack),
+    diff: (...args: string[]) => shoal('stack', 'diff', ...OPTIONS, ...args, stack),
+    /** `DEPLOY` in the shell command stands for a deployment. */
+    onTerminal: (command: string, answer?: Answer) =>
+      run('script', ['-qec', command.replace('DEPLOY', line), '/dev/null'], answer),
+  };
+}
+
+const containerOf = (name: string) => host.store.byName('service', name)?.spec?.task?.container;
+const objects = () =>
+  (['service', 'secret', 'network', 'release'] as const).map((table) =>
+    [...host.store.all(table)].map((one) => ('spec' in one ? one.spec : one.id)),
+  );
+
+test.serial(
+  'a destructive deployment is refused before its builds, and changes nothing',
+  async (t) => {
+    const { cwd, write, deploy, diff } = await project('shop');
+    // The nodes are not asked for a volume with options, so it counts as written.
+    const file = (volume: string, more = '') => `services:
+  db: {image: db, volumes: ["${volume}:/data"], ${FAST}}
+  ${more}
+volumes: {${volume}: {driver_opts: {type: nfs, o: addr=10.0.0.1, device: ":/${volume}"}}}
+networks: {other: {}}`;
+    await write('compose.yaml', file('old'));
+    await deploy();
+    const before = objects();
+    await write('compose.yaml', file('new', 'web: {image: web, networks: [other]}'));
+    const refused = await deploy('--yes');
+    t.like(refused, { code: 1, stdout: '' });
+    t.regex(
+      refused.stderr,
+      /^Plan for stack shop on cluster \S+, from compose.yaml\nDestructive: shop_db .*shop_old\n/m,
+    );
+    t.regex(
+      refused.stderr,
+      /mount volume shop_old there again.*driver.*\n.*--allow-destructive.*\nNothing was changed/,
+    );
+    const preview = await diff('--format', 'json');
+    t.is(preview.code, 1);
+    t.like(JSON.parse(preview.stdout).plan[0], { class: 'destructive', code: 'data-replaced' });
+    t.like(await diff('--allow-destructive'), { code: 0 });
+
+    // This build would fail, because it has no Dockerfile.
+    await mkdir(join(cwd, 'empty'));
+    await write('compose.yaml', file('new', 'web: {build: empty}'));
+    t.regex((await deploy()).stderr, /^Destructive: /m);
+    t.deepEqual(objects(), before);
+
+    await write('compose.yaml', file('new'));
+    t.like(await deploy('--allow-destructive'), { code: 0 });
+    t.is(containerOf('shop_db')?.mounts[0]?.source, 'shop_new');
+  },
+);
+
+test.serial(
+  'one refusal names --prune for a port of a former service, and the lost data',
+  async (t) => {
+    const { write, deploy } = await project('moved');
+    const file = (web: string, volume: string) => `services:
+  db: {image: db, volumes: ["${volume}:/data"], ${FAST}}
+  ${web}: {image: web, ports: ["18080:80"], ${FAST}}
+volumes: {${volume}: {driver_opts: {type: nfs, o: addr=10.0.0.1, device: ":/moved-${volume}"}}}`;
+    await write('compose.yaml', file('web', 'old'));
+    await deploy();
+    await write('compose.yaml', file('site', 'new'));
+    t.regex(
+      (await deploy()).stderr,
+      /no longer have moved_web\. .* --prune\n.*--allow-destructive/s,
+    );
+    t.like(await deploy('--prune', '--allow-destructive'), { code: 0 });
+  },
+);
+
+test.serial('a refusal that suggests --prune also has the refusals with that flag', async (t) => {
+  const { write, deploy } = await project('staged');
+  const file = (web: string, volume: string) => `services:
+  ${web}: {image: web, ports: ["18081:80"], volumes: ["${volume}:/data"], ${FAST}}
+volumes: {${volume}: {driver_opts: {type: nfs, o: addr=10.0.0.1, device: ":/staged-${volume}"}}}`;
+  await write('compose.yaml', file('web', 'old'));
+  await deploy();
+  await write('compose.yaml', file('site', 'new'));
+  t.regex((await deploy('--keep-data')).stderr, /add --prune\nWith --prune: .*staged_site/);
+});
+
+test.serial('a rotated secret does not return, also after a later version', async (t) => {
+  const { write, deploy, shoal } = await project('keys');
+  const file = (secret: string) =>
+    `services: {web: {image: web, secrets: [key], ${FAST}}}\nsecrets: {key: ${secret}}`;
+  await write('compose.yaml', file('{file: key}'));
+  await write('key', 'leaked');
+  await deploy();
+  await write('fresh', 'fresh');
+  t.like(await shoal('secret', 'rotate', 'keys_key', 'fresh'), { code: 0 });
+  const before = objects();
+  t.regex(
+    (await deploy()).stderr,
+    /^Destructive: keys_web .* secret keys_key .*\n(.*\n)*To keep the new value/m,
+  );
+  t.deepEqual(objects(), before);
+  for (const [value, code] of [
+    ['fresh', 0],
+    ['newer', 0],
+    ['leaked', 1],
+  ] as const) {
+    await write('key', value);
+    t.like(await deploy(), { code }, value);
+  }
+  t.like(await deploy('--allow-destructive'), { code: 0 });
+  t.like(await deploy(), { code: 0 });
+});
+
+test.serial('a script gets the warnings and the files, and no other exit code', async (t) => {
+  const { cwd, write, deploy, diff } = await project('site');
+  await write('compose.yaml', `services: {web: {image: web, environment: {KEY: "$KEY"}, ${FAST}}}`);
+  await write('.env', 'KEY=hunter2');
+  await deploy();
+  await host.docker(['service', 'update', '-d', '--env-add', 'KEY=hunter3', 'site_web']);
+  await write('.env.staging', 'KEY=hunter4');
+  const { code, stdout } = await diff('--env-file', '.env.staging');
+  t.is(code, 0);
+  t.regex(
+    stdout,
+    /^Plan .* compose.yaml, .env.staging\nWarning: .* from .env.staging, but .* used .env\./,
+  );
+  t.regex(stdout, /^Warning: this overwrites a change of site_web .*: variable KEY$/m);
+  t.notRegex(stdout, /hunter/);
+
+  await rm(join(cwd, '.env'));
+  await write('compose.override.yaml', 'services: {web: {ports: ["5432:5432"]}}');
+  const deployed = await deploy();
+  t.is(deployed.code, 0);
+  for (const line of [
+    /from compose.yaml, compose.override.yaml$/m,
+    /^Warning: .* 5432:5432/m,
+    /^Warning: .* KEY .* empty$/m,
+  ])
+    t.regex(deployed.stderr, line);
+});
+
+test.serial(
+  'a terminal outside CI asks about warnings, also if the input is the file',
+  async (t) => {
+    const { write, onTerminal } = await project('asked');
+    const publish = (port: number) =>
+      write('compose.yaml', `services: {web: {image: web, ports: ["${port}:5432"], ${FAST}}}`);
+    await publish(8001);
+    const before = objects();
+    t.like(await onTerminal('DEPLOY', 'n'), { code: 1 });
+    t.deepEqual(objects(), before);
+    for (const [port, command, asks] of [
+      [8001, 'DEPLOY', true],
+      [8001, 'DEPLOY', false],
+      [8002, 'cat compose.yaml | DEPLOY -c -', true],
+      [8003, 'DEPLOY --yes', false],
+      [8004, 'CI=true DEPLOY', false],
+    ] as const) {
+      await publish(port);
+      const { code, stdout } = await onTerminal(command, 'y');
+      const published = host.store.byName('service', 'asked_web')?.spec?.endpoint?.ports[0];
+      t.deepEqual(
+        [code, stdout.includes('[y/N]'), published?.publishedPort],
+        [0, asks, port],
+        stdout,
+      );
+    }
+  },
+);
+
+test.serial('a plan is not applied if the stack changes before the answer', async (t) => {
+  const { write, deploy, onTerminal } = await project('late');
+  await write('compose.yaml', `services: {web: {image: web, ${FAST}}}`);
+  await deploy();
+  await write('compose.yaml', `services: {web: {image: web, ports: ["8005:5432"], ${FAST}}}`);
+  const after =
+    (...flags: string[]) =>
+    async () => {
+      await host.docker(['service', 'update', '-d', ...flags, 'late_web']);
+      return 'y';
+    };
+  const ports = () => host.store.byName('service', 'late_web')?.spec?.endpoint?.ports.length ?? 0;
+  const refused = await onTerminal('DEPLOY', after('--env-add', 'A=1'));
+  t.deepEqual([refused.code, ports()], [1, 0]);
+  t.regex(refused.stdout, /the plan is outdated, because late_web changed/);
+  const restarted = await onTerminal('DEPLOY', after('--force'));
+  t.deepEqual([restarted.code, ports()], [0, 1], restarted.stdout);
+});
+
+test.serial('a diff hides the values of variables in commands and health checks', async (t) => {
+  const { write, deploy, diff } = await project('hidden');
+  await write(
+    'compose.yaml',
+    `services:
+  cache:
+    image: db
+    command: serve --requirepass $PASS --token=$TOKEN --workers $COUNT
+    environment: {TOKEN: $TOKEN}
+    healthcheck: {test: "cli -a $PASS ping", disable: false}
+    ${FAST}`,
+  );
+  await write('.env', 'PASS=hunter2\nTOKEN=hunter-token\nCOUNT=2');
+  await deploy('--detach');
+  await write('.env', 'PASS=hunter3\nTOKEN=hunter-token\nCOUNT=3');
+  const { stdout } = await diff();
+  t.regex(stdout, /^- +test: cli -a \(old value of PASS\) ping\n\+ .*\(new value of PASS\)/m);
+  t.regex(stdout, /--token=\(value of TOKEN\)\n.*\n- +- "2"\n\+ +- "3"/);
+  await write('.env', '');
+  const outputs = [stdout, (await diff()).stdout, (await diff('--format', 'json')).stdout];
+  t.notRegex(outputs.join(), /hunter/);
+});
