@@ -11,8 +11,6 @@ export const NIGHTLY = [
   'test/e2e/chaos.test.ts',
   // test/deploy, and upgrade-plan.test.ts, which installs a package.
   'test/e2e/package.test.ts',
-  // The stories about DNS, clones and snapshots in test/sim, test/manager/integrations/dns and test/cli/provision.
-  'test/e2e/{dns,lost-server}.test.ts',
   // test/agent/containers/runtime/versions.real.test.ts.
   'test/e2e/containerd.test.ts',
   // autoscale.test.ts, relay.test.ts and test/manager/autoscaler.
@@ -64,6 +62,7 @@ export const SLOWEST = [
   'test/e2e/recovery.test.ts',
   'test/e2e/upgrade.test.ts',
   'test/e2e/restore.test.ts',
+  'test/e2e/lost-server.test.ts',
   'test/e2e/tutorial.test.ts',
   'test/e2e/backups.test.ts',
   'test/e2e/image-sharing.test.ts',
