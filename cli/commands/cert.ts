@@ -6,10 +6,10 @@ import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { type Call, command, type Flags, type Group } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { requireSettings } from '../engine/known-settings.ts';
+import { bytesIn } from '../files/io/input-file.ts';
 import { follow } from '../follow/io/follow.ts';
 import { repeat } from '../follow/io/repeat.ts';
 import { printLine, printList, printOutput } from '../output/io/output.ts';
-import { bytesIn } from '../project/io/read-project.ts';
 
 const ACME_PATH = '/cluster/ingress/acme';
 const CERTIFICATES_PATH = '/cluster/ingress/certificates';

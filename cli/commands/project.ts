@@ -1,4 +1,5 @@
 // The short forms of stack and service commands, for the project in the working directory.
+
 import { requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';

@@ -3,43 +3,23 @@ import { parseDuration } from '../../shared/docker/duration.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { completions } from '../../shared/model/jobs/completions.ts';
 import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
-import { findingsJson } from '../../shared/project/plan/text.ts';
 import { removeStack } from '../../shared/project/steps/apply.ts';
 import { MAX_EXPIRY_MS, noteOf } from '../../shared/project/steps/release-limits.ts';
 import { BUILD_ON_FLAG, parseBuildPlace } from '../build/build-options.ts';
-import { withBuildLog } from '../build/io/build-log.ts';
-import { serviceBuilder } from '../build/io/service-builder.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
-import {
-  type Call,
-  command,
-  type Flags,
-  type Group,
-  type Values,
-} from '../command-line/command.ts';
+import { type Call, command, type Flags, type Group } from '../command-line/command.ts';
 import { parseTimeoutMs, TIMEOUT_FLAG } from '../command-line/timeout-flag.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { interruptible, RESUMABLE } from '../follow/io/interruptible.ts';
-import { registryLogins } from '../image/io/registry-logins.ts';
-import { printHint, printLine, printList, printOutput, warn } from '../output/io/output.ts';
+import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
 import { announceRemoval } from '../output/io/removal.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
-import { deployedStack } from '../project/io/deployed-stack.ts';
 import { argumentStack } from '../project/io/project.ts';
-import type { ProjectFiles } from '../project/io/read-project.ts';
-import { projectFiles } from '../project/io/selected-project.ts';
 import { withProjectStack, withSelectedStack } from '../project/io/short-names.ts';
-import { PROJECT_FLAGS } from '../project/project-flags.ts';
 import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
-import { destructiveRefusal, PLAN_FLAGS, planText } from '../stack/ask/review.ts';
-import { buildRefusals, builtImages } from '../stack/build/images.ts';
-import {
-  checkChange,
-  copyTrial,
-  deploy as deployChange,
-  refuseBeforeBuild,
-} from '../stack/deploy.ts';
-import { changeText } from '../stack/diff.ts';
+import { PLAN_FLAGS } from '../stack/ask/review.ts';
+import { deploy } from '../stack/deploy.ts';
+import { printDifference } from '../stack/diff.ts';
 import {
   cancelRelease,
   cancelText,
@@ -48,71 +28,12 @@ import {
   releasesOf,
   requireReleases,
 } from '../stack/history.ts';
-import { type ChangeOptions, type StackChange, stackChange } from '../stack/plan/change.ts';
-import { parseImageRules } from '../stack/plan/images.ts';
-import { followRelease } from '../stack/release/follow.ts';
-import { printRelease } from '../stack/report/report.ts';
+import { LOAD_FLAGS } from '../stack/load/flags.ts';
+import type { NameCheck } from '../stack/load/load.ts';
 import { reportingOf, VERBOSE_FLAG } from '../stack/report/reporting.ts';
 import { rollBackStack, rollbackDifference } from '../stack/rollback.ts';
-import { traefikRoutes } from '../stack/traefik-routes.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
-import { traefikText } from '../traefik/text.ts';
 import { DETACH } from './service.ts';
-
-const FILES = {
-  ...PROJECT_FLAGS,
-  'compose-file': {
-    short: 'c',
-    value: 'FILE',
-    many: true,
-    about:
-      'Path of a Compose file, or "-" for standard input. Later files override earlier ones (default: compose.yaml)',
-  },
-  profile: { value: 'NAME', many: true, about: 'Enable a Compose profile' },
-  prune: { about: 'Remove services that are no longer in the Compose files' },
-  'accept-changes': {
-    about: 'Give existing services the Compose meaning of their keys, as listed by "stack diff"',
-  },
-  'with-registry-auth': {
-    about: 'Send the registry credentials from "shoal login" or "docker login" to the nodes',
-  },
-  pull: {
-    value: 'WHEN',
-    about:
-      'Pull the images of tags that have moved: always, missing, never or policy (default: policy)',
-  },
-  'resolve-image': {
-    value: 'WHEN',
-    about:
-      'Query the registry to resolve image digests: always (as "--pull always"), changed or never',
-  },
-} as const satisfies Flags;
-
-/** Throws if a project must not be deployed under a name. */
-type NameCheck = (project: ProjectFiles, stack: string) => Promise<void>;
-
-async function changeOf(
-  engine: Engine,
-  flags: Values<typeof FILES>,
-  rest: readonly string[],
-  {
-    checkName,
-    ...building
-  }: Pick<ChangeOptions, 'build' | 'beforeBuild' | 'hidesVariables'> &
-    Readonly<{ checkName?: NameCheck | undefined }> = {},
-): Promise<StackChange> {
-  if (flags['with-registry-auth']) engine.useLogins(await registryLogins());
-  const project = await projectFiles(flags, flags.profile);
-  const stack = await deployedStack(engine, project, flags, rest);
-  await checkName?.(project, stack);
-  return stackChange(engine, project, {
-    stack,
-    imageRules: parseImageRules(flags.pull, flags['resolve-image'], Date.now()),
-    prune: flags.prune ?? false,
-    acceptChanges: flags['accept-changes'] ?? false,
-    ...building,
-  });
-}
 
 const NOTE = {
   note: { value: 'TEXT', about: 'Record a note with the release, such as the commit' },
@@ -153,7 +74,7 @@ function parseRelease(flag: string, text: string): number {
 }
 
 export const DEPLOY_FLAGS = {
-  ...FILES,
+  ...LOAD_FLAGS,
   ...BUILD_ON_FLAG,
   ...PLAN_FLAGS,
   ...RELEASE_FLAGS,
@@ -170,9 +91,9 @@ export async function deployStack(
   { engine, flags, rest }: Call<typeof DEPLOY_FLAGS>,
   checkName?: NameCheck,
 ): Promise<void> {
-  const reporting = reportingOf(flags);
+  let outcome = 'no service was changed';
   const options = {
-    reporting,
+    reporting: reportingOf(flags),
     detach: flags.detach ?? false,
     withinMs: parseTimeoutMs(flags.timeout),
     timeoutMs: releaseTimeoutMs(flags.timeout),
@@ -182,33 +103,17 @@ export async function deployStack(
     note: flags.note && noteOf(flags.note),
     expiresInMs: parseExpiryMs(flags.expires),
     consent: flags,
+    buildPlace: parseBuildPlace(flags['build-on']),
+    onSteps: () => {
+      outcome = RESUMABLE;
+    },
   };
-  let outcome = 'no service was changed';
-  const run = async (signal: AbortSignal) => {
-    const place = parseBuildPlace(flags['build-on']);
-    const builder = serviceBuilder(engine, place, { isDisposable: true });
-    const change = await changeOf(engine, flags, rest, {
-      build: (all) =>
-        builtImages(builder, all, place, (names, run) =>
-          withBuildLog(names, run, { signal, isVerbose: reporting.isVerbose }),
-        ),
-      ...(!flags['allow-destructive'] && {
-        beforeBuild: (preview) => refuseBeforeBuild(engine, preview, options),
-      }),
-      checkName,
-    });
-    reporting.advice.load(change.live);
-    for (const note of change.notes) {
-      const topic = change.standingNotes.get(note);
-      if (topic === undefined || reporting.advice.isDue(topic)) warn(note);
-    }
-    outcome = RESUMABLE;
-    await deployChange(engine, change, { ...options, signal });
-  };
+  const run = (signal: AbortSignal) =>
+    deploy(engine, { flags, rest, checkName }, { ...options, signal });
   await interruptible(engine, run, () => outcome);
 }
 
-const deploy = command({
+const deployCommand = command({
   name: 'deploy',
   about: 'Deploy a new stack or update an existing stack from Compose files',
   takes: '[STACK]',
@@ -229,7 +134,7 @@ const diff = command({
     'Show what "stack deploy" would change, without applying it. Exits with 1 if the deployment would be rejected',
   takes: '[STACK]',
   flags: {
-    ...FILES,
+    ...LOAD_FLAGS,
     ...BUILD_ON_FLAG,
     'allow-destructive': { about: 'Do not count a destructive change as a reason for rejection' },
     release: {
@@ -240,7 +145,7 @@ const diff = command({
   examples: ['shoal stack diff -c compose.yaml shop', 'shoal stack diff --release 4 shop'],
   async run({ engine, flags, rest }) {
     if (flags.release !== undefined) {
-      const other = (Object.keys(FILES) as (keyof typeof FILES)[]).find(
+      const other = (Object.keys(LOAD_FLAGS) as (keyof typeof LOAD_FLAGS)[]).find(
         (name) => flags[name] && !['environment', 'stack', 'project-directory'].includes(name),
       );
       if (other) throw new UsageError(`--release cannot be combined with --${other}`);
@@ -252,43 +157,8 @@ const diff = command({
       return;
     }
     const place = parseBuildPlace(flags['build-on']);
-    const change = await changeOf(engine, flags, rest, { hidesVariables: true });
-    for (const note of change.notes) warn(note);
-    const { findings, ...checked } = await checkChange(engine, change, { consent: flags });
-    const destructive = flags['allow-destructive']
-      ? undefined
-      : await destructiveRefusal(findings, copyTrial(engine, change, { consent: flags }));
-    const refusals = [
-      ...(await buildRefusals(change.builds, place)),
-      ...checked.refusals,
-      ...(destructive === undefined ? [] : [destructive]),
-    ];
-    for (const warning of checked.warnings) warn(warning);
-    for (const refusal of refusals) warn(`the deployment would fail: ${refusal}`);
-    const steps = [
-      ...change.conversions.map(({ Volume }) => ({ kind: 'convert-volume', name: Volume })),
-      ...change.steps.map(({ kind, name }) => ({ kind, name })),
-    ];
-    const traefik = await traefikRoutes(engine, change.specs);
-    const { stack, plan } = change;
-    const json = {
-      files: plan.files,
-      plan: findingsJson(findings),
-      steps,
-      difference: change.difference,
-      notes: [...change.notes, ...checked.warnings],
-      others: change.others,
-      storage: change.storage.summary.map(({ text, volume }) => ({ text, volume })),
-      held: change.held,
-      refusals,
-      traefik,
-    };
-    const review = planText(engine, { stack, files: plan.files, findings });
-    // Scripts compare the whole output with "No changes.".
-    if (findings.length === 0 && flags.format !== 'json') printHint(review.trimEnd());
-    const heading = findings.length === 0 ? '' : `${review}\n`;
-    printOutput(flags, { json, text: heading + changeText(change) + traefikText(traefik) });
-    if (refusals.length > 0) process.exitCode = 1;
+    const isAccepted = await printDifference(engine, { flags, rest }, place);
+    if (!isAccepted) process.exitCode = 1;
   },
 });
 
@@ -339,26 +209,14 @@ export const rollback = command({
       AllowEmptyVolumes: flags['allow-empty-volumes'],
       AllowSharedVolumes: flags['allow-shared-volumes'],
     };
-    const reporting = reportingOf(flags);
     const options = {
-      isVerbose: reporting.isVerbose,
-      yes: flags.yes ?? false,
-      allowDestructive: flags['allow-destructive'] ?? false,
+      consent: flags,
+      detach: flags.detach ?? false,
+      reporting: reportingOf(flags),
     };
-    await interruptible(engine, async (signal) => {
-      const { Release } = await rollBackStack(engine, stack, body, options);
-      if (Release === undefined) printLine('No changes.');
-      else
-        await printRelease(
-          engine,
-          await followRelease(engine, Release, {
-            signal,
-            detach: flags.detach ?? false,
-            reporting,
-          }),
-          reporting,
-        );
-    });
+    await interruptible(engine, (signal) =>
+      rollBackStack(engine, stack, body, { ...options, signal }),
+    );
   },
 });
 
@@ -492,7 +350,7 @@ export const stack: Group = {
   name: 'stack',
   about: 'Manage stacks',
   commands: [
-    deploy,
+    deployCommand,
     diff,
     ...[history, rollback, cancel, prune].map(withProjectStack),
     ls,

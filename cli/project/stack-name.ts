@@ -4,7 +4,7 @@ import { meaningOfSpec } from '../../shared/project/compose/meaning.ts';
 import type { Finding } from '../../shared/project/plan/findings.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { warn } from '../output/io/output.ts';
-import type { ProjectNames } from './io/read-project.ts';
+import type { ProjectNames } from './io/locate.ts';
 
 /** Returns the services of a stack. */
 export type ServicesOf = (stack: string) => Promise<readonly ServiceJson[]>;

@@ -1,6 +1,5 @@
-// Shows the plan of a stack's rollback, and starts it.
+// A rollback has nothing to load, build or upload. It shares the other steps with a deployment.
 
-import type { CreatedReleaseJson } from '../../shared/docker/api/release.ts';
 import { refusedFindings } from '../../shared/project/plan/json-facts.ts';
 import { findingsJson } from '../../shared/project/plan/text.ts';
 import { previewRollback, type RollbackBody } from '../../shared/project/preview/io/rollback.ts';
@@ -8,22 +7,37 @@ import { readPlan } from '../../shared/project/preview/read-plan.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';
 import { repeat } from '../follow/io/repeat.ts';
-import { printNote } from '../output/io/output.ts';
-import { planText, reviewPlan } from './ask/review.ts';
+import { printLine, printNote } from '../output/io/output.ts';
+import { type Consent, planText, reviewPlan } from './ask/review.ts';
 import { differenceText } from './diff.ts';
 import { requireReleases } from './history.ts';
+import { type FollowOptions, followRelease } from './release/follow.ts';
 import { startRollback } from './release/start.ts';
+import { report } from './report/report.ts';
 import { STEP_LABELS } from './steps.ts';
 
-type Options = Readonly<{ yes: boolean; allowDestructive: boolean; isVerbose: boolean }>;
+type Options = FollowOptions & Readonly<{ consent: Consent }>;
 
-/** Prints the plan of a rollback, and records the rollback unless it is refused or the user declines it. */
 export async function rollBackStack(
   engine: Engine,
   stack: string,
   given: RollbackBody,
-  { yes, allowDestructive, isVerbose }: Options,
-): Promise<CreatedReleaseJson> {
+  options: Options,
+): Promise<void> {
+  const body = await planAndAsk(engine, stack, given, options);
+  const { Release } = await startRollback(engine, stack, body);
+  if (Release === undefined) printLine('No changes.');
+  else
+    await report(engine, { stack, ended: await followRelease(engine, Release, options) }, options);
+}
+
+/** Prints the plan of a rollback, and returns its request. Throws if the plan is refused, or if the user declines it. */
+async function planAndAsk(
+  engine: Engine,
+  stack: string,
+  given: RollbackBody,
+  { consent: { yes, 'allow-destructive': allowDestructive = false }, reporting }: Options,
+): Promise<RollbackBody> {
   const features = await requireReleases(engine, '"stack rollback"');
   if (given.KeepData && !features.has('data-carries')) throw unsupportedFlag('--keep-data');
   const body = {
@@ -34,7 +48,7 @@ export async function rollBackStack(
     signal: engine.signal,
   });
   const { findings, facts } = await readPlan(engine, change);
-  const review = { stack, findings, isBrief: !isVerbose };
+  const review = { stack, findings, isBrief: !reporting.isVerbose };
   if (refusals.length > 0) {
     printNote(planText(engine, review));
     throw new Error([...refusals, 'Nothing was changed.'].join('\n'));
@@ -48,7 +62,7 @@ export async function rollBackStack(
   };
   if (findings.length > 0) await reviewPlan(engine, review, consent, trial);
   // The default target can change while the user reads the plan.
-  return startRollback(engine, stack, { ...body, To: release.RollbackTo ?? body.To });
+  return { ...body, To: release.RollbackTo ?? body.To };
 }
 
 /** Returns the output of `stack diff --release`, which shows what a rollback to that release would change. */

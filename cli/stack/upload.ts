@@ -1,39 +1,49 @@
-// Keeps the secrets of shipped files in step with the services, and uploads their blobs.
+// Step 5 of a deployment creates the networks, secrets, configs and volumes of the services, and uploads shipped files.
 
-import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { SHIPPED_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
-import { type Shipment, shipmentCreations } from '../../shared/project/resolve/shipments.ts';
-import type { Step } from '../../shared/project/steps/steps.ts';
+import { withoutGeneratedVolumes } from '../../shared/project/plan/brief.ts';
+import { filledVolumes } from '../../shared/project/plan/carries.ts';
+import type { Shipment } from '../../shared/project/resolve/shipments.ts';
+import { changeLocation } from '../../shared/project/resolve/volume-locations.ts';
+import { changesService } from '../../shared/project/steps/release.ts';
+import { hasGeneratedName } from '../../shared/project/steps/steps.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';
+import { convertVolumes } from '../volume/io/replace.ts';
+import { replaceVolumeSecrets } from '../volume/io/volume-update.ts';
+import type { DeployOptions } from './options.ts';
+import type { Planned } from './plan/plan.ts';
+import { runStep } from './steps.ts';
 
-/**
- * Returns the steps that create the missing secrets, and the secrets that neither the deployment nor a rollback needs.
- */
-export async function shipmentSteps(
+export async function upload(
   engine: Engine,
-  stack: string,
-  shipments: readonly Shipment[],
-): Promise<Readonly<{ steps: readonly Step[]; outdated: readonly FileJson[] }>> {
-  const ofStack = `${STACK_LABEL}=${stack}`;
-  const secrets = await engine.get<FileJson[]>('/secrets', { label: [ofStack, SHIPPED_LABEL] });
-  const services =
-    secrets.length === 0 ? [] : await engine.get<ServiceJson[]>('/services', { label: [ofStack] });
-  const needed = new Set([
-    ...shipments.map(({ secret }) => secret),
-    ...services
-      .flatMap(({ Spec, PreviousSpec }) => [Spec, PreviousSpec])
-      .flatMap((spec) => spec?.TaskTemplate.ContainerSpec?.Secrets ?? [])
-      .map(({ SecretName }) => SecretName),
-  ]);
-  const steps = shipmentCreations(stack, shipments, secrets);
-  return { steps, outdated: secrets.filter(({ Spec }) => !needed.has(Spec.Name)) };
+  { change, findings }: Planned,
+  { reporting, signal }: DeployOptions,
+): Promise<void> {
+  const { steps, storage } = change;
+  const { isVerbose } = reporting;
+  // The summary describes what a volume starts with unless it gets carried data.
+  const filled = filledVolumes(findings);
+  const summary = storage.summary.filter(({ volume = '' }) => !filled.includes(volume));
+  for (const { text, isDeployed } of steps.length > 0 ? summary : []) {
+    if (isVerbose) printLine(text);
+    else if (!isDeployed) printLine(withoutGeneratedVolumes(text));
+  }
+  for (const step of steps.filter((each) => !changesService(each)))
+    await runStep(engine, step, signal, isVerbose || !hasGeneratedName(step));
+  for (const { kind, objects, current } of change.outdated) {
+    if (kind === 'secret' && current !== undefined)
+      await replaceVolumeSecrets(engine, new Set(objects.map(({ ID }) => ID)), current);
+  }
+  await uploadBlobs(engine, storage.shipments);
+  for (const { volume, nodeId } of storage.adoptions.filter((one) => !filled.includes(one.volume)))
+    await repeat(() => changeLocation(engine, volume, { Action: 'restored', Node: nodeId }));
+  if (!change.hasReleaseConversions) await convertVolumes(engine, change.conversions);
 }
 
 /** Uploads the blobs that the manager lacks. Their secrets must exist. */
-export async function uploadBlobs(engine: Engine, shipments: readonly Shipment[]): Promise<void> {
+async function uploadBlobs(engine: Engine, shipments: readonly Shipment[]): Promise<void> {
   for (const { source, secret, package: made } of shipments) {
     const path = `/secrets/${encodeURIComponent(secret)}/blob`;
     if (made?.blob === undefined || (await engine.get<{ Stored: boolean }>(path)).Stored) continue;

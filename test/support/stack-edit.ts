@@ -4,7 +4,7 @@ import { contentVersion } from '../../cli/stack/secrets/io/content-version.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { applyEdit } from '../../shared/project/edit/apply-edit.ts';
 import { generatedSource, readDeployed } from '../../shared/project/edit/deployed.ts';
-import { type EditPlan, EditPlanner } from '../../shared/project/edit/prepare-edit.ts';
+import { EditPreparer, type PreparedEdit } from '../../shared/project/edit/prepare-edit.ts';
 import { type Source, sourceWith } from '../../shared/project/edit/source.ts';
 import { pack } from '../../shared/shipped/io/package.ts';
 import { until } from './until.ts';
@@ -12,13 +12,13 @@ import { until } from './until.ts';
 /** A service key that shortens the time for which a release monitors new tasks. */
 export const FAST = 'deploy: {update_config: {monitor: 1ms}, rollback_config: {monitor: 1ms}}';
 
-/** Plans a change of a stack's source. A new stack starts from an empty file. */
-export async function planEdit(engine: Engine, stack: string, change: (base: Source) => Source) {
+/** Prepares a change of a stack's source. A new stack starts from an empty file. */
+export async function prepareEdit(engine: Engine, stack: string, change: (base: Source) => Source) {
   const deployed = await readDeployed(engine, stack);
   const base =
     deployed.live.length === 0 ? undefined : (deployed.stored ?? generatedSource(deployed));
-  const planner = new EditPlanner(engine, { pack, contentVersion }, deployed, base);
-  return planner.plan(change(base ?? sourceWith('')));
+  const preparer = new EditPreparer(engine, { pack, contentVersion }, deployed, base);
+  return preparer.prepare(change(base ?? sourceWith('')));
 }
 
 /** Applies a change of a stack's source, and waits until its release has ended. */
@@ -27,12 +27,12 @@ export async function editStack(
   stack: string,
   change: (base: Source) => Source,
   allowDestructive = false,
-): Promise<EditPlan> {
-  const { plan, errors } = await planEdit(engine, stack, change);
-  if (plan === undefined) throw new Error(errors.join('\n'));
-  await applyEdit(engine, plan, { allowDestructive });
+): Promise<PreparedEdit> {
+  const { edit, errors } = await prepareEdit(engine, stack, change);
+  if (edit === undefined) throw new Error(errors.join('\n'));
+  await applyEdit(engine, edit, { allowDestructive });
   await untilReleased(engine, stack);
-  return plan;
+  return edit;
 }
 
 export async function untilReleased(engine: Engine, stack: string): Promise<void> {

@@ -1,4 +1,6 @@
+import { aborted } from '../../shared/async/abort.ts';
 import { exactInteger, parseExactJson } from '../../shared/json/integers.ts';
+import { statusOfError } from '../../shared/project/resolve/client.ts';
 import { type ClusterApi, changeObject } from '../../shared/project/steps/apply.ts';
 import type { ReasonJson } from '../../shared/reasons/encoding.ts';
 import { handleSignedOut } from './unsaved.ts';
@@ -86,6 +88,12 @@ function withTimeout(signal?: AbortSignal): AbortSignal {
 /** Adapter for the code that is shared with the CLI, whose paths start with a slash. */
 export const cluster: ClusterApi = {
   get: (path) => get(path.slice(1)),
+  tryGet: <T>(path: string, deadline: AbortSignal) => {
+    const found = get<T>(path.slice(1)).catch((error: unknown) => {
+      if (statusOfError(error) === undefined) throw error;
+    });
+    return Promise.race([found, aborted(deadline)]) as Promise<T | undefined>;
+  },
   getForUpdate: async <T>(path: string) =>
     parseExactJson(await (await read(API + path.slice(1))).text(), exactInteger) as T,
   post: (path, body) => post(path.slice(1), body),

@@ -8,7 +8,7 @@ import {
   generatedSource,
   readDeployed,
 } from '../../shared/project/edit/deployed.ts';
-import { EditPlanner, type Hashes } from '../../shared/project/edit/prepare-edit.ts';
+import { EditPreparer, type Hashes } from '../../shared/project/edit/prepare-edit.ts';
 import { rebased } from '../../shared/project/edit/rebase.ts';
 import { ROOT_FILE, type Source, sourceWith } from '../../shared/project/edit/source.ts';
 import { filledVolumes } from '../../shared/project/plan/carries.ts';
@@ -74,31 +74,31 @@ export async function openStack(stack: string, isNew: boolean): Promise<EditSess
 
 function stackSession(deployed: Deployed, base: Source | undefined, hashes: Hashes): EditSession {
   const { stack, stored, release, live } = deployed;
-  const planner = new EditPlanner(cluster, hashes, deployed, base);
+  const preparer = new EditPreparer(cluster, hashes, deployed, base);
   const isStored = base !== undefined && base === stored;
   const modified = release?.Modified ?? [];
   const preview = async (draft: Source, keepData: boolean): Promise<Preview> => {
     if (base === undefined && live.length > 0)
       return { errors: [`A stack named ${stack} already exists.`], missingFiles: [] };
-    const { plan, ...result } = await planner.plan(draft);
-    if (plan === undefined) return result;
+    const { edit, ...result } = await preparer.prepare(draft);
+    if (edit === undefined) return result;
     const {
       refusals: errors,
       lifted,
       warnings,
       findings,
-    } = await reviewEdit(cluster, plan, keepData);
+    } = await reviewEdit(cluster, edit, keepData);
     // The summary describes what a volume starts with unless it gets copied data.
     const filled = filledVolumes(findings);
-    const summary = plan.summary.flatMap(({ text, volume = '' }) =>
+    const summary = edit.summary.flatMap(({ text, volume = '' }) =>
       filled.includes(volume) ? [] : text,
     );
-    const changes = { ...plan, findings, summary, notes: [...warnings, ...plan.notes] };
+    const changes = { ...edit, findings, summary, notes: [...warnings, ...edit.notes] };
     const hasEffect =
-      plan.steps.length > 0 || (plan.source !== undefined && !sameValue(draft, base));
+      edit.steps.length > 0 || (edit.source !== undefined && !sameValue(draft, base));
     const apply = async (onStep: (step: Step) => void, allowed: Allowed) => {
       try {
-        const recorded = await applyEdit(cluster, plan, { onStep, ...allowed, keepData, findings });
+        const recorded = await applyEdit(cluster, edit, { onStep, ...allowed, keepData, findings });
         if (recorded !== undefined && base === undefined) await untilStarted(recorded);
         return recorded !== undefined;
       } finally {

@@ -17,7 +17,7 @@ import { planChanges } from '../../shared/project/plan/plan.ts';
 import { applyStep } from '../../shared/project/steps/apply.ts';
 import { checkSteps, clusterFeatures } from '../../shared/project/steps/check-steps.ts';
 import { type DifferenceLine, differenceOf } from '../../shared/project/steps/io/difference.ts';
-import { planOf, type Step } from '../../shared/project/steps/steps.ts';
+import { type Step, stepsBetween } from '../../shared/project/steps/steps.ts';
 import { withVolumePolicy } from '../../shared/project/steps/volume-policy.ts';
 import { clusterVolumesIn } from '../../shared/project/steps/volume-steps.ts';
 import { cluster, get } from './api.ts';
@@ -64,7 +64,7 @@ function planOver({ text, networks }: Original, file: Node): Plan {
   const before = text === '' ? undefined : read(parseYaml(text)).stack;
   const { stack, notes } = read(file);
   return {
-    steps: planOf(before, stack, networks, mergedEdit),
+    steps: stepsBetween(before, stack, networks, mergedEdit),
     findings: planChanges(specTransition(before?.services ?? [], stack.services)),
     notes: notes.map(noteText),
     difference: differenceOf(before, stack, ''),

@@ -33,3 +33,9 @@ export function ifUnsupported(error: unknown): undefined {
   if (error instanceof EngineError && [404, 501].includes(error.status)) return undefined;
   throw error;
 }
+
+/** Returns the HTTPS port of the proxies, or undefined if the manager's version has none. */
+export async function readHttpsPort(engine: Pick<Engine, 'get'>): Promise<number | undefined> {
+  const ingress = await engine.get<{ HTTPSPort: number }>('/cluster/ingress').catch(ifUnsupported);
+  return ingress?.HTTPSPort;
+}

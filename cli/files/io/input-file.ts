@@ -1,9 +1,11 @@
+import { readFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { MIB } from '../../../shared/docker/units.ts';
-import { messageOf } from '../../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { envOfFile } from '../../../shared/project/compose/env-file.ts';
-import { readTextFile } from '../../../shared/text/io/text-file.ts';
+import { fileReason, readTextFile } from '../../../shared/text/io/text-file.ts';
+import { decodeText } from '../../../shared/text/text.ts';
 
 /** Reads a user-supplied text file, or standard input for `-`. Prints a warning if it had to guess the encoding. */
 export async function inputFile(path: string): Promise<{ text: string; bytes: Uint8Array }> {
@@ -56,4 +58,25 @@ export async function readPayload(path: string): Promise<Uint8Array> {
     parts.push(part);
   }
   return Buffer.concat(parts);
+}
+
+/** Reads a text file that a Compose file refers to. */
+export function readComposeText(path: string): string {
+  return withPathInError(path, () => decodeText(readFileSync(path)).text);
+}
+
+/** Reads a file that a Compose file refers to. */
+export function bytesIn(path: string): Uint8Array {
+  return withPathInError(path, () => readFileSync(path));
+}
+
+/** Calls `read` and adds the path to any error, because a project can involve many files. */
+function withPathInError<T>(path: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new ShoalError('invalid-argument', `cannot read ${path}: ${fileReason(error)}`, {
+      cause: error,
+    });
+  }
 }

@@ -1,9 +1,9 @@
 // Reads the project that the flags of a command select.
 
 import type { ProjectFlags } from '../project-flags.ts';
+import type { ProjectNames } from './locate.ts';
 import {
   type ProjectFiles,
-  type ProjectNames,
   type ProjectOptions,
   readProject,
   readProjectNames,

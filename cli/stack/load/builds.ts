@@ -1,4 +1,6 @@
+import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import { splitReference } from '../../../shared/docker/reference.ts';
+import { STACK_IMAGE_LABEL } from '../../../shared/labels/names.ts';
 import { hostsOf, ulimitsOf } from '../../../shared/project/compose/read-service.ts';
 import {
   Entry,
@@ -7,6 +9,7 @@ import {
   type Tree,
 } from '../../../shared/project/compose/reader.ts';
 import { defaultImageName } from '../../../shared/project/resolve/built-images.ts';
+import type { Project } from '../../../shared/project/resolve/client.ts';
 import type { BuildOptions, BuildSecret } from '../../build/build-options.ts';
 import { contextPathOf } from '../../files/io/local-system.ts';
 
@@ -131,4 +134,32 @@ function secretsOf(given: Entry, declared: Entry, variables: Variables): BuildSe
       `a secret that is declared under "secrets" with file or environment: "${key}" is not one`,
     );
   });
+}
+
+/** Returns the builds of a project. The file can name a build after the project, even if the stack has another name. */
+export function buildsOf(
+  { tree, reading, variables }: Project,
+  stack: string,
+  projectName: string,
+): readonly ComposeBuild[] {
+  return reading(() => buildsOfCompose(tree, stack, variables)).map((build) =>
+    build.names[0] === defaultImageName(stack, build.service)
+      ? { ...build, names: [...build.names, defaultImageName(projectName, build.service)] }
+      : build,
+  );
+}
+
+/** Returns the current image of each service with `build:`, or its repository name if it is not deployed yet. */
+export function currentImages(
+  builds: readonly ComposeBuild[],
+  stack: string,
+  specs: readonly ServiceSpecJson[],
+): ReadonlyMap<string, string> {
+  const images = new Map(specs.map(({ Name, Labels }) => [Name, Labels?.[STACK_IMAGE_LABEL]]));
+  return new Map(
+    builds.map(({ service, repository }) => [
+      service,
+      images.get(`${stack}_${service}`) ?? repository,
+    ]),
+  );
 }

@@ -38,7 +38,7 @@ type Deployment = Readonly<{
   hasReleases: boolean;
   steps: readonly Step[];
   builds: readonly ComposeBuild[];
-  plan: PlanInput;
+  planInput: PlanInput;
 }>;
 
 /** Returns the services before and after the steps. Both versions mount the `replicated` volumes as such, because a conversion keeps the data. */
@@ -76,7 +76,7 @@ export async function findingsOf(
   reported: PlanFactsJson | undefined,
   keepsData = false,
 ): Promise<Finding[]> {
-  const { transition, networks, facts, envFiles } = deployment.plan;
+  const { transition, networks, facts, envFiles } = deployment.planInput;
   const [ofContainers, ofCluster, secretFiles] = await Promise.all([
     readContainerFacts(engine, transition),
     reported ? factsOfJson(reported, networks) : readClusterFacts(engine, deployment),
@@ -89,16 +89,16 @@ export async function findingsOf(
     keepsData,
     envFiles: { before: reported?.EnvFiles, after: envFiles },
   });
-  return byClass([...deployment.plan.findings, ...secretFiles, ...findings]);
+  return byClass([...deployment.planInput.findings, ...secretFiles, ...findings]);
 }
 
 async function readClusterFacts(
   engine: Engine,
-  { stack, hasReleases, steps, plan }: Deployment,
+  { stack, hasReleases, steps, planInput }: Deployment,
 ): Promise<Facts> {
   const hasHistory = hasReleases && steps.some(({ kind }) => kind === 'update');
   return {
-    storage: await readStorageStates(engine, plan.transition, plan.facts),
-    earlierSpecs: hasHistory ? await readEarlierSpecs(engine, stack, plan.networks) : [],
+    storage: await readStorageStates(engine, planInput.transition, planInput.facts),
+    earlierSpecs: hasHistory ? await readEarlierSpecs(engine, stack, planInput.networks) : [],
   };
 }

@@ -1,4 +1,4 @@
-// The last lines of a deployment or a rollback.
+// Step 7 of a deployment or a rollback prints its result, and visits the URLs of the stack.
 
 import type { ReleaseJson } from '../../../shared/docker/api/release.ts';
 import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
@@ -7,43 +7,42 @@ import { messageOf } from '../../../shared/errors.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { readServerLoss } from '../../engine/io/problems.ts';
+import { readHttpsPort, readServerLoss } from '../../engine/io/problems.ts';
 import { printLine, warn } from '../../output/io/output.ts';
-import { readHttpsPort } from './io/https-port.ts';
 import { printVisits } from './io/print-visits.ts';
 import { concludeAdvice, type Reporting } from './reporting.ts';
 import { readyAddress } from './urls.ts';
 
 const NS_PER_SECOND = 1e9;
 
-/** Prints the result of a release that has succeeded, or that the command no longer follows. */
-export async function printRelease(
+export type Outcome = Readonly<{
+  stack: string;
+  /** The release that has succeeded, or that the command no longer follows. Undefined if none was recorded. */
+  ended: ReleaseJson | undefined;
+  /** Without `ended`, the release that the stack still matches. */
+  newest?: ReleaseJson | undefined;
+}>;
+
+export async function report(
   engine: Engine,
-  release: ReleaseJson,
-  reporting: Reporting,
+  { stack, ended, newest }: Outcome,
+  { detach, reporting }: Readonly<{ detach: boolean; reporting: Reporting }>,
 ): Promise<void> {
-  const { Stack, Number: number, State } = release;
-  if (State !== 'deployed') {
+  const cluster = clusterName(engine);
+  if (ended === undefined) {
+    if (detach) return;
+    const since = newest === undefined ? '' : `, unchanged since release ${newest.Number}`;
+    printLine(`Stack ${stack} is ready on ${cluster}${since}`);
+  } else if (ended.State === 'deployed') {
     printLine(
-      `Release ${number} of stack ${Stack} continues on ${clusterName(engine)}: see "shoal stack history ${Stack}"`,
+      `Deployed release ${ended.Number} of stack ${stack} on ${cluster} in ${durationOf(ended)}`,
+    );
+  } else {
+    printLine(
+      `Release ${ended.Number} of stack ${stack} continues on ${cluster}: see "shoal stack history ${stack}"`,
     );
     return;
   }
-  printLine(
-    `Deployed release ${number} of stack ${Stack} on ${clusterName(engine)} in ${durationOf(release)}`,
-  );
-  await printUrls(engine, Stack, reporting);
-}
-
-/** Prints the result of a deployment that has recorded no release. `newest` is the release that the stack still matches. */
-export async function printReadyStack(
-  engine: Engine,
-  stack: string,
-  newest: ReleaseJson | undefined,
-  reporting: Reporting,
-): Promise<void> {
-  const release = newest === undefined ? '' : `, unchanged since release ${newest.Number}`;
-  printLine(`Stack ${stack} is ready on ${clusterName(engine)}${release}`);
   await printUrls(engine, stack, reporting);
 }
 

@@ -3,11 +3,11 @@ import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts'
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import {
   ifUnsupported,
+  readHttpsPort,
   readImbalances,
   readProblems,
   readServerLoss,
 } from '../../engine/io/problems.ts';
-import { readHttpsPort } from '../../stack/report/io/https-port.ts';
 import { readyAddress } from '../../stack/report/urls.ts';
 import type { StatusFacts } from '../status.ts';
 

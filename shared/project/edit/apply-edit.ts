@@ -6,7 +6,7 @@ import { type Allowed, type Lifted, withOverrides } from '../preview/overrides.t
 import { readPlan } from '../preview/read-plan.ts';
 import { changeLocation } from '../resolve/volume-locations.ts';
 import { applyStep, type ClusterApi } from '../steps/apply.ts';
-import { checkSteps } from '../steps/check-steps.ts';
+import { checkSteps, orderedSteps } from '../steps/check-steps.ts';
 import {
   changesService,
   checkRelease,
@@ -15,21 +15,11 @@ import {
   submitRelease,
 } from '../steps/release.ts';
 import type { Step } from '../steps/steps.ts';
-import { inDependencyOrder } from '../wait/order.ts';
-import type { EditPlan } from './prepare-edit.ts';
+import type { PreparedEdit } from './prepare-edit.ts';
 
-const isService = ({ kind }: Step) => kind === 'create' || kind === 'update';
-
-function orderedSteps({ steps, needs }: Submission): Step[] {
-  return [
-    ...steps.filter((step) => !isService(step)),
-    ...inDependencyOrder(steps.filter(isService), needs),
-  ];
-}
-
-/** The parts of a plan that are submitted. */
+/** The parts of an edit that are submitted. */
 type Submission = Pick<
-  EditPlan,
+  PreparedEdit,
   'stack' | 'steps' | 'services' | 'needs' | 'source' | 'adoptions' | 'hasReleases' | 'ownVolumes'
 >;
 
@@ -53,13 +43,13 @@ const OVERRIDES = ['allowSharedVolumes', 'allowDowntime', 'allowDestructive'] as
 /** Returns the plan of an edit's changes, with the reasons why the managers would reject it and with their warnings. */
 export async function reviewEdit(
   api: ClusterApi,
-  plan: EditPlan,
+  edit: PreparedEdit,
   keepData = false,
 ): Promise<EditReview> {
-  const { specs, networks } = plan;
+  const { specs, networks } = edit;
   // Managers that do not check plans reject the fields.
-  const { facts, ...check } = await withOverrides(plan.ownVolumes ? OVERRIDES : [], (allowed) =>
-    checkEdit(api, plan, { ...allowed, keepData }),
+  const { facts, ...check } = await withOverrides(edit.ownVolumes ? OVERRIDES : [], (allowed) =>
+    checkEdit(api, edit, { ...allowed, keepData }),
   );
   const { findings } = await readPlan(api, {
     ...specs,
@@ -72,17 +62,17 @@ export async function reviewEdit(
 
 async function checkEdit(
   api: ClusterApi,
-  plan: Submission,
+  edit: Submission,
   choices: Choices,
 ): Promise<ReleaseCheck> {
-  const { stack, steps, services, hasReleases } = plan;
-  const refused = await checkSteps(api, orderedSteps(plan));
+  const { stack, steps, services, needs, hasReleases } = edit;
+  const refused = await checkSteps(api, orderedSteps(steps, needs));
   if (refused.length > 0 || !hasReleases)
     return {
       refusals: refused.map(({ step, message }) => `${step.name}: ${message}`),
       warnings: [],
     };
-  return checkRelease(api, stack, { steps, services, ...fieldsOf(plan, choices) });
+  return checkRelease(api, stack, { steps, services, ...fieldsOf(edit, choices) });
 }
 
 function fieldsOf(
@@ -94,16 +84,16 @@ function fieldsOf(
 }
 
 /**
- * Checks all steps of a plan, creates the objects that the services need, and submits the release.
+ * Checks all steps of an edit, creates the objects that the services need, and submits the release.
  * Returns undefined if no release was recorded.
  */
 export async function applyEdit(
   api: ClusterApi,
-  plan: Submission,
+  edit: Submission,
   { onStep = () => undefined, ...choices }: ApplyOptions = {},
 ): Promise<ReleaseJson | undefined> {
-  const { stack, steps, services, needs, source, adoptions, hasReleases } = plan;
-  const { refusals } = await checkEdit(api, plan, choices);
+  const { stack, steps, services, needs, source, adoptions, hasReleases } = edit;
+  const { refusals } = await checkEdit(api, edit, choices);
   if (refusals.length > 0) throw new ShoalError('failed-precondition', refusals.join('\n'));
   const run = async (some: readonly Step[]) => {
     for (const step of some) {
@@ -115,13 +105,13 @@ export async function applyEdit(
   const filled = filledVolumes(choices.findings ?? []);
   for (const { volume, nodeId } of adoptions.filter((one) => !filled.includes(one.volume)))
     await changeLocation(api, volume, { Action: 'restored', Node: nodeId });
-  const changes = orderedSteps(plan).filter(changesService);
+  const changes = orderedSteps(steps, needs).filter(changesService);
   if (!hasReleases) {
     await run(changes);
     return undefined;
   }
   if (changes[0] !== undefined) onStep(changes[0]);
 
-  const request = { steps, services, needs, source, ...fieldsOf(plan, choices) };
+  const request = { steps, services, needs, source, ...fieldsOf(edit, choices) };
   return (await submitRelease(api, stack, request)).Release;
 }

@@ -5,7 +5,7 @@ import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { sameValue } from '../../model/equal.ts';
 import { type MeaningOf, meaningOfSpec, withMeaning } from '../compose/meaning.ts';
 import type { Stack } from '../compose/stack.ts';
-import { planOf, type Step } from '../steps/steps.ts';
+import { type Step, stepsBetween } from '../steps/steps.ts';
 import type { Deployed } from './deployed.ts';
 import { mergedEdit } from './merge-edit.ts';
 
@@ -50,11 +50,11 @@ export function serviceSteps(
   const ids = new Map(attached.map(({ Target = '' }) => [networks.get(Target) ?? Target, Target]));
   const existing = new Set(networks.values());
   const wanted = withNetworkIds(after, ids);
-  const planned = planOf(before && withNetworkIds(before, ids), wanted, existing, mergedEdit);
+  const edited = stepsBetween(before && withNetworkIds(before, ids), wanted, existing, mergedEdit);
   const unedited = pending
     .filter(({ Name }) => wanted.services.some((spec) => spec.Name === Name))
     .filter(
-      ({ Name }) => !planned.some(({ kind, name }) => name === Name && kind !== 'create-network'),
+      ({ Name }) => !edited.some(({ kind, name }) => name === Name && kind !== 'create-network'),
     )
     .map(
       ({ Name }): Step => ({ kind: 'update', name: Name, replaces: false, change: (spec) => spec }),
@@ -69,7 +69,7 @@ export function serviceSteps(
     wanted.services
       .filter(({ Name }) => Name === name)
       .map((spec) => create(withMeaning(spec, meaningOf(name.slice(stack.length + 1)))));
-  const steps = [...planned, ...unedited].flatMap((step): Step[] => {
+  const steps = [...edited, ...unedited].flatMap((step): Step[] => {
     const { name } = step;
     const current = live.find(({ Name }) => Name === name);
     if (step.kind === 'remove') return specs.delete(name) ? [step] : [];

@@ -27,7 +27,7 @@ import { imageVolumePaths } from '../resolve/image-volumes.ts';
 import { withLiveSettings } from '../resolve/live-settings.ts';
 import { separateCopyNotes } from '../resolve/place-groups.ts';
 import { publishedServices, withoutBuilds } from '../resolve/published-images.ts';
-import { planReplication } from '../resolve/replication.ts';
+import { replicationSteps } from '../resolve/replication.ts';
 import { shipmentCreations } from '../resolve/shipments.ts';
 import { socketNotes } from '../resolve/socket-notes.ts';
 import type { SummaryLine } from '../resolve/summary-line.ts';
@@ -35,7 +35,7 @@ import type { ClusterApi } from '../steps/apply.ts';
 import { type DifferenceLine, specDifference } from '../steps/io/difference.ts';
 import { MAX_SOURCE_BYTES, sourceBytes } from '../steps/release-limits.ts';
 import type { Step } from '../steps/steps.ts';
-import { planVolumes } from '../steps/volume-steps.ts';
+import { volumeSteps } from '../steps/volume-steps.ts';
 import type { Deployed } from './deployed.ts';
 import { buildErrors, keptBuilds } from './edit-builds.ts';
 import { editedFiles, type Version } from './edit-files.ts';
@@ -46,7 +46,7 @@ import type { Source } from './source.ts';
 /** The hashes that name secrets. The CLI computes the same values with Node's modules. */
 export type Hashes = Pick<BindFiles, 'pack'> & Readonly<{ contentVersion: ContentVersion }>;
 
-export type EditPlan = Readonly<{
+export type PreparedEdit = Readonly<{
   stack: string;
   steps: readonly Step[];
   /** The services that must be ready. */
@@ -69,14 +69,14 @@ export type EditPlan = Readonly<{
 
 export type EditResult = Readonly<{
   /** Absent if there are errors. */
-  plan?: EditPlan;
+  edit?: PreparedEdit;
   errors: readonly string[];
   /** The names of the files that the errors ask for. */
   missingFiles: readonly string[];
 }>;
 
-/** Plans the edits of one stack. It caches what it looks up, so it serves one state of the cluster. */
-export class EditPlanner {
+/** Computes the steps for the edits of one stack. It caches what it looks up, so it serves one state of the cluster. */
+export class EditPreparer {
   readonly #api: ClusterApi;
   readonly #hashes: Hashes;
   readonly #deployed: Deployed;
@@ -103,14 +103,14 @@ export class EditPlanner {
     this.#specs = [...new Map(all.map((spec) => [spec.Name, spec])).values()];
   }
 
-  async plan(source: Source): Promise<EditResult> {
+  async prepare(source: Source): Promise<EditResult> {
     // Messages name files as the editor does.
     const prefix = absolutePath(source.Directory, 'x').slice(0, -1);
     const shown = (text: string) => (prefix === '/' ? text : text.replaceAll(prefix, ''));
     try {
-      const { plan, errors, missingFiles } = await this.#plan(source);
+      const { edit, errors, missingFiles } = await this.#prepare(source);
       return {
-        ...(plan && { plan: { ...plan, notes: plan.notes.map(shown) } }),
+        ...(edit && { edit: { ...edit, notes: edit.notes.map(shown) } }),
         errors: errors.map(shown),
         missingFiles,
       };
@@ -121,7 +121,7 @@ export class EditPlanner {
     }
   }
 
-  async #plan(source: Source): Promise<EditResult> {
+  async #prepare(source: Source): Promise<EditResult> {
     const { stack, features, files: objects } = this.#deployed;
     const base = this.#base && (await this.#read(this.#base));
     if (base && base.errors.length > 0) {
@@ -158,10 +158,10 @@ export class EditPlanner {
       this.#meaningOf(source),
     );
     if (services.errors.length > 0) return { errors: services.errors, missingFiles: [] };
-    const volumes = planVolumes(after.volumes, this.#deployed.volumes);
+    const volumes = volumeSteps(after.volumes, this.#deployed.volumes);
     const { live } = this.#deployed;
     const replicated = { stack, project: edited.project, services: after.services, live, features };
-    const replication = await planReplication(this.#api, replicated);
+    const replication = await replicationSteps(this.#api, replicated);
     if (replication.conversions.length > 0) {
       const converted = replication.conversions.map(({ Volume }) => Volume).join(', ');
       const error = `the dashboard cannot convert ${converted} for x-replicate: use "shoal deploy"`;
@@ -175,7 +175,7 @@ export class EditPlanner {
     );
     const isNew = (lines: (one: ConvertedStack) => readonly string[]) =>
       lines(after).filter((line) => !(before ? lines(before) : []).includes(line));
-    const plan: EditPlan = {
+    const edit: PreparedEdit = {
       stack,
       steps: [
         ...files.steps,
@@ -216,7 +216,7 @@ export class EditPlanner {
         ...this.#clusterNotes(edited.project, needs),
       ],
     };
-    return { plan, errors: [], missingFiles: [] };
+    return { edit, errors: [], missingFiles: [] };
   }
 
   #clusterNotes(project: Project, needs: readonly Need[]): string[] {

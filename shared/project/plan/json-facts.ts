@@ -1,4 +1,4 @@
-// Connects the plan of `.` with what the managers report about a release.
+// Connects the plan with what the managers report about a release.
 import type { PlanFactsJson } from '../../docker/api/release.ts';
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import type { Facts, Transition } from './facts.ts';

@@ -1,6 +1,5 @@
-// Reads the facts for the plan of `../plan` that a client can find out on its own.
+// Reads the facts for a plan that a client can find out on its own.
 
-import { aborted } from '../../async/abort.ts';
 import type { ReleaseJson } from '../../docker/api/release.ts';
 import type { TaskJson } from '../../docker/api/swarm.ts';
 import type { WrittenFilesJson } from '../../docker/api/written-files.ts';
@@ -12,10 +11,13 @@ import { viewOfJson } from '../plan/json-view.ts';
 import { isPerNode, placesOf } from '../plan/places.ts';
 import { servicesWithNewVolumes, storageInQuestion } from '../plan/plan.ts';
 import { replacedServices } from '../plan/written-files.ts';
-import { type ClusterReader, statusOfError } from '../resolve/client.ts';
+import type { ClusterReader } from '../resolve/client.ts';
 import { ImageLookups } from '../resolve/image-lookups.ts';
 import { lookUpSources } from '../resolve/source-lookup.ts';
+import type { ClusterApi } from '../steps/apply.ts';
 import { stackPath } from '../steps/release.ts';
+
+export type FactReader = Pick<ClusterApi, 'get' | 'tryGet'>;
 
 type ContainerFacts = Pick<Facts, 'imageVolumes' | 'stopped' | 'writtenFiles'>;
 
@@ -26,7 +28,7 @@ const SEARCH_MS = 2_000;
 
 /** Finds out what the tasks that a release replaces have written. An unreadable image has no entry. */
 export async function readContainerFacts(
-  api: ClusterReader,
+  api: FactReader,
   transition: Transition,
 ): Promise<ContainerFacts> {
   const gainsVolume = servicesWithNewVolumes(transition);
@@ -54,7 +56,7 @@ export async function readContainerFacts(
 
 /** The result is incomplete if a node is older than 0.6.0 or does not respond. */
 async function readWrittenFiles(
-  api: ClusterReader,
+  api: FactReader,
   tasks: readonly TaskJson[],
 ): Promise<WrittenFiles> {
   const deadline = AbortSignal.timeout(SEARCH_MS);
@@ -63,11 +65,7 @@ async function readWrittenFiles(
     // What a task writes before it is ready, its replacement writes again.
     if (!id || Status.State !== 'running') return undefined;
     const path = `${writtenFilesPath(id)}?ready=${Date.parse(Status.Timestamp)}`;
-    if (api.tryGet) return api.tryGet<WrittenFilesJson>(path, deadline);
-    const found = api.get<WrittenFilesJson>(path).catch((error: unknown) => {
-      if (statusOfError(error) === undefined) throw error;
-    });
-    return Promise.race([found, aborted(deadline)]);
+    return api.tryGet<WrittenFilesJson>(path, deadline);
   };
   const results = await Promise.all(tasks.slice(0, MAX_SEARCHED_TASKS).map(search));
   const reports = results.flatMap((one) => one ?? []);

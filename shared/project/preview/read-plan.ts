@@ -2,12 +2,11 @@ import type { Facts } from '../plan/facts.ts';
 import type { Finding } from '../plan/findings.ts';
 import { factsOfJson, type SpecChange, specTransition } from '../plan/json-facts.ts';
 import { planChanges } from '../plan/plan.ts';
-import type { ClusterReader } from '../resolve/client.ts';
-import { readContainerFacts, readStorageStates } from './read-facts.ts';
+import { type FactReader, readContainerFacts, readStorageStates } from './read-facts.ts';
 
 /** Returns the plan of an edit or a rollback with its facts. If the managers have reported none, the client reads what it can. */
 export async function readPlan(
-  api: ClusterReader,
+  api: FactReader,
   { before, after, networks, reported, keepsData }: SpecChange,
 ): Promise<Readonly<{ findings: readonly Finding[]; facts: Facts }>> {
   const transition = specTransition(before, after, networks);

@@ -1,4 +1,4 @@
-// Plans a change of replica counts, for the CLI and the dashboard.
+// Computes the plan for a change of replica counts, for the CLI and the dashboard.
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { STACK_LABEL } from '../../labels/names.ts';
 import type { Facts, Transition } from '../plan/facts.ts';

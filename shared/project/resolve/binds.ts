@@ -28,7 +28,7 @@ import {
   sharingOf,
   withGroups,
 } from './place-groups.ts';
-import { volumesBelow, withBinds } from './replace-binds.ts';
+import { type BindReplacements, volumesBelow, withBinds } from './replace-binds.ts';
 import { type Shipment, type ShipmentRequest, shipmentOf } from './shipments.ts';
 import { lookUpSources } from './source-lookup.ts';
 import type { SummaryLine } from './summary-line.ts';
@@ -176,7 +176,7 @@ export class StackBinds {
       const ship = () => shipmentOf(request, { ...facts, live, files: this.#files });
       shipments.push(await once(this.#shipments, request, ship));
     }
-    const plan: Parameters<typeof withBinds>[1] = {
+    const replacements: BindReplacements = {
       stack,
       directory,
       volumes,
@@ -192,7 +192,7 @@ export class StackBinds {
       return decision === undefined ? [] : { bind, decision };
     });
     return {
-      services: services.map((spec) => withBinds(spec, plan)),
+      services: services.map((spec) => withBinds(spec, replacements)),
       sources: volumes.map(({ source }) => source),
       shipments,
       summary: described.map(({ bind, decision }) => ({

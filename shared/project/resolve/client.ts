@@ -6,11 +6,7 @@ import type { ClusterApi } from '../steps/apply.ts';
 export type Project = Loaded &
   Readonly<{ variables: Readonly<Record<string, string | undefined>> }>;
 
-export type ClusterReader = Pick<ClusterApi, 'get'> &
-  Readonly<{
-    /** Sends one request that ends at `deadline`, and returns undefined if it fails. A client that repeats requests needs it. */
-    tryGet?: <T>(path: string, deadline: AbortSignal) => Promise<T | undefined>;
-  }>;
+export type ClusterReader = Pick<ClusterApi, 'get'>;
 
 export type LocalFiles = Readonly<{
   entries: readonly ShippedEntry[];

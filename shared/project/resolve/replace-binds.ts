@@ -14,7 +14,7 @@ import { absolutePath } from '../compose/paths.ts';
 import { type BindDecision, isOfProject } from './bind-decisions.ts';
 import { type BindRecord, mountsOf } from './bind-records.ts';
 
-export type BindPlan = Readonly<{
+export type BindReplacements = Readonly<{
   stack: string;
   directory: string;
   /** Returns the absolute source path and the decision of a mount, or undefined if the mount stays as it is. */
@@ -27,7 +27,7 @@ export type BindPlan = Readonly<{
 
 /** Returns the volumes whose sources are strictly below the source at `path`, which are mounted on top of it. */
 export function volumesBelow(
-  { directory, volumes }: Pick<BindPlan, 'directory' | 'volumes'>,
+  { directory, volumes }: Pick<BindReplacements, 'directory' | 'volumes'>,
   path: string,
   outer: BindRecord,
 ) {
@@ -38,8 +38,8 @@ export function volumesBelow(
 }
 
 /** Returns the spec with its binds replaced, its decisions recorded, and a constraint for its host paths. */
-export function withBinds(spec: ServiceSpecJson, plan: BindPlan): ServiceSpecJson {
-  const { stack, directory, decisionOf, secretOf } = plan;
+export function withBinds(spec: ServiceSpecJson, replacements: BindReplacements): ServiceSpecJson {
+  const { stack, directory, decisionOf, secretOf } = replacements;
   const used = new Map<string, BindRecord>();
   const secrets: FileReferenceJson[] = [];
   const taken = new Set(mountsOf(spec).map(({ Target = '' }) => absolutePath('/', Target)));
@@ -65,13 +65,15 @@ export function withBinds(spec: ServiceSpecJson, plan: BindPlan): ServiceSpecJso
     if (found === undefined) return [mount];
     const own = replaced(mount, found.path, found.decision);
     if (found.decision.kind === 'host') return own;
-    const inner = volumesBelow(plan, found.path, found.decision).flatMap(({ path, decision }) => {
-      const base = absolutePath('/', mount.Target ?? '');
-      const Target = absolutePath(base, below(found.path, path));
-      // Another mount of the service hides this part of the directory.
-      if ([...taken].some((at) => at.length > base.length && isWithin(at, Target))) return [];
-      return replaced({ ...mount, Target }, path, decision);
-    });
+    const inner = volumesBelow(replacements, found.path, found.decision).flatMap(
+      ({ path, decision }) => {
+        const base = absolutePath('/', mount.Target ?? '');
+        const Target = absolutePath(base, below(found.path, path));
+        // Another mount of the service hides this part of the directory.
+        if ([...taken].some((at) => at.length > base.length && isWithin(at, Target))) return [];
+        return replaced({ ...mount, Target }, path, decision);
+      },
+    );
     return [...own, ...inner];
   });
   if (used.size === 0) return spec;

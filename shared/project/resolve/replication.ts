@@ -1,4 +1,4 @@
-// Plans what a deployment has to do so that the volumes of a stack are replicated as its file says.
+// Computes what a deployment has to do so that the volumes of a stack are replicated as its file says.
 import type { ClusterVolumeBody } from '../../docker/api/cluster-volume.ts';
 import type { VolumeJson } from '../../docker/api/engine.ts';
 import type { ReplicationNodeJson } from '../../docker/api/replication.ts';
@@ -26,7 +26,7 @@ import { type Choice, chooseReplicated, exceptionFinding } from './replication-c
 import { lookUpSources } from './source-lookup.ts';
 import { readLocations } from './volume-locations.ts';
 
-export type ReplicationPlan = Readonly<{
+export type ReplicationSteps = Readonly<{
   /** The steps that create and resize volumes. */
   steps: readonly Step[];
   /** The existing volumes that change their kind. */
@@ -53,13 +53,13 @@ type Added = Readonly<{
   isMeasured: boolean;
 }>;
 
-const UNUSED: ReplicationPlan = { steps: [], conversions: [], names: new Set(), findings: [] };
+const UNUSED: ReplicationSteps = { steps: [], conversions: [], names: new Set(), findings: [] };
 
 /** Throws ShoalError `failed-precondition` if the cluster cannot replicate a volume that the file asks for. */
-export async function planReplication(
+export async function replicationSteps(
   api: ClusterReader,
   input: ReplicationInput,
-): Promise<ReplicationPlan> {
+): Promise<ReplicationSteps> {
   const { stack, project, services, live } = input;
   const settings = project.reading(() => readReplicate(project.tree, stack));
   if (!isRequested(settings) && !live.flatMap(mountsOf).some(isResolvedMount)) return UNUSED;

@@ -11,6 +11,8 @@ import type { Step } from './steps.ts';
 /** The subset of the Engine API that stack operations use. */
 export interface ClusterApi {
   get<T>(path: string): Promise<T>;
+  /** Sends one request that ends at `deadline`, and returns undefined if it fails. */
+  tryGet<T>(path: string, deadline: AbortSignal): Promise<T | undefined>;
   /** Like `get`, but keeps integers beyond 2^53 exact for sending the object back. */
   getForUpdate<T>(path: string): Promise<T>;
   post<T>(path: string, body?: unknown): Promise<T>;
@@ -42,7 +44,7 @@ export async function changeObject<
   );
 }
 
-/** Applies one step of a plan. With `queriesRegistry`, new or changed images are pinned to their current digest. */
+/** Applies one step. With `queriesRegistry`, new or changed images are pinned to their current digest. */
 export async function applyStep(
   api: ClusterApi,
   step: Step,

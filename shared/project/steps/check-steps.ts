@@ -1,7 +1,9 @@
 import type { ServiceJson } from '../../docker/api/swarm.ts';
+import type { Need } from '../compose/stack.ts';
+import { inDependencyOrder } from '../wait/order.ts';
 import type { ClusterApi } from './apply.ts';
 import { readTogether } from './read-together.ts';
-import type { Step } from './steps.ts';
+import { deploysService, type Step } from './steps.ts';
 
 type Change = Readonly<{ Action: string; Name?: string; Body?: unknown }>;
 
@@ -97,4 +99,10 @@ async function changeOf(
     default:
       return undefined;
   }
+}
+
+/** Returns the steps in the order in which they are applied. Each service follows its dependencies. */
+export function orderedSteps(steps: readonly Step[], needs: readonly Need[]): Step[] {
+  const others = steps.filter((step) => !deploysService(step));
+  return [...others, ...inDependencyOrder(steps.filter(deploysService), needs)];
 }

@@ -40,7 +40,7 @@ export type Step =
  * running services. Only the differences are applied to the live specs, so settings that Compose cannot express are
  * preserved.
  */
-export function planOf(
+export function stepsBetween(
   before: Stack | undefined,
   after: Stack,
   existingNetworks: ReadonlySet<string>,
@@ -119,3 +119,5 @@ export function hasGeneratedName({ kind, name }: Step): boolean {
   const isFile = kind === 'create-secret' || kind === 'create-config';
   return isFile && (withoutVersion(name) !== name || isShipmentName(name));
 }
+
+export const deploysService = ({ kind }: Step): boolean => kind === 'create' || kind === 'update';

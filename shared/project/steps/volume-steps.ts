@@ -13,7 +13,7 @@ import type { Step } from './steps.ts';
 /** The API shows this text in place of a password, so such a value cannot be compared. */
 const REDACTED = '********';
 
-export type VolumePlan = Readonly<{ steps: readonly Step[]; notes: readonly string[] }>;
+export type VolumeSteps = Readonly<{ steps: readonly Step[]; notes: readonly string[] }>;
 
 /** Returns the cluster volumes in a list of volumes, in the form in which a stack declares them. */
 export function clusterVolumesIn(volumes: readonly VolumeJson[]): ClusterVolumeBody[] {
@@ -34,10 +34,10 @@ export function clusterVolumesIn(volumes: readonly VolumeJson[]): ClusterVolumeB
  * Returns the steps that create or expand a stack's cluster volumes. A deployment never deletes, recreates or shrinks a
  * volume. Throws ShoalError `failed-precondition` if the file changes a setting that is fixed at creation.
  */
-export function planVolumes(
+export function volumeSteps(
   wanted: readonly ClusterVolumeBody[],
   existing: readonly ClusterVolumeBody[],
-): VolumePlan {
+): VolumeSteps {
   const steps: Step[] = [];
   const notes: string[] = [];
   for (const volume of wanted) {

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { readStack } from '../../../../shared/project/compose/stack.ts';
 import { writeStack } from '../../../../shared/project/compose/write-stack.ts';
-import { planOf } from '../../../../shared/project/steps/steps.ts';
+import { stepsBetween } from '../../../../shared/project/steps/steps.ts';
 import { loadFiles, stackOf } from '../../../support/compose.ts';
 
 const stackWith = (keys: string) => stackOf(`services: {a: {image: a, ${keys}}}`);
@@ -52,7 +52,7 @@ test("a step's variable without a value gets the project's value", (t) => {
 
 test('an update that removes the steps sends an empty list', (t) => {
   const before = stackWith('pre_start: [{command: a}]');
-  const [step] = planOf(before, stackWith(''), new Set(['shop_default']));
+  const [step] = stepsBetween(before, stackWith(''), new Set(['shop_default']));
   const [live] = before.services;
   t.deepEqual(live && step?.kind === 'update' && step.change(live).PreStart, []);
 });

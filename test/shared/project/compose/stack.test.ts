@@ -5,7 +5,7 @@ import { noteText } from '../../../../shared/project/compose/check.ts';
 import { yamlText } from '../../../../shared/project/compose/io/yaml.ts';
 import { writeStack } from '../../../../shared/project/compose/write-stack.ts';
 import { differenceOf } from '../../../../shared/project/steps/io/difference.ts';
-import { planOf } from '../../../../shared/project/steps/steps.ts';
+import { stepsBetween } from '../../../../shared/project/steps/steps.ts';
 import { loadFiles, stackOf } from '../../../support/compose.ts';
 import fc from '../../../support/properties.ts';
 
@@ -264,7 +264,7 @@ test('all errors are reported together, and ignored keys are reported with their
   ]);
 });
 
-test('planOf() applies changed fields and preserves the rest of a live service', (t) => {
+test('stepsBetween() applies changed fields and preserves the rest of a live service', (t) => {
   const before = stackOf({
     services: {
       web: { image: 'web:1', environment: { A: 1 } },
@@ -279,7 +279,7 @@ test('planOf() applies changed fields and preserves the rest of a live service',
       new: { image: 'new' },
     },
   });
-  const steps = planOf(before, after, new Set(['shop_default']));
+  const steps = stepsBetween(before, after, new Set(['shop_default']));
   t.deepEqual(
     steps.map(({ kind, name }) => `${kind} ${name}`),
     ['remove shop_old', 'update shop_web', 'create shop_new'],
@@ -303,10 +303,10 @@ test('planOf() applies changed fields and preserves the rest of a live service',
       ContainerSpec: { Image: 'web:2', Env: ['A=1'], Isolation: 'x' },
     },
   });
-  t.deepEqual(planOf(after, after, new Set(['shop_default'])), []);
+  t.deepEqual(stepsBetween(after, after, new Set(['shop_default'])), []);
 });
 
-test('planOf() does not treat an explicit default as a change', (t) => {
+test('stepsBetween() does not treat an explicit default as a change', (t) => {
   const bare = stackOf(
     'services: {a: {image: x, restart: always, volumes: ["/a:/a"], deploy: {update_config: {}}}}',
   );
@@ -317,8 +317,8 @@ test('planOf() does not treat an explicit default as a change', (t) => {
     deploy:
       restart_policy: {condition: any, max_attempts: 0}
       update_config: {order: stop-first, failure_action: pause}`);
-  t.deepEqual(planOf(bare, named, new Set(['shop_default'])), []);
-  t.deepEqual(planOf(named, bare, new Set(['shop_default'])), []);
+  t.deepEqual(stepsBetween(bare, named, new Set(['shop_default'])), []);
+  t.deepEqual(stepsBetween(named, bare, new Set(['shop_default'])), []);
 });
 
 test('settings that equal their defaults produce the same service specs', (t) => {

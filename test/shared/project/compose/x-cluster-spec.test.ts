@@ -3,8 +3,8 @@ import { parseYaml, yamlText } from '../../../../shared/project/compose/io/yaml.
 import { loadCompose } from '../../../../shared/project/compose/load.ts';
 import { readStack } from '../../../../shared/project/compose/stack.ts';
 import { writeStack } from '../../../../shared/project/compose/write-stack.ts';
-import { planOf } from '../../../../shared/project/steps/steps.ts';
-import { planVolumes } from '../../../../shared/project/steps/volume-steps.ts';
+import { stepsBetween } from '../../../../shared/project/steps/steps.ts';
+import { volumeSteps } from '../../../../shared/project/steps/volume-steps.ts';
 
 const FILE = `
 services:
@@ -36,12 +36,12 @@ function read(text: string) {
 }
 
 const planWith = (from: string, to: string) =>
-  planVolumes(read(FILE.replace(from, to)).volumes, read(FILE).volumes);
+  volumeSteps(read(FILE.replace(from, to)).volumes, read(FILE).volumes);
 
 test('a stack creates the cluster volumes that its services mount', (t) => {
   const { services, volumes } = read(FILE);
   t.deepEqual(
-    planVolumes(volumes, []).steps.map(({ kind, name }) => `${kind} ${name}`),
+    volumeSteps(volumes, []).steps.map(({ kind, name }) => `${kind} ${name}`),
     ['create-volume shop_pg', 'create-volume shop_files', 'create-volume shop_member'],
   );
   t.like(services[0]?.TaskTemplate.ContainerSpec?.Mounts, [
@@ -58,14 +58,17 @@ test('an exported stack has the same services and volumes', (t) => {
   t.deepEqual(again.services, stack.services);
   const specs = [again, stack].map(({ volumes }) => volumes.map((each) => each.ClusterVolumeSpec));
   t.deepEqual(specs[0], specs[1]);
-  t.deepEqual(planVolumes(again.volumes, stack.volumes), { steps: [], notes: [] });
+  t.deepEqual(volumeSteps(again.volumes, stack.volumes), { steps: [], notes: [] });
 });
 
 test('a larger size expands the volume without updating its service', (t) => {
   t.deepEqual(planWith('1G', '3G').steps, [
     { kind: 'expand-volume', name: 'shop_pg', bytes: 3 * 2 ** 30 },
   ]);
-  t.deepEqual(planOf(read(FILE), read(FILE.replace('1G', '3G')), new Set(['shop_default'])), []);
+  t.deepEqual(
+    stepsBetween(read(FILE), read(FILE.replace('1G', '3G')), new Set(['shop_default'])),
+    [],
+  );
 });
 
 test('no other change of an existing volume is applied or ignored silently', (t) => {

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { routesOf } from '../../../../shared/model/http/routes.ts';
 import { writeStack } from '../../../../shared/project/compose/write-stack.ts';
-import { planOf } from '../../../../shared/project/steps/steps.ts';
+import { stepsBetween } from '../../../../shared/project/steps/steps.ts';
 import { loadFiles, stackOf } from '../../../support/compose.ts';
 
 const file = (http: string, rest = '') =>
@@ -82,7 +82,7 @@ test('a service that gives up a route is updated before the service that takes i
     stackOf({
       services: { a: { image: 'a', 'x-http': first }, b: { image: 'b', 'x-http': second } },
     });
-  const steps = planOf(
+  const steps = stepsBetween(
     stack(undefined, 'x.test'),
     stack('x.test', 'y.test'),
     new Set(['shop_default']),

@@ -1,11 +1,13 @@
 // Tests edits of stacks against the real control plane, including stacks that the CLI has planned.
+
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import test from 'ava';
 import { Engine } from '../../../../cli/engine/io/engine.ts';
 import { readProject } from '../../../../cli/project/io/read-project.ts';
-import { checkChange } from '../../../../cli/stack/deploy.ts';
+import { resolveProject } from '../../../../cli/stack/load/load.ts';
 import { type StackChange, stackChange } from '../../../../cli/stack/plan/change.ts';
+import { checkChange } from '../../../../cli/stack/plan/check.ts';
 import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../../../shared/docker/api/swarm.ts';
 import { applyEdit, reviewEdit } from '../../../../shared/project/edit/apply-edit.ts';
@@ -17,7 +19,7 @@ import { EngineHost } from '../../../support/engine-host.ts';
 import {
   editStack,
   FAST,
-  planEdit,
+  prepareEdit,
   replacing,
   untilReleased,
 } from '../../../support/stack-edit.ts';
@@ -47,10 +49,16 @@ async function cliChange(
     mkdirSync(dirname(pathOf(name)), { recursive: true });
     writeFileSync(pathOf(name), text);
   }
-  return stackChange(engine, await readProject(roots.map(pathOf), []), {
-    ...{ stack, imageRules: { resolve: 'changed' }, prune, acceptChanges: false },
-    build: async (builds) => new Map(builds.map(({ service }) => [service, BUILT])),
-  });
+  const source = await readProject(roots.map(pathOf), []);
+  const options = {
+    stack,
+    imageRules: { resolve: 'changed' },
+    prune,
+    acceptChanges: false,
+  } as const;
+  const loaded = await resolveProject(engine, source, options);
+  const images = new Map(loaded.builds.map(({ service }) => [service, BUILT]));
+  return stackChange(engine, await loaded.withImages(images));
 }
 
 async function deploy(change: StackChange): Promise<void> {
@@ -141,7 +149,7 @@ secrets: {key: {file: key.txt}, token: {environment: DB_KEY}}`,
       withVariable(source, 'DB_KEY', 'new'),
     );
     t.regex(stepsOf(secret).join(), /^create-secret cli_token\.\w+,update cli_web$/);
-    const { errors } = await planEdit(engine, 'cli', (source) =>
+    const { errors } = await prepareEdit(engine, 'cli', (source) =>
       replacing('key.txt', 'other.txt')(replacing('context: .', 'context: app')(source)),
     );
     t.deepEqual(errors, [
@@ -188,7 +196,7 @@ configs: {page: {content: "hello $GREETED"}}`;
 test.serial('a pasted file reads neither files nor variables of this machine', async (t) => {
   const path = join(host.folder, 'host.env');
   writeFileSync(path, 'A=1');
-  const { errors, missingFiles } = await planEdit(engine, 'local', () =>
+  const { errors, missingFiles } = await prepareEdit(engine, 'local', () =>
     sourceWith(`include: [${path}]
 services:
   web:
@@ -247,9 +255,9 @@ test.serial(
       source: undefined,
     });
     t.is((await readDeployed(engine, 'old')).stored, undefined);
-    const plan = await editStack(engine, 'old', replacing('web:1', 'web:2'));
+    const edit = await editStack(engine, 'old', replacing('web:1', 'web:2'));
     t.deepEqual(
-      [stepsOf(plan), plan.needs],
+      [stepsOf(edit), edit.needs],
       [['update old_web'], [{ service: 'old_web', on: 'old_db', until: 'started' }]],
     );
     const again = await editStack(engine, 'old', replacing('image: files', 'image: files:2'));
@@ -302,10 +310,10 @@ const warningsOf = async (stack: string) =>
   (await readDeployed(engine, stack)).release?.Warnings.join() ?? '';
 
 test.serial("the editor's preview and a comparison have the managers' warnings", async (t) => {
-  const { plan } = await planEdit(engine, 'warned', () => sourceWith(database('{}')));
+  const { edit } = await prepareEdit(engine, 'warned', () => sourceWith(database('{}')));
   const change = await cliChange('warned', { 'compose.yaml': database('{}') });
   for (const review of [
-    plan && (await reviewEdit(engine, plan)),
+    edit && (await reviewEdit(engine, edit)),
     await checkChange(engine, change),
   ])
     t.regex(
@@ -363,14 +371,14 @@ test.serial(
 test.serial("the editor writes another stack's host path once the user allows it", async (t) => {
   const file = database('{driver_opts: {type: none, o: bind, device: /srv/pg}}');
   await editStack(engine, 'owner', () => sourceWith(file));
-  const { plan } = await planEdit(engine, 'guest', () => sourceWith(file));
-  if (plan === undefined) return t.fail();
+  const { edit } = await prepareEdit(engine, 'guest', () => sourceWith(file));
+  if (edit === undefined) return t.fail();
   const message = /another stack writes to \/srv\/pg/;
-  const { refusals, lifted } = await reviewEdit(engine, plan);
+  const { refusals, lifted } = await reviewEdit(engine, edit);
   t.deepEqual(refusals, []);
   t.regex(String(lifted.allowSharedVolumes), message);
-  await t.throwsAsync(applyEdit(engine, plan), { message });
-  t.truthy(await applyEdit(engine, plan, { allowSharedVolumes: true }));
+  await t.throwsAsync(applyEdit(engine, edit), { message });
+  t.truthy(await applyEdit(engine, edit, { allowSharedVolumes: true }));
   await untilReleased(engine, 'guest');
 });
 

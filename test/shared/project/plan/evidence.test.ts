@@ -10,8 +10,11 @@ import { viewOfJson } from '../../../../shared/project/plan/json-view.ts';
 import { planChanges } from '../../../../shared/project/plan/plan.ts';
 import { questionsOf } from '../../../../shared/project/plan/questions.ts';
 import { findingText } from '../../../../shared/project/plan/text.ts';
-import { readContainerFacts } from '../../../../shared/project/preview/read-facts.ts';
-import type { ClusterReader } from '../../../../shared/project/resolve/client.ts';
+import {
+  type FactReader,
+  readContainerFacts,
+} from '../../../../shared/project/preview/read-facts.ts';
+
 import { stackOf } from '../../../support/compose.ts';
 
 const FILES = {
@@ -130,14 +133,13 @@ test('the search for written files is incomplete if a node cannot search', async
     },
   });
   const Directories = [{ Path: '/up', Files: 1, SizeBytes: 3 }];
-  const get = async (path: string) => {
-    if (path.startsWith('/tasks')) return ['new', 'new', 'old'].map(task);
-    if (path === '/containers/new/written-files?ready=7000')
-      return { Directories, Volumes: [], Complete: true };
-    throw Object.assign(new Error('page not found'), { status: 404 });
-  };
+  const get = async () => ['new', 'new', 'old'].map(task);
+  const tryGet = async (path: string) =>
+    path === '/containers/new/written-files?ready=7000'
+      ? { Directories, Volumes: [], Complete: true }
+      : undefined;
   const transition = { before: viewsOf(APP), after: viewsOf(env(APP, { A: 'a' })) };
-  const facts = await readContainerFacts({ get } as ClusterReader, transition);
+  const facts = await readContainerFacts({ get, tryGet } as FactReader, transition);
   t.regex(
     questionsOf(planChanges(transition, facts)).map(findingText).join(),
     /in \/up \(2 files, 6 B\), and possibly elsewhere\./,

@@ -1,11 +1,11 @@
 import test from 'ava';
 import { specTransition } from '../../../../shared/project/plan/json-facts.ts';
 import {
+  type FactReader,
   readContainerFacts,
   readEarlierSpecs,
   readStorageStates,
 } from '../../../../shared/project/preview/read-facts.ts';
-import type { ClusterReader } from '../../../../shared/project/resolve/client.ts';
 import { stackOf } from '../../../support/compose.ts';
 
 const BIND = 'shop_bind-data-0a1b2c3d';
@@ -19,13 +19,13 @@ const specsOf = (...volumes: string[]) =>
   stackOf({ services: { db: { image: 'db:1', volumes } }, volumes: VOLUMES }).services;
 
 /** Returns a cluster that responds to the paths with the given prefixes, and rejects all others. */
-function clusterWith(responses: Readonly<Record<string, unknown>>): ClusterReader {
+function clusterWith(responses: Readonly<Record<string, unknown>>): FactReader {
   const get = async (path: string) => {
     const found = Object.keys(responses).find((prefix) => path.startsWith(prefix));
     if (found === undefined) throw new Error(`unexpected request for ${path}`);
     return responses[found];
   };
-  return { get: get as never };
+  return { get: get as never, tryGet: get as never };
 }
 
 for (const [title, key, name, states, expected] of [

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { bytesIn } from '../../../../cli/project/io/read-project.ts';
+import { bytesIn } from '../../../../cli/files/io/input-file.ts';
 import { readStack } from '../../../../shared/project/compose/stack.ts';
 import { desiredFiles } from '../../../../shared/project/resolve/desired-files.ts';
 import { loadFiles } from '../../../support/compose.ts';

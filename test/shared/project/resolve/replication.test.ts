@@ -3,7 +3,7 @@ import test from 'ava';
 import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
 import { readStack } from '../../../../shared/project/compose/stack.ts';
 import { withResolvedMounts } from '../../../../shared/project/resolve/replicated-mounts.ts';
-import { planReplication } from '../../../../shared/project/resolve/replication.ts';
+import { replicationSteps } from '../../../../shared/project/resolve/replication.ts';
 import { loadFiles } from '../../../support/compose.ts';
 
 const GIB = 2 ** 30;
@@ -47,7 +47,7 @@ function plan(text: string, responses: Record<string, unknown> = {}, wasReplicat
     ? services.map((one) => withResolvedMounts(one, new Set(['shop_data'])))
     : [];
   const features = new Set(['volume-conversion']);
-  return planReplication(api, { stack: 'shop', project, services, live, features });
+  return replicationSteps(api, { stack: 'shop', project, services, live, features });
 }
 
 test('a file without the line asks the cluster nothing', async (t) => {

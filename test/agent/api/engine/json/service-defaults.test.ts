@@ -7,7 +7,7 @@ import type { ServiceSpecJson } from '../../../../../shared/docker/api/service-s
 import type { Service } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { type UpdateOrder, updateOrderOf } from '../../../../../shared/model/http/update-order.ts';
 import { writeStack } from '../../../../../shared/project/compose/write-stack.ts';
-import { planOf } from '../../../../../shared/project/steps/steps.ts';
+import { stepsBetween } from '../../../../../shared/project/steps/steps.ts';
 import { stackOf } from '../../../../support/compose.ts';
 import { serviceFixture } from '../../../../support/objects.ts';
 
@@ -65,7 +65,7 @@ test('one deployment reaches the order of any file from any other', (t) => {
   const configs = [undefined, { delay: '1s' }, { order: 'stop-first' }, { order: 'start-first' }];
   const stepsOf = (service: Service, file: ReturnType<typeof fileOf>) => {
     const before = stackOf(writeStack([shown(service)], 'shop', (id) => id));
-    return planOf(before, file, new Set(['shop_default']));
+    return stepsBetween(before, file, new Set(['shop_default']));
   };
   for (const first of configs.flatMap((config) => [fileOf(config), fileOf(config, null)])) {
     for (const config of configs) {

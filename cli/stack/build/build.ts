@@ -1,0 +1,65 @@
+// Step 2 of a deployment builds the images of the services with `build:`.
+
+import type { FileJson } from '../../../shared/docker/api/swarm.ts';
+import { ROTATED_LABEL } from '../../../shared/labels/names.ts';
+import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
+import { ofClass } from '../../../shared/project/plan/findings.ts';
+import { specTransition } from '../../../shared/project/plan/json-facts.ts';
+import { mayBeDestructive } from '../../../shared/project/plan/plan.ts';
+import { originalName } from '../../../shared/project/resolve/file-version.ts';
+import { withBuildLog } from '../../build/io/build-log.ts';
+import { serviceBuilder } from '../../build/io/service-builder.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { reviewPlan } from '../ask/review.ts';
+import type { LoadedStack } from '../load/load.ts';
+import type { DeployOptions } from '../options.ts';
+import { type StackChange, stackChange } from '../plan/change.ts';
+import { checkChange, copyTrial } from '../plan/check.ts';
+import { builtImages } from './images.ts';
+
+export async function build(
+  engine: Engine,
+  loaded: LoadedStack,
+  options: DeployOptions,
+): Promise<LoadedStack> {
+  const { buildPlace, consent, signal, reporting } = options;
+  if (!consent['allow-destructive'] && loaded.builds.length > 0 && (await isRisky(engine, loaded)))
+    await refuseBeforeBuild(engine, await stackChange(engine, loaded), options);
+  const builder = serviceBuilder(engine, buildPlace, { isDisposable: true });
+  const images = await builtImages(builder, loaded.builds, buildPlace, (names, run) =>
+    withBuildLog(names, run, { signal, isVerbose: reporting.isVerbose }),
+  );
+  return loaded.withImages(images);
+}
+
+/** Reports whether the plan of a deployment can be destructive. Unlike the plan, this check hashes no secret. */
+async function isRisky(engine: Engine, { specs: live, wanted }: LoadedStack): Promise<boolean> {
+  const { services, files } = wanted;
+  if (live.length === 0) return false;
+  if (mayBeDestructive(specTransition(live, services))) return true;
+  const names = files.flatMap(({ kind, name }) => (kind === 'secret' ? name : []));
+  if (names.length === 0) return false;
+  const rotated = await engine.get<FileJson[]>('/secrets', { label: [ROTATED_LABEL] });
+  return rotated.some((secret) => names.includes(originalName(secret)));
+}
+
+/**
+ * Throws if a change is destructive, whatever its builds produce. The volumes of an image that is yet to be built are
+ * unknown, so they do not count.
+ */
+async function refuseBeforeBuild(
+  engine: Engine,
+  preview: StackChange,
+  options: DeployOptions,
+): Promise<void> {
+  const { stack, builds, planInput } = preview;
+  const isBuilt = (service: string) => builds.some((one) => `${stack}_${one.service}` === service);
+  const findings = (await checkChange(engine, preview, options)).findings.filter(
+    (one) =>
+      (one.code !== 'data-replaced' && one.code !== 'data-deleted') ||
+      !(isBuilt(one.service) && isAnonymousVolumeName(one.to.name)),
+  );
+  const review = { stack, files: planInput.files, findings, isBrief: !options.reporting.isVerbose };
+  if (ofClass(findings, 'destructive').length > 0)
+    await reviewPlan(engine, review, {}, copyTrial(engine, preview, options));
+}

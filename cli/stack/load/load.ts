@@ -1,0 +1,169 @@
+// Step 1 of a deployment reads the Compose files, and resolves them against the cluster. It changes nothing.
+
+import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
+import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import {
+  ALL_COMPOSE,
+  deployedMeanings,
+  type MeaningOf,
+} from '../../../shared/project/compose/meaning.ts';
+import type { PullPolicy } from '../../../shared/project/compose/pull-policy.ts';
+import type { Stack } from '../../../shared/project/compose/stack.ts';
+import { checkGroupSupport } from '../../../shared/project/resolve/availability-groups.ts';
+import type { Project } from '../../../shared/project/resolve/client.ts';
+import { type ConvertedStack, StackConverter } from '../../../shared/project/resolve/converter.ts';
+import type { ImageRules } from '../../../shared/project/resolve/image-choice.ts';
+import { ImageLookups } from '../../../shared/project/resolve/image-lookups.ts';
+import {
+  publishedServices,
+  withoutBuilds,
+} from '../../../shared/project/resolve/published-images.ts';
+import { withDeclaredMounts } from '../../../shared/project/resolve/replicated-mounts.ts';
+import {
+  type ReplicationSteps,
+  replicationSteps,
+} from '../../../shared/project/resolve/replication.ts';
+import { clusterFeatures } from '../../../shared/project/steps/check-steps.ts';
+import type { Call } from '../../command-line/command.ts';
+import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { registryLogins } from '../../image/io/registry-logins.ts';
+import { deployedStack } from '../../project/io/deployed-stack.ts';
+import type { ProjectFiles } from '../../project/io/read-project.ts';
+import { projectFiles } from '../../project/io/selected-project.ts';
+import { servicesIn } from '../../project/stack-name.ts';
+import { buildsOf, type ComposeBuild, currentImages } from './builds.ts';
+import { type LOAD_FLAGS, parseImageRules } from './flags.ts';
+import { localBindFiles } from './io/bind-files.ts';
+import { withCheckedLabels } from './labels.ts';
+import { chooseMeanings, type Meanings } from './meanings.ts';
+
+/** Throws if a project must not be deployed under a name. */
+export type NameCheck = (project: ProjectFiles, stack: string) => Promise<void>;
+
+/** The parts of a command line that select a project and its stack. */
+export type Selection = Pick<Call<typeof LOAD_FLAGS>, 'flags' | 'rest'> &
+  Readonly<{ checkName?: NameCheck | undefined }>;
+
+type LoadOptions = Readonly<{
+  stack: string;
+  imageRules: ImageRules;
+  prune: boolean;
+  /** Gives all services the newest meaning, including those that were deployed with an older one. */
+  acceptChanges: boolean;
+}>;
+
+export type LoadedStack = Readonly<{
+  stack: string;
+  prune: boolean;
+  source: ProjectFiles;
+  project: Project;
+  /** The cluster's open version gates. */
+  features: ReadonlySet<string>;
+  meanings: Meanings;
+  builds: readonly ComposeBuild[];
+  /** The services that have `build:`, but use a published image. */
+  published: ReadonlySet<string>;
+  /** The stack's services at the start of the command. */
+  live: readonly ServiceJson[];
+  /** The current specs of the services, with their mounts as the files declare them. */
+  specs: readonly ServiceSpecJson[];
+  wanted: ConvertedStack;
+  replication: ReplicationSteps;
+  /** Whether the builds have run. Otherwise `wanted` has their previous images, and the stack is only previewed. */
+  isBuilt: boolean;
+  /** Returns the stack with the results of its builds, which `images` has by service. */
+  withImages(images: ReadonlyMap<string, string>): Promise<LoadedStack>;
+}>;
+
+export async function load(
+  engine: Engine,
+  { flags, rest, checkName }: Selection,
+): Promise<LoadedStack> {
+  if (flags['with-registry-auth']) engine.useLogins(await registryLogins());
+  const source = await projectFiles(flags, flags.profile);
+  const stack = await deployedStack(engine, source, flags, rest);
+  await checkName?.(source, stack);
+  return resolveProject(engine, source, {
+    stack,
+    imageRules: parseImageRules(flags.pull, flags['resolve-image'], Date.now()),
+    prune: flags.prune ?? false,
+    acceptChanges: flags['accept-changes'] ?? false,
+  });
+}
+
+/** Converts a project to the objects of a stack. Builds are slow, so this validates the files before them. */
+export async function resolveProject(
+  engine: Engine,
+  source: ProjectFiles,
+  { stack, imageRules, prune, acceptChanges }: LoadOptions,
+): Promise<LoadedStack> {
+  const readServices = () => servicesIn(engine)(stack);
+  const specsOf = (all: readonly ServiceJson[]) => all.map(({ Spec }) => withDeclaredMounts(Spec));
+  const [live, features] = await Promise.all([readServices(), clusterFeatures(engine)]);
+  const specs = specsOf(live);
+  const published = await publishedServices(
+    source.load(acceptChanges ? ALL_COMPOSE : deployedMeanings(specs, stack), stack),
+    stack,
+    specs,
+    (image, policy) => imageExists(engine, image, imageRules.pull ?? policy),
+  );
+  const projectOf = (meaningOf: MeaningOf) =>
+    withoutBuilds(source.load(meaningOf, stack), published);
+  const files = localBindFiles(engine.isRemote);
+  const converter = new StackConverter(engine, {
+    stack,
+    directory: source.directory,
+    files,
+    imageRules,
+  });
+  const convert = async (
+    meaningOf: MeaningOf,
+    current = specs,
+    built?: ReadonlyMap<string, string>,
+  ) => {
+    const project = projectOf(meaningOf);
+    const builds = buildsOf(project, stack, source.name);
+    const images = built ?? currentImages(builds, stack, current);
+    const check = (read: Stack) => withCheckedLabels(read, stack);
+    const conversion = { meaningOf, live: current, builds, images, isUnbuilt: !built, check };
+    return converter.convert(project, conversion);
+  };
+  const meanings = await chooseMeanings({ stack, live: specs, features, acceptChanges }, convert);
+  const project = projectOf(meanings.meaningOf);
+  const resolve = async (current: readonly ServiceJson[], built?: ReadonlyMap<string, string>) => {
+    const specs = specsOf(current);
+    const wanted = await convert(meanings.meaningOf, specs, built);
+    checkGroupSupport(wanted.services, features);
+    const stored = current.map(({ Spec }) => Spec);
+    const input = { stack, project, services: wanted.services, live: stored, features };
+    return { specs, wanted, replication: await replicationSteps(engine, input) };
+  };
+  const loaded: LoadedStack = {
+    ...{ stack, prune, source, project, features, meanings, published, live },
+    ...(await resolve(live)),
+    builds: buildsOf(project, stack, source.name),
+    isBuilt: false,
+    withImages: async (images) => ({
+      ...loaded,
+      // The services can change during a build.
+      ...(images.size > 0 && (await resolve(await readServices(), images))),
+      isBuilt: true,
+    }),
+  };
+  return loaded;
+}
+
+/** Reports whether the cluster has an image, or a registry if the policy allows a pull. */
+async function imageExists(
+  engine: Engine,
+  image: string,
+  policy: PullPolicy | undefined,
+): Promise<boolean> {
+  try {
+    if (!image.includes('@')) await engine.get(`/images/${image}/json`);
+    return true;
+  } catch (error) {
+    if (!(error instanceof EngineError)) throw error;
+    return new ImageLookups(engine).exists(image, policy);
+  }
+}

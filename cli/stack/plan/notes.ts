@@ -1,0 +1,82 @@
+import type { ResourcesJson, ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
+import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
+import { queueWarnings } from '../../../shared/model/autoscale/queue-warnings.ts';
+import { reservationWarnings } from '../../../shared/model/service/reservation-warnings.ts';
+import { labelWarnings } from '../../../shared/model/service/service-labels.ts';
+import { noteText } from '../../../shared/project/compose/check.ts';
+import {
+  groupDiscoveryNotes,
+  groupSuggestions,
+  misspelledGroupNotes,
+} from '../../../shared/project/resolve/availability-groups.ts';
+import { staleImageNotes } from '../../../shared/project/resolve/built-images.ts';
+import { separateCopyNotes } from '../../../shared/project/resolve/place-groups.ts';
+import { socketNotes } from '../../../shared/project/resolve/socket-notes.ts';
+import { printable } from '../../../shared/text/text.ts';
+import type { LoadedStack } from '../load/load.ts';
+
+/** What the comparison with the cluster has found. */
+type Compared = Readonly<{
+  /** The names of the objects that the deployment changes. */
+  changed: ReadonlySet<string>;
+  ofFiles: readonly string[];
+  ofOtherObjects: readonly string[];
+}>;
+
+export type Notes = Readonly<{
+  notes: readonly string[];
+  /** The notes that every deployment of a correct file has, with a topic that does not depend on line numbers. */
+  standingNotes: ReadonlyMap<string, string>;
+}>;
+
+/** Returns the warnings that a deployment prints before its plan. */
+export function notesOf(
+  loaded: LoadedStack,
+  { changed, ofFiles, ofOtherObjects }: Compared,
+): Notes {
+  const { stack, project, meanings, builds, specs } = loaded;
+  const { services, storage } = loaded.wanted;
+  const unbuilt = [...loaded.published].map(
+    (name) => `${name} uses its image and is not built: to build it, set pull_policy: build`,
+  );
+  const sockets = socketNotes(services).map(printable);
+  const notes = [
+    ...project.notes.map(noteText),
+    ...meanings.notes,
+    ...staleImageNotes(project.tree, builds, meanings.meaningOf),
+    ...unbuilt,
+    ...ofFiles,
+    ...storage.notes,
+    ...separateCopyNotes(storage.separate, loaded.replication.names),
+    ...sockets,
+    ...groupSuggestions(stack, services, changed).map(printable),
+    ...groupDiscoveryNotes(services, specs).map(printable),
+    ...misspelledGroupNotes(services, specs).map(printable),
+    ...ofOtherObjects,
+    ...services.flatMap(serviceWarnings),
+  ];
+  if (!loaded.isBuilt && builds.length > 0)
+    notes.push(
+      `these services are built during deployment, so their images may change: ${builds.map(({ service }) => service).join(', ')}`,
+    );
+  const standingNotes = new Map([
+    ...project.notes
+      .filter(({ isStanding }) => isStanding)
+      .map((note) => [noteText(note), `${note.path} ${note.text}`] as const),
+    ...[...unbuilt, ...sockets].map((note) => [note, note] as const),
+  ]);
+  return { notes, standingNotes };
+}
+
+function serviceWarnings({ Name, Labels = {}, TaskTemplate }: ServiceSpecJson): string[] {
+  const { ContainerSpec, Resources } = TaskTemplate;
+  return [
+    ...labelWarnings(Labels, ContainerSpec?.Labels ?? {}),
+    ...reservationWarnings(amountsOf(Resources?.Reservations), amountsOf(Resources?.Limits)),
+    ...queueWarnings(specInLabels(Labels), ContainerSpec?.StopGracePeriod),
+  ].map((warning) => `${Name}: ${warning}`);
+}
+
+function amountsOf({ NanoCPUs, MemoryBytes }: ResourcesJson = {}) {
+  return { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes };
+}

@@ -1,0 +1,41 @@
+// Step 3 of a deployment computes its steps and its plan, and has the managers check them.
+
+import type { Engine } from '../../engine/io/engine.ts';
+import { warn } from '../../output/io/output.ts';
+import { withoutReleases } from '../history.ts';
+import type { LoadedStack } from '../load/load.ts';
+import type { DeployOptions } from '../options.ts';
+import { type StackChange, stackChange } from './change.ts';
+import { type CheckedChange, checkChange } from './check.ts';
+
+export type Planned = CheckedChange & Readonly<{ change: StackChange }>;
+
+export async function plan(
+  engine: Engine,
+  loaded: LoadedStack,
+  options: DeployOptions,
+): Promise<Planned> {
+  const change = await stackChange(engine, loaded);
+  const { advice } = options.reporting;
+  advice.load(loaded.live);
+  for (const note of change.notes) {
+    const topic = change.standingNotes.get(note);
+    if (topic === undefined || advice.isDue(topic)) warn(note);
+  }
+  options.onSteps();
+  checkReleaseOptions(change, options);
+  return { change, ...(await checkChange(engine, change, options)) };
+}
+
+/** Rejects the options that the release would be refused for, before anything is created. */
+function checkReleaseOptions(
+  { stack, hasReleases, isNew, newest }: StackChange,
+  { atomic, expiresInMs, note }: DeployOptions,
+): void {
+  if (!hasReleases) {
+    if (atomic || expiresInMs) throw withoutReleases(atomic ? '--atomic' : '--expires');
+    if (note) warn('the note is not recorded, because not all managers support stack releases');
+  } else if (expiresInMs && !isNew && !newest?.ExpiresAt) {
+    throw new Error(`stack ${stack} is permanent, so it cannot expire: use another name`);
+  }
+}

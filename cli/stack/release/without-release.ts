@@ -1,0 +1,56 @@
+import type { Need } from '../../../shared/project/compose/stack.ts';
+import { deploysService, type Step } from '../../../shared/project/steps/steps.ts';
+import {
+  dependenciesOf,
+  isSettled,
+  optionalServices,
+  satisfied,
+  unblocked,
+  unreadyWarnings,
+} from '../../../shared/project/wait/order.ts';
+import type { ServiceStates } from '../../../shared/project/wait/service-state.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { warn } from '../../output/io/output.ts';
+import { type WatchOptions, watchServices } from '../../service/io/service-watch.ts';
+import type { DeployOptions } from '../options.ts';
+import type { StackChange } from '../plan/change.ts';
+import { runStep } from '../steps.ts';
+
+/**
+ * Changes each service after its dependencies, and then waits until all are ready. This is how a deployment without a
+ * release runs, and it stops when the client does.
+ */
+export async function changeServices(
+  engine: Engine,
+  { steps, needs, services }: StackChange,
+  { detach, withinMs, signal }: DeployOptions,
+): Promise<void> {
+  const updated = new Set(steps.filter(({ kind }) => kind === 'update').map(({ name }) => name));
+  const optional = optionalServices(needs);
+  const watch = { withinMs, signal, updated, optional };
+  for (const step of steps.filter(({ kind }) => kind === 'remove'))
+    await runStep(engine, step, signal);
+  let waiting = steps.filter(deploysService);
+  while (waiting.length > 0) {
+    const ready = await firstReady(engine, unblocked(waiting, needs), needs, watch);
+    for (const step of ready) await runStep(engine, step, signal);
+    waiting = waiting.filter((step) => !ready.includes(step));
+  }
+  if (detach) return;
+  const states = await watchServices(engine, services, watch, (all) => isSettled(all, optional));
+  for (const warning of unreadyWarnings(states)) warn(warning);
+}
+
+/** Waits until the dependencies of at least one step are satisfied, and returns all such steps. */
+async function firstReady(
+  engine: Engine,
+  steps: readonly Step[],
+  needs: readonly Need[],
+  watch: WatchOptions,
+): Promise<readonly Step[]> {
+  const free = satisfied(steps, needs, new Map());
+  if (free.length > 0) return free;
+  const isOver = (states: ServiceStates) => satisfied(steps, needs, states).length > 0;
+  const states = await watchServices(engine, dependenciesOf(steps, needs), watch, isOver);
+  return satisfied(steps, needs, states);
+}
