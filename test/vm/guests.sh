@@ -22,7 +22,7 @@
 #   down                   Remove the guests, their disks and the manager
 # The data disk of each guest holds the LVM volume group "shoal".
 # Environment: VM_NAME (name of the local cluster, default: guests), VM_SUITE (default: bookworm), VM_MEMORY (default: 1536M),
-# VM_DISK (size of the system disks, default: 6G), VM_MANAGERS (default: 1),
+# VM_DISK (size of the system disks, default: 6G), VM_MANAGERS (default: 1), VM_ROOT (another checkout for `up` to install),
 # VM_KVM=no (emulate the CPU), VM_SHOALD=no (do not start shoald at boot), VM_NICE (the guests' nice value, default: 0).
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -49,8 +49,9 @@ wait_for_api() { wait_for "$1" 'for _ in {1..60}; do [ -S /run/shoal/shoal.sock 
 
 # Packs the checkout in the layout of an installed package, so that a guest compiles nothing.
 pack() {
-  local stage=$dir/stage
+  local stage=$dir/stage root=${VM_ROOT:-$root}
   need_node
+  rm -rf "$stage"
   mkdir -p "$stage/dist/$(uname -m)"
   build_into "$stage/dist"
   sh "$root/native/build.sh"
@@ -107,7 +108,7 @@ up() {
   [ ! -e "$dir" ] || die "cluster '$name' already exists: run \"$0 down\" first"
   "$here/build.sh" "$suite" storage
   mkdir "$dir"
-  cluster up --hosts "${VM_MANAGERS:-1}" --managers "${VM_MANAGERS:-1}" >/dev/null
+  cluster up --hosts "${VM_MANAGERS:-1}" --managers "${VM_MANAGERS:-1}" --root "${VM_ROOT:-$root}" >/dev/null
   mke2fs -q -t ext4 -O ^has_journal -m 0 -d "$root/node_modules" "$dir/modules" 2G >/dev/null
   tar -C "$here" --transform s/guest-boot/guest/ -cf "$dir/script" guest-boot.sh
   # The kernel unpacks concatenated archives in order, if each is aligned to four bytes.

@@ -14,7 +14,7 @@ export const POSTGRES_IMAGE = 'shoal-postgres:1';
 
 /** Includes the time to build the image on first use. */
 const COMMAND_TIMEOUT_MS = 1_800_000;
-const ROOT = join(import.meta.dirname, '../../..');
+export const ROOT = join(import.meta.dirname, '../../..');
 const IMAGE_DIRECTORY = join(
   process.env.VM_CACHE ?? join(tmpdir(), 'shoal-vm'),
   `${process.env.VM_SUITE ?? 'bookworm'}-storage`,

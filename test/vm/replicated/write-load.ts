@@ -19,13 +19,13 @@ interface Commit {
 /** Commits one row after another from outside the guests, and records each commit that PostgreSQL acknowledges. */
 export class WriteLoad {
   commits: Commit[] = [];
+  readonly failures: string[] = [];
   readonly #host: string;
   readonly #port: number;
   readonly #timeoutMs: number;
   readonly #running: Promise<void>;
   /** Starts at the current time, so that a run on a reused cluster repeats no id. */
   #nextId = Date.now() * 1_000;
-  #lastError = '';
   #pauseMs = COMMIT_PAUSE_MS;
   #isStopped = false;
 
@@ -40,7 +40,7 @@ export class WriteLoad {
   async resumed(sinceMs = performance.now(), count = 20): Promise<number> {
     const first = await waitFor(`${count} commits`, async () => {
       const later = this.commits.filter(({ sentMs }) => sentMs > sinceMs);
-      if (later.length < count) throw new Error(this.#lastError);
+      if (later.length < count) throw new Error(this.failures.at(-1));
       return later[0];
     });
     return (first.acknowledgedMs - sinceMs) / 1_000;
@@ -98,7 +98,7 @@ export class WriteLoad {
       try {
         await this.#write();
       } catch (error) {
-        this.#lastError = messageOf(error);
+        this.failures.push(messageOf(error));
         await sleep(RECONNECT_PAUSE_MS);
       }
     }

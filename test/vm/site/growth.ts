@@ -9,6 +9,7 @@ import {
   allocate,
   allocated,
   deviceBytes,
+  expand,
   gibibytes,
   holdersOf,
   MIB,
@@ -50,13 +51,7 @@ async function resync({ site, orders, uploads }: Scenario): Promise<string> {
   assert.equal(Disk, 'Inconsistent');
   assert.match(await site.problemOf(volume.name), new RegExp(`${target} is synchronizing .* left`));
 
-  const sizeBytes = (await deviceBytes(primary, volume)) + 256 * MIB;
-  const { totalBytes } = await spaceOf(primary, volume.mount);
-  await site.shoal('volume', 'expand', volume.name, `${sizeBytes / MIB}M`);
-  await waitFor(
-    'a larger file system',
-    async () => (await spaceOf(primary, volume.mount)).totalBytes > totalBytes,
-  );
+  const sizeBytes = await expand(site, primary, volume);
   await waitFor('a larger copy', async () => (await deviceBytes(target, volume)) === sizeBytes);
   await waitFor('the resync to continue', progress);
 
@@ -169,11 +164,12 @@ async function fill({ site }: Scenario): Promise<string> {
 }
 
 /** Orders are committed less often during these steps, which leaves the emulated guests the time to grow and to resync. */
-const throttled = (step: (scenario: Scenario) => Promise<string>) => async (scenario: Scenario) => {
-  const result = step(scenario);
-  await scenario.orders.throttledDuring(result);
-  return result;
-};
+export const throttled =
+  (step: (scenario: Scenario) => Promise<string>) => async (scenario: Scenario) => {
+    const result = step(scenario);
+    await scenario.orders.throttledDuring(result);
+    return result;
+  };
 
 export const GROWTH_STEPS = {
   kernel: throttled(kernel),

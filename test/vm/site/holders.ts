@@ -44,6 +44,18 @@ export async function spaceOf(guest: string, path: string) {
   return { totalBytes: total * unit, freeBytes: free * unit };
 }
 
+/** Adds 256 MiB to a volume, waits for its file system to grow, and returns the requested size. */
+export async function expand(site: Site, primary: string, volume: Volume): Promise<number> {
+  const sizeBytes = (await deviceBytes(primary, volume)) + 256 * MIB;
+  const { totalBytes } = await spaceOf(primary, volume.mount);
+  await site.shoal('volume', 'expand', volume.name, `${sizeBytes / MIB}M`);
+  await waitFor(
+    'a larger file system',
+    async () => (await spaceOf(primary, volume.mount)).totalBytes > totalBytes,
+  );
+  return sizeBytes;
+}
+
 /** Runs a command of drbdsetup on a volume's device. */
 export function onDevice(guest: string, { id }: Volume, command: string): Promise<string> {
   const minor = `drbdsetup events2 --now shoal-${id} | grep -oP 'minor:\\K\\d+'`;

@@ -1,5 +1,5 @@
 /**
- * `main.ts [--heartbeat DURATION] [--keep] [--reuse] [STEP...]`
+ * `main.ts [--heartbeat DURATION] [--from RELEASE] [--keep] [--reuse] [STEP...]`
  * Adds `x-replicate: true` to a site that takes orders and uploads, cuts the power of each server, and fills the volumes. See ../README.md.
  */
 import assert from 'node:assert/strict';
@@ -7,16 +7,19 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { releasedVersion } from '../../support/released-version.ts';
 import { check } from '../replicated/check.ts';
 import { guests } from '../replicated/cluster.ts';
 import { WriteLoad } from '../replicated/write-load.ts';
 import { SCENARIO_OPTIONS } from '../scenario.ts';
 import { GROWTH_STEPS } from './growth.ts';
-import { GUESTS, localCluster, PORTS, type Scenario, Site, seconds } from './site.ts';
+import { GUESTS, localCluster, PORTS, REPLICATE, type Scenario, Site, seconds } from './site.ts';
+import { UPGRADE_STEPS } from './upgrade.ts';
 import { Uploads } from './uploads.ts';
 
-const LINE = 'x-replicate: true\n';
 const SAMPLE = 200;
+/** An upgrade must fail no request, and an emulated guest is slow while shoald starts. */
+const UPGRADE_TIMEOUT_MS = 30_000;
 
 async function commitTime({ orders }: Scenario): Promise<string> {
   await orders.resumed(performance.now(), SAMPLE);
@@ -58,7 +61,7 @@ const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<string>>> =
     await scenario.uploads.resumed();
     return commitTime(scenario);
   },
-  replicate: (scenario) => convert(scenario, LINE, /survives the loss of any one server/),
+  replicate: (scenario) => convert(scenario, REPLICATE, /survives the loss of any one server/),
   leader: async (scenario) => powerCut(scenario, await primaryOf(scenario), true),
   ...Object.fromEntries(
     GUESTS.map((guest) => [guest, (scenario: Scenario) => powerCut(scenario, guest)]),
@@ -67,13 +70,24 @@ const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<string>>> =
   unreplicate: (scenario) => convert(scenario, '', /Losing g\d would stop/),
 };
 
+const STEPS_FROM_RELEASE: typeof STEPS = {
+  ...UPGRADE_STEPS,
+  failover: async (scenario) => powerCut(scenario, await primaryOf(scenario)),
+};
+
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { ...SCENARIO_OPTIONS, heartbeat: { type: 'string', default: '3s' } },
+  options: {
+    ...SCENARIO_OPTIONS,
+    heartbeat: { type: 'string', default: '3s' },
+    from: { type: 'string' },
+  },
 });
-const steps = (positionals.length > 0 ? positionals : Object.keys(STEPS)).map((name) => {
-  const step = STEPS[name];
-  if (step === undefined) throw new RangeError(`the steps are: ${Object.keys(STEPS).join(', ')}`);
+const release = values.from === undefined ? undefined : releasedVersion(values.from);
+const known = release === undefined ? STEPS : STEPS_FROM_RELEASE;
+const steps = (positionals.length > 0 ? positionals : Object.keys(known)).map((name) => {
+  const step = known[name];
+  if (step === undefined) throw new RangeError(`the steps are: ${Object.keys(known).join(', ')}`);
   return { name, step };
 });
 const work = await mkdtemp(join(tmpdir(), 'shoal-site-'));
@@ -86,12 +100,15 @@ for (const signal of ['SIGINT', 'SIGTERM'])
 
 let scenario: Scenario | undefined;
 try {
-  const site = values.reuse ? await Site.open(work) : await Site.create(work, values.heartbeat);
+  const site = values.reuse
+    ? await Site.open(work, release)
+    : await Site.create(work, values.heartbeat, release);
+  const timeoutMs = release === undefined ? undefined : UPGRADE_TIMEOUT_MS;
   const address = await guests('address', site.manager);
   const started = {
     site,
-    orders: new WriteLoad(address, PORTS.db),
-    uploads: new Uploads(address, PORTS.web),
+    orders: new WriteLoad(address, PORTS.db, timeoutMs),
+    uploads: new Uploads(address, PORTS.web, timeoutMs),
   };
   scenario = started;
   const { orders, uploads } = started;

@@ -2,9 +2,10 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
+import type { MaintenanceJson } from '../../../shared/docker/api/maintenance.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import type { VolumeRowJson } from '../../../shared/docker/api/volume-overview.ts';
-import { guests, POSTGRES_IMAGE, postgresArchive, run } from '../replicated/cluster.ts';
+import { guests, POSTGRES_IMAGE, postgresArchive, ROOT, run } from '../replicated/cluster.ts';
 import { waitFor } from '../replicated/wait-for.ts';
 import type { WriteLoad } from '../replicated/write-load.ts';
 import { UPLOAD_SCRIPT, type Uploads } from './uploads.ts';
@@ -22,7 +23,7 @@ export const GUESTS = ['g1', 'g2', 'g3'] as const;
 /** The guest that replaces one of the others. */
 export const NEW_GUEST = 'g4';
 export const PORTS = { db: 5432, web: 8080 } as const;
-const MANAGERS = ['h1', 'h2', 'h3'];
+export const MANAGERS = ['h1', 'h2', 'h3'];
 const DISK = '32G';
 
 const FILE = `name: shop
@@ -41,23 +42,34 @@ volumes:
   pgdata:
 `;
 
+export const REPLICATE = 'x-replicate: true\n';
+
 export const seconds = (value: number) => `${value.toFixed(1)} s`;
 
-export const localCluster = (command: string, host: string) =>
-  run('deploy/local-cluster', [command, '--name', process.env.VM_NAME ?? 'guests', '--host', host]);
+export const localCluster = (command: string, host: string, ...flags: string[]) =>
+  run('deploy/local-cluster', [
+    command,
+    '--name',
+    process.env.VM_NAME ?? 'guests',
+    '--host',
+    host,
+    ...flags,
+  ]);
 
 export class Site {
   /** The manager that the clients use. It is not the leader. */
   readonly manager: string;
+  /** The checkout whose client runs the commands. */
+  clientRoot: string;
   readonly #socket: string;
   readonly #directory: string;
 
   /** Starts the guests with nothing but the directory that `shoal node add` would create. */
-  static async create(directory: string, heartbeat: string): Promise<Site> {
+  static async create(directory: string, heartbeat: string, root = ROOT): Promise<Site> {
     process.env.VM_MANAGERS = String(MANAGERS.length);
     process.env.VM_DISK = DISK;
-    await guests('up', String(GUESTS.length));
-    const site = await Site.open(directory);
+    await run('env', [`VM_ROOT=${root}`, 'test/vm/guests.sh', 'up', String(GUESTS.length)]);
+    const site = await Site.open(directory, root);
     await site.docker('swarm', 'update', '--dispatcher-heartbeat', heartbeat);
     for (const manager of MANAGERS) await site.shoal('node', 'pause', manager);
     await site.docker('load', '--quiet', '--input', await postgresArchive());
@@ -67,15 +79,16 @@ export class Site {
     return site;
   }
 
-  static async open(directory: string): Promise<Site> {
+  static async open(directory: string, clientRoot = ROOT): Promise<Site> {
     const at = async (host: string) =>
-      new Site(host, (await localCluster('env', host)).split('=')[1] ?? '', directory);
+      new Site(host, (await localCluster('env', host)).split('=')[1] ?? '', directory, clientRoot);
     const first = await at('h1');
     return (await first.leader()) === 'h1' ? at('h2') : first;
   }
 
-  private constructor(manager: string, socket: string, directory: string) {
+  private constructor(manager: string, socket: string, directory: string, clientRoot: string) {
     this.manager = manager;
+    this.clientRoot = clientRoot;
     this.#socket = socket;
     this.#directory = directory;
   }
@@ -86,8 +99,14 @@ export class Site {
 
   /** Returns the standard output and error. The managers share this machine's files, so only the client sees the project in /mnt. */
   shoal(...args: string[]): Promise<string> {
-    const script = 'mount --bind "$0" /mnt && PATH=/mnt/client:$PATH exec deploy/shoal "$@" 2>&1';
-    const client = [this.#directory, '--host', this.#socket, ...args];
+    const script = 'mount --bind "$0" /mnt && PATH=/mnt/client:$PATH exec "$@" 2>&1';
+    const client = [
+      this.#directory,
+      `${this.clientRoot}/deploy/shoal`,
+      '--host',
+      this.#socket,
+      ...args,
+    ];
     return run('unshare', ['--mount', 'sh', '-c', script, ...client]);
   }
 
@@ -129,6 +148,11 @@ export class Site {
   async leader(): Promise<string> {
     const nodes = await this.#get<NodeJson[]>('/nodes');
     return nodes.find(({ ManagerStatus }) => ManagerStatus?.Leader)?.Description.Hostname ?? '';
+  }
+
+  async versionOf(host: string): Promise<string | undefined> {
+    const { Nodes } = await this.#get<MaintenanceJson>('/cluster/maintenance');
+    return Nodes.find(({ Hostname }) => Hostname === host)?.Version;
   }
 
   async replicated(): Promise<VolumeRowJson[]> {

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '../../../shared/errors.ts';
 import { waitFor } from '../replicated/wait-for.ts';
 
 /** The site's only program. It stores a request's body durably, or lists the checksums of all uploads. */
@@ -16,11 +17,14 @@ const PAUSE_MS = 1_000;
 /** Uploads one file after another, and records each that the site acknowledges. */
 export class Uploads {
   readonly acknowledged: Readonly<{ name: string; sentMs: number; acknowledgedMs: number }>[] = [];
+  readonly failures: string[] = [];
   readonly #url: string;
+  readonly #timeoutMs: number;
   readonly #running: Promise<void>;
   #isStopped = false;
 
-  constructor(address: string, port: number) {
+  constructor(address: string, port: number, timeoutMs = TIMEOUT_MS) {
+    this.#timeoutMs = timeoutMs;
     this.#url = `http://${address}:${port}/cgi-bin/upload`;
     this.#running = this.#run();
   }
@@ -51,13 +55,14 @@ export class Uploads {
       const request = {
         method: 'POST',
         body: `content of ${name}\n`,
-        signal: AbortSignal.timeout(TIMEOUT_MS),
+        signal: AbortSignal.timeout(this.#timeoutMs),
       };
       const [reply] = await Promise.allSettled([
         fetch(`${this.#url}?${name}`, request).then((one) => one.text()),
       ]);
       if (reply.status === 'fulfilled' && reply.value === 'done\n')
         this.acknowledged.push({ name, sentMs, acknowledgedMs: performance.now() });
+      else this.failures.push(reply.status === 'fulfilled' ? reply.value : messageOf(reply.reason));
       await sleep(PAUSE_MS);
     }
   }
