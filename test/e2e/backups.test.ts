@@ -316,6 +316,55 @@ test.serial('a drill recovers a service with its volume and its image from resti
   await cluster.ok(drill, 'swarm leave --force');
 });
 
+/** The targets that `support/released/record.sh` has stored, and what their release could back up beside the state. */
+const RELEASED_TARGETS = [
+  { commit: 'b03e9246', kind: 'directory', hasVolume: false, hasImages: false },
+  { commit: '2ad154a9', kind: 'directory', hasVolume: true, hasImages: false },
+  { commit: '16ae15a1', kind: 'directory', hasVolume: true, hasImages: true },
+  ...['7149fa48', 'b0dae96c'].flatMap((commit) =>
+    ['directory', 'restic'].map((kind) => ({ commit, kind, hasVolume: true, hasImages: true })),
+  ),
+];
+
+for (const { commit, kind, hasVolume, hasImages } of RELEASED_TARGETS) {
+  test.serial(`the backups that ${commit} wrote to a ${kind} target are restored`, async (t) => {
+    // A host keeps its images and shipped files after it has left a cluster.
+    const host = await cluster.add('h5');
+    t.teardown(() => cluster.local('remove', '--host', host.name));
+    const directory = await mkdtemp(join(folder, 'released-'));
+    const archive = join(import.meta.dirname, `../support/released/${commit}-targets.tar.gz`);
+    await cluster.exec(host, 'tar', '-C', directory, '-xzf', archive);
+    await writeFile(join(directory, 'key'), RESTIC_PASSPHRASE);
+    const target = `${kind === 'restic' ? 'restic:' : ''}${directory}/${kind}`;
+    const source = ['--from', target, '--passphrase-file', join(directory, 'key')];
+    const backup = (...args: string[]) => cluster.shoal(host, 'backup', ...args, ...source);
+    const [state = '', volume = ''] =
+      (await backup('verify')).match(/shoal-\S+\.backup/g)?.sort((a, b) => a.length - b.length) ??
+      [];
+
+    const restored = await backup('restore', state, '--advertise-addr', host.address);
+    t.regex(await cluster.ok(host, 'config inspect --pretty settings'), /level = 3/);
+    if (hasVolume) {
+      await backup('restore', volume);
+      const read = `run --rm --network none --pull never -v data:/data ${IMAGE} cat /data/link`;
+      t.is(await cluster.ok(host, read), 'rows');
+    }
+    if (!hasImages) return;
+    t.regex(restored, /^loaded image /m);
+    t.regex(restored, /^loaded shipped files /m);
+    // The image has no program, so the test's image reads the shipped file.
+    const id = await cluster.ok(host, 'create --pull never app:1 none');
+    t.regex(await cluster.ok(host, `cp ${id}:/version -`), new RegExp(commit));
+    await cluster.ok(
+      host,
+      `service update -d --no-resolve-image --replicas 1 --image ${IMAGE} app_web`,
+    );
+    const [task] = await cluster.running(host, 'app_web', 1);
+    const last = `exec ${task?.Status.ContainerStatus?.ContainerID} tail -n 1 /numbers`;
+    t.is(await cluster.ok(host, last), '35000');
+  });
+}
+
 test.serial('a volume can be transferred to another host as an archive', async (t) => {
   const host = drillHost ?? (await cluster.add('h4'));
   const inVolume = (volume: string, script: string) =>

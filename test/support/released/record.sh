@@ -5,7 +5,8 @@ set -euo pipefail
 cd "$(dirname "$0")/../../.."
 commit=${1:?usage: record.sh COMMIT}
 out=$PWD/test/support/released/$commit root=$PWD/.cache/versions/$commit work=$(mktemp -d)
-export SHOAL_PASSPHRASE='correct horse'
+export SHOAL_PASSPHRASE='correct horse' SHOAL_LOCAL_RESOLVER=127.0.0.1 RESTIC_CACHE_DIR=$work/cache
+PATH=/var/cache/shoal/restic/bookworm/usr/bin:$PATH
 bash test/support/released-version.sh "$commit"
 trap 'deploy/local-cluster down --name record; rm -rf "$work"' EXIT
 deploy/local-cluster up --name record --hosts 1 --managers 1 --root "$root"
@@ -52,3 +53,29 @@ if [[ $(shoal backup schedule --help) == *--volume* ]]; then
   shoal backup now
   cp "$work"/shoal-volume-*.backup "$out-volume.backup"
 fi
+
+# Whole targets of a schedule, with everything that the version can store. The test's image would make them too large.
+docker service rm web
+mkdir -p "$work"/{targets/directory,project}
+targets=("$work/targets/directory") flags=()
+help=$(shoal backup schedule --help)
+[[ $help != *--volume* ]] || flags=(--volume data)
+if [[ $help == *restic* ]]; then
+  cp -r test/support/fixtures/restic "$work/targets"
+  targets+=("restic:$work/targets/restic")
+fi
+if [[ $(shoal backup restore --help 2>&1) == *--images-only* ]]; then
+  echo "$commit" >"$work/version"
+  tar -C "$work" -c version | docker import - app:1
+  # The host does not see the project, so its file is shipped. The file is too large for the Raft log.
+  deploy/local-cluster exec --name record --host h1 -- mount -t tmpfs none "$work/project"
+  seq 35000 >"$work/project/numbers"
+  echo '{"services":{"web":{"image":"app:1","volumes":["./numbers:/numbers:ro"],"deploy":{"replicas":0}}}}' >"$work/project/compose.yaml"
+  shoal stack deploy -c "$work/project/compose.yaml" app
+fi
+printf passphrase | docker secret create target-key -
+for target in "${targets[@]}"; do
+  shoal backup schedule '0 0 1 1 *' --to "$target" --passphrase-secret target-key "${flags[@]}"
+  shoal backup now
+done
+tar -C "$work/targets" -czf "$out-targets.tar.gz" .
