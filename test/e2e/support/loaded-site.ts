@@ -13,7 +13,7 @@ import type { PackagedHosts } from './packaged-hosts.ts';
 
 const run = promisify(execFile);
 const ROOTFS = IMAGE_TAR.replace(/[^/]*$/, 'databases.tar');
-const SITE = 'shop.test';
+export const SITE = 'shop.example.com';
 
 async function sql({ address }: Host, statement: string): Promise<string> {
   const env = { PGCONNECT_TIMEOUT: '10' };

@@ -10,20 +10,23 @@ import { releasedVersion } from '../../support/released-version.ts';
 import { IMAGE, TestCluster, until } from './cluster.ts';
 import { LoadedSite } from './loaded-site.ts';
 import { PackagedHosts } from './packaged-hosts.ts';
+import { publishRecords } from './upgrade-dns.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 const NEXT_VERSION = '99.0.0';
 
 /** From the oldest to the newest. */
 export const RELEASES = [
-  { commit: '16ae15a1', version: '0.3.0' },
-  { commit: '7149fa48', version: '0.4.0' },
-  { commit: 'b0dae96c', version: '0.5.0' },
+  { commit: '16ae15a1', version: '0.3.0', hasDns: false },
+  { commit: '7149fa48', version: '0.4.0', hasDns: false },
+  { commit: 'b0dae96c', version: '0.5.0', hasDns: true },
 ];
 
-export function testUpgradePlan({ commit, version }: (typeof RELEASES)[number]): void {
+export function testUpgradePlan({ commit, version, hasDns }: (typeof RELEASES)[number]): void {
   const released = releasedVersion(commit);
-  const cluster = new TestCluster(`e2e-pl${commit.slice(0, 2)}`);
+  const cluster = new TestCluster(`e2e-pl${commit.slice(0, 2)}`, {
+    SHOAL_LOCAL_RESOLVER: '127.0.0.1',
+  });
   const hosts = new PackagedHosts(cluster);
   const site = new LoadedSite(cluster, hosts);
   const target = `${hosts.directory}/backups`;
@@ -51,6 +54,7 @@ export function testUpgradePlan({ commit, version }: (typeof RELEASES)[number]):
 
   test.serial(`a cluster of ${commit} upgrades itself without a lost request`, async (t) => {
     await setUp();
+    const checkRecords = hasDns ? await publishRecords(t, cluster, hosts, released) : undefined;
     // This checkout has the last release's version until the next release, and a node that has the version is skipped.
     const next = version === SHOAL_VERSION ? NEXT_VERSION : SHOAL_VERSION;
     const root = next === SHOAL_VERSION ? ROOT : await hosts.checkoutWith(next);
@@ -64,6 +68,7 @@ export function testUpgradePlan({ commit, version }: (typeof RELEASES)[number]):
       Array(4).fill(next),
     );
     await site.checkWrites(t);
+    await checkRecords?.();
   });
 
   test.serial(`the backups of ${commit} can be restored, and its schedule continues`, async (t) => {
