@@ -2,7 +2,7 @@ import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /** Number of tasks that a leader loop can load in about 10 ms. */
-const SLICE_TASKS = 10_000;
+const SLICE_TASKS = 4_000;
 
 /**
  * Returns the tasks of a store in slices, so that a new leader can load them over several rounds without blocking the

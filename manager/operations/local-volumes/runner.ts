@@ -29,6 +29,7 @@ const SHORT_PAUSES = { firstMs: 1_000, lastMs: 5_000 };
 /** How often a carry checks whether its release has requested the switch. */
 const IDLE_MS = 100;
 const DISCARD_TIMEOUT_MS = 600_000;
+const RECORDS_PER_TURN = 100;
 
 type Workers = Readonly<{
   /** The urgency `now` also ends a backoff, for changes that may have removed the cause of a failure. */
@@ -105,13 +106,29 @@ export async function runLocalVolumes(deps: LocalVolumeDeps, signal: AbortSignal
     if (store.count('location') > 0) for (const change of changes) onChange(change);
   });
   try {
-    for (const { id } of store.all('location')) moves.request(id);
     for (const { id } of store.byKey('location', 'state', 'cleanup')) cleanups.request(id);
     startTransfers();
-    await Promise.all([runRecorder(deps, signal), forgetRemoved(deps, recorded, signal)]);
+    await Promise.all([
+      requestAll(deps, moves, signal),
+      runRecorder(deps, signal),
+      forgetRemoved(deps, recorded, signal),
+    ]);
   } finally {
     unsubscribe();
     await Promise.all([moves.exited(), cleanups.exited(), transfers.exited()]);
+  }
+}
+
+/** Requests a step for every record, a slice in each turn of the event loop. */
+async function requestAll(
+  { store, clock }: MoverDeps,
+  moves: Workers,
+  signal: AbortSignal,
+): Promise<void> {
+  for (const [index, { id }] of [...store.all('location')].entries()) {
+    if (index > 0 && index % RECORDS_PER_TURN === 0) await sleepOrAbort(clock, 0, signal);
+    if (signal.aborted) return;
+    moves.request(id);
   }
 }
 

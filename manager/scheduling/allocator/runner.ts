@@ -34,7 +34,7 @@ import { isIngress } from './ports.ts';
 const TASKS_PER_ROUND = 1000;
 const SERVICES_PER_ROUND = 1000;
 /** Maximum number of tasks that one round reads without allocating them, at startup or to size a new subnet. */
-const READS_PER_ROUND = 10_000;
+const READS_PER_ROUND = 4_000;
 
 /** Runs the allocator on the leader until `signal` aborts. */
 export function runAllocator(deps: LeaderDeps, signal: AbortSignal): Promise<void> {

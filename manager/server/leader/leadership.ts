@@ -34,7 +34,7 @@ export async function superviseLeadership(
     currentTerm = {
       term,
       end,
-      done: Promise.all(loops.map((loop) => guarded(loop, clock, log, end.signal))),
+      done: runAll(loops, clock, log, end.signal),
     };
   };
   // Handle status changes sequentially, so that loops from two terms never run concurrently.
@@ -46,6 +46,21 @@ export async function superviseLeadership(
   await changes;
   currentTerm?.end.abort(new Error('the manager is shutting down'));
   await currentTerm?.done;
+}
+
+/** Starts the loops in order, each in a turn of its own, because each begins with a pass over the store. */
+async function runAll(
+  loops: readonly LeaderLoop[],
+  clock: Clock,
+  log: Log,
+  signal: AbortSignal,
+): Promise<void> {
+  const running: Promise<void>[] = [];
+  for (const loop of loops) {
+    if (running.length > 0) await sleepOrAbort(clock, 0, signal);
+    running.push(guarded(loop, clock, log, signal));
+  }
+  await Promise.all(running);
 }
 
 /**

@@ -59,22 +59,25 @@ export type LeaderPorts = SharedComponents &
     certificates: Omit<CertificateDeps, keyof DnsDeps>;
   }>;
 
-/** Returns every loop that runs on the leader. A loop that is added here also runs in `test/sim/operations`. */
+/**
+ * Returns every loop that runs on the leader, in the order in which they start. The components that other loops query come
+ * first. A loop that is added here also runs in `test/sim/operations` and `test/bench/scale`.
+ */
 export function leaderLoops(ports: LeaderPorts): readonly LeaderLoop[] {
   const { liveness, traffic, autoscaler, log } = ports;
   const loops: Record<string, LeaderLoop['run']> = {
-    releases: (signal) => runReleases(ports, signal),
     liveness: (signal) => liveness.run(signal),
     traffic: (signal) => traffic.run(signal),
-    'canary-analysis': (signal) => runCanaryAnalysis(ports, signal),
+    scheduler: (signal) => runScheduler(ports, signal),
     autoscaler: (signal) => autoscaler.run(signal),
+    releases: (signal) => runReleases(ports, signal),
+    'canary-analysis': (signal) => runCanaryAnalysis(ports, signal),
     members: (signal) => runMembers(ports, signal),
     'root-rotation': (signal) => runRootRotation(ports, ports.rootDigest, signal),
     allocator: (signal) => runAllocator(ports, signal),
     mesh: (signal) => runMesh(ports, signal),
     orchestrator: (signal) => runOrchestrator(ports, signal),
     cron: (signal) => runCron(ports, signal),
-    scheduler: (signal) => runScheduler(ports, signal),
     replication: (signal) => runReplication(ports, signal),
     volumes: (signal) => runVolumes(ports, signal),
     'config-collector': (signal) => runConfigCollector(ports, signal),
