@@ -1,3 +1,4 @@
+import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import { wildcardOf } from '../../../shared/model/http/host-name.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { organizationalUnit } from '../../../shared/pki/roles.ts';
@@ -33,12 +34,12 @@ export function declaredHosts(view: Pick<ReadView, 'all'>): Map<string, string> 
  */
 export function reservedNames(view: Pick<ReadView, 'all'>): Set<string> {
   const names = new Set(['localhost', organizationalUnit('manager'), organizationalUnit('worker')]);
-  for (const { id, description } of view.all('node')) {
-    const hostname = (description?.hostname ?? '').toLowerCase().replace(/\.$/, '');
-    names
-      .add(id)
-      .add(hostname)
-      .add(wildcardOf(hostname) ?? hostname);
-  }
+  for (const node of view.all('node')) for (const name of namesOfNode(node)) names.add(name);
   return names;
+}
+
+/** Returns the reserved names of one node. */
+export function namesOfNode({ id, description }: Node): string[] {
+  const hostname = (description?.hostname ?? '').toLowerCase().replace(/\.$/, '');
+  return [id, hostname, wildcardOf(hostname) ?? hostname];
 }

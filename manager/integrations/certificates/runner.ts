@@ -12,7 +12,7 @@ import type { Change, ChangeBatch } from '../../store/types.ts';
 import { Accounts } from './account.ts';
 import { ChallengeTargets } from './challenge-target.ts';
 import { DnsChallenges } from './dns-challenge.ts';
-import { declaredHosts, reservedNames } from './names.ts';
+import { declaredHosts, namesOfNode, reservedNames } from './names.ts';
 import { type OrderDeps, runOrder } from './order.ts';
 import { isOrderActive, MAX_ACTIVE_ORDERS, planCertificates } from './plan.ts';
 import { settingsKey } from './record.ts';
@@ -160,7 +160,9 @@ class CertificateLoop implements LoopBody {
         if (change.action === 'update' && hostname === change.previous?.description?.hostname)
           return false;
         this.#reserved = undefined;
-        return this.#hosts?.size !== 0;
+        return [change.object, change.previous ?? change.object]
+          .flatMap(namesOfNode)
+          .some((name) => this.#hosts?.has(name) ?? true);
       }
       case 'certificate':
         if (change.action === 'remove' || change.object.order === undefined) {

@@ -3,8 +3,7 @@
 import type { Clock } from '../../../shared/clock.ts';
 import type { DnsStatus } from '../../../shared/gen/shoal/v1/dns.ts';
 import { isPublic } from '../../../shared/model/network/public-address.ts';
-import { publicAddressesOf } from '../../../shared/model/node/public-addresses.ts';
-import { servingNodes, workingNodes } from '../../model/routes/dns.ts';
+import { addressesOfNode, servingNodes, workingNodes } from '../../model/routes/dns.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /** A node that has returned needs a moment to start its proxy, and can fail again. */
@@ -22,7 +21,7 @@ export type Addresses = Pick<DnsStatus, 'published' | 'withdrawn'>;
 export function ownAddresses(view: ReadView, { published, withdrawn }: Addresses): string[] {
   const nodes = [...view.all('node')];
   const advertised = nodes.map(({ status }) => status?.address ?? '').filter(isPublic);
-  return [...published, ...withdrawn, ...nodes.flatMap(publicAddressesOf), ...advertised];
+  return [...published, ...withdrawn, ...nodes.flatMap(addressesOfNode), ...advertised];
 }
 
 /** The times are in memory, so a new leader starts every wait again. */
@@ -50,10 +49,11 @@ export class AddressBook {
   /** Returns the addresses to store. While no node serves, the earlier ones stay. */
   next(view: ReadView, { published, withdrawn }: Addresses): Addresses {
     const nowMs = this.#clock.monotonicMs();
-    const serving = [...new Set(servingNodes(view).flatMap(publicAddressesOf))].sort();
+    const working = workingNodes(view);
+    const serving = [...new Set(servingNodes(view, working).flatMap(addressesOfNode))].sort();
     const settledAtMs = (address: string) =>
       this.#settledAtMs.get(address) ?? nowMs + this.#settleMs(address);
-    this.#countFailures(view, published);
+    this.#countFailures(working.flatMap(addressesOfNode), published);
     this.#settledAtMs = new Map(serving.map((address) => [address, settledAtMs(address)]));
     const settled = serving.filter(
       (address) => published.includes(address) || nowMs >= settledAtMs(address),
@@ -69,11 +69,10 @@ export class AddressBook {
   }
 
   /** Counts the published addresses that have stopped working since the last call. A planned stop is no failure. */
-  #countFailures(view: ReadView, published: readonly string[]): void {
+  #countFailures(working: readonly string[], published: readonly string[]): void {
     const nowMs = this.#clock.monotonicMs();
     for (const [address, { atMs }] of this.#failures)
       if (nowMs - atMs >= FAILURE_MEMORY_MS) this.#failures.delete(address);
-    const working = workingNodes(view).flatMap(publicAddressesOf);
     for (const address of published) {
       if (working.includes(address) || !this.#settledAtMs.has(address)) continue;
       const count = (this.#failures.get(address)?.count ?? 0) + 1;

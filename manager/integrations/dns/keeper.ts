@@ -12,7 +12,7 @@ import {
 } from '../../../shared/model/http/dns-settings.ts';
 import { redact } from '../../../shared/text/redact.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
-import { activeDns, routedHosts } from '../../model/routes/dns.ts';
+import { activeDns } from '../../model/routes/dns.ts';
 import { AddressBook, ownAddresses } from './addresses.ts';
 import { addressesOf, type NamePlan, planName } from './plan.ts';
 import {
@@ -48,6 +48,8 @@ type Pass = Readonly<{
   goal: string;
   /** Whether the settings have changed since the last pass. */
   isNew: boolean;
+  /** Reports whether an address belongs to the cluster. */
+  isOwn(address: string): boolean;
   signal: AbortSignal;
 }>;
 type NameUpdate = Partial<DnsName> & Pick<DnsName, 'host'>;
@@ -69,6 +71,7 @@ const NO_ADDRESS =
 export class Keeper {
   readonly #deps: KeeperDeps;
   readonly #verifier: Verifier;
+  readonly #routedHosts: () => readonly string[];
   readonly #book: AddressBook;
   readonly #attempts = new Map<string, Attempt>();
   readonly #schedules = new Map<string, Schedule>();
@@ -76,7 +79,8 @@ export class Keeper {
   #throttledUntilMs = 0;
   #opened: Readonly<{ key: string; provider: DnsProvider }> | undefined;
 
-  constructor(deps: KeeperDeps, verifier: Verifier) {
+  constructor(deps: KeeperDeps, verifier: Verifier, routedHosts: () => readonly string[]) {
+    this.#routedHosts = routedHosts;
     this.#deps = deps;
     this.#verifier = verifier;
     this.#book = new AddressBook(deps.clock);
@@ -125,7 +129,7 @@ export class Keeper {
     const { store, clock } = this.#deps;
     const isInZone = (host: string) => zoneOf(settings, host) !== undefined;
     const known = new Map(statusOf(store).names.map((name) => [name.host, name]));
-    const routed = routedHosts(store).filter(isInZone);
+    const routed = this.#routedHosts().filter(isInZone);
     const unused = [...known.values()]
       .filter(({ host, origin }) => origin !== '' && isInZone(host) && !routed.includes(host))
       .map(({ host }) => host);
@@ -187,7 +191,12 @@ export class Keeper {
     if (published.length === 0) return NO_ADDRESS;
     const isNew = settingsKey !== passKey(settings);
     if (isNew) this.#verifier.restart();
-    const pass = { settings, provider: this.#opened.provider, goal, isNew, signal };
+    let own: ReadonlySet<string> | undefined;
+    const isOwn = (address: string) => {
+      own ??= new Set(ownAddresses(store, statusOf(store)));
+      return own.has(address);
+    };
+    const pass = { settings, provider: this.#opened.provider, goal, isNew, isOwn, signal };
     await runLimited(settings.zones, (zone) => this.#visitZone(zone, pass));
     return '';
   }
@@ -255,9 +264,8 @@ export class Keeper {
   async #reconcile(zone: Zone, names: readonly DnsName[], pass: Pass): Promise<void> {
     const { store } = this.#deps;
     const { settings, signal } = pass;
-    const own = ownAddresses(store, statusOf(store));
     const planned: Planned[] = [];
-    for (const name of names) planned.push(this.#plan(name, await zone.read(name.host), own, pass));
+    for (const name of names) planned.push(this.#plan(name, await zone.read(name.host), pass));
     const intents = planned
       .filter(({ name }) => !this.#isExpired(name.host))
       .map(({ name: { host, replaced }, plan }) => ({
@@ -284,7 +292,7 @@ export class Keeper {
     await this.#store(results, signal, adopted);
   }
 
-  #plan(name: DnsName, present: Records, own: readonly string[], { settings }: Pass): Planned {
+  #plan(name: DnsName, present: Records, { settings, isOwn }: Pass): Planned {
     const { host, origin, writtenWith } = name;
     const plan = planName({
       host,
@@ -294,7 +302,7 @@ export class Keeper {
       isExpired: this.#isExpired(host),
       isOutdated: writtenWith !== writeKey(settings),
       wanted: statusOf(this.#deps.store).published,
-      own,
+      own: addressesOf(present).filter(isOwn),
     });
     if (plan.origin !== '') this.#book.seen(addressesOf(present));
     return { name, present, plan };

@@ -2,6 +2,7 @@ import { sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
+import { routedHosts } from '../../model/routes/dns.ts';
 import { ANY_ROUTE } from '../../store/route-keys.ts';
 import { Keeper, type KeeperDeps } from './keeper.ts';
 import type { NameServerDeps } from './name-servers.ts';
@@ -19,11 +20,24 @@ export async function runDns(deps: DnsDeps, signal: AbortSignal): Promise<void> 
   const verifier = new Verifier(deps, () => {
     for (const { wake } of parts) wake.notify();
   });
-  const parts = [new Keeper(deps, verifier), verifier, new StaleNames(deps)].map((part) => ({
-    part,
-    wake: new WakeSignal(),
-  }));
-  await Promise.all(parts.map(({ part, wake }) => repeat(deps, part, wake, signal)));
+  // A change of a node starts a pass too, which must not read all services.
+  let routed: readonly string[] | undefined;
+  const unsubscribe = deps.store.onCommit(({ changes }) => {
+    if (changes.some(({ table }) => table === 'service')) routed = undefined;
+  });
+  const hosts = () => {
+    routed ??= routedHosts(deps.store);
+    return routed;
+  };
+  const parts = [new Keeper(deps, verifier, hosts), verifier, new StaleNames(deps, hosts)].map(
+    (part) => ({
+      part,
+      wake: new WakeSignal(),
+    }),
+  );
+  await Promise.all(parts.map(({ part, wake }) => repeat(deps, part, wake, signal))).finally(
+    unsubscribe,
+  );
 }
 
 /** Runs a pass after each relevant change, and at the time that the last pass has returned. */

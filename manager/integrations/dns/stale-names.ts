@@ -6,7 +6,7 @@ import { problemOf } from '../../../shared/model/http/dns-settings.ts';
 import { isWildcard } from '../../../shared/model/http/host-name.ts';
 import { canonicalIp, publicAddressesOf } from '../../../shared/model/node/public-addresses.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
-import { activeDns, routedHosts } from '../../model/routes/dns.ts';
+import { activeDns } from '../../model/routes/dns.ts';
 import { isDrill } from '../../model/volumes/drill.ts';
 import { changeStatus, statusOf } from './status.ts';
 
@@ -19,9 +19,11 @@ const LOOKUP_INTERVAL_MS = 60_000;
 
 export class StaleNames {
   readonly #deps: LookupDeps;
+  readonly #routedHosts: () => readonly string[];
   #last = { key: '', atMs: 0 };
 
-  constructor(deps: LookupDeps) {
+  constructor(deps: LookupDeps, routedHosts: () => readonly string[]) {
+    this.#routedHosts = routedHosts;
     this.#deps = deps;
   }
 
@@ -55,7 +57,7 @@ export class StaleNames {
     const isKept = (host: string) =>
       activeDns(store) !== undefined &&
       names.some((name) => name.host === host && name.origin !== '' && isSound(name));
-    return routedHosts(store)
+    return this.#routedHosts()
       .filter((host) => !isWildcard(host) && !isKept(host))
       .slice(0, MAX_LOOKUPS);
   }

@@ -15,6 +15,15 @@ import { proxyNodeFilter } from './routes.ts';
 /** Keeps a response small enough for UDP. */
 const MAX_NODES = 12;
 
+const parsedAddresses = new WeakMap<Node, readonly string[]>();
+
+/** Returns a node's public addresses. They are cached, because each pass of the DNS loop reads those of all nodes. */
+export function addressesOfNode(node: Node): readonly string[] {
+  const addresses = parsedAddresses.get(node) ?? publicAddressesOf(node);
+  parsedAddresses.set(node, addresses);
+  return addresses;
+}
+
 /** Returns the settings if the leader may change records. */
 export function activeDns(view: Pick<ReadView, 'cluster'>): DnsSettings | undefined {
   const { dns, drill } = view.cluster()?.spec ?? {};
@@ -41,7 +50,7 @@ export function workingNodes(view: ReadView): Node[] {
   const running = [...view.sorted('node')].filter((node) => {
     const { proxyProblem, haproxyProblem } = node.description ?? {};
     const isUp = node.status?.state === NodeState.READY && !isJoining(node);
-    const isReachable = publicAddressesOf(node).length > 0;
+    const isReachable = addressesOfNode(node).length > 0;
     return isUp && isReachable && runsProxy(node) && !proxyProblem && !haproxyProblem;
   });
   const missing = missingPaths(view);
@@ -51,8 +60,7 @@ export function workingNodes(view: ReadView): Node[] {
 }
 
 /** Returns the nodes that should receive visitors. Those that are about to stop count only if there is no other. */
-export function servingNodes(view: ReadView): Node[] {
-  const serving = workingNodes(view);
+export function servingNodes(view: ReadView, serving = workingNodes(view)): Node[] {
   const isRebooting = (node: Node) =>
     isCordoned(node) ||
     (node.maintenance?.kind === 'reboot' && phaseOf(node.maintenance) === 'verifying');
@@ -66,8 +74,8 @@ export function dnsWait(view: ReadView, node: Node): string | undefined {
   const settings = activeDns(view);
   const { published = [], withdrawn = [], names = [], error } = view.cluster()?.dns ?? {};
   if (settings === undefined || !names.some(({ origin }) => origin !== '')) return undefined;
-  const wanted = servingNodes(view).flatMap(publicAddressesOf);
-  const address = publicAddressesOf(node).find(
+  const wanted = servingNodes(view).flatMap(addressesOfNode);
+  const address = addressesOfNode(node).find(
     (one) => [...published, ...withdrawn].includes(one) && !wanted.includes(one),
   );
   if (address === undefined || wanted.length === 0) return undefined;
