@@ -1,6 +1,5 @@
 // The rules about volumes and their data.
 
-import { parseBackupName } from '../../shared/backups/names.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import type { Service, Volume } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
@@ -18,7 +17,7 @@ import { moveText } from '../model/volumes/locations/placed.ts';
 import { type LocationView, nameOf } from '../model/volumes/locations/volume-set.ts';
 import { growthObstacle } from '../scheduling/volumes/replicated/growth-obstacle.ts';
 import type { ReadView } from '../store/types.ts';
-import { allVolumesCommand } from './backup-advice.ts';
+import { allVolumesCommand, lastBackupsNamed } from './backup-advice.ts';
 import {
   type Evaluation,
   type Facts,
@@ -74,12 +73,11 @@ export function dataLeftBehind(view: LocationView, service: Service): Finding {
 
 /** Detects the volumes of a service that the backup schedule neither selects nor excludes. */
 export function backupMissing({ view, nowMs, adjust }: Facts, service: Service): Finding {
-  const { spec, backupStatus } = view.cluster() ?? {};
+  const spec = view.cluster()?.spec;
   const settings = spec?.backupSchedule?.target ? spec.backupSchedule.volumes : undefined;
   // A volume can have a label that its service does not mention, which only its node sees.
   const wasBackedUp = (name: string) =>
-    settings?.labeled &&
-    backupStatus?.lastOfVolumes.some((last) => parseBackupName(last)?.volume === name);
+    settings?.labeled && lastBackupsNamed(view, name).length > 0;
   const names = [...localRows(view, service), ...clusterRows(view, service)]
     .filter((row) => isUnselected(row, settings) && !wasBackedUp(row.Name))
     .map(({ Name }) => Name);

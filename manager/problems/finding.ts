@@ -47,7 +47,9 @@ export type Facts = Readonly<{
   ifConfirmed: Finding;
   active(kind: ProblemKind, subjectId: string): Problem | undefined;
   /** Returns the error of a node's HTTP proxy. */
-  proxyProblem(nodeId: string): string | undefined;
+  proxyProblem(node: Node): string | undefined;
+  /** Returns the number of nodes to which each node has no path. It is computed once per round. */
+  missingPaths(): ReadonlyMap<string, number>;
   /** Returns the used share of a cluster volume, or undefined if no node has reported it. */
   usedPercent(volumeId: string): number | undefined;
   /** Returns the recently failed tasks of a service that the history limit has already deleted. */

@@ -1,5 +1,6 @@
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { hasHostAddress } from '../../shared/model/network/port-address.ts';
+import { portKey } from '../../shared/model/network/port-key.ts';
 import {
   conflictText,
   isGuarded,
@@ -16,7 +17,8 @@ import type { Finding } from './finding.ts';
 export function portConflict(view: ReadView, { spec, endpoint }: Service): Finding {
   const ports = (endpoint?.ports ?? []).filter(({ publishMode }) => publishMode !== 'host');
   if (spec === undefined || ports.length === 0) return {};
-  const nodes = [...view.all('node')].sort((a, b) => (a.id < b.id ? -1 : 1));
+  const listening = new Set(ports.flatMap((port) => view.byKey('node', 'listener', portKey(port))));
+  const nodes = [...listening].sort((a, b) => (a.id < b.id ? -1 : 1));
   const conflicts = portConflicts(spec, ports, nodes);
   if (conflicts.length === 0) return {};
   const taken = conflicts.filter((conflict) => !isKeptByHost(conflict));

@@ -90,7 +90,7 @@ function reportedFindings(facts: Facts, node: Node): Findings {
   const unlessRestarting = (finding: Finding) =>
     isRestartingAsPlanned(node) ? UNCHANGED : finding;
   const isSilent = facts.members.some(({ member, active }) => member.nodeId === id && !active);
-  const proxyProblem = facts.proxyProblem(id);
+  const proxyProblem = facts.proxyProblem(node);
   return {
     'disk-pressure': causeIf(diskPressure && `${diskPressure}: the node receives no new tasks`),
     'disk-nearly-full': diskPressure ? UNCHANGED : causeIf(diskWarning),

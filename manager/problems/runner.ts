@@ -11,7 +11,7 @@ import {
   pendingSecondsOf,
 } from '../integrations/events/settings.ts';
 import type { TrafficMonitor } from '../integrations/traffic/monitor.ts';
-import { proxyProblems } from '../integrations/traffic/route-status.ts';
+import { proxyCheck } from '../integrations/traffic/route-status.ts';
 import {
   type LeaderDeps,
   type LoopBody,
@@ -19,6 +19,8 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../model/loop/loop.ts';
+import { TURN_MS } from '../model/loop/turns.ts';
+import { missingPaths } from '../model/nodes/paths.ts';
 import { StoredTask } from '../model/services/replicas.ts';
 import { managerWithoutAlerts } from '../model/version-gates.ts';
 import type { Consensus, MemberStatus } from '../raft/client/consensus.ts';
@@ -60,7 +62,7 @@ const KINDS_BY_TYPE = Map.groupBy(
 
 /** Changes are batched for this long, because a rollout changes a service's tasks many times per second. */
 const ROUND_INTERVAL_MS = 1_000;
-/** A round takes no further object after this many objects and tasks, so that a large cluster is evaluated in slices. */
+/** A round takes no further object after this many objects and tasks, or after `TURN_MS`, so that a large cluster is evaluated in slices. */
 const MAX_ROUND_COST = 5_000;
 const TRAFFIC_POLL_MS = 30_000;
 /** Time for a new leader to notice silent managers and proxies. */
@@ -185,7 +187,7 @@ class ProblemTracker implements LoopBody {
     for (const subject of this.#queue.take()) {
       units.push(...this.#evaluate(facts, subject));
       cost += 1 + (subject.type === 'service' ? store.taskCounts(subject.id, undefined).wanted : 0);
-      if (cost >= MAX_ROUND_COST) break;
+      if (cost >= MAX_ROUND_COST || clock.monotonicMs() - nowMs >= TURN_MS) break;
     }
     if (!this.#queue.isEmpty) return { units, wakeInMs: 0 };
     let nextMs = hasRoutes ? this.#polledMs + TRAFFIC_POLL_MS : Infinity;
@@ -239,7 +241,7 @@ class ProblemTracker implements LoopBody {
     const { store, clock, traffic } = this.#deps;
     const nowMs = clock.now();
     const newForMs = this.#startedMs + NEW_LEADER_MS - clock.monotonicMs();
-    let proxies: ReadonlyMap<string, string> | undefined;
+    let paths: ReadonlyMap<string, number> | undefined;
     return {
       view: store,
       nowMs,
@@ -252,9 +254,10 @@ class ProblemTracker implements LoopBody {
         const stored = store.get('alert', problemId(kind, subjectId));
         return stored && problemOf(stored);
       },
-      proxyProblem: (nodeId) => {
-        proxies ??= new Map(proxyProblems(store, traffic).map((one) => [one.nodeId, one.message]));
-        return proxies.get(nodeId);
+      proxyProblem: proxyCheck(store, traffic),
+      missingPaths: () => {
+        paths ??= missingPaths(store);
+        return paths;
       },
       usedPercent: (volumeId) => this.#usage.get(volumeId),
       deletedFailures: (serviceId) => this.#deletedFailures.get(serviceId) ?? [],

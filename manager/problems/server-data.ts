@@ -1,6 +1,5 @@
 // The data of a service that only one server has. It follows from the records too, so it includes that of stopped services.
 
-import { parseBackupName } from '../../shared/backups/names.ts';
 import type { Mount, Service, Task, VolumeLocation } from '../../shared/gen/shoal/v1/objects.ts';
 import { withReplicas } from '../../shared/model/service/replicas.ts';
 import { holdsUserData } from '../../shared/model/volume/bind-paths.ts';
@@ -13,7 +12,7 @@ import { slotCount, slotVolumes } from '../model/volumes/locations/slot-volumes.
 import { hasStarted, isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
 import { type Write, writesOf, writesOfTask } from '../safety/written-data.ts';
 import type { ReadView } from '../store/types.ts';
-import { lastBackupOf } from './backup-advice.ts';
+import { lastBackupOf, lastBackupsNamed } from './backup-advice.ts';
 
 /** `copy` is a replicated volume that has one current copy. `backupAtMs` is 0 if no backup is known. */
 export type ServerData = Readonly<{
@@ -174,8 +173,6 @@ export function singleCopy(view: ReadView, name: string): ServerData[] {
   const available = trusted.filter((id) => !isDown(view.get('node', id)));
   const nodeId = available[0] ?? trusted[0] ?? record?.copies[0];
   if (nodeId === undefined || available.length > 1) return [];
-  const times = (view.cluster()?.backupStatus?.lastOfVolumes ?? [])
-    .flatMap((backup) => parseBackupName(backup) ?? [])
-    .flatMap(({ volume, atMs }) => (volume === name ? atMs : []));
+  const times = lastBackupsNamed(view, name).map(({ atMs }) => atMs);
   return [{ kind: 'copy', nodeId, name, backupAtMs: Math.max(0, ...times) }];
 }

@@ -2,7 +2,7 @@
 
 import type { Caller } from '../../shared/access/caller.ts';
 import { can } from '../../shared/access/can.ts';
-import { type Clock, sleep } from '../../shared/clock.ts';
+import type { Clock } from '../../shared/clock.ts';
 import type { MemoryGrade } from '../../shared/docker/api/server-loss.ts';
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
 import type {
@@ -13,19 +13,20 @@ import type {
 import { PARTITION_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
+import { type Pause, pauseOf } from '../model/loop/turns.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { otherMembersOf } from '../model/services/availability-group.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
 import { isConverting } from '../model/volumes/replacements.ts';
-import { LossCheck, type LossFit } from '../scheduling/rebalancer/loss-fit.ts';
+import { LINEAR_BUDGET, LossCheck, type LossFit } from '../scheduling/rebalancer/loss-fit.ts';
 import { type Shortage, worstOf } from '../scheduling/rebalancer/memory-grade.ts';
 import type { Mirror } from '../scheduling/scheduler/mirror.ts';
 import { labelFilterKey } from '../store/indexes.ts';
 import { ANY_ROUTE } from '../store/route-keys.ts';
 import type { ReadView } from '../store/types.ts';
 import { growthText, ROBUST_MANAGERS, replaceText } from './lost-node.ts';
-import { adviceBeforeReplication } from './replication-advice.ts';
+import { type ReplicationAdvice, replicationAdviceOf } from './replication-advice.ts';
 import {
   dataOfRecord,
   mountDoubts,
@@ -54,6 +55,17 @@ export type NodeLoss = Readonly<{
   memory: Readonly<{ grade: MemoryGrade; detail: string }> | undefined;
 }>;
 
+/** What the answers for single nodes share. */
+type Survey = Readonly<{
+  facts: Facts;
+  check: LossCheck | undefined;
+  includes: (service: Service) => boolean;
+  /** The services without a healthy task. Any node can be the only one on which they could start. */
+  stopped: readonly Service[];
+  /** The lack of memory that nodes have without any loss. */
+  shortages: readonly Readonly<{ nodeId: string; shortage: Shortage }>[];
+}>;
+
 /** The planner's results for the nodes of one request. */
 type Plans = Readonly<{
   fits: ReadonlyMap<string, LossFit>;
@@ -65,11 +77,13 @@ type Plans = Readonly<{
   gap: string | undefined;
 }>;
 
+/** The facts, and the advice that is the same for all stacks. */
+type StackFacts = Facts &
+  Readonly<{ advice: Readonly<{ quorum: string; replication: ReplicationAdvice }> }>;
+
 const MAX_DOUBTS = 3;
 /** In a larger cluster, a request for some stacks plans only the loss of the nodes on which they run. */
 const SMALL_CLUSTER_NODES = 100;
-/** A request lets other work run after this time. */
-const TURN_MS = 20;
 const TOO_LARGE = 'the cluster is too large to check the room for this stack';
 const LOADING = 'the new leader is still reading the tasks';
 
@@ -80,12 +94,7 @@ export async function serverLossOf(
   { stack, includesUnknown }: ListServerLossRequest,
   signal?: AbortSignal,
 ): Promise<StackServerLoss[]> {
-  let turnAtMs = clock.monotonicMs();
-  const pause = async () => {
-    if (clock.monotonicMs() - turnAtMs < TURN_MS) return;
-    await sleep(clock, 0, signal);
-    turnAtMs = clock.monotonicMs();
-  };
+  const pause = pauseOf(clock, signal);
   const key = labelFilterKey(stack === '' ? STACK_LABEL : `${STACK_LABEL}=${stack}`);
   const stackOf = ({ spec }: Service) => spec?.labels[STACK_LABEL] ?? '';
   const services = source.store
@@ -95,10 +104,12 @@ export async function serverLossOf(
   if (services.length === 0) return [];
   const plans = await plansFor(source, services, pause);
   const facts = factsOf(source.store, plans.fits);
+  await pause();
+  const advice = { quorum: quorumAdvice(facts), replication: replicationAdviceOf(source.store) };
   const results: StackServerLoss[] = [];
   for (const [name, members] of Map.groupBy(services, stackOf)) {
     await pause();
-    const result = ofStack(facts, plans, source.mirror, members);
+    const result = ofStack({ ...facts, advice }, plans, source.mirror, members);
     // Clients and agents of 0.5.0 take a result without servers to mean that the stack survives.
     if (result && (includesUnknown || result.servers.length > 0 || survives(result)))
       results.push({ stack: name, ...result });
@@ -111,25 +122,42 @@ function survives({ doubts, memory }: Omit<StackServerLoss, 'stack'>): boolean {
 }
 
 /**
- * Returns what the loss of a node would do, or has done if the node is down. It covers all services and volumes, whether or not
- * they belong to a stack. To ask about several nodes in one turn, pass the same `check`.
- * `includes` selects the services of the ties and the doubts.
+ * Returns a function that returns what the loss of a node would do, or has done if the node is down. It covers all services and
+ * volumes, whether or not they belong to a stack. The function is valid until the store changes, and its calls share the passes
+ * over the cluster. `includes` selects the services of the ties and the doubts.
  */
-export function nodeLossOf(
+export function nodeLossesOf(
   { store, mirror }: LossSource,
-  nodeId: string,
-  check = mirror && new LossCheck(store, mirror),
   includes: (service: Service) => boolean = () => true,
-): NodeLoss {
-  const node = store.get('node', nodeId);
-  const fit = node && check?.fitOf(node);
-  const facts = factsOf(store, new Map(fit && [[nodeId, fit]]));
-  const records = store.byKey('location', 'node', nodeId);
-  const volumes = store.byKey('volume', 'copy', nodeId).map(({ spec }) => spec?.name ?? '');
+): (nodeId: string) => NodeLoss {
+  const check = mirror && new LossCheck(store, mirror);
   const runs = ({ id }: Service) =>
     Iterator.from(store.tasksOfService(id)).some((task) => isActive(task) && task.status?.healthy);
+  const survey = {
+    facts: factsOf(store, new Map()),
+    check,
+    includes,
+    stopped: [...store.all('service')].filter((service) => !runs(service)),
+    shortages: [...store.all('node')].flatMap((node) => {
+      const shortage = isDown(node) ? undefined : check?.presentShortage(node);
+      return shortage ? { nodeId: node.id, shortage } : [];
+    }),
+  };
+  return (nodeId) => lossOf(survey, nodeId);
+}
+
+function lossOf(
+  { check, includes, stopped, shortages, ...survey }: Survey,
+  nodeId: string,
+): NodeLoss {
+  const store = survey.facts.view;
+  const node = store.get('node', nodeId);
+  const fit = node && check?.fitOf(node);
+  const facts = { ...survey.facts, fits: new Map(fit && [[nodeId, fit]]) };
+  const records = store.byKey('location', 'node', nodeId);
+  const volumes = store.byKey('volume', 'copy', nodeId).map(({ spec }) => spec?.name ?? '');
   const related = [
-    ...[...store.all('service')].filter((service) => !runs(service)),
+    ...stopped,
     ...[...store.tasksOfNode(nodeId)].flatMap(
       ({ serviceId }) => store.get('service', serviceId) ?? [],
     ),
@@ -154,15 +182,13 @@ export function nodeLossOf(
     mountDoubts(store, service, data);
   const doubts = [
     ...found.doubts.filter((one) => (one.nodeId ?? nodeId) === nodeId).map(({ text }) => text),
-    ...(node && !fit ? [mirror ? 'the cluster is too large to check for room' : LOADING] : []),
+    ...(node && !fit ? [check ? 'the cluster is too large to check for room' : LOADING] : []),
     ...((fit?.preemptingPriority ?? -Infinity) > -Infinity
       ? ['its tasks could preempt others']
       : []),
   ];
   // A node that receives no task can lack memory already.
-  const present = [...store.all('node')]
-    .filter((other) => other.id !== nodeId && !isDown(other))
-    .map((other) => check?.presentShortage(other));
+  const present = shortages.flatMap((one) => (one.nodeId === nodeId ? [] : one.shortage));
   const { grade = 'fits', detail = '' } = worstOf([...(fit?.shortages ?? []), ...present]) ?? {};
   return {
     services: stoppedBy(ties),
@@ -177,7 +203,7 @@ export function nodeLossOf(
 async function plansFor(
   { store, mirror }: LossSource,
   services: readonly Service[],
-  pause: () => Promise<void>,
+  pause: Pause,
 ): Promise<Plans> {
   const [fits, shortages] = [new Map<string, LossFit>(), new Map<string, Shortage>()];
   const plans = { fits, shortages, preemptingPriority: -Infinity, gap: undefined };
@@ -189,7 +215,7 @@ async function plansFor(
   }
   if (store.count('node') <= SMALL_CLUSTER_NODES || mirror.hasPriorities)
     for (const { id } of store.all('node')) nodeIds.add(id);
-  const check = new LossCheck(store, mirror);
+  const check = new LossCheck(store, mirror, LINEAR_BUDGET);
   for (const nodeId of nodeIds) {
     await pause();
     const node = store.get('node', nodeId);
@@ -207,7 +233,7 @@ async function plansFor(
 }
 
 function ofStack(
-  facts: Facts,
+  facts: StackFacts,
   { shortages, preemptingPriority, ...plans }: Plans,
   mirror: Mirror | undefined,
   services: readonly Service[],
@@ -277,7 +303,7 @@ function serverOf(view: ReadView, nodeId: string, ties: readonly Tie[]): Critica
 }
 
 function adviceFor(
-  facts: Facts,
+  facts: StackFacts,
   services: readonly Service[],
   ties: readonly Tie[],
   { service, cause, data, refusal }: Tie,
@@ -287,20 +313,20 @@ function adviceFor(
   if (voters < ROBUST_MANAGERS)
     return lacksBackups && ties.some((tie) => tie.cause === 'volume')
       ? 'schedule backups with "shoal backup schedule"'
-      : quorumAdvice(facts);
+      : facts.advice.quorum;
   if (cause === 'volume' && isConverting(view)) return 'wait for the conversion of volumes';
   const user = services.find((one) => nameOf(one) === service);
-  const obstacle = cause === 'volume' && adviceBeforeReplication(view, user, data?.name ?? '');
+  const obstacle = cause === 'volume' && facts.advice.replication(user, data?.name ?? '');
   if (obstacle) return obstacle;
   const isReplicating = services.some(({ spec }) => clusterMounts(spec?.task).length > 0);
   const advice: Record<Cause, string> = {
-    quorum: quorumAdvice(facts),
+    quorum: facts.advice.quorum,
     copy: `see in "shoal volume ls" why volume ${data?.name} lacks its second copy`,
     volume: isReplicating
       ? `see in "shoal stack diff" why volume ${data?.name} is not replicated`
       : 'add "x-replicate: true" to the Compose file, and deploy it',
     path: `use a named volume instead of the host path that ${service} writes to`,
-    replicas: `each replica of ${service} has its own data, so ${data?.backupAtMs ? 'keep its' : 'schedule'} backups${cause === 'replicas' && !adviceBeforeReplication(view, user, data?.name ?? '') ? ' or run one replica with "x-replicate: true"' : ''}`,
+    replicas: `each replica of ${service} has its own data, so ${data?.backupAtMs ? 'keep its' : 'schedule'} backups${cause === 'replicas' && !facts.advice.replication(user, data?.name ?? '') ? ' or run one replica with "x-replicate: true"' : ''}`,
     delay: `shorten the time in the label ${PARTITION_LABEL} of ${service}, which delays the replacement of its task`,
     restart: `give ${service} a restart policy, so that its task is replaced`,
     image: `wait until a second node has the image of ${service}, or push it to a registry`,
@@ -322,11 +348,11 @@ function quorumAdvice({ view, voters }: Facts): string {
 
 /** Returns the advice for a stack that depends on no single server. */
 function generalAdvice(
-  facts: Facts,
+  facts: StackFacts,
   services: readonly Service[],
   shortage: Shortage | undefined,
 ): string {
-  if (facts.needed.length > 0) return quorumAdvice(facts);
+  if (facts.needed.length > 0) return facts.advice.quorum;
   if (shortage !== undefined) return 'add a node, or scale a service down';
   return facts.dns === undefined && services.some(({ spec }) => routesOfSpec(spec).length > 0)
     ? 'unless a load balancer checks the servers, run "shoal dns enable" to keep visitors away from a lost one'

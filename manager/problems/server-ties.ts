@@ -18,7 +18,7 @@ import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { newestFirst } from '../../shared/model/service/task-order.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { NodeFinder } from '../model/nodes/node-finder.ts';
-import { isDown, meets, takesNewTasks } from '../model/nodes/node-state.ts';
+import { isDown, takesNewTasks } from '../model/nodes/node-state.ts';
 import { activeDns, servingNodes } from '../model/routes/dns.ts';
 import { proxyNodeFilter } from '../model/routes/routes.ts';
 import { availabilityGroupOf, budgetKeyOf } from '../model/services/availability-group.ts';
@@ -212,13 +212,7 @@ function ofTask(facts: Facts, service: Service, task: Task): (Tie | Doubt)[] {
 
 /** Returns up to two nodes that take new tasks and meet the constraints of a service. */
 function possibleNodes({ schedulable }: Facts, { spec }: Service): Node[] {
-  const constraints = spec?.task?.placement?.constraints ?? [];
-  return schedulable
-    .candidates(constraints)
-    .values()
-    .filter((node) => meets(constraints, node))
-    .take(2)
-    .toArray();
+  return schedulable.first(2, spec?.task?.placement?.constraints ?? []);
 }
 
 /** The rules that do not depend on the other replicas. */

@@ -20,7 +20,6 @@ import { isWanted } from '../../shared/model/service/task-state.ts';
 import { isWorking } from '../integrations/traffic/route-health.ts';
 import { isAbandoned, routeStatuses } from '../integrations/traffic/route-status.ts';
 import { displayName } from '../model/find.ts';
-import { missingPaths } from '../model/nodes/paths.ts';
 import { portProblemOf } from '../model/routes/route-readiness.ts';
 import { proxyNodeFilter } from '../model/routes/routes.ts';
 import { isRunning, kindOf, stateOf } from '../model/services/releases.ts';
@@ -192,7 +191,7 @@ function routeDown(facts: Facts, service: Service, routes: readonly RouteStatus[
   const cause = routes.find(({ failure }) => failure !== undefined)?.failure;
   if (cause !== undefined) {
     const remedy =
-      pathRemedy(facts.view) ?? capacityRemedy(facts.view.get('autoscaling', service.id), service);
+      pathRemedy(facts) ?? capacityRemedy(facts.view.get('autoscaling', service.id), service);
     return { cause, recheckAtMs, ...(remedy && { remedy }) };
   }
   if (routes.length === 0 || !facts.active('route-down', service.id)) return {};
@@ -242,7 +241,7 @@ function routeFindings(facts: Facts, service: Service, tasks: readonly Task[]): 
     : abandoned &&
       `clients abandon nearly all requests to ${addressOf(abandoned)} before the response`;
   const down = routeDown(facts, service, backed);
-  const remedy = erring && pathRemedy(view);
+  const remedy = erring && pathRemedy(facts);
   return {
     'route-down': down,
     'route-failing': broken?.portProblem
@@ -260,8 +259,8 @@ function routeFindings(facts: Facts, service: Service, tasks: readonly Task[]): 
 }
 
 /** A proxy that cannot reach the tasks fails its requests, whatever the application does. */
-function pathRemedy(view: ReadView): string | undefined {
-  const missing = [...missingPaths(view)].sort(([, a], [, b]) => (a === b ? 0 : b - a));
+function pathRemedy({ view, missingPaths }: Facts): string | undefined {
+  const missing = [...missingPaths()].sort(([, a], [, b]) => (a === b ? 0 : b - a));
   const node = missing.flatMap(([id]) => view.get('node', id) ?? []).find(proxyNodeFilter(view));
   const name = node && displayName('node', node);
   return (

@@ -6,7 +6,7 @@ import type { SubjectType } from '../../shared/problems/kinds.ts';
 import { problemOf } from '../../shared/problems/problem.ts';
 import { isSink } from '../integrations/events/settings.ts';
 import { isDown, isDrained } from '../model/nodes/node-state.ts';
-import { labelFilterKey } from '../store/indexes.ts';
+import { labelFilterKey, listenerKeys } from '../store/indexes.ts';
 import { ANY_ROUTE } from '../store/route-keys.ts';
 import type { Change, ReadView } from '../store/types.ts';
 
@@ -149,7 +149,8 @@ export class WorkQueue {
         this.add('service', serviceId);
     this.#addEach('cluster', view.all('cluster'));
     if (sameValue(node.description?.listeners, previous?.description?.listeners)) return;
-    this.#addEach('service', view.byKey('service', 'publishMode', 'ingress'));
+    for (const key of [...listenerKeys(node), ...(previous ? listenerKeys(previous) : [])])
+      this.#addEach('service', view.byKey('service', 'port', key));
   }
 
   #clusterChanged(cluster: Cluster, previous: Cluster | undefined): void {

@@ -1,4 +1,5 @@
-import { NodeRole, type Service } from '../../shared/gen/shoal/v1/objects.ts';
+import { type Node, NodeRole, type Service } from '../../shared/gen/shoal/v1/objects.ts';
+import { NETWORK_OF_LABEL } from '../../shared/labels/names.ts';
 import { routeSecrets } from '../../shared/model/http/routes.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
 import { isOneOff } from '../../shared/model/service/one-off.ts';
@@ -34,6 +35,8 @@ export const INDEXES: {
     oomKills: ({ description }) => [
       ...new Set(description?.memory?.kills.flatMap(({ serviceId }) => serviceId || [])),
     ],
+    listener: listenerKeys,
+    meshNumber: ({ mesh }) => (mesh ? [String(mesh.number)] : []),
     wireguardAddress: ({ description }) =>
       description?.wireguardKey ? [description.dataPathAddress] : [],
   },
@@ -43,6 +46,10 @@ export const INDEXES: {
     network: ({ spec }) => spec?.task?.networks.map(({ target }) => target) ?? [],
     publishMode: ({ spec }) =>
       spec?.endpoint?.ports.map((port) => (port.publishMode === 'host' ? 'host' : 'ingress')) ?? [],
+    networkOf: ({ spec }) => {
+      const name = spec?.task?.container?.labels[NETWORK_OF_LABEL];
+      return name === undefined ? [] : [name];
+    },
     image: imageKeys,
     config: ({ spec, previousSpec, workingVersion }) =>
       [spec, previousSpec, workingVersion?.spec].flatMap(
@@ -90,6 +97,11 @@ export const INDEXES: {
       service?.task?.container?.secrets.map(({ secretId }) => secretId) ?? [],
   },
 };
+
+/** Returns the ports on which a node's own programs listen, in the format of the services' `port` keys. */
+export function listenerKeys({ description }: Node): string[] {
+  return description?.listeners?.sockets.map(({ protocol, port }) => `${protocol}/${port}`) ?? [];
+}
 
 /** Returns both the requested and the allocated ports. Dynamic ports appear only among the allocated ones. */
 export function publishedPorts({ spec, endpoint }: Service) {

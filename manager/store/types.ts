@@ -53,6 +53,7 @@ export interface IndexNames extends Record<TableName, string> {
    * only key of `raft` is `member`. `wireguardAddress` is the data path address of a node that has a WireGuard key.
    * `oomKills` has the IDs of the services with a recent OOM kill on the node.
    * `image` has the digests of the node's images that are in no registry. The only key of `overlay` is `outward-only`.
+   * `listener` has the ports on which the host's own programs listen, such as `tcp/22`.
    */
   node:
     | 'name'
@@ -63,13 +64,16 @@ export interface IndexNames extends Record<TableName, string> {
     | 'overlay'
     | 'wireguardAddress'
     | 'image'
-    | 'oomKills';
+    | 'oomKills'
+    | 'listener'
+    | 'meshNumber';
   /**
    * The keys of `port` look like `tcp/80`, those of `network` are ids, and `publishMode` is `host` or `ingress`. `route`
    * has each host name with and without its path, and `ANY_ROUTE`. `routeDomain` has the wildcard that matches each
    * host name, and `routeSecret` has the names of the routes' secrets. `volume` has the sources of the cluster mounts.
    * `image` has the image keys, and `config` has the config ids, of both the current and the previous spec.
-   * `authTarget` has the names of the services that authenticate the routes' requests.
+   * `authTarget` has the names of the services that authenticate the routes' requests, and `networkOf` has the name of
+   * the service whose network namespace the tasks join.
    */
   service:
     | 'name'
@@ -77,6 +81,7 @@ export interface IndexNames extends Record<TableName, string> {
     | 'port'
     | 'network'
     | 'publishMode'
+    | 'networkOf'
     | 'image'
     | 'config'
     | 'route'

@@ -784,7 +784,7 @@ export class EngineHost {
         this.control.rehearse((draft, rehearsal) => checkChanges(rehearsal, draft, { changes })),
       createRelease: (request) => releases.create(request),
       listImbalances: async ({ includesMinor }) => ({
-        imbalances: imbalancesOf(store, SOCKET_CALLER, includesMinor, Date.now()),
+        imbalances: await imbalancesOf({ store, clock: systemClock }, SOCKET_CALLER, includesMinor),
       }),
       listServerLoss: async (request) => ({
         stacks: await askServerLoss(store, request),

@@ -45,13 +45,35 @@ export function listRoutes(view: ReadView, traffic: Traffic): ListRoutesResponse
   return { routes, proxies, problems: proxyProblems(view, traffic), visits: [] };
 }
 
-/** Returns why nodes do not serve the routes. Without routes, no node runs a proxy. */
+/** Returns why nodes do not serve the routes. */
 export function proxyProblems(view: ReadView, traffic: Traffic): ProxyProblem[] {
-  if (view.countByKey('service', 'route', ANY_ROUTE) === 0) return [];
-  const nodes = [...view.all('node')].filter(proxyNodeFilter(view));
-  return [...nodes.flatMap((node) => problemsOf(node, traffic)), ...outdatedProxies(view)].sort(
-    (a, b) => (a.hostname < b.hostname ? -1 : 1),
-  );
+  const problemOf = proxyCheck(view, traffic);
+  return [...view.all('node')]
+    .flatMap((node) => {
+      const message = problemOf(node);
+      return message ? { nodeId: node.id, hostname: displayName('node', node), message } : [];
+    })
+    .sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
+}
+
+/** Returns a function that returns why a node does not serve the routes. Without routes, no node runs a proxy. */
+export function proxyCheck(view: ReadView, traffic: Traffic): (node: Node) => string | undefined {
+  if (view.countByKey('service', 'route', ANY_ROUTE) === 0) return () => undefined;
+  const constraints = parseConstraints(ingressSettingsOf(view.cluster()?.spec).constraints);
+  const gates = proxyGates(view);
+  return (node) => {
+    const { features, proxyProblem, haproxyProblem } = node.description ?? {};
+    if (!supports(features, 'http-routes') || !meetsConstraints(constraints, node))
+      return undefined;
+    const missing = gates.find((gate) => !supports(features, gate));
+    if (missing)
+      return `the node serves no routes, because a route has an option that requires Shoal ${VERSION_GATES[missing].since}: upgrade the node`;
+    if (!takesTraffic(node)) return 'the node is down';
+    const silence = traffic.isSilent(node.id)
+      ? 'the proxy has not reported in the last 10 s'
+      : undefined;
+    return proxyProblem || haproxyProblem || silence;
+  };
 }
 
 export function routeStatuses(view: ReadView, traffic: Traffic, service: Service): RouteStatus[] {
@@ -149,26 +171,4 @@ function summaryOf(window: TrafficWindow | undefined): RouteTraffic | undefined 
   const [p50Ms, p95Ms, p99Ms] = [0.5, 0.95, 0.99].map((each) => latencyQuantileMs(counts, each));
   const abandonedPerSecond = (abandonedOf(counts) * 1000) / rates.windowMs;
   return { ...rates, abandonedPerSecond, p50Ms, p95Ms, p99Ms };
-}
-
-/** Returns a problem for each node that would run a proxy if it supported the options of all routes. */
-function outdatedProxies(view: ReadView): ProxyProblem[] {
-  const constraints = parseConstraints(ingressSettingsOf(view.cluster()?.spec).constraints);
-  const gates = proxyGates(view);
-  return [...view.all('node')].flatMap((node) => {
-    const features = node.description?.features;
-    const missing = gates.find((gate) => !supports(features, gate));
-    if (!missing || !supports(features, 'http-routes') || !meetsConstraints(constraints, node))
-      return [];
-    const message = `the node serves no routes, because a route has an option that requires Shoal ${VERSION_GATES[missing].since}: upgrade the node`;
-    return { nodeId: node.id, hostname: displayName('node', node), message };
-  });
-}
-
-function problemsOf(node: Node, traffic: Traffic): ProxyProblem[] {
-  const silence = traffic.isSilent(node.id) ? 'the proxy has not reported in the last 10 s' : '';
-  const message = takesTraffic(node)
-    ? node.description?.proxyProblem || node.description?.haproxyProblem || silence
-    : 'the node is down';
-  return message === '' ? [] : [{ nodeId: node.id, hostname: displayName('node', node), message }];
 }

@@ -4,6 +4,7 @@ import {
   parseConstraints,
   subjectValue,
 } from '../../../shared/model/service/constraint.ts';
+import { meets } from './node-state.ts';
 
 /** Finds the nodes for constraints without a pass over all nodes for each service. */
 export class NodeFinder {
@@ -21,6 +22,15 @@ export class NodeFinder {
       .filter(({ negated, subject }) => !negated && subject.kind !== 'node.ip')
       .map((constraint) => this.#withValue(constraint))
       .reduce((fewest, some) => (some.length < fewest.length ? some : fewest), this.#nodes);
+  }
+
+  /** Returns up to `count` nodes that meet the constraints. */
+  first(count: number, constraints: readonly string[]): Node[] {
+    return this.candidates(constraints)
+      .values()
+      .filter((node) => meets(constraints, node))
+      .take(count)
+      .toArray();
   }
 
   #withValue({ subject, value }: Constraint): readonly Node[] {

@@ -17,9 +17,10 @@ export function unrelayedPeers(view: ReadView, node: Node): Node[] {
   const relays = view
     .byKey('node', 'raft', 'member')
     .filter((relay) => !isDown(relay) && !isBlocked(node, relay));
-  return [...view.sorted('node', (peer) => lists(node, peer) && !isJoining(peer))].filter((peer) =>
-    relays.every((relay) => isBlocked(peer, relay)),
-  );
+  return [...new Set(node.mesh.blocked)]
+    .flatMap((number) => view.byKey('node', 'meshNumber', String(number)))
+    .filter((peer) => !isJoining(peer) && relays.every((relay) => isBlocked(peer, relay)))
+    .sort((a, b) => (a.id < b.id ? -1 : 1));
 }
 
 /**

@@ -28,7 +28,6 @@ import { isDown, isJoining } from '../../model/nodes/node-state.ts';
 import { isReady as isReadyTask } from '../../safety/availability.ts';
 import { Blockers } from '../../safety/blockers.ts';
 import { hypotheticalReplacement } from '../../scheduling/orchestrator/next-task.ts';
-import { LossCheck } from '../../scheduling/rebalancer/loss-fit.ts';
 import type { Account } from '../../scheduling/scheduler/account.ts';
 import { isPending, type Mirror } from '../../scheduling/scheduler/mirror.ts';
 import { groupKey } from '../../scheduling/scheduler/plan.ts';
@@ -38,7 +37,7 @@ import type { ChangeBatch } from '../../store/types.ts';
 import { type Demand, demandOf, type WaitingTasks } from './demand.ts';
 import { type HostProgram, programInput } from './program.ts';
 import { shortageTasks } from './shortage.ts';
-import { isDispensable, spareNodes } from './spare.ts';
+import { dispensableCheck, spareNodes } from './spare.ts';
 import { dueCalls, type PoolEffect, type PoolNode, type ProgramResult, stepPool } from './step.ts';
 
 /** Minimum interval between node autoscaling decisions, because tasks change far more often than hosts need to. */
@@ -343,13 +342,9 @@ class PoolLoop implements LoopBody {
     const { store } = this.#deps;
     const { mirror } = this.#deps.account;
     if (candidateIds.length === 0 || mirror === undefined) return new Set();
-    let check: LossCheck | undefined;
     return spareNodes({
       mirror,
-      isDispensable(id) {
-        check ??= new LossCheck(store, mirror);
-        return isDispensable({ store, mirror }, id, check);
-      },
+      isDispensable: dispensableCheck({ store, mirror }),
       tasksOfNode: (id) => store.tasksOfNode(id),
       pool: candidateIds,
       isEverywhere: (id) => this.#isEverywhere(id),

@@ -1,7 +1,6 @@
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { type LossSource, nodeLossOf } from '../../problems/server-loss.ts';
-import type { LossCheck } from '../../scheduling/rebalancer/loss-fit.ts';
+import { type LossSource, nodeLossesOf } from '../../problems/server-loss.ts';
 import type { Mirror } from '../../scheduling/scheduler/mirror.ts';
 import { Overlay } from '../../scheduling/scheduler/overlay.ts';
 import { type Group, groupKey } from '../../scheduling/scheduler/plan.ts';
@@ -50,12 +49,19 @@ export function spareNodes(view: SpareView): Set<string> {
   return spare;
 }
 
-/** Applies the answer to "what if this node is lost". The tasks and the data of global services go with every removed node. */
-export function isDispensable(source: LossSource, nodeId: string, check: LossCheck): boolean {
-  const { ties, memory, dataDoubts } = nodeLossOf(source, nodeId, check, isMovable);
-  // A drain does not wait for a partition policy.
-  const isFree = ties.every(({ cause }) => cause === 'delay');
-  return isFree && dataDoubts.length === 0 && memory?.grade === 'fits';
+/**
+ * Returns a function that applies the answer to "what if this node is lost". The tasks and the data of global services go with
+ * every removed node.
+ */
+export function dispensableCheck(source: LossSource): (nodeId: string) => boolean {
+  let lossOf: ReturnType<typeof nodeLossesOf> | undefined;
+  return (nodeId) => {
+    lossOf ??= nodeLossesOf(source, isMovable);
+    const { ties, memory, dataDoubts } = lossOf(nodeId);
+    // A drain does not wait for a partition policy.
+    const isFree = ties.every(({ cause }) => cause === 'delay');
+    return isFree && dataDoubts.length === 0 && memory?.grade === 'fits';
+  };
 }
 
 const isMovable = ({ spec }: Service) => spec?.mode?.$case !== 'global';

@@ -7,7 +7,6 @@ import {
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../shared/ids.ts';
-import { NETWORK_OF_LABEL } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isAttachment } from '../../../shared/model/network/attachment.ts';
 import { runsServer } from '../../../shared/model/replica/diagnosis.ts';
@@ -41,7 +40,7 @@ import { ServiceWork } from './service-work.ts';
  * tasks. The rest wait for the next round, so that the event loop is not blocked.
  */
 const ROUND_UNITS = 500;
-const ROUND_TASKS = 10_000;
+const ROUND_TASKS = 2_000;
 /** Retry delay for a service whose reconciliation throws. Other services are not affected. */
 const BROKEN_RETRY_MS = 5000;
 const DEFAULT_HISTORY_LIMIT = 5; // Swarm's default
@@ -203,10 +202,7 @@ export class Orchestrator implements LoopBody {
         clock.monotonicMs() - (this.#downAtMs.get(nodeId) ?? clock.monotonicMs()),
       downSinceMs: (nodeId) => this.#eviction.downSinceMs(nodeId),
       lifetime: (taskId) => this.#lifetimeOf(taskId),
-      sharesNetwork: (name) =>
-        [...store.all('service')].some(
-          ({ spec }) => spec?.task?.container?.labels[NETWORK_OF_LABEL] === name,
-        ),
+      sharesNetwork: (name) => store.countByKey('service', 'networkOf', name) > 0,
       activityOf: (task) => this.#deps.autoscaler?.activityOf(task),
       newId: () => newId(random),
     };

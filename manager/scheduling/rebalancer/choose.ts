@@ -4,7 +4,7 @@ import type { ClusterView } from '../scheduler/cluster-view.ts';
 import type { NodeInfo } from '../scheduler/filter.ts';
 import { filtersOf } from '../scheduler/filters.ts';
 import { Overlay } from '../scheduler/overlay.ts';
-import { type Group, plan } from '../scheduler/plan.ts';
+import { type Group, Planner } from '../scheduler/plan.ts';
 import { fullnessOf, fullnessStepOf, hasRoom, needOf } from '../scheduler/room.ts';
 import { expectedSizeOf } from '../scheduler/sizes.ts';
 import { FAILURES_TO_AVOID, spreadSubjects } from '../scheduler/spread.ts';
@@ -58,15 +58,20 @@ export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOpt
     return hasRoom(seen, bytes, usedBytes);
   };
   const moves: Move[] = [];
+  // A refused move changes nothing, so it needs no further pass over the nodes.
+  const planner = new Planner(overlay);
+  let known: Place[] | undefined;
   const search = (maxRefusals: number, sourceOf: SourceOf, imbalanceOf: ImbalanceOf) => {
     const movable = newestLast(tasks.filter((task) => !moves.some((move) => move.task === task)));
     for (let refusals = 0; moves.length < budget && refusals < maxRefusals; ) {
-      const places = placesOf(overlay, one, subjects, movable, avoids);
-      const source = sourceOf(places);
+      known ??= placesOf(overlay, one, subjects, avoids);
+      const places = known;
+      const source = sourceOf(places, ({ node }) => Boolean(movable.get(node.id)?.length));
       const task = source && movable.get(source.node.id)?.pop();
       if (source === undefined || task === undefined) return;
       // The replacement is placed while the old task still runs, in either update order.
-      const [decision] = plan(overlay, [{ ...one, relievedNodeIds: [task.nodeId] }]);
+      const [decision] = planner.place({ ...one, relievedNodeIds: [task.nodeId] });
+      planner.endRound();
       const to = decision?.kind === 'assign' ? decision.nodeId : undefined;
       const target = places.find(({ node }) => node.id === to);
       const isAllowed = target && !avoids(target.node) && fitsOn(target);
@@ -82,11 +87,13 @@ export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOpt
       moves.push({ task, toNodeId: target.node.id, imbalance: found.text('has'), reason });
       overlay.remove(task);
       overlay.add(target.node.id, task);
+      for (const id of [task.nodeId, target.node.id]) planner.nodeChanged(id);
+      known = undefined;
     }
   };
   search(
     MAX_REFUSALS,
-    (places) => findCrowded(places, 0),
+    (places, isMovable) => findCrowded(places, isMovable, 0),
     (from, to, places) => {
       const gap = gapBetween(from, to, places);
       return typeof gap === 'object' ? spreadImbalance(gap, next, subjects) : undefined;
@@ -97,7 +104,8 @@ export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOpt
   const goalsOf = (from: Place) => goals.filter((goal) => goal.isSource(from, sizeOn(from)));
   search(
     MAX_SOURCES,
-    (places) => places.filter((at) => at.isMovable && goalsOf(at).length > 0).sort(byLoad)[0],
+    (places, isMovable) =>
+      places.filter((at) => isMovable(at) && goalsOf(at).length > 0).sort(byLoad)[0],
     (from, to, places) => {
       const goal = goalsOf(from).find(({ accepts }) => accepts(from, to, sizeOn(to)));
       return goal && gapBetween(from, to, places) !== 'worse'
@@ -114,13 +122,14 @@ type Place = NodeInfo &
     path: readonly string[];
     /** Number of the service's tasks on the node. */
     count: number;
-    isMovable: boolean;
     isOpen: boolean;
   }>;
 
 /** `by` names the placement preference or the measure, and `text` describes the difference with the given verb. */
 type Imbalance = Readonly<{ by: string; text(verb: 'has' | 'had'): string }>;
-type SourceOf = (places: readonly Place[]) => Place | undefined;
+/** Reports whether a node has a task that can move. */
+type IsMovable = (place: Place) => boolean;
+type SourceOf = (places: readonly Place[], isMovable: IsMovable) => Place | undefined;
 type ImbalanceOf = (from: Place, to: Place, places: readonly Place[]) => Imbalance | undefined;
 
 function byLoad(a: Place, b: Place): number {
@@ -143,7 +152,6 @@ function placesOf(
   cluster: ClusterView,
   group: Group,
   subjects: readonly Subject[],
-  movable: ReadonlyMap<string, readonly Task[]>,
   avoids: (node: Node) => boolean,
 ): Place[] {
   const seen: NodeInfo[] = [...cluster.nodes()].map((node) => ({
@@ -160,7 +168,6 @@ function placesOf(
       usage,
       path: [...subjects.map((subject) => subjectValue(subject, node)), node.id],
       count: usage.tasksOfService.get(group.serviceId) ?? 0,
-      isMovable: (movable.get(node.id)?.length ?? 0) > 0,
       isOpen: !isFailing && !avoids(node) && filters.every((filter) => filter.passes(one)),
     };
   });
@@ -180,31 +187,40 @@ const sum = (places: readonly Place[]) => places.reduce((total, { count }) => to
  * Returns the node to move a task from. The search stops at the highest level of the placement preference tree at which
  * two branches differ by two or more tasks.
  */
-function findCrowded(places: readonly Place[], depth: number): Place | undefined {
+function findCrowded(
+  places: readonly Place[],
+  isMovable: IsMovable,
+  depth: number,
+): Place | undefined {
   const [first] = places;
-  if (first === undefined || depth >= first.path.length) return undefined;
+  if (first === undefined) return undefined;
+  // At the last level, each node is a branch. Sorting all of them would take long in a large cluster.
+  if (depth === first.path.length - 1) {
+    const from = fullest(places.filter(isMovable), isMovable, depth);
+    return from && places.some(({ isOpen, count }) => isOpen && from.count - count >= 2)
+      ? from
+      : undefined;
+  }
   const branches = branchesOf(places, depth);
-  const from = branches.find((branch) => branch.places.some(({ isMovable }) => isMovable));
+  const from = branches.find((branch) => branch.places.some(isMovable));
   const to = branches.findLast((branch) => branch.places.some(({ isOpen }) => isOpen));
   if (from !== undefined && to !== undefined && from.count - to.count >= 2) {
-    return fullest(from.places, depth + 1);
+    return fullest(from.places, isMovable, depth + 1);
   }
   for (const branch of branches) {
-    const found = findCrowded(branch.places, depth + 1);
+    const found = findCrowded(branch.places, isMovable, depth + 1);
     if (found !== undefined) return found;
   }
   return undefined;
 }
 
 /** Follows the branches with the most tasks down to a node that has a movable task. */
-function fullest(places: readonly Place[], depth: number): Place | undefined {
-  const movable = places.filter(({ isMovable }) => isMovable);
+function fullest(places: readonly Place[], isMovable: IsMovable, depth: number): Place | undefined {
+  const movable = places.filter(isMovable);
   const [first] = movable;
   if (first === undefined || depth >= first.path.length) return first;
-  const [branch] = branchesOf(places, depth).filter(({ value }) =>
-    movable.some(({ path }) => path[depth] === value),
-  );
-  return branch && fullest(branch.places, depth + 1);
+  const branch = branchesOf(places, depth).find((one) => one.places.some(isMovable));
+  return branch && fullest(branch.places, isMovable, depth + 1);
 }
 
 type Gap = Readonly<{ depth: number; from: Branch; to: Branch }>;

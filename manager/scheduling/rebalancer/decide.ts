@@ -1,5 +1,4 @@
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { NETWORK_OF_LABEL } from '../../../shared/labels/names.ts';
 import { conditionOf } from '../../../shared/model/replica/task.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
@@ -143,9 +142,7 @@ function movableTasks({ store, cluster }: RebalanceView, service: Service): Task
 function isFollowed({ store, cluster }: RebalanceView, { id, spec }: Service): boolean {
   return (
     hasFollowers(store, cluster, id) ||
-    Iterator.from(store.all('service')).some(
-      (other) => other.spec?.task?.container?.labels[NETWORK_OF_LABEL] === spec?.name,
-    )
+    store.countByKey('service', 'networkOf', spec?.name ?? '') > 0
   );
 }
 

@@ -38,8 +38,16 @@ export type LossFit = Readonly<{
 type Refused = Extract<Decision, { kind: 'wait' }>;
 type Outcome = Readonly<{ refused: Refused[]; placed: Set<string>; shortages: Shortage[] }>;
 
-/** The limit for one check, in node evaluations. It allows the loss of each of 1,000 nodes with 20 tasks. */
-const MAX_EVALUATIONS = 750_000;
+/** The work that a check can do, in node evaluations: at the start, and in addition for each task that it has planned. */
+type Budget = Readonly<{ initial: number; perTask: number }>;
+
+/** The budget of a caller that does not yield. It allows the loss of each of 1,000 nodes with 20 tasks. */
+const FIXED_BUDGET: Budget = { initial: 750_000, perTask: 0 };
+/**
+ * The budget of a caller that yields between the nodes. A task takes up to two evaluations for each node that runs its service
+ * or has no room for it, so this budget lasts for any number of services with 100 replicas.
+ */
+export const LINEAR_BUDGET: Budget = { ...FIXED_BUDGET, perTask: 250 };
 /** The cost of preparing a group and its filters, in node evaluations. */
 const GROUP_EVALUATIONS = 25;
 /** A group with at most this many possible nodes is planned on those alone, because an index of all nodes would cost more. */
@@ -56,10 +64,14 @@ export class LossCheck {
   readonly #typical = new LearnedSizes('typicalBytes');
   /** The groups that are the same for every node, by group key. */
   readonly #templates = new Map<string, Group>();
+  readonly #evaluationsPerTask: number;
+  #maxEvaluations: number;
   #lostId = '';
   #evaluations = 0;
 
-  constructor(view: ReadView, mirror: Mirror) {
+  constructor(view: ReadView, mirror: Mirror, budget = FIXED_BUDGET) {
+    this.#maxEvaluations = budget.initial;
+    this.#evaluationsPerTask = budget.perTask;
     this.#view = view;
     this.#mirror = mirror;
     this.#nodes = new Map(Array.from(view.all('node'), (node) => [node.id, node]));
@@ -87,10 +99,12 @@ export class LossCheck {
    * tasks that it moves as `moving`, because their volumes go with them.
    */
   fitOf(node: Node, moving?: readonly Group[]): LossFit | undefined {
-    if (this.#evaluations + this.#planner.evaluations > MAX_EVALUATIONS) return undefined;
+    if (this.#evaluations + this.#planner.evaluations > this.#maxEvaluations) return undefined;
     const view = viewWithout(this.#view, node);
     this.#replace(view.get('node', node.id) ?? node, node.id);
     const orders = ordersOf(moving ?? this.#groupsOn(view, node), this.#mirror);
+    for (const { tasks } of orders.flat())
+      this.#maxEvaluations += tasks.length * this.#evaluationsPerTask;
     const outcomes = orders.map((groups) => this.#plan(view, groups));
     this.#replace(node, '');
     return this.#summary(node, outcomes);

@@ -1,9 +1,12 @@
 // The decisions for requests of the API. They load a view of their own, because any manager can serve them.
 import type { Caller } from '../../../shared/access/caller.ts';
 import { can } from '../../../shared/access/can.ts';
+import type { Clock } from '../../../shared/clock.ts';
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Imbalance } from '../../../shared/gen/shoal/v1/operations.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { TaskScan } from '../../model/loop/task-scan.ts';
+import { pauseOf } from '../../model/loop/turns.ts';
 import { takesNewTasks } from '../../model/nodes/node-state.ts';
 import { isRebalancingOff } from '../../model/services/rebalance-labels.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
@@ -17,7 +20,10 @@ import { fullnessStepOf } from '../scheduler/room.ts';
 import { isOnNode } from '../scheduler/usage.ts';
 import type { Move } from './choose.ts';
 import { holdOf, isPacked, movesFor, type RebalanceView, sourcesOf } from './decide.ts';
-import { reportedGoals, requestedGoals } from './goals.ts';
+import { type Goal, reportedGoals, requestedGoals } from './goals.ts';
+
+/** A service that could have an imbalance, and the highest load among the nodes that its tasks could leave. */
+type Candidate = Readonly<{ service: Service; name: string; tenths: number; tasks: number }>;
 
 /** Maximum node evaluations (services × nodes) for one list of imbalances. */
 const MAX_EVALUATIONS = 25_000;
@@ -30,54 +36,72 @@ export function requestedMoves(
   budget: number,
   nowMs: number,
 ): Move[] {
-  const { view, fewestTasks } = load(store, nowMs, service.id);
+  const cluster = new Mirror();
+  cluster.load(store, nowMs);
+  const { view, fewestTasks } = afterMoves(store, cluster, nowMs, service.id);
   const goals = isPacked(store) ? [] : requestedGoals(fewestTasks);
   return movesFor(view, service, budget, { goals });
 }
 
 /**
  * Returns the services of which a requested rebalance would move a task, starting with those on the most loaded nodes.
- * Unless `includesMinor` is set, it omits the imbalances that are too small to report.
+ * Unless `includesMinor` is set, it omits the imbalances that are too small to report. It yields to the event loop, and
+ * uses the load that the nodes had when it began.
  */
-export function imbalancesOf(
-  store: ReadView,
+export async function imbalancesOf(
+  { store, clock }: Readonly<{ store: ReadView; clock: Clock }>,
   caller: Caller,
   includesMinor: boolean,
-  nowMs: number,
-): Imbalance[] {
+  signal?: AbortSignal,
+): Promise<Imbalance[]> {
   if (store.count('node') < 2) return [];
-  const { view, fewestTasks } = load(store, nowMs);
+  const [pause, nowMs] = [pauseOf(clock, signal), clock.now()];
+  const [cluster, scan] = [new Mirror(), new TaskScan(store)];
+  cluster.loadWithoutTasks(store);
+  while (!scan.isDone) {
+    await pause();
+    cluster.loadTasks(scan.nextSlice(), nowMs);
+  }
+  const { view, fewestTasks } = afterMoves(store, cluster, nowMs);
   const goals = (includesMinor ? requestedGoals : reportedGoals)(fewestTasks);
-  const candidates = [...store.all('service')].flatMap((service) => {
-    const { spec } = service;
-    if (spec?.mode?.$case !== 'replicated' || isRebalancingOff(spec.labels)) return [];
-    if (!can(caller, 'read', { kind: 'service', ...spec })) return [];
-    const sources = sourcesOf(view, service, goals);
-    if (sources.length === 0 || holdOf(view, service) !== undefined) return [];
-    const highest = (values: number[]) => values.reduce((max, value) => Math.max(max, value));
-    const tenths = highest(sources.map((one) => fullnessStepOf(one)));
-    const tasks = highest(sources.map(({ usage }) => usage.tasks));
-    return [{ service, name: spec.name, tenths, tasks }];
-  });
-  return candidates
-    .sort((a, b) => b.tenths - a.tenths || b.tasks - a.tasks || (a.name < b.name ? -1 : 1))
-    .values()
-    .take(Math.ceil(MAX_EVALUATIONS / store.count('node')))
-    .flatMap(({ service, name }) =>
-      movesFor(view, service, 1, { goals }).map(({ imbalance }) => ({
-        serviceId: service.id,
-        serviceName: name,
-        reason: imbalance,
-      })),
-    )
-    .take(MAX_IMBALANCES)
-    .toArray();
+  const candidates: Candidate[] = [];
+  for (const service of [...store.all('service')]) {
+    await pause();
+    candidates.push(...candidateOf(view, caller, service, goals));
+  }
+  candidates.sort((a, b) => b.tenths - a.tenths || b.tasks - a.tasks || (a.name < b.name ? -1 : 1));
+  const imbalances: Imbalance[] = [];
+  for (const { service, name } of candidates.slice(
+    0,
+    Math.ceil(MAX_EVALUATIONS / cluster.nodeCount),
+  )) {
+    await pause();
+    const [move] = movesFor(view, service, 1, { goals });
+    if (move) imbalances.push({ serviceId: service.id, serviceName: name, reason: move.imbalance });
+    if (imbalances.length === MAX_IMBALANCES) break;
+  }
+  return imbalances;
 }
 
-/** Loads the cluster as it will be after the moves in progress, except those of the service `ownId`. */
-function load(store: ReadView, nowMs: number, ownId = '') {
-  const cluster = new Mirror();
-  cluster.load(store, nowMs);
+function candidateOf(
+  view: RebalanceView,
+  caller: Caller,
+  service: Service,
+  goals: readonly Goal[],
+): Candidate[] {
+  const { spec } = service;
+  if (spec?.mode?.$case !== 'replicated' || isRebalancingOff(spec.labels)) return [];
+  if (!can(caller, 'read', { kind: 'service', ...spec })) return [];
+  const sources = sourcesOf(view, service, goals);
+  if (sources.length === 0 || holdOf(view, service) !== undefined) return [];
+  const highest = (values: number[]) => values.reduce((max, value) => Math.max(max, value));
+  const tenths = highest(sources.map((one) => fullnessStepOf(one)));
+  const tasks = highest(sources.map(({ usage }) => usage.tasks));
+  return [{ service, name: spec.name, tenths, tasks }];
+}
+
+/** Returns the cluster as it will be after the moves in progress, except those of the service `ownId`. */
+function afterMoves(store: ReadView, cluster: Mirror, nowMs: number, ownId = '') {
   const planned = new Overlay(cluster);
   const view: RebalanceView = { store, cluster, planned, nowMs, newId: () => 'next' };
   for (const service of store.all('service'))

@@ -1,6 +1,5 @@
 // The rankings that the benchmark compares.
-import { nodeLossOf } from '../../../manager/problems/server-loss.ts';
-import { LossCheck } from '../../../manager/scheduling/rebalancer/loss-fit.ts';
+import { nodeLossesOf } from '../../../manager/problems/server-loss.ts';
 import { groupOf } from '../../../manager/scheduling/scheduler/group.ts';
 import { Mirror } from '../../../manager/scheduling/scheduler/mirror.ts';
 import { relocate } from '../../../manager/scheduling/scheduler/relocation.ts';
@@ -61,8 +60,8 @@ export const shoal: Policy = (situation) => {
 /** Returns the product's grade for the loss of each node, while all tenants run. */
 export function gradesOf(situation: Situation): (MemoryGrade | undefined)[] {
   const source = lossSourceOf(storeOf(situation).store);
-  const check = new LossCheck(source.store, source.mirror);
-  return situation.nodeIds.map((id) => nodeLossOf(source, id, check).memory?.grade);
+  const lossOf = nodeLossesOf(source);
+  return situation.nodeIds.map((id) => lossOf(id).memory?.grade);
 }
 
 /** Returns the leader's store in a situation, and the tasks that need a node. */

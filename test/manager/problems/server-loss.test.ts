@@ -1,7 +1,7 @@
 // Each row is a stack on three servers, and what the status says about it.
 import test from 'ava';
 import { serverLossJson } from '../../../agent/api/engine/routes/operations.ts';
-import { nodeLossOf, serverLossOf } from '../../../manager/problems/server-loss.ts';
+import { nodeLossesOf, serverLossOf } from '../../../manager/problems/server-loss.ts';
 import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { serverLossLines } from '../../../shared/dashboard/server-loss-text.ts';
 import { MIB } from '../../../shared/docker/units.ts';
@@ -293,7 +293,7 @@ test('the answer for one node has its services, its unused volumes and the grade
     service('api', 'a'),
     service('app', 'c'),
   ];
-  const loss = nodeLossOf(lossSourceOf(await storeOf(placed, { size: [400, 600] })), 'b');
+  const loss = nodeLossesOf(lossSourceOf(await storeOf(placed, { size: [400, 600] })))('b');
   t.deepEqual(loss.services, ['pg']);
   t.deepEqual(
     loss.data.map(({ name }) => name),
@@ -304,6 +304,6 @@ test('the answer for one node has its services, its unused volumes and the grade
 
 test('the grade for one node includes a survivor that receives no task', async (t) => {
   const store = await storeOf([service('web', 'bb')], { size: [400, 600] });
-  t.is(nodeLossOf(lossSourceOf(store), 'a').memory?.grade, 'may-not-fit');
-  t.is(nodeLossOf(lossSourceOf(store), 'b').memory?.grade, 'fits');
+  t.is(nodeLossesOf(lossSourceOf(store))('a').memory?.grade, 'may-not-fit');
+  t.is(nodeLossesOf(lossSourceOf(store))('b').memory?.grade, 'fits');
 });

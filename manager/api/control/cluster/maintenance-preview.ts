@@ -9,7 +9,7 @@ import { isAwaiting, skipReason } from '../../../../shared/maintenance/selection
 import { reasonText } from '../../../../shared/reasons/text.ts';
 import { displayName } from '../../../model/find.ts';
 import { isDown, isDrained } from '../../../model/nodes/node-state.ts';
-import { nodeLossOf } from '../../../problems/server-loss.ts';
+import { nodeLossesOf } from '../../../problems/server-loss.ts';
 import type { MemberStatus } from '../../../raft/client/consensus.ts';
 import { Blockers } from '../../../safety/blockers.ts';
 import { rebootInterruptions, rebootRefusal } from '../../../safety/reboot.ts';
@@ -49,9 +49,10 @@ export function previewRemoval(
   nowMs: number,
 ): NodePreview[] {
   const [blockers, warningOf] = [new Blockers(view, members), drainCheck(view, nowMs)];
+  // The data does not depend on the room on other nodes, so this needs no mirror.
+  const lossOf = nodeLossesOf({ store: view, mirror: undefined });
   return nodes.map((node) => {
-    // The data does not depend on the room on other nodes, so this needs no mirror.
-    const { data, dataDoubts } = nodeLossOf({ store: view, mirror: undefined }, node.id);
+    const { data, dataDoubts } = lossOf(node.id);
     return previewOf(node, {
       obstacle: blockers.of(node, 'removal')?.reason ?? '',
       // A client repeats the request while it waits for a drain.

@@ -291,7 +291,7 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         async ({ includesMinor }, signal, caller) => {
           await deps.consensus.readBarrier(signal);
           return {
-            imbalances: imbalancesOf(deps.store, caller.user, includesMinor, deps.clock.now()),
+            imbalances: await imbalancesOf(deps, caller.user, includesMinor, signal),
           };
         },
       ),

@@ -1,6 +1,5 @@
 import test from 'ava';
-import { isDispensable } from '../../../../manager/operations/host-pool/spare.ts';
-import { LossCheck } from '../../../../manager/scheduling/rebalancer/loss-fit.ts';
+import { dispensableCheck } from '../../../../manager/operations/host-pool/spare.ts';
 import { Mirror } from '../../../../manager/scheduling/scheduler/mirror.ts';
 import { TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
@@ -36,6 +35,6 @@ for (const [title, spec, expected] of [
     });
     const mirror = new Mirror();
     mirror.load(store, 0);
-    t.is(isDispensable({ store, mirror }, 'a', new LossCheck(store, mirror)), expected);
+    t.is(dispensableCheck({ store, mirror })('a'), expected);
   });
 }

@@ -1,5 +1,5 @@
 // Compares the answer with what the loss of a host does. The facts come from the hosts, and not from the rules under test.
-import { type LossSource, nodeLossOf } from '../../../../manager/problems/server-loss.ts';
+import { type LossSource, nodeLossesOf } from '../../../../manager/problems/server-loss.ts';
 import type { ServiceSpec, Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StackServerLoss } from '../../../../shared/gen/shoal/v1/operations.ts';
 import { AVAILABILITY_GROUP_LABEL } from '../../../../shared/labels/names.ts';
@@ -40,7 +40,7 @@ export class LossOracle {
     const { world, client } = this.#scene;
     const { servers = [], doubts = [], memory } = answer ?? {};
     const { services = [], data = [] } = servers.find(({ nodeId }) => nodeId === host.id) ?? {};
-    const ofNode = nodeLossOf(source, host.id);
+    const ofNode = nodeLossesOf(source)(host.id);
     if (ofNode.services.join() !== services.join())
       world.fail('loss', `the answer for ${host.id} names ${ofNode.services}, and not ${services}`);
     const isDoubted = (key: string) =>

@@ -56,13 +56,13 @@ class BalanceSteps extends Steps {
 
   imbalances(includesMinor: boolean) {
     const { code, store, clock } = this.world;
-    return code.imbalancesOf(store, SOCKET_CALLER, includesMinor, clock.now());
+    return code.imbalancesOf({ store, clock }, SOCKET_CALLER, includesMinor);
   }
 
   /** Does what `shoal service rebalance` does. Returns the number of requests. */
   async rebalanceAll(waitMs: number): Promise<number> {
     for (let requests = 0; ; requests++) {
-      const [next] = this.imbalances(true);
+      const [next] = await this.imbalances(true);
       if (next === undefined) return requests;
       if (requests > 50) this.world.fail('moves', 'the requested ones do not end');
       await this.update(next.serviceName, (spec) => spec, {
@@ -88,14 +88,14 @@ async function drainInTurn(steps: BalanceSteps, waitMs: number): Promise<void> {
     for (const isDrained of [true, false]) await steps.setDrained(id, isDrained);
   await steps.world.run(3 * STABLE_MS);
   steps.expect(steps.counts.toSorted().join() === '0,4,5', `the drains leave ${steps.counts}`);
-  steps.expect(steps.imbalances(false).length > 0, 'the imbalance is not reported');
+  steps.expect((await steps.imbalances(false)).length > 0, 'the imbalance is not reported');
   const requests = await steps.rebalanceAll(waitMs);
   await steps.world.run(60_000);
   steps.expect(
     `${steps.counts} ${requests}` === '3,3,3 3',
     `${requests} moves leave ${steps.counts}`,
   );
-  steps.expect(steps.imbalances(true).length === 0, 'an imbalance is still reported');
+  steps.expect((await steps.imbalances(true)).length === 0, 'an imbalance is still reported');
 }
 
 const STORIES = {
@@ -118,7 +118,7 @@ const STORIES = {
     await steps.untilSteady();
     steps.expectNodes('web', 3);
     for (const { name } of staying) steps.expectNodes(name, 1);
-    const reported = steps.imbalances(false).map(({ serviceName }) => serviceName);
+    const reported = (await steps.imbalances(false)).map(({ serviceName }) => serviceName);
     steps.expect(
       reported.includes('files') && reported.includes('worker') && !reported.includes('never'),
       `the imbalances are those of ${reported}`,
