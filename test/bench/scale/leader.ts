@@ -2,6 +2,7 @@
 import { Control } from '../../../manager/api/control/control.ts';
 import { Autoscaler } from '../../../manager/autoscaler/autoscaler.ts';
 import { decide } from '../../../manager/autoscaler/decide.ts';
+import type { Records } from '../../../manager/integrations/dns/provider.ts';
 import { AlertSinks } from '../../../manager/integrations/events/alert-sinks.ts';
 import { TrafficMonitor } from '../../../manager/integrations/traffic/monitor.ts';
 import type { LeaderDeps } from '../../../manager/model/loop/loop.ts';
@@ -11,7 +12,9 @@ import type { Consensus } from '../../../manager/raft/client/consensus.ts';
 import { Account } from '../../../manager/scheduling/scheduler/account.ts';
 import type { LeaderPorts } from '../../../manager/server/leader/loops.ts';
 import type { Store } from '../../../manager/store/store.ts';
+import { type Clock, sleep } from '../../../shared/clock.ts';
 import { certificateTools, rootDigest, roots } from '../../sim/operations/world/outside.ts';
+import { nameServersOf } from '../../support/fake-name-servers.ts';
 import { NO_PROBES } from '../../support/traffic.ts';
 
 function unused(): never {
@@ -23,7 +26,7 @@ const unusedPort = <T extends object>() => new Proxy({} as T, { get: () => unuse
 
 export function leaderPorts(
   given: LeaderDeps & { store: Store; consensus: Consensus },
-): LeaderPorts {
+): LeaderPorts & { control: Control } {
   const deps = { ...given, ...NO_PROBES, log: given.log, rootDigest };
   const [account, traffic] = [new Account(), new TrafficMonitor(deps)];
   const openOutside = () => ({
@@ -62,5 +65,20 @@ export function leaderPorts(
       openAcme: unused,
       awaitProxies: unused,
     },
+  };
+}
+
+/** Returns the ports of a DNS zone in memory. As with a real provider, the response to a read arrives in a later turn. */
+export function memoryDns(clock: Clock): Pick<LeaderPorts, 'openDns' | 'openNameServers'> {
+  const zone = new Map<string, Records>();
+  const recordsOf = (host: string) => zone.get(host) ?? { A: [], AAAA: [], isAlias: false };
+  return {
+    openDns: () => ({
+      read: ({ host }) => sleep(clock, 1).then(() => recordsOf(host)),
+      write: async ({ host }, type, values) => {
+        zone.set(host, { ...recordsOf(host), [type]: values });
+      },
+    }),
+    openNameServers: () => nameServersOf((host) => [...recordsOf(host).A]),
   };
 }
