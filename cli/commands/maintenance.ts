@@ -38,7 +38,8 @@ export const clusterUpgrade = command({
   flags: {
     checksums: {
       value: 'FILE|URL',
-      about: 'SHA-256 checksums of the packages (default: the SHA256SUMS next to each package)',
+      about:
+        "SHA-256 checksums of the packages (default: those of the client's release, or the SHA256SUMS next to each package)",
     },
     'backup-file': {
       value: 'FILE',

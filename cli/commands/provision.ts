@@ -24,11 +24,13 @@ const SETUP_FLAGS = {
   package: {
     value: 'FILE|URL',
     many: true,
-    about: 'Debian package to install, one for each architecture (default: build it on a server)',
+    about:
+      "Debian package to install, one for each architecture (default: download the client's release, or build it on a server)",
   },
   checksums: {
     value: 'FILE|URL',
-    about: 'SHA-256 checksums of the packages (default: the SHA256SUMS next to each package)',
+    about:
+      "SHA-256 checksums of the packages (default: those of the client's release, or the SHA256SUMS next to each package)",
   },
   'advertise-addr': {
     value: 'ADDRESS',

@@ -19,8 +19,9 @@ import { repeat } from '../../follow/io/repeat.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { printLine, printNote, warn } from '../../output/io/output.ts';
 import { type Api, apiOf } from '../../provision/io/nodes.ts';
-import { packageLocations, readPackage, sha256 } from '../../provision/io/package-files.ts';
-import { preparePackages } from '../../provision/io/packages.ts';
+import { packageLocations, sha256 } from '../../provision/io/package-files.ts';
+import { builtPackage } from '../../provision/io/packages.ts';
+import { givenPackage, ownRelease, releasedPackage } from '../../provision/io/release.ts';
 import { downloadFromApi, nameOf, type Server } from '../../provision/io/server.ts';
 import { ScriptError } from '../../provision/io/shell.ts';
 import { countText } from '../text.ts';
@@ -36,7 +37,7 @@ import {
 } from './ssh-upgrade.ts';
 
 export type UpgradeOptions = Readonly<{
-  /** Files or URLs. If there are none, the client's own version is built on the servers. */
+  /** Files or URLs. If there are none, the client's own version is downloaded or built. */
   packages: readonly string[];
   checksums: string | undefined;
   /** Undefined if no backup is to be taken. */
@@ -59,9 +60,10 @@ const SCHEDULE_PATH = '/cluster/backup-schedule';
 export async function upgradeCluster(engine: Engine, options: UpgradeOptions): Promise<void> {
   const locations = packageLocations(options.packages);
   const version = versionOf(options.packages);
+  const release = ownRelease();
   const packages = new Map<string, Uint8Array>();
   for (const [architecture, location] of locations)
-    packages.set(architecture, await readPackage(location, options.checksums));
+    packages.set(architecture, await givenPackage(release, location, options.checksums));
   // The first request selects a manager of the context's cluster.
   const failure = await engine.get('/version').then(
     () => undefined,
@@ -89,14 +91,14 @@ export async function upgradeCluster(engine: Engine, options: UpgradeOptions): P
       const architecture = architectureOf(node);
       const known = packages.get(architecture);
       if (known !== undefined) return known;
+      const host = hostnameOf(node);
       if (locations.size > 0)
-        throw new Error(
-          `${hostnameOf(node)} needs a package for ${architecture}: add it to the command`,
-        );
-      const packageOf = await preparePackages([], { locations, checksums: undefined });
-      const built = await packageOf(await servers.of(node));
-      packages.set(architecture, built);
-      return built;
+        throw new Error(`${host} needs a package for ${architecture}: add it to the command`);
+      const bytes =
+        (await releasedPackage(release, { host, architecture }, 'as an argument')) ??
+        (await builtPackage(await servers.of(node)));
+      packages.set(architecture, bytes);
+      return bytes;
     };
     for (const node of [...old, ...planned].filter(isReady)) await packageFor(node);
     await warnAboutAutolock(api);

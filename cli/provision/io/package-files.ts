@@ -1,18 +1,15 @@
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { messageOf } from '../../../shared/errors.ts';
 import { UsageError } from '../../command-line/arguments.ts';
-import { printNote } from '../../output/io/output.ts';
 import { listedDigest, packageArchitecture } from '../checksums.ts';
-
-const DOWNLOAD_TIMEOUT_MS = 1_800_000;
+import { download } from './download.ts';
 
 export const sha256 = (bytes: Uint8Array): string =>
   createHash('sha256').update(bytes).digest('hex');
 
 const isUrl = (location: string) => /^https?:\/\//i.test(location);
-const fileNameOf = (location: string) =>
+export const fileNameOf = (location: string) =>
   isUrl(location) ? basename(decodeURIComponent(new URL(location).pathname)) : basename(location);
 
 /** Returns the values of `--package` by architecture. */
@@ -45,26 +42,14 @@ export async function readPackage(location: string, checksums?: string): Promise
       `cannot verify ${name} with checksums from an http:// URL: pass a file or an https:// URL to --checksums`,
     );
   }
-  const expected = listedDigest(new TextDecoder().decode(await read(list)), name);
+  const expected = listedDigest(new TextDecoder().decode(await readFileOrUrl(list)), name);
   if (expected === undefined) throw new Error(`${fileNameOf(list)} has no checksum for ${name}`);
-  const bytes = await read(location);
+  const bytes = await readFileOrUrl(location);
   const actual = sha256(bytes);
   if (actual === expected) return bytes;
   throw new Error(`${name} has the checksum ${actual}, but ${fileNameOf(list)} lists ${expected}`);
 }
 
-async function read(location: string): Promise<Uint8Array> {
-  if (!isUrl(location)) return readFile(location);
-  // The query can contain a credential.
-  const { origin, pathname } = new URL(location);
-  printNote(`downloading ${origin}${pathname}\n`);
-  try {
-    const response = await fetch(location, { signal: AbortSignal.timeout(DOWNLOAD_TIMEOUT_MS) });
-    if (response.ok) return new Uint8Array(await response.arrayBuffer());
-    await response.body?.cancel();
-    throw new Error(`HTTP status ${response.status}`);
-  } catch (error) {
-    const reason = messageOf((error as Error).cause ?? error).replaceAll(location, 'the URL');
-    throw new Error(`cannot download ${origin}${pathname}: ${reason}`, { cause: error });
-  }
+export function readFileOrUrl(location: string, sizeBytes?: number): Promise<Uint8Array> {
+  return isUrl(location) ? download(location, { sizeBytes }) : readFile(location);
 }

@@ -1,11 +1,7 @@
-import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
-import { messageOf } from '../../../shared/errors.ts';
-import { replaceFile } from '../../../shared/io/replace-file.ts';
-import { cacheDirectory } from '../../files/io/local-system.ts';
-import { warn } from '../../output/io/output.ts';
 import { buildScript, jobScript, WORK_DIRECTORY } from '../scripts.ts';
-import { readPackage, sha256 } from './package-files.ts';
+import { cachedPackage, cachePackage } from './package-cache.ts';
+import { sha256 } from './package-files.ts';
+import { givenPackage, ownRelease, releasedPackage } from './release.ts';
 import { nameOf, type Server, step, upload } from './server.ts';
 import { SERVER_BUILD_COMMAND, serverSource } from './server-source.ts';
 
@@ -13,49 +9,49 @@ import { SERVER_BUILD_COMMAND, serverSource } from './server-source.ts';
 export type PackageOf = (server: Server) => Promise<Uint8Array>;
 
 export type PackageSource = Readonly<{
-  /** Files or URLs by architecture. If it is empty, the packages are built. */
+  /** Files or URLs by architecture. If it is empty, the packages are those of the client's own version. */
   locations: ReadonlyMap<string, string>;
   checksums: string | undefined;
 }>;
 
-/** Provides the packages for `servers`. Given packages are verified here, before any server is changed. */
+/** Provides the packages for `servers`. Given and released packages are verified here, before any server is changed. */
 export async function preparePackages(
   servers: readonly Server[],
   { locations, checksums }: PackageSource,
+  release = ownRelease(),
 ): Promise<PackageOf> {
-  const packages = new Map<string, Promise<Uint8Array>>();
-  for (const { facts, target } of locations.size > 0 ? servers : []) {
+  const verified = new Map<string, Uint8Array | undefined>();
+  for (const { facts, target } of servers) {
     const { architecture } = facts;
+    if (verified.has(architecture)) continue;
+    const host = nameOf(target);
     const location = locations.get(architecture);
-    if (location === undefined) {
-      throw new Error(
-        `${nameOf(target)} needs a package for ${architecture}: add it with --package`,
-      );
-    }
-    if (!packages.has(architecture)) packages.set(architecture, readPackage(location, checksums));
-    await packages.get(architecture);
+    if (location === undefined && locations.size > 0)
+      throw new Error(`${host} needs a package for ${architecture}: add it with --package`);
+    const bytes = await (location === undefined
+      ? releasedPackage(release, { host, architecture }, 'with --package')
+      : givenPackage(release, location, checksums));
+    verified.set(architecture, bytes);
   }
-  return (server) => {
-    const bytes = packages.get(server.facts.architecture) ?? cachedOrBuilt(server);
-    packages.set(server.facts.architecture, bytes);
-    return bytes;
+  const builds = new Map<string, Promise<Uint8Array>>();
+  return async (server) => {
+    const { architecture } = server.facts;
+    const bytes = verified.get(architecture);
+    if (bytes !== undefined) return bytes;
+    const built = builds.get(architecture) ?? builtPackage(server);
+    builds.set(architecture, built);
+    return built;
   };
 }
 
-/** The client keeps the packages of its own version, so that `node add` reuses the build of `cluster init`. */
-async function cachedOrBuilt(server: Server): Promise<Uint8Array> {
+/** Returns a package of the client's own sources. `server` builds it, unless an earlier build is in the cache. */
+export async function builtPackage(server: Server): Promise<Uint8Array> {
   const source = await serverSource();
-  const directory = join(cacheDirectory('packages'), sha256(source));
-  const suffix = `_${server.facts.architecture}.deb`;
-  for (const name of await readdir(directory).catch(() => [])) {
-    if (!name.endsWith(suffix)) continue;
-    const bytes = await readFile(join(directory, name));
-    if (name === `${sha256(bytes)}${suffix}`) return bytes;
-  }
+  const key = { build: sha256(source), architecture: server.facts.architecture };
+  const cached = await cachedPackage(key);
+  if (cached !== undefined) return cached;
   const bytes = await build(server, source);
-  await store(directory, `${sha256(bytes)}${suffix}`, bytes).catch((error: unknown) =>
-    warn(`cannot keep the package for later commands: ${messageOf(error)}`),
-  );
+  await cachePackage(key, bytes);
   return bytes;
 }
 
@@ -73,14 +69,4 @@ async function build(server: Server, source: Uint8Array): Promise<Uint8Array> {
     await shell.run(`ln -f ${path}.out/*.deb ${WORK_DIRECTORY}/${digest}.deb`);
     return bytes;
   });
-}
-
-/** Stores a package, and removes the packages of other versions. */
-async function store(directory: string, name: string, bytes: Uint8Array): Promise<void> {
-  await mkdir(directory, { recursive: true });
-  await replaceFile(join(directory, name), bytes);
-  for (const other of await readdir(dirname(directory))) {
-    if (other !== basename(directory))
-      await rm(join(dirname(directory), other), { recursive: true });
-  }
 }
