@@ -1,18 +1,22 @@
-# Tests a tag, builds its packages and checksums, and attaches them to a draft release.
+# Tests a tag, builds its files, installs them on Ubuntu, and attaches them to a draft release.
+# A manual run is a rehearsal, which only builds and installs the files.
 name: Release
 
 on:
   push:
     tags: ['v*']
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 jobs:
   test:
+    if: github.event_name == 'push'
     uses: ./.github/workflows/test.yml
 
   slow-tests:
+    if: github.event_name == 'push'
     uses: ./.github/workflows/run.yml
     with:
       command: npm run test:nightly
@@ -32,20 +36,56 @@ jobs:
         with:
           persist-credentials: false
       - name: Check that the tag names the version
+        if: github.event_name == 'push'
         run: test "$GITHUB_REF_NAME" = "v$(node --print 'require("./package.json").version')"
       - name: Build
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           npm ci
-          npm run release
+          repository=$(node_modules/.bin/node deploy/repository.ts)
+          if [ -z "$repository" ]; then
+            echo '::warning::"repository" in package.json is empty, so the installer and the client cannot download this release'
+          elif [ "$GITHUB_EVENT_NAME" = push ] && [ "$repository" != "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" ]; then
+            echo "::error::\"repository\" in package.json is $repository: set it to $GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+            exit 1
+          fi
+          if [ "$GITHUB_EVENT_NAME" = push ]; then npm run release; else npm run release -- --snapshot; fi
       - uses: actions/upload-artifact@v7
         with:
           name: release
           path: dist-release/
           if-no-files-found: error
 
+  # This job runs directly on the virtual machine, with Ubuntu's kernel, systemd and AppArmor.
+  install:
+    needs: build
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v8
+        with:
+          name: release
+          path: dist-release
+      # The images have Docker with its own containerd, and the container tools of Podman in /usr/local/bin. A new server has
+      # neither, and gets Ubuntu's packages. The images also have sshd and a recent Node 22.
+      - name: Remove the preinstalled container runtimes
+        run: |
+          sudo systemctl disable --now docker.socket docker.service containerd.service
+          sudo apt-get purge --yes docker-ce docker-ce-cli containerd.io
+          sudo rm -f /usr/local/bin/crun /usr/local/bin/runc /etc/tmpfiles.d/docker.conf /run/docker.sock
+      - name: Install the release, deploy a site, and purge the release
+        run: sudo bash deploy/verify-release.sh --disposable-host dist-release
+
   publish:
-    needs: [test, slow-tests, build]
+    if: github.event_name == 'push'
+    needs: [test, slow-tests, install]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
@@ -61,4 +101,4 @@ jobs:
         run: |
           sha256sum --check SHA256SUMS
           notes="See the [changelog]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
-          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "$notes" SHA256SUMS shoal*
+          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "$notes" SHA256SUMS install.sh shoal*

@@ -13,11 +13,13 @@ import { renderMetrics } from './metrics.ts';
 import { renderOpenApi } from './openapi/document.ts';
 import type { Page } from './page.ts';
 import { renderProblems } from './problems.ts';
+import { renderReadme } from './readme.ts';
 import { renderSettings } from './settings.ts';
 import { renderVersions } from './versions.ts';
 
 const PAGES: readonly Page[] = [
   // Keep this list sorted by path.
+  { path: 'README.md', render: renderReadme },
   { path: 'agent/network/proxy/haproxy/example.txt', render: renderHaproxyExample },
   { path: 'docs/reference/blockers.md', render: renderBlockers },
   { path: 'docs/reference/cli.md', render: renderCli },

@@ -58,3 +58,18 @@ for (const [title, { committed, changed = {}, args = [], error }] of Object.entr
     t.false(existsSync(join(root, 'dist-release')));
   });
 }
+
+test('verify-release.sh refuses a host that is not disposable or not empty', (t) => {
+  // The directory has no release, so the script could not install anything.
+  const directory = mkdtempSync(join(tmpdir(), 'shoal-release-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  writeFileSync(join(directory, 'shoald'), '', { mode: 0o755 });
+  const env = { PATH: `${directory}:${process.env.PATH}` };
+  const verify = (...args: string[]) =>
+    spawnSync('bash', ['deploy/verify-release.sh', ...args, directory], { env, encoding: 'utf8' });
+  t.regex(verify().stderr, /only on a host that you will delete/);
+  const { status, stderr } = verify('--disposable-host');
+  t.is(status, 1);
+  t.regex(stderr, /is not empty, so nothing was changed/);
+  t.true(stderr.includes(join(directory, 'shoald')));
+});

@@ -52,7 +52,7 @@ test.before(async () => {
   const arch = (await run('dpkg', ['--print-architecture'])).trim();
   await npm(['run', 'release', '--', '--snapshot', '--arch', arch, release], fast);
   artifacts = (await readdir(release)).sort();
-  const [, tarball = ''] = artifacts;
+  const [, , tarball = ''] = artifacts;
   const quiet = ['--no-audit', '--no-fund', '--fetch-retries=5', '--prefer-offline'];
   await npm(['install', '--global', '--prefix', prefix, ...quiet, join(release, tarball)]);
 });
@@ -64,7 +64,7 @@ test.after.always(async () => {
 test.serial('a release has the packages and their checksums', async (t) => {
   t.regex(
     artifacts.join(' '),
-    /^SHA256SUMS shoal-([0-9.]+)\.tgz shoal-client-\1\.tgz shoal_\1_\w+\.deb$/,
+    /^SHA256SUMS install\.sh shoal-([0-9.]+)\.tgz shoal-client-\1\.tgz shoal_\1_\w+\.deb$/,
   );
   const verified = await run('env', ['-C', release, 'LC_ALL=C', 'sha256sum', '-c', 'SHA256SUMS']);
   t.deepEqual(
@@ -126,7 +126,7 @@ test.serial(
 );
 
 test.serial('the client installs offline, and needs only Node', async (t) => {
-  const [, , name = ''] = artifacts;
+  const [, , , name = ''] = artifacts;
   const client = join(folder, 'client');
   await npm(['install', '--global', '--offline', '--prefix', client, join(release, name)]);
   const bin = join(client, 'bin');
@@ -142,7 +142,7 @@ test.serial(
   'the Debian package contains working binaries, man pages, completions and its own settings',
   async (t) => {
     unpacked = join(folder, 'unpacked');
-    const [, , , name = ''] = artifacts;
+    const [, , , , name = ''] = artifacts;
     t.regex(name, /^shoal_[0-9.]+_(amd64|arm64)\.deb$/);
     const deb = join(release, name);
     await run('dpkg-deb', ['--extract', deb, unpacked]);

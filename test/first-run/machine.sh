@@ -6,7 +6,7 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 machine=$1 cgroup=$2 root=$1/root; shift 2
 . "$here/cgroups.sh"
-subnet=192.168.122
+subnet=192.168.122 scenario=$(cat "$root/opt/first-run/scenario")
 
 # The network namespace `machine` has a default route to `gateway`, which has no other link. The gateway accepts connections for
 # the package registries, and passes them through Unix sockets to a forwarder in this machine's network.
@@ -44,22 +44,36 @@ create_network() {
   )
   start_server node "$here/forward.mjs" "${outer[@]}"
   start_server ip netns exec gateway node "$here/forward.mjs" "${inner[@]}"
-  [ "$(cat "$root/opt/first-run/scenario")" != no-mirror ] ||
+  [ "$scenario" != no-mirror ] ||
     start_server ip netns exec gateway node "$here/archive.mjs" "$subnet.1" "$root/srv/archive" "$(head -n 1 "$machine/registries")"
 }
 # Starts a server, and waits until it prints its first line.
 start_server() { read -r _ < <(exec setsid "$@" </dev/null) || { echo "first-run: cannot start $*" >&2; exit 1; }; }
 
+# A root that runs systemd gets neither the disks nor the console of this machine.
+create_devices() {
+  mount -t tmpfs -o mode=755 tmpfs "$root/dev"
+  cp -a /dev/{null,zero,full,random,urandom,tty} "$root/dev"
+  mkdir "$root"/dev/{net,shm,pts}
+  mknod -m 666 "$root/dev/net/tun" c 10 200
+  ln -s pts/ptmx "$root/dev/ptmx"
+  ln -s /proc/self/fd "$root/dev/fd"
+}
+
 mount_file_systems() {
   mount --bind "$root" "$root"
   mount -t tmpfs -o mode=755 tmpfs "$root/run"
   mkdir -m 1777 "$root/run/lock"
-  # Loop devices appear only in the kernel's own device file system.
-  mount --bind /dev "$root/dev"
+  if [ "$scenario" = release ]; then
+    create_devices
+  else
+    # Loop devices appear only in the kernel's own device file system.
+    mount --bind /dev "$root/dev"
+  fi
   mount -t tmpfs tmpfs "$root/dev/shm"
   mount -t devpts -o newinstance,ptmxmode=666,mode=620,gid=5 devpts "$root/dev/pts"
   nsenter --net=/run/netns/machine mount -t sysfs sysfs "$root/sys"
-  ! mountpoint -q /sys/kernel/security || mount --bind /sys/kernel/security "$root/sys/kernel/security"
+  [ "$scenario" = release ] || ! mountpoint -q /sys/kernel/security || mount --bind /sys/kernel/security "$root/sys/kernel/security"
   mkdir -p "$root/opt/first-run/logs"
   [ ! -d "$machine/logs" ] || mount --bind "$machine/logs" "$root/opt/first-run/logs"
 }
@@ -80,7 +94,7 @@ join_cgroups() {
 }
 
 # Replace the files instead of overwriting them, because another run in this root can still be reading them.
-cp --remove-destination "$here"/{steps,try-it,no-mirror}.sh "$root/opt/first-run"
+cp --remove-destination "$here"/{steps,try-it,no-mirror,boot}.sh "$root/opt/first-run"
 create_network
 mount_file_systems
 join_cgroups

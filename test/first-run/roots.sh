@@ -35,9 +35,11 @@ find_registries() {
 # Prints this machine's apt settings for a mirror that serves snapshots, whose Release files have expired.
 snapshot_settings() { apt-config dump Acquire::Check-Valid-Until Acquire::Check-Date; }
 
-# Creates $cache/RELEASE, unless it is less than a week old and was created by the current version of this file.
-create_pristine_root() { # create_pristine_root RELEASE
-  local target=$cache/$1 packages=systemd,systemd-sysv,busybox,ca-certificates,git,nodejs,npm work
+# Creates $cache/NAME, unless it is less than a week old and was created by the current version of this file.
+# NAME is a Debian release for a developer's machine, or RELEASE-server for an empty server.
+create_pristine_root() { # create_pristine_root NAME
+  local target=$cache/$1 release=${1%-server} variant=standard packages=systemd,systemd-sysv,busybox,ca-certificates,git,nodejs,npm work
+  [ "$1" = "$release" ] || variant=important packages=systemd,systemd-sysv,dbus,ca-certificates,curl,openssh-server
   # Debian's kernel package recommends apparmor, so a machine whose kernel enables AppArmor has that package.
   if grep -qs Y /sys/module/apparmor/parameters/enabled; then packages+=,apparmor; fi
   # create_machine releases this lock after it has copied the root.
@@ -47,10 +49,10 @@ create_pristine_root() { # create_pristine_root RELEASE
   echo "Creating a root with Debian $1 ..."
   work=$(mktemp -d "$cache/runs/$$-$1-XXX")
   snapshot_settings >"$work/apt.conf"
-  isolated env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin perl "$cache/tools/usr/bin/mmdebstrap" --mode=root --variant=standard \
+  isolated env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin perl "$cache/tools/usr/bin/mmdebstrap" --mode=root --variant="$variant" \
     --include="$packages" --aptopt="$work/apt.conf" --aptopt='Acquire::Retries "5"' --aptopt='APT::Sandbox::User "root"' \
-    --dpkgopt=force-unsafe-io --hook-dir="$cache/tools/usr/share/mmdebstrap/hooks/merged-usr" "$1" "$work/root" \
-    "deb [signed-by=$cache/tools/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $1 main" >"$logs/$1.log" 2>&1 </dev/null ||
+    --dpkgopt=force-unsafe-io --hook-dir="$cache/tools/usr/share/mmdebstrap/hooks/merged-usr" "$release" "$work/root" \
+    "deb [signed-by=$cache/tools/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $release main" >"$logs/$1.log" 2>&1 </dev/null ||
     die "mmdebstrap cannot create a root with Debian $1: see $logs/$1.log"
   rm -f "$logs/$1.log" "$work"/root/etc/{apt/apt.conf.d,dpkg/dpkg.cfg.d}/99mmdebstrap "$work/root/etc/apt/sources.list"
   rm -rf --one-file-system "$target.recipe" "$target"
@@ -73,13 +75,13 @@ write_sources() { # write_sources ROOT RELEASE
 }
 
 # Copies the pristine root to DIRECTORY/root, and adds the commit and the settings that are needed to reach the registries.
-create_machine() { # create_machine DIRECTORY RELEASE SCENARIO COMMIT
+create_machine() { # create_machine DIRECTORY NAME SCENARIO COMMIT
   local root=$1/root
   cp -a --reflink=auto "$cache/$2" "$root"
   exec 8>&-
   mkdir -p "$root/opt/first-run"
   echo "$3" >"$root/opt/first-run/scenario"
-  write_sources "$root" "$2"
+  write_sources "$root" "${2%-server}"
   snapshot_settings >"$root/etc/apt/apt.conf.d/90snapshot"
   printf '%s\n' "$mirror" "$default_mirror" "$npm_registry" ${security_mirror:+"$security_mirror"} >"$1/registries"
   echo "registry=$npm_registry" >"$root/etc/npmrc"
@@ -88,6 +90,7 @@ create_machine() { # create_machine DIRECTORY RELEASE SCENARIO COMMIT
     chroot "$root" env -i PATH=/usr/sbin:/usr/bin update-ca-certificates >/dev/null 2>&1
     echo 'cafile=/etc/ssl/certs/ca-certificates.crt' >>"$root/etc/npmrc"
   fi
+  [[ $2 != *-server ]] || return 0
   git init --quiet --bare --initial-branch=main --template= "$root/srv/shoal.git"
   git -C "$root/srv/shoal.git" fetch --quiet --update-shallow "$project" "$4:refs/heads/main"
 }

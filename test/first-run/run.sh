@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs the README's first commands in new Debian roots. The last line is "N passed, N failed". See README.md.
 #   run.sh [--commit COMMIT] [--keep] [--no-tests] [SCENARIO...]   runs debian-12, debian-13, no-mirror and user, or those named
+#   run.sh [--commit COMMIT | --files DIRECTORY] release           installs a release on an empty server
 #   run.sh --enter DIRECTORY [COMMAND...]                          runs a command or a shell in a root that --keep has kept
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -11,16 +12,17 @@ die() { echo "first-run: $*" >&2; exit 1; }
 . "$here/roots.sh"
 . "$here/cgroups.sh"
 
-commit=HEAD keep='' tests=yes entered='' scenarios=()
+commit=HEAD keep='' tests=yes entered='' files='' scenarios=()
 while [ $# -gt 0 ]; do
-  case $1 in --commit | --enter) [ $# -gt 1 ] || die "$1 needs a value" ;; esac
+  case $1 in --commit | --enter | --files) [ $# -gt 1 ] || die "$1 needs a value" ;; esac
   case $1 in
   --commit) commit=$2; shift 2 ;;
+  --files) files=$(cd "${INIT_CWD:-.}" && cd "$2" && pwd) || die "--files does not name a directory"; shift 2 ;;
   --keep) keep=yes; shift ;;
   --no-tests) tests=''; shift ;;
   --enter) entered=$(readlink -m "$2"); shift 2; break ;;
-  debian-12 | debian-13 | no-mirror | user) scenarios+=("$1"); shift ;;
-  *) die "unknown argument \"$1\": expected debian-12, debian-13, no-mirror, user, --commit, --keep, --no-tests or --enter" ;;
+  debian-12 | debian-13 | no-mirror | user | release) scenarios+=("$1"); shift ;;
+  *) die "unknown argument \"$1\": expected debian-12, debian-13, no-mirror, user, release, --commit, --files, --keep, --no-tests or --enter" ;;
   esac
 done
 [ ${#scenarios[@]} -gt 0 ] || scenarios=(debian-12 debian-13 no-mirror user)
@@ -98,18 +100,41 @@ logs=$project/.cache/first-run/$(date +%Y%m%d-%H%M%S)-$$
 install -d -m 700 "$cache"
 mkdir -p "$cache/runs" "$logs"
 find_registries
-echo "Testing commit ${commit:0:8}."
+echo "Testing ${files:-commit ${commit:0:8}}."
+
+# Builds a release of the commit in a fresh clone. The release's address is on the loopback interface of the root.
+build_release() { # build_release DIRECTORY
+  git init --quiet "$1"
+  git -C "$1" fetch --quiet --depth 1 "$project" "$commit"
+  git -C "$1" checkout --quiet FETCH_HEAD
+  echo 'Building a release ...'
+  isolated env --chdir "$1" bash -ec 'npm ci --fetch-retries=5
+    npm pkg set repository=http://127.0.0.1:8099/shoal
+    npm run release -- --snapshot --arch "$(dpkg --print-architecture)"' >"$logs/build.log" 2>&1 </dev/null ||
+    die "cannot build the release: see $logs/build.log"
+  rm "$logs/build.log"
+}
+# Adds the release's files to the root, and the package's copy of Node for the client, because Debian's Node is too old.
+add_release() {
+  local root=$machine/root from=$files
+  [ -n "$from" ] || { build_release "$machine/clone"; from=$machine/clone/dist-release; }
+  cp -r "$from" "$root/srv/release"
+  dpkg-deb --fsys-tarfile "$from"/shoal_*_"$(dpkg --print-architecture)".deb |
+    tar -xf - -C "$root/usr/local/bin" --strip-components=7 ./usr/lib/shoal/node_modules/node/bin/node
+  cp "$project/deploy/verify-release.sh" "$here/release.mjs" "$root/opt/first-run"
+}
 
 for scenario in "${scenarios[@]}"; do
-  case $scenario in debian-12 | no-mirror) release=bookworm ;; *) release=trixie ;; esac
+  case $scenario in debian-12 | no-mirror) release=bookworm ;; release) release=bookworm-server ;; *) release=trixie ;; esac
   machine=$(mktemp -d "$cache/runs/$$-$scenario-XXX")
   create_pristine_root "$release"
   create_machine "$machine" "$release" "$scenario" "$commit"
   [ -z "$keep" ] || touch "$machine/kept"
   # steps.sh leaves only the logs of failed steps in this directory.
   ln -s "$logs" "$machine/logs"
-  status=0
-  in_machine bash /opt/first-run/steps.sh "$scenario" "$tests" "$logs" </dev/null || status=$?
+  status=0 init=()
+  [ "$scenario" != release ] || { add_release; init=(bash /opt/first-run/boot.sh); }
+  in_machine "${init[@]}" bash /opt/first-run/steps.sh "$scenario" "$tests" "$logs" </dev/null || status=$?
   touch "$machine/root/opt/first-run/results"
   passed=$((passed + $(grep -c '^ok' "$machine/root/opt/first-run/results" || true)))
   failed=$((failed + $(grep -c '^FAIL' "$machine/root/opt/first-run/results" || true)))

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs inside a root, as its init process.
+# Runs inside a root, as its init process or below boot.sh.
 #   steps.sh SCENARIO RUN_TESTS LOG_DIRECTORY   runs the steps of a scenario, and records them in the file `results`
 #   steps.sh --enter COMMAND...                 runs a command in the clone, as the scenario's user
 # LOG_DIRECTORY is the path of /opt/first-run/logs outside the root, for messages.
@@ -74,6 +74,27 @@ nothing_left() {
   is_empty /run/new
 }
 clone_unchanged() { as_user git status --porcelain >/run/new && is_empty /run/new; }
+
+has_no_compiler() { ! command -v cc gcc clang npm; }
+# Debian's kernel has WireGuard, but this machine's kernel can lack it.
+provide_wireguard() {
+  unshare --net ip link add probe type wireguard ||
+    { apt-get update -qq && apt-get install -qq --yes --no-install-recommends wireguard-go; }
+}
+verify_release() { bash "$here/verify-release.sh" --disposable-host "$@" /srv/release; }
+verify_download() { # verify_download URL
+  read -r _ < <(exec node "$here/release.mjs" "$1" /srv/release) && verify_release --download
+}
+if [ "$scenario" = release ]; then
+  export PATH=$path
+  step 'the server has no compiler' has_no_compiler
+  step 'WireGuard is available' provide_wireguard
+  step 'install a local copy, deploy and purge' verify_release || exit 0
+  url=$(grep -om 1 'http://127\.0\.0\.1:[^'\'']*' /srv/release/install.sh) &&
+    step 'download, deploy and purge' verify_download "$url"
+  step 'the server still has no compiler' has_no_compiler
+  exit 0
+fi
 
 [ "$scenario" != no-mirror ] || step 'imitate Ubuntu' bash "$here/no-mirror.sh" || exit 0
 step 'git clone' clone || exit 0
