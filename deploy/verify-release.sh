@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # verify-release.sh --disposable-host [--download] DIRECTORY
 # Tests the release in DIRECTORY on this host, as a user would install it. An unprivileged user installs the client, which
-# sets this host up over SSH and deploys a site. The script then purges Shoal, and checks that nothing is left.
+# sets this host up over SSH, deploys a site and reinstalls the package. The script then purges Shoal, and checks that nothing is left.
 # With --download, the installer and the client fetch their files from the release's address instead.
 # The host must be empty and disposable, and have systemd, sshd, curl and Node 22.14 or later. The script needs no other file
 # of the repository. Shoal's dependencies stay installed, and IP forwarding stays enabled.
@@ -19,6 +19,7 @@ if [ "${1:-}" = --download ]; then download=yes; shift; fi
 release=$1 ssh_port=2222 site=shop.test page='Hello from the release'
 
 packages() { dpkg-query --show --showformat '${Package}\n'; }
+# shellcheck disable=SC2009 # pgrep warns about patterns of more than 15 characters.
 processes() { ps -e -o comm=,pid= | grep -E "^($1)" || true; }
 listeners() { ss -Hlntu | awk -v ports=":($1)\$" '$5 ~ ports {print "a listener on " $5 "/" $1}'; }
 # Prints everything that a purge could destroy, or that would conflict with the test.
@@ -109,6 +110,12 @@ refuses() { # refuses COMMAND...
   if as_user "$@" 2>&1 | tee "$work/output"; then die 'a file with a wrong checksum was accepted'; fi
   grep -q 'has the checksum' "$work/output" || die 'the command failed for another reason than the checksum'
 }
+request_site() {
+  local response
+  response=$(curl -q -fsS --max-time 30 --noproxy '*' --insecure --resolve "$site:443:127.0.0.1" "https://$site/")
+  [ "$response" = "$page" ] || die "the site returned \"$response\" instead of \"$page\""
+  echo "https://$site/ returned: $response"
+}
 # A stopped process or unit can take a moment to disappear.
 has_initial_state() {
   for _ in $(seq 10); do
@@ -155,9 +162,11 @@ fi
 
 step 'deploying a site'
 as_user shoal deploy
-response=$(curl -q -fsS --max-time 30 --noproxy '*' --insecure --resolve "$site:443:127.0.0.1" "https://$site/")
-[ "$response" = "$page" ] || die "the site returned \"$response\" instead of \"$page\""
-echo "https://$site/ returned: $response"
+request_site
+
+step 'upgrading the cluster to the same release'
+as_user shoal cluster upgrade --force --no-backup --timeout 5m
+request_site
 
 step 'purging Shoal while the site is running'
 apt-get purge -qq --yes shoal
