@@ -14,7 +14,9 @@ createServer(async (request, response) => {
     return;
   }
   const isAsset = request.url === `/assets/${name}`;
-  const content = isAsset ? await readFile(join(directory, name)).catch(() => undefined) : undefined;
+  const content = isAsset
+    ? await readFile(join(directory, name)).catch(() => undefined)
+    : undefined;
   response.statusCode = content === undefined ? 404 : 200;
   response.end(content);
 }).listen(Number(port), hostname, () => console.log('ready'));
