@@ -23,7 +23,8 @@ const HOST_FLAGS = {
   },
   'cool-down': {
     value: 'DURATION',
-    about: 'How long to wait after a host joins before removing any host (default: 2m)',
+    about:
+      'How long to wait after a host joins before removing any host, or after a failed join before provisioning another (default: 2m)',
   },
   pack: {
     value: 'yes|no',
