@@ -5,10 +5,13 @@
 # The shell reads up to the closing brace before it runs anything, so a truncated copy of this script has no effect.
 {
   set -eu
+  # Other users must be able to run a client in a shared prefix, and must not be able to change it.
+  umask 022
   version='@VERSION@' url='@URL@' checksum='@SHA256@' min_node='@NODE@'
   name=shoal-client-$version.tgz
 
   die() { printf 'install.sh: %s\n' "$*" >&2; exit 1; }
+  cannot_write() { die "cannot write to $prefix: check its permissions and free space, or pass another directory to the installer"; }
   has() { command -v "$1" >/dev/null 2>&1; }
 
   check_requirements() {
@@ -33,18 +36,26 @@
   fetch_client() { # fetch_client FILE
     # In a pipe, $0 is the shell.
     if [ -f "$0" ] && [ "${0%.sh}" != "$0" ] && [ -f "$(dirname "$0")/$name" ]; then
-      cp "$(dirname "$0")/$name" "$1"
+      cp "$(dirname "$0")/$name" "$1" || cannot_write
       return
     fi
     [ -n "$url" ] || die "this release has no download address: put $name next to install.sh, and run \"sh install.sh\""
     echo "Downloading $url$name"
+    has curl || has wget || die 'neither curl nor wget is installed: install one, and run the installer again'
+    # The pipe is for a curl from Snap, which cannot write to hidden directories such as ~/.local.
+    { download "$url$name" && : >"$1.complete"; } | cat >"$1" || cannot_write
+    [ -e "$1.complete" ] || die "cannot download $url$name: try again, or put that file next to install.sh"
+  }
+
+  download() { # download URL
     if has curl; then
-      curl --fail --location --progress-bar --connect-timeout 30 --speed-limit 1 --speed-time 60 --output "$1" "$url$name"
-    elif has wget; then
-      wget -T 60 -t 1 -O "$1" "$url$name"
+      curl --fail --location --progress-bar --connect-timeout 30 --speed-limit 1 --speed-time 60 "$1"
+    elif wget --version >/dev/null 2>&1; then
+      wget --timeout 60 --tries 1 -O - "$1"
     else
-      die 'neither curl nor wget is installed: install one, and run the installer again'
-    fi || die "cannot download $url$name: try again, or put that file next to install.sh"
+      # BusyBox's wget has no --version, and Debian's build of it crashes if it gets a timeout.
+      wget -O - "$1"
+    fi
   }
 
   # Node computes the checksum, because Linux and macOS have different tools for it.
@@ -57,6 +68,16 @@
   clean_up() {
     if [ -e "$work/previous" ] && [ ! -e "$target" ]; then mv "$work/previous" "$target"; fi
     rm -rf "$work"
+    [ -z "$is_locked" ] || rmdir "$lock"
+  }
+
+  # Concurrent installers would move their clients into each other.
+  take_lock() {
+    for _ in 1 2 3 4 5 6 7 8 9 10; do
+      if mkdir "$lock" 2>/dev/null; then is_locked=yes && return; fi
+      sleep 1
+    done
+    die "cannot create $lock: if no other installer is running, remove that directory"
   }
 
   check_path() {
@@ -71,25 +92,32 @@
   }
 
   case $#:${1:-} in
-  0:) prefix=${HOME:?is not set: pass a directory to the installer}/.local ;;
+  0:)
+    prefix=${HOME:?is not set: pass a directory to the installer}/.local
+    # sudo can keep HOME. Its owner could then neither upgrade the client nor write to a new ~/.local.
+    # shellcheck disable=SC3067 # dash, BusyBox and macOS have -O.
+    [ -z "${SUDO_USER:-}" ] || [ -O "$HOME" ] || die "$HOME belongs to another user: run the installer without sudo, or pass a directory to it"
+    ;;
   1:/*) prefix=${1%/} ;;
-  1:[!-]*) prefix=$PWD/${1%/} ;;
+  1:[!-]*) prefix=${1%/} && prefix=$PWD/${prefix#./} ;;
   *) die 'usage: sh install.sh [PREFIX]' ;;
   esac
   # This is npm's layout, so the installer also upgrades a client that npm has installed in the same prefix.
   command=$prefix/bin/shoal target=$prefix/lib/node_modules/shoal-client
+  lock=${target%/*}/.shoal-client.lock is_locked=''
   check_requirements
 
   # The temporary directory is on the target's file system, so that the client is replaced by renaming.
-  { mkdir -p "$prefix/bin" "${target%/*}" && [ -w "$prefix/bin" ] && work=$(mktemp -d "${target%/*}/.shoal-client.XXXXXX"); } ||
-    die "cannot write to $prefix: pass another directory to the installer"
+  { mkdir -p "$prefix/bin" "${target%/*}" && [ -w "$prefix/bin" ] && work=$(mktemp -d "${target%/*}/.shoal-client.XXXXXX"); } || cannot_write
   trap clean_up EXIT
   trap 'exit 1' HUP INT TERM
   fetch_client "$work/$name"
   verify "$work/$name"
-  tar -xzof "$work/$name" -C "$work"
-  node "$work/package/deploy/shoal" --version >/dev/null || die "the client does not run with $(command -v node). Nothing was installed"
+  tar -xzof "$work/$name" -C "$work" || cannot_write
+  "$work/package/deploy/shoal" --version >/dev/null ||
+    die "the client does not run in $prefix with $(command -v node): check that the directory is not mounted with noexec. Nothing was installed"
 
+  take_lock
   if [ -e "$target" ]; then mv "$target" "$work/previous"; fi
   mv "$work/package" "$target"
   ln -sf ../lib/node_modules/shoal-client/deploy/shoal "$command"

@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import {
+  chownSync,
   cpSync,
   existsSync,
   mkdirSync,
@@ -24,6 +25,13 @@ import { renderReadme } from '../../docs/generate/readme.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'shoal installer '));
 const [published, unpublished] = [join(root, '1.0.0'), join(root, '1.1.0')];
+const WGETS = ['wget', 'busybox'].flatMap((name) =>
+  (process.env.PATH ?? '')
+    .split(':')
+    .map((directory) => join(directory, name))
+    .filter(existsSync)
+    .slice(0, 1),
+);
 const CLIENT = 'shoal-client-1.0.0.tgz';
 const PATH = `${dirname(process.execPath)}:/usr/bin:/bin`;
 
@@ -136,6 +144,59 @@ test('a failed installation keeps the installed client', async (t) => {
   }
   t.is((await installed(home)).version, '1.1.0');
   t.deepEqual(readdirSync(join(home, '.local/lib/node_modules')), ['shoal-client']);
+});
+
+const wgetTest = WGETS.length > 0 ? test : test.skip;
+wgetTest('the installer downloads with only wget, from GNU or BusyBox', async (t) => {
+  for (const wget of WGETS) {
+    const home = newHome();
+    const bin = join(home, 'bin');
+    mkdirSync(bin);
+    symlinkSync(wget, join(bin, 'wget'));
+    symlinkSync(process.execPath, join(bin, 'node'));
+    const tools = 'uname sort sed tar gzip readlink dirname mkdir mktemp cat mv ln rm rmdir';
+    await run(home, `for tool in ${tools}; do ln -s "$(command -v $tool)" bin; done`);
+    const missing = await run(home, '/bin/sh', installer().replace('/good/', '/missing/'), bin);
+    t.regex(missing.output, /404.*cannot download/s);
+    const { isOk, output } = await run(home, '/bin/sh', installer(), bin);
+    t.true(isOk, output);
+  }
+});
+
+test('the installer does not let curl write to a file, which a Snap cannot do', async (t) => {
+  const home = newHome();
+  const curl = `#!/bin/sh\n[ -p /dev/stdout ] && cat '${join(published, CLIENT)}'`;
+  write(join(home, 'bin/curl'), curl);
+  const { isOk, output } = await run(home, 'sh', installer(), `${home}/bin:${PATH}`);
+  t.true(isOk, output);
+});
+
+test('the modes of the installed files do not depend on the umask', async (t) => {
+  for (const umask of ['000', '077']) {
+    const home = newHome();
+    await run(home, `umask ${umask} && sh '${published}/install.sh' opt`);
+    const { output } = await run(home, 'find opt ! -type l ! -perm 755 ! -perm 644');
+    t.is(output, '');
+  }
+});
+
+test('the installer refuses sudo with the home directory of another user', async (t) => {
+  const home = newHome();
+  const isRoot = process.getuid?.() === 0;
+  if (isRoot) chownSync(home, 65_534, 65_534);
+  const sudo = `SUDO_USER=ada ${isRoot ? '' : 'HOME=/'} sh '${published}/install.sh'`;
+  t.regex((await run(home, sudo)).output, /run the installer without sudo/);
+  t.deepEqual(readdirSync(home), []);
+  t.true((await run(home, `${sudo} ./opt`)).output.includes(`as ${home}/opt/bin/shoal`));
+});
+
+test('concurrent installers leave one complete client', async (t) => {
+  const home = newHome();
+  const results = await Promise.all([1, 2, 3].map(() => run(home, `sh '${published}/install.sh'`)));
+  for (const { isOk, output } of results) t.true(isOk, output);
+  const modules = join(home, '.local/lib/node_modules');
+  t.deepEqual(readdirSync(modules), ['shoal-client']);
+  t.deepEqual(readdirSync(join(modules, 'shoal-client')), ['deploy', 'dist', 'package.json']);
 });
 
 test('a truncated installer has no effect', async (t) => {
