@@ -11,7 +11,7 @@ import { sha256 } from './package-files.ts';
 /** `build` is the digest of the sources, or the name of a release. */
 export type CacheKey = Readonly<{ build: string; architecture: string }>;
 
-/** Returns a cached package, which must have `digest` if that is given. A damaged file is reported and removed. */
+/** Returns a cached package, which must have `digest` if that is given. A damaged or unreadable file is reported and ignored. */
 export async function cachedPackage(
   { build, architecture }: CacheKey,
   digest = '',
@@ -21,10 +21,15 @@ export async function cachedPackage(
   for (const name of await readdir(directory).catch(() => [])) {
     if (!name.endsWith(`${digest}${suffix}`)) continue;
     const path = join(directory, name);
-    const bytes = await readFile(path);
-    if (name === `${sha256(bytes)}${suffix}`) return bytes;
-    warn(`removing the cached package ${path}, because it has the wrong checksum`);
-    await rm(path, { force: true });
+    try {
+      const bytes = await readFile(path);
+      if (name === `${sha256(bytes)}${suffix}`) return bytes;
+      warn(`removing the cached package ${path}, because it has the wrong checksum`);
+      await rm(path, { force: true });
+    } catch (error) {
+      // A command with sudo can have created the file, or a concurrent command can have removed it.
+      warn(`ignoring the cached package ${path}: ${messageOf(error)}`);
+    }
   }
   return undefined;
 }

@@ -42,7 +42,14 @@ export async function readPackage(location: string, checksums?: string): Promise
       `cannot verify ${name} with checksums from an http:// URL: pass a file or an https:// URL to --checksums`,
     );
   }
-  const expected = listedDigest(new TextDecoder().decode(await readFileOrUrl(list)), name);
+  const text = await readFileOrUrl(list).catch((cause: NodeJS.ErrnoException) => {
+    if (checksums !== undefined || cause.code !== 'ENOENT') throw cause;
+    throw new Error(
+      `cannot verify ${name}, because ${list} does not exist: copy that file from the package's release`,
+      { cause },
+    );
+  });
+  const expected = listedDigest(new TextDecoder().decode(text), name);
   if (expected === undefined) throw new Error(`${fileNameOf(list)} has no checksum for ${name}`);
   const bytes = await readFileOrUrl(location);
   const actual = sha256(bytes);

@@ -23,6 +23,9 @@ test('readPackage() verifies a file against the list next to it', async (t) => {
   t.deepEqual(await readPackage(path('a_amd64.deb')), BYTES);
   await t.throwsAsync(readPackage(path('b_amd64.deb')), { message: /has the checksum/ });
   await t.throwsAsync(readPackage(path('c_amd64.deb')), { message: /has no checksum/ });
+  await t.throwsAsync(readPackage(path('other/a_amd64.deb')), {
+    message: /^cannot verify a_amd64.deb, because .*SHA256SUMS does not exist/,
+  });
 });
 
 test('readPackage() verifies a download, but not against a list from plain HTTP', async (t) => {

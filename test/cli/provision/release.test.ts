@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { globSync } from 'node:fs';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { createServer, type ServerResponse } from 'node:http';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -64,14 +64,57 @@ test.serial('a damaged package in the cache is replaced', async (t) => {
   t.is(requests.length, 2);
 });
 
+test.serial('an unreadable package in the cache is downloaded again', async (t) => {
+  const { release, cached } = await publish(t);
+  await packageOf(release);
+  const [path = ''] = cached();
+  await rm(path);
+  await mkdir(path);
+  t.deepEqual(await (await packageOf(release))(), BYTES);
+});
+
+test.serial('a download uses the proxy of the environment', async (t) => {
+  const seen: string[] = [];
+  const record = ({ url, headers }: IncomingMessage) =>
+    seen.push(`${url} ${headers['proxy-authorization']}`);
+  const proxy = createServer((request, response) => {
+    record(request);
+    response.end(BYTES);
+  }).on('connect', (request, socket) => {
+    record(request);
+    socket.end('HTTP/1.1 403 Forbidden\r\n\r\n');
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const { env } = process;
+  t.teardown(() => {
+    process.env = env;
+    proxy.close();
+  });
+  const address = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  process.env = { http_proxy: `http://a:b@${address}`, HTTPS_PROXY: `a:b@${address}` };
+  t.deepEqual(await download('http://release.test/file'), BYTES);
+  await t.throwsAsync(download('https://release.test/file'), {
+    message: `cannot download https://release.test/file: the proxy rejected the request: 403 Forbidden (proxy: http://xxxxx:xxxxx@${address})`,
+  });
+  t.deepEqual(seen, ['http://release.test/file Basic YTpi', 'release.test:443 Basic YTpi']);
+});
+
 const FAILURES: Readonly<Record<string, [Respond, RegExp]>> = {
   'has a wrong checksum': [(response) => response.end(OTHER), /but the package of release 1\.2\.3/],
   'is too short': [(response) => response.end('pack'), /ended after 4 of 7 bytes/],
   'is too long': [(response) => response.write('packages'), /larger than the expected 7 bytes/],
+  'is the page of a captive portal': [
+    (response) => response.writeHead(200, { 'content-type': 'text/html' }).end('<p>'),
+    /is a web page/,
+  ],
+  'redirects forever': [
+    (response) => response.writeHead(302, { location: '/asset' }).end(),
+    /redirects more than 10 times/,
+  ],
   'is missing': [(response) => response.writeHead(404).end(), /HTTP status 404/],
   'loses its connection': [
     (response) => response.write('pack', () => response.destroy()),
-    /^cannot download/,
+    /^cannot download .*: the connection was closed$/m,
   ],
 };
 for (const [title, [respond, message]] of Object.entries(FAILURES)) {
