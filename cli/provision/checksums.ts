@@ -8,3 +8,8 @@ export function listedDigest(list: string, name: string): string | undefined {
 export function packageArchitecture(name: string): string | undefined {
   return /_(amd64|arm64)\.deb$/.exec(name)?.[1];
 }
+
+/** Returns the version in a name such as `shoal_0.6.0_amd64.deb`. */
+export function versionInName(name: string): string | undefined {
+  return /_(\d+\.\d+\.\d+[\w.+~-]*)_[a-z\d]+\.deb$/.exec(name)?.[1];
+}

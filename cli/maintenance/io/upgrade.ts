@@ -18,6 +18,7 @@ import type { SshTarget } from '../../engine/io/ssh.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { printLine, printNote, warn } from '../../output/io/output.ts';
+import { versionInName } from '../../provision/checksums.ts';
 import { type Api, apiOf } from '../../provision/io/nodes.ts';
 import { packageLocations, sha256 } from '../../provision/io/package-files.ts';
 import { builtPackage } from '../../provision/io/packages.ts';
@@ -151,7 +152,7 @@ export async function warnAboutAutolock(api: Api): Promise<void> {
 function versionOf(packages: readonly string[]): string {
   const versions = packages.map((location) => {
     const name = basename(location.replace(/\?.*/, ''));
-    const [, version] = /_(\d+\.\d+\.\d+[\w.+~-]*)_[a-z\d]+\.deb$/.exec(name) ?? [];
+    const version = versionInName(name);
     if (version === undefined)
       throw new UsageError(
         `invalid package "${name}": expected a name such as shoal_0.6.0_amd64.deb`,

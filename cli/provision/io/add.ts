@@ -9,18 +9,23 @@ import {
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 import { parseAddress } from '../../../shared/net/address.ts';
 import { CONTROL_PORT } from '../../../shared/process/manager-start.ts';
+import { SHOAL_VERSION } from '../../../shared/version.ts';
 import { requireContext } from '../../engine/io/contexts.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import type { SshTarget } from '../../engine/io/ssh.ts';
+import { statusIfSupported } from '../../maintenance/io/follow.ts';
 import { hostnameOf } from '../../output/hostname.ts';
-import { printLine } from '../../output/io/output.ts';
+import { printLine, warn } from '../../output/io/output.ts';
+import { versionInName } from '../checksums.ts';
 import { type Facts, isMember } from '../facts.ts';
 import { canSucceed } from '../lost-node.ts';
 import { nodePorts } from '../ports.ts';
+import { versionSkew } from '../version-skew.ts';
 import { confirmVoter, joinServer, joinToken, makeVoter } from './enroll.ts';
 import { install, needsPackage, type SetupOptions } from './install.ts';
 import { examine, updateNode } from './nodes.ts';
-import { preparePackages } from './packages.ts';
+import { fileNameOf } from './package-files.ts';
+import { type PackageSource, preparePackages } from './packages.ts';
 import { withCheckedServers } from './preflight.ts';
 import { prepareNew, reportSupport } from './prepare.ts';
 import { offerReplacements, type Replacements, replaceNodes } from './replace.ts';
@@ -99,6 +104,7 @@ export async function addNodes(
     const replacements = await offerReplacements(api, servers, others, options.replace);
     for (const server of servers.filter(({ facts }) => !isMember(facts)))
       warnAboutOtherContexts(server, options.context);
+    await warnAboutVersions(api, servers.filter(needsPackage), options.packages);
     const packageOf = await preparePackages(servers.filter(needsPackage), options.packages);
     // Raft changes its membership by one manager at a time.
     const joins = new Limiter(isManager ? 1 : servers.length);
@@ -135,6 +141,21 @@ export async function addNodes(
     const names = failed.map(({ target }) => nameOf(target)).join(', ');
     throw new Error(`the setup of ${names} is incomplete: fix the cause and repeat the command`);
   });
+}
+
+async function warnAboutVersions(
+  api: Engine,
+  servers: readonly Server[],
+  { locations }: PackageSource,
+): Promise<void> {
+  if (servers.length === 0) return;
+  const nodes = (await statusIfSupported(api))?.Nodes ?? [];
+  for (const { facts, target } of servers) {
+    const location = locations.get(facts.architecture);
+    const version = location === undefined ? SHOAL_VERSION : versionInName(fileNameOf(location));
+    const warning = version && versionSkew(nameOf(target), version, nodes);
+    if (warning) warn(warning);
+  }
 }
 
 /** Prints each failure when it happens, and returns the servers on which `work` succeeded. */
