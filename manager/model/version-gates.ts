@@ -39,17 +39,15 @@ export function checkVersionGates<K extends keyof Subjects>(
   kind: K,
   after: Subjects[K],
   before?: Subjects[K],
+  used = usedFeatures(kind, after),
 ): StoreAction[] {
-  for (const feature of changedFeatures(kind, after, before)) checkFeature(view, feature);
-  return featuresRequiredInLog(kind, after).map(requireAction);
+  for (const feature of changedFeatures(kind, after, before, used)) checkFeature(view, feature);
+  return featuresRequiredInLog(used).map(requireAction);
 }
 
-/** Returns the features that a manager needs in order to apply a Raft entry with this object. */
-export function featuresRequiredInLog<K extends keyof Subjects>(
-  kind: K,
-  subject: Subjects[K],
-): Feature[] {
-  return usedFeatures(kind, subject).filter((feature) => VERSION_GATES[feature].requiredInLog);
+/** Returns the features that a manager needs in order to apply a Raft entry with an object that uses these features. */
+export function featuresRequiredInLog(used: readonly Feature[]): Feature[] {
+  return used.filter((feature) => VERSION_GATES[feature].requiredInLog);
 }
 
 /**

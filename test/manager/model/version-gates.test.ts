@@ -7,6 +7,7 @@ import {
 import { updateAction } from '../../../manager/store/tables.ts';
 import { NodeDescription, NodeRole, StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
 import { type Feature, VERSION_GATES } from '../../../shared/version-gates/table.ts';
+import { usedFeatures } from '../../../shared/version-gates/usage.ts';
 import { controlFixture } from '../../support/control.ts';
 import { SIGNER } from '../../support/cosign-vectors.ts';
 import { nodeFixture, secretFixture } from '../../support/objects.ts';
@@ -112,7 +113,7 @@ for (const [feature, { enable, keep, change, disable }] of CASES) {
     t.is(unsupportedFeatureInUse(store, B03E9246_FEATURES), undefined);
     t.is(unsupportedFeatureInUse(store, []), feature);
     const spec = store.byName('service', 'job')?.spec;
-    t.deepEqual(spec ? featuresRequiredInLog('service', spec) : [], []);
+    t.deepEqual(featuresRequiredInLog(usedFeatures('service', spec)), []);
   });
 
   test(`${feature} that is already in use can be kept and turned off, but not changed`, async (t) => {

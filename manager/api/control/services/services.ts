@@ -23,6 +23,7 @@ import {
 import { canaryRulesOf } from '../../../../shared/model/service/rollout-labels.ts';
 import { messageFields } from '../../../../shared/reasons/write.ts';
 import { blockingNode, missingCapability } from '../../../../shared/version-gates/support.ts';
+import { usedFeatures } from '../../../../shared/version-gates/usage.ts';
 import {
   invalid,
   notFound,
@@ -227,8 +228,9 @@ function automaticRebalancingOf(view: ReadView): Pick<Service, 'automaticRebalan
 
 /** Checks that the cluster supports the features of the spec. Returns the actions that must start the Raft entry. */
 function checkFeatures(view: ReadView, spec: ServiceSpec, stored?: Service): StoreAction[] {
+  const used = usedFeatures('service', spec);
   // An older manager cannot apply an entry that requires a feature, even if the feature's settings are unchanged.
-  const required = featuresRequiredInLog('service', spec);
+  const required = featuresRequiredInLog(used);
   for (const feature of required) checkFeature(view, feature);
   // A network policy also applies to tasks that are already running, and an older node would silently ignore the
   // policy.
@@ -239,7 +241,7 @@ function checkFeatures(view: ReadView, spec: ServiceSpec, stored?: Service): Sto
     const missing = networks.length > 0 && node && missingCapability(node, ['allow-from']);
     if (missing) throw precondition(missing);
   }
-  return checkVersionGates(view, 'service', spec, stored?.spec);
+  return checkVersionGates(view, 'service', spec, stored?.spec, used);
 }
 
 /** Returns the spec to store, after applying defaults, validating it and resolving its references. */
