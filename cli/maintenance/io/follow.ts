@@ -1,7 +1,8 @@
 import { MAINTENANCE_PATH, type MaintenanceJson } from '../../../shared/docker/api/maintenance.ts';
 import { newId } from '../../../shared/ids.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { statusIfSupported } from '../../engine/io/maintenance.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { repeat, repeatIdempotent } from '../../follow/io/repeat.ts';
 import { printLine, printNote } from '../../output/io/output.ts';
@@ -10,14 +11,6 @@ import { outcomeOf, progressLines } from '../text.ts';
 const CHECK = 'shoal cluster maintenance';
 /** The manager that the client uses is restarted too, and a reboot can take this long. */
 const UNREACHABLE_LIMIT_MS = 30 * 60_000;
-
-/** Returns the plan and the nodes, or undefined if the manager is too old for plans. */
-export function statusIfSupported(api: Pick<Engine, 'get'>): Promise<MaintenanceJson | undefined> {
-  return api.get<MaintenanceJson>(MAINTENANCE_PATH).catch((error: unknown) => {
-    if (error instanceof EngineError && error.status === 404) return undefined;
-    throw error;
-  });
-}
 
 export async function readStatus(engine: Engine): Promise<MaintenanceJson> {
   const status = await statusIfSupported(engine);

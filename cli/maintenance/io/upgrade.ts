@@ -14,6 +14,7 @@ import { identityOfInfo, isForeign, otherClusterError } from '../../engine/clust
 import { parseAddress } from '../../engine/io/address.ts';
 import { NoDaemonError } from '../../engine/io/connection.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { statusIfSupported } from '../../engine/io/maintenance.ts';
 import type { SshTarget } from '../../engine/io/ssh.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { hostnameOf } from '../../output/hostname.ts';
@@ -26,7 +27,7 @@ import { givenPackage, ownRelease, releasedPackage } from '../../provision/io/re
 import { downloadFromApi, nameOf, type Server } from '../../provision/io/server.ts';
 import { ScriptError } from '../../provision/io/shell.ts';
 import { countText } from '../text.ts';
-import { runPlan, statusIfSupported } from './follow.ts';
+import { runPlan } from './follow.ts';
 import { restoreHeartbeat } from './heartbeat.ts';
 import { NodeServers } from './node-servers.ts';
 import {

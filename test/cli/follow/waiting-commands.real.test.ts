@@ -150,8 +150,9 @@ const TIMERS = {
   'maintenance/io/heartbeat.ts': 'changes the heartbeat period in steps',
   'migrate/io/run.ts': 'waits once for the second after the creation of a volume',
   'migrate/io/verify.ts': 'gives a container time to fail',
+  'provision/io/download.ts': 'ends a download that stalls',
   'provision/io/server.ts': 'prints the progress of an installation',
-  'stack/io/print-visits.ts': 'waits once for the log lines of a failed visit',
+  'stack/report/io/print-visits.ts': 'waits once for the log lines of a failed visit',
   'terminal/io/live.ts': 'redraws a live view',
   'volume/io/hold.ts': 'renews a hold',
 };
