@@ -14,7 +14,7 @@ import { PARTITION_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { type Pause, pauseOf } from '../model/loop/turns.ts';
-import { isDown } from '../model/nodes/node-state.ts';
+import { isDown, takesNewTasks } from '../model/nodes/node-state.ts';
 import { otherMembersOf } from '../model/services/availability-group.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
@@ -73,6 +73,10 @@ type Plans = Readonly<{
   shortages: ReadonlyMap<string, Shortage>;
   /** The highest priority that would preempt other tasks after any loss. */
   preemptingPriority: number;
+  /** The tasks that the nodes in `fits` had when their loss was planned. */
+  taskIds: ReadonlySet<string>;
+  /** Whether the budget ended before all nodes were planned. */
+  isExhausted: boolean;
   /** Why no result is complete. */
   gap: string | undefined;
 }>;
@@ -85,6 +89,7 @@ const MAX_DOUBTS = 3;
 /** In a larger cluster, a request for some stacks plans only the loss of the nodes on which they run. */
 const SMALL_CLUSTER_NODES = 100;
 const TOO_LARGE = 'the cluster is too large to check the room for this stack';
+const CHANGED = 'the cluster changed during the check';
 const LOADING = 'the new leader is still reading the tasks';
 
 /** Returns the result for one stack, or for all that run something or have data, without the services that the caller cannot read. */
@@ -97,18 +102,24 @@ export async function serverLossOf(
   const pause = pauseOf(clock, signal);
   const key = labelFilterKey(stack === '' ? STACK_LABEL : `${STACK_LABEL}=${stack}`);
   const stackOf = ({ spec }: Service) => spec?.labels[STACK_LABEL] ?? '';
+  const isReadable = ({ spec }: Service) =>
+    spec && can(caller, 'read', { kind: 'service', ...spec });
   const services = source.store
     .byKey('service', 'label', key)
     .filter((service) => stack === '' || stackOf(service) === stack)
-    .filter(({ spec }) => spec && can(caller, 'read', { kind: 'service', ...spec }));
+    .filter(isReadable);
   if (services.length === 0) return [];
   const plans = await plansFor(source, services, pause);
   const facts = factsOf(source.store, plans.fits);
   await pause();
   const advice = { quorum: quorumAdvice(facts), replication: replicationAdviceOf(source.store) };
   const results: StackServerLoss[] = [];
-  for (const [name, members] of Map.groupBy(services, stackOf)) {
+  for (const [name, listed] of Map.groupBy(services, stackOf)) {
     await pause();
+    // The rules read the present tasks, so they also need the present services.
+    const members = listed
+      .flatMap(({ id }) => source.store.get('service', id) ?? [])
+      .filter(isReadable);
     const result = ofStack({ ...facts, advice }, plans, source.mirror, members);
     // Clients and agents of 0.5.0 take a result without servers to mean that the stack survives.
     if (result && (includesUnknown || result.servers.length > 0 || survives(result)))
@@ -206,7 +217,8 @@ async function plansFor(
   pause: Pause,
 ): Promise<Plans> {
   const [fits, shortages] = [new Map<string, LossFit>(), new Map<string, Shortage>()];
-  const plans = { fits, shortages, preemptingPriority: -Infinity, gap: undefined };
+  const taskIds = new Set<string>();
+  const plans = { fits, shortages, taskIds, preemptingPriority: -Infinity, isExhausted: false };
   if (mirror === undefined) return { ...plans, gap: LOADING };
   const nodeIds = new Set<string>();
   for (const { id } of services) {
@@ -216,20 +228,31 @@ async function plansFor(
   if (store.count('node') <= SMALL_CLUSTER_NODES || mirror.hasPriorities)
     for (const { id } of store.all('node')) nodeIds.add(id);
   const check = new LossCheck(store, mirror, LINEAR_BUDGET);
+  const destinations = [...store.all('node')].filter(takesNewTasks);
   for (const nodeId of nodeIds) {
     await pause();
     const node = store.get('node', nodeId);
     if (node === undefined || isDown(node)) continue;
     const fit = check.fitOf(node);
-    // Any node that was not planned could cause a preemption.
-    if (fit === undefined) return { ...plans, gap: mirror.hasPriorities ? TOO_LARGE : undefined };
+    if (fit === undefined) {
+      plans.isExhausted = true;
+      break;
+    }
     fits.set(nodeId, fit);
+    for (const { id } of store.tasksOfNode(nodeId)) taskIds.add(id);
     plans.preemptingPriority = Math.max(plans.preemptingPriority, fit.preemptingPriority);
     for (const shortage of [check.presentShortage(node) ?? [], fit.shortages].flat())
       for (const id of shortage.serviceIds)
         shortages.set(id, worstOf([shortages.get(id), shortage]) ?? shortage);
   }
-  return plans;
+  // Any node that was not planned could cause a preemption.
+  if (plans.isExhausted && mirror.hasPriorities) return { ...plans, gap: TOO_LARGE };
+  // The check keeps the nodes that it started with. A node that was lost or drained since then would count as free capacity.
+  const isOutdated = destinations.some(({ id }) => {
+    const node = store.get('node', id);
+    return node === undefined || !takesNewTasks(node);
+  });
+  return { ...plans, gap: isOutdated ? CHANGED : undefined };
 }
 
 function ofStack(
@@ -248,9 +271,10 @@ function ofStack(
     .map(([nodeId, own]) => serverOf(view, nodeId, own))
     .sort((a, b) => b.data.length - a.data.length || (a.hostname < b.hostname ? -1 : 1));
   const isPlanned = members.every(({ tasks }) =>
-    tasks.every(({ nodeId }) => plans.fits.has(nodeId) || isDown(view.get('node', nodeId))),
+    tasks.every(({ id, nodeId }) => plans.taskIds.has(id) || isDown(view.get('node', nodeId))),
   );
-  const gap = plans.gap ?? (isPlanned ? undefined : TOO_LARGE);
+  const whyUnplanned = plans.isExhausted ? TOO_LARGE : CHANGED;
+  const gap = plans.gap ?? (isPlanned ? undefined : whyUnplanned);
   const shortage = worstOf(services.map(({ id }) => shortages.get(id)));
   const unmeasured = running.find(
     ({ id, spec }) =>

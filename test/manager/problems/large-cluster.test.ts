@@ -7,11 +7,12 @@ import { WorkQueue } from '../../../manager/problems/work-queue.ts';
 import { LINEAR_BUDGET, LossCheck } from '../../../manager/scheduling/rebalancer/loss-fit.ts';
 import { imbalancesOf } from '../../../manager/scheduling/rebalancer/requests.ts';
 import { Store } from '../../../manager/store/store.ts';
-import { createAction, updateAction } from '../../../manager/store/tables.ts';
+import { createAction, removeAction, updateAction } from '../../../manager/store/tables.ts';
 import type { ReadView, TableName } from '../../../manager/store/types.ts';
 import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import type { Clock } from '../../../shared/clock.ts';
-import { type Node, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type Node, type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { StackServerLoss } from '../../../shared/gen/shoal/v1/operations.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { conflictText, portConflicts } from '../../../shared/model/service/port-conflicts.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
@@ -180,6 +181,93 @@ test('serverLossOf() makes no further pass for each stack, and pauses after each
     return passes;
   };
   t.deepEqual(await ask(140), await ask(105));
+});
+
+/** Returns a stack of one service, whose tasks reserve the given memory. */
+function stackOf(name: string, gib: number, constraints: string[] = []) {
+  const resources = { reservations: { memoryBytes: gib * 2 ** 30 } };
+  const task = { container: { image: name }, resources, placement: { constraints } };
+  const mode = { $case: 'replicated', value: { replicas: 1 } } as const;
+  return serviceFixture({ id: name, spec: { name, labels: { [STACK_LABEL]: name }, mode, task } });
+}
+
+function startOn(service: Service, nodeId: string) {
+  const status = { state: TaskState.RUNNING, healthy: true };
+  const id = `${service.id}-${nodeId}`;
+  return createAction('task', taskOf(service, { id, slot: 1, nodeId, status }));
+}
+
+/**
+ * Returns the answers for a stack to one request for each pause, during which `change` is committed. Each node
+ * has one stack, and no node has room for a second one. The stack `pinned` can run only on h1.
+ */
+async function answersDuring(
+  stack: string,
+  change: (store: Store) => Parameters<typeof applyDirect>[1],
+) {
+  const answers = [];
+  for (let at = 0, pauses = 1; at < pauses; at++) {
+    const store = storeWith(range(4).map((index) => nodeWith(index)));
+    const services = [
+      stackOf('a', 5),
+      stackOf('pinned', 5, ['node.hostname==h1']),
+      stackOf('c', 5),
+      stackOf('d', 5),
+    ];
+    applyDirect(
+      store,
+      services.flatMap((one, index) => [createAction('service', one), startOn(one, `n${index}`)]),
+    );
+    const source = lossSourceOf(store);
+    store.onCommit(({ changes }) => {
+      for (const one of changes) source.mirror.apply(one, 0);
+    });
+    pauses = 0;
+    const clock = slowClock(() => pauses++ === at && applyDirect(store, change(store)));
+    const all = await serverLossOf({ ...source, clock }, SOCKET_CALLER, {
+      stack: '',
+      includesUnknown: true,
+    });
+    answers.push(...all.filter((one) => one.stack === stack));
+  }
+  return answers;
+}
+
+const survives = ({ servers, doubts }: StackServerLoss) => servers.length + doubts.length === 0;
+
+test('serverLossOf() does not count a node that is removed during the request as free capacity', async (t) => {
+  const answers = await answersDuring('a', () => [
+    removeAction('node', 'n3'),
+    removeAction('task', 'd-n3'),
+  ]);
+  t.deepEqual(answers.filter(survives), []);
+  t.true(answers.some(({ doubts }) => doubts.includes('the cluster changed during the check')));
+});
+
+test('serverLossOf() does not report a service as safe that is pinned to another node during the request', async (t) => {
+  const moved = stackOf('pinned', 5, ['node.hostname==h4']);
+  const answers = await answersDuring('pinned', (store) => [
+    createAction('node', nodeWith(4)),
+    updateAction('service', { ...moved, meta: store.get('service', moved.id)?.meta }),
+    removeAction('task', 'pinned-n1'),
+    startOn(moved, 'n4'),
+  ]);
+  t.deepEqual(
+    new Set(answers.map(({ servers }) => servers.map(({ hostname }) => hostname).join())),
+    new Set(['h4', 'h1']),
+  );
+  t.deepEqual(
+    new Set(answers.flatMap(({ doubts }) => doubts)),
+    new Set(['the cluster changed during the check']),
+  );
+});
+
+test('serverLossOf() does not report a service as missing that is removed during the request', async (t) => {
+  const answers = await answersDuring('c', () => [
+    removeAction('service', 'c'),
+    removeAction('task', 'c-n2'),
+  ]);
+  t.deepEqual(new Set(answers.map(({ doubts }) => doubts.join())), new Set(['']));
 });
 
 test('the budget of a LossCheck that grows with the tasks lasts for all nodes', (t) => {
