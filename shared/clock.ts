@@ -43,3 +43,12 @@ export function sleepOrAbort(clock: Clock, delayMs: number, signal: AbortSignal)
   // `sleep` rejects for no other reason than the abort.
   return sleep(clock, delayMs, signal).catch(() => undefined);
 }
+
+/**
+ * Returns the delay to the whole second of the monotonic clock that is nearest to `periodMs` from now. Polling loops
+ * that wait this long wake the process together. In an idle process, a wake-up costs more than most polls.
+ */
+export function alignedMs(clock: Clock, periodMs: number): number {
+  const nowMs = clock.monotonicMs();
+  return Math.round((nowMs + periodMs) / 1_000) * 1_000 - nowMs;
+}

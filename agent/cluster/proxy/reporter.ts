@@ -1,4 +1,4 @@
-import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
+import { alignedMs, type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -47,9 +47,9 @@ export class ProxyReporter {
   }
 
   async #sampleAll(): Promise<void> {
-    const { proxy, isRunning, send, onBroken } = this.#deps;
+    const { proxy, isRunning, send, onBroken, clock } = this.#deps;
     let failures = 0;
-    while (await this.#pause(PERIOD_MS)) {
+    while (await this.#pause(alignedMs(clock, PERIOD_MS))) {
       try {
         if (!isRunning()) throw new ShoalError('unavailable', 'the process has exited');
         send({ samples: [], knocks: [], proxy: await proxy.sample() });

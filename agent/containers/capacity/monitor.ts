@@ -1,4 +1,4 @@
-import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
+import { alignedMs, type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { MIB } from '../../../shared/docker/units.ts';
 import type { MemoryUser, NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
 import { SERVICE_ID_LABEL } from '../../../shared/labels/names.ts';
@@ -118,8 +118,9 @@ export class CapacityMonitor {
   }
 
   async #poll(onChange: () => void, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#deps;
     for (;;) {
-      await sleepOrAbort(this.#deps.clock, POLL_MS, signal);
+      await sleepOrAbort(clock, alignedMs(clock, POLL_MS), signal);
       if (signal.aborted) return;
       const before = this.#report;
       await this.refresh();

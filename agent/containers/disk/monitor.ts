@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../../shared/clock.ts';
+import { alignedMs, type Clock, sleep } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import { isDiskFault, isOutOfSpace } from '../../../shared/reasons/disk-errors.ts';
@@ -77,7 +77,7 @@ export class DiskMonitor {
           error: messageOf(error),
         });
       });
-      await sleep(clock, POLL_MS, signal);
+      await sleep(clock, alignedMs(clock, POLL_MS), signal);
     }
   }
 

@@ -1,4 +1,4 @@
-import { type Clock, sleep, type Timer } from '../../../shared/clock.ts';
+import { alignedMs, type Clock, sleep, type Timer } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { ServiceMemory } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { PRE_START_STEP_LABEL, SERVICE_ID_LABEL } from '../../../shared/labels/names.ts';
@@ -299,31 +299,33 @@ export class UsageRecorder {
   #scheduleStartups(): void {
     if (this.#startupTimer !== undefined || this.#isStopped) return;
     const { clock } = this.#deps;
-    this.#startupTimer = clock.after(STARTUP_INTERVAL_MS, () => {
+    this.#startupTimer = clock.after(alignedMs(clock, STARTUP_INTERVAL_MS), () => {
       this.#startupTimer = undefined;
       const nowMs = clock.monotonicMs();
+      let hasRead = false;
       for (const tracked of this.#containers.values()) {
         const ageMs = nowMs - tracked.startedAtMs;
         if (ageMs > SETTLING_MS + STARTUP_INTERVAL_MS) continue;
-        this.#readSize(tracked, ageMs < SETTLING_MS ? ageMs / 4 : 0);
+        if (this.#readSize(tracked, ageMs < SETTLING_MS ? ageMs / 4 : 0)) hasRead = true;
         if (ageMs < SETTLING_MS) this.#scheduleStartups();
       }
-      this.#notify();
+      if (hasRead) this.#notify();
     });
   }
 
-  /** Records the size of a container, unless the last reading is more recent than `minAgeMs`. */
-  #readSize({ serviceId, config, size, startedAtMs }: Tracked, minAgeMs: number): void {
+  /** Records the size of a container, unless the last reading is more recent than `minAgeMs`. Reports whether it did. */
+  #readSize({ serviceId, config, size, startedAtMs }: Tracked, minAgeMs: number): boolean {
     const nowMs = this.#deps.clock.monotonicMs();
     if (size === undefined || nowMs - size.readAtMs < Math.max(MIN_SIZE_WINDOW_MS, minAgeMs))
-      return;
+      return false;
     const bytes = this.#deps.readSize(config.id);
-    if (bytes === undefined) return;
+    if (bytes === undefined) return false;
     const profile = this.#updated(serviceId);
     profile.size ??= emptySize();
     addSize(profile.size, bytes, nowMs - size.readAtMs, nowMs - startedAtMs >= SETTLING_MS);
     size.bytes = bytes;
     size.readAtMs = nowMs;
+    return true;
   }
 
   #notify(): void {

@@ -1,4 +1,4 @@
-import { type Clock, sleepOrAbort, type Timer } from '../../../shared/clock.ts';
+import { alignedMs, type Clock, sleepOrAbort, type Timer } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Host, MeshHost } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { MeshPhase, type MeshReport, OverlayReach } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -254,7 +254,8 @@ export class MeshNode implements Mesh {
       });
       this.#mtus.nextRound();
       const routes = this.#updateRoutes();
-      await Promise.all([...probes, routes, sleepOrAbort(clock, PROBE_INTERVAL_MS, signal)]);
+      const pause = sleepOrAbort(clock, alignedMs(clock, PROBE_INTERVAL_MS), signal);
+      await Promise.all([...probes, routes, pause]);
       if (own === undefined || signal.aborted) continue;
       if (round % REPAIR_ROUNDS === 0 && (this.#fault !== undefined || !device.exists()))
         requestApply();

@@ -1,6 +1,6 @@
 // Distinguishes an HAProxy that is busy from one that hangs.
 
-import { type Clock, sleepOrAbort } from '../../../../shared/clock.ts';
+import { alignedMs, type Clock, sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { Activity, ProxyProcess } from './types.ts';
@@ -61,7 +61,7 @@ export async function watchWorker(options: WatchdogOptions, signal: AbortSignal)
   for (let dueMs = clock.monotonicMs() + PROBE_MS; ; ) {
     await sleepOrAbort(clock, Math.max(dueMs - clock.monotonicMs(), 0), signal);
     if (signal.aborted) return;
-    dueMs = clock.monotonicMs() + PROBE_MS;
+    dueMs = clock.monotonicMs() + alignedMs(clock, PROBE_MS);
     try {
       if (await isSilent()) {
         misses += 1;
