@@ -34,6 +34,16 @@ function checkPaths(world: World): void {
   assert.equal(new Set(addresses).size, addresses.length, 'two hosts have the same address');
 }
 
+/** Adds a node. If a down node has its address, that node gets another one, which does not count as a further change. */
+function join(world: World, nat: number): void {
+  const down = world.machines.filter(({ isAlive }) => !isAlive).map(({ id }) => id);
+  const before = world.hosts;
+  const joined = world.join(nat);
+  const address = world.hosts.get(joined.id)?.dataPathAddress;
+  for (const id of down)
+    if (before.get(id)?.dataPathAddress === address) world.changedHosts.delete(id);
+}
+
 async function runFaults(production: Production, seed: number): Promise<void> {
   const random = new SeededRandom(seed);
   const world = new World(production, random);
@@ -49,7 +59,7 @@ async function runFaults(production: Production, seed: number): Promise<void> {
     if (fault === 'cut') world.cuts.add(pairOf(a, b));
     if (fault === 'isolate') for (const other of world.machines) world.cuts.add(pairOf(a, other));
     if (fault === 'heal') world.cuts.clear();
-    if (fault === 'join') world.join(random.between(0, 3));
+    if (fault === 'join') join(world, random.between(0, 3));
     if (fault === 'power') a.isAlive ? world.kill(a) : world.boot(a);
     await world.runFor(REPAIR_MS, () => {
       for (const [x, y] of random.chance(0.1) ? pairs(world) : [])

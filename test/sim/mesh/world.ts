@@ -56,6 +56,11 @@ export class World {
     return this.machines.filter(({ isAlive }) => isAlive);
   }
 
+  /** The `Host` items on the managers. */
+  get hosts(): ReadonlyMap<string, Host> {
+    return this.#hosts;
+  }
+
   setEnabled(isEnabled: boolean): void {
     this.#isEnabled = isEnabled;
     this.#commit();
