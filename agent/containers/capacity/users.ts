@@ -3,15 +3,13 @@ import { MIB } from '../../../shared/docker/units.ts';
 import type { MemoryUser } from '../../../shared/gen/shoal/v1/objects.ts';
 import { SERVICE_NAME_LABEL } from '../../../shared/labels/names.ts';
 import type { ContainerConfig } from '../runtime/types.ts';
-import type { MemoryReading } from './reading.ts';
+import type { MemoryReading, Pool } from './reading.ts';
 
 export type ContainerUse = Readonly<{ config: ContainerConfig; bytes: number }>;
 
 const MAX_USERS = 3;
 /** A user with a smaller share of the node's size cannot explain a shortage. */
 const MIN_SHARE = 0.02;
-/** A limit that is used to this share is taken for the cause of a shortage. Otherwise, the cause is the host's memory. */
-const FULL_SHARE = 0.8;
 
 /** Returns the name of a task's service, or that of a standalone container. */
 export function userName({ standalone, labels, name }: ContainerConfig): string {
@@ -27,12 +25,14 @@ export function largestUsers(
   const sum = (uses: readonly ContainerUse[]) => uses.reduce((all, { bytes }) => all + bytes, 0);
   const survivors = containers.filter(({ config }) => config.id !== victim?.config.id);
   const all = victim ? [...survivors, victim] : survivors;
-  const freedBytes = sum(all) - sum(containers);
-  const full = limited.find((pool) => pool.usedBytes + freedBytes >= FULL_SHARE * pool.totalBytes);
+  // The pools are read after the containers, so they can already lack the memory of the victim.
+  const otherBytes = ({ usedBytes }: Pool) => Math.max(0, usedBytes - sum(containers));
+  const usedShare = (pool: Pool) => (otherBytes(pool) + sum(all)) / pool.totalBytes;
+  const fullest = limited.reduce((a, b) => (usedShare(b) > usedShare(a) ? b : a), host);
   const byName = Map.groupBy(all, ({ config }) => userName(config));
   return [
     ...Array.from(byName, ([name, uses]) => ({ name, bytes: sum(uses), tasks: uses.length })),
-    { name: '', bytes: (full ?? host).usedBytes - sum(containers), tasks: 0 },
+    { name: '', bytes: otherBytes(fullest), tasks: 0 },
   ]
     .filter(({ bytes }) => bytes >= MIN_SHARE * totalBytes)
     .sort((a, b) => b.bytes - a.bytes)

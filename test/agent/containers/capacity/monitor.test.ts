@@ -189,6 +189,38 @@ test('a kill is reported with the memory that its victim had, for an hour after 
   t.deepEqual([host.monitor.report.memory?.kills, host.changes], [[], 2]);
 });
 
+// The victim frees its memory while the agent reads first the containers and then the pools.
+for (const [victim, pool] of [
+  [300, 700],
+  [300, 400],
+  [200, 450],
+  [0, 400],
+] as const)
+  test(`memory outside a full limit is no cause of a kill, with ${victim} MiB read for the victim and ${pool} MiB for the limit`, async (t) => {
+    const host = new Host();
+    host.kernel.available = 2000;
+    host.kernel.limit(PARENT, 700);
+    host.kernel.use(PARENT, pool);
+    host.run('db', 400);
+    host.run('web', victim);
+    await host.start();
+    host.kill('web', { count: 1, cause: 'node', peakBytes: 300 * MIB });
+    await host.pass(POLL_MS);
+    t.deepEqual(usersOf(host.monitor.report.memory?.kills[0]), ['db 400', 'web 300']);
+  });
+
+test('memory outside a limit is a cause of a kill if the host is fuller than the limit', async (t) => {
+  const host = new Host();
+  host.kernel.available = 300;
+  host.kernel.limit(PARENT, 800);
+  host.kernel.use(PARENT, 400);
+  host.run('db', 400);
+  await host.start();
+  host.kill('web', { count: 1, cause: 'node', peakBytes: 300 * MIB });
+  await host.pass(POLL_MS);
+  t.deepEqual(usersOf(host.monitor.report.memory?.kills[0]), [' 3300', 'db 400', 'web 300']);
+});
+
 test('repeated kills change the report at most twice a minute', async (t) => {
   const host = new Host();
   await host.start();
