@@ -4,7 +4,7 @@ import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
 import type { RecoveryStart } from '../../shared/process/manager-start.ts';
-import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { type Engine, isNotFound } from '../engine/io/engine.ts';
 import { openBackup, type Progress, writeBackup } from './io/backup-file.ts';
 import type { Passphrase } from './passphrase-variants.ts';
 
@@ -68,7 +68,7 @@ export async function clusterRestore(
     });
     const path = `/cluster/${options.drill ? 'drill' : 'restore'}?${query}`;
     const answer = await engine.send(path, body(), BACKUP_CONTENT_TYPE).catch((error: unknown) => {
-      const isUnknown = options.drill && error instanceof EngineError && error.status === 404;
+      const isUnknown = options.drill && isNotFound(error);
       throw isUnknown ? new Error('this daemon does not support drills: upgrade it') : error;
     });
     await engine.adoptCluster();

@@ -14,7 +14,7 @@ import { openBlob, openImageList } from '../../shared/backups/io/sealed-images.t
 import { backupName, type NamedBackup } from '../../shared/backups/names.ts';
 import { digestOfName } from '../../shared/docker/reference.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { type Engine, isNotFound } from '../engine/io/engine.ts';
 import { OutageError } from '../follow/io/follow.ts';
 import { transfer } from '../follow/io/transfer.ts';
 import type { BackupSource } from './io/backup-source.ts';
@@ -183,7 +183,7 @@ async function hasImage(engine: Engine, name: string): Promise<boolean> {
     await engine.get(`/images/${encodeURI(name)}/json`);
     return true;
   } catch (error) {
-    if (error instanceof EngineError && error.status === 404) return false;
+    if (isNotFound(error)) return false;
     throw error;
   }
 }

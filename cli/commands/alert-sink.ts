@@ -8,7 +8,7 @@ import {
 import { SEVERITIES, type Severity } from '../../shared/problems/kinds.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Values } from '../command-line/command.ts';
-import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { type Engine, EngineError, isNotFound } from '../engine/io/engine.ts';
 import { inputFile } from '../files/io/input-file.ts';
 import { printLine, printList } from '../output/io/output.ts';
 import { readCredential } from '../terminal/io/prompt.ts';
@@ -227,7 +227,7 @@ async function addSink(
 async function removeSink(engine: Engine, id: string, secrets: readonly string[]): Promise<void> {
   for (const secret of secrets) {
     await engine.remove(`/secrets/${encodeURIComponent(secret)}`).catch((error) => {
-      if (!(error instanceof EngineError && error.status === 404)) throw error;
+      if (!isNotFound(error)) throw error;
     });
   }
   await engine.remove(`/configs/${id}`);

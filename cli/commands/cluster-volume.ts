@@ -6,7 +6,7 @@ import { formatExactSize } from '../../shared/docker/size.ts';
 import { REPLICATED_DRIVER } from '../../shared/model/volume/cluster-mounts.ts';
 import { oneArgument, pairsOf, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
-import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { type Engine, isNotFound } from '../engine/io/engine.ts';
 import { createOnce, repeat } from '../follow/io/repeat.ts';
 import { printLine, printOutput, warn } from '../output/io/output.ts';
 import { announceRemoval } from '../output/io/removal.ts';
@@ -278,7 +278,7 @@ async function nodeIdOf(engine: Engine, node: string): Promise<string> {
   try {
     return (await engine.get<NodeJson>(`/nodes/${encodeURIComponent(node)}`)).ID;
   } catch (error) {
-    if (error instanceof EngineError && error.status === 404) return node;
+    if (isNotFound(error)) return node;
     throw error;
   }
 }

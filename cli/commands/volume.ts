@@ -4,7 +4,7 @@ import { coverageCells } from '../backup/coverage-text.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
-import { EngineError } from '../engine/io/engine.ts';
+import { isNotFound } from '../engine/io/engine.ts';
 import { clearProgress, printLine, printList, showBytes, warn } from '../output/io/output.ts';
 import { untilStopped } from '../output/io/until-stopped.ts';
 import { withVolumeNames } from '../project/io/short-names.ts';
@@ -24,7 +24,7 @@ const ls = command({
     const { Volumes, Warnings } = await engine
       .get<VolumeOverviewJson>(path)
       .catch((error: unknown) => {
-        if (!(error instanceof EngineError && error.status === 404)) throw error;
+        if (!isNotFound(error)) throw error;
         throw new Error(
           'this daemon cannot list the volumes of all nodes: upgrade it, or use "docker volume ls"',
         );

@@ -1,7 +1,7 @@
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { isObject } from '../../shared/json/fields.ts';
 import { UsageError } from '../command-line/arguments.ts';
-import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { type Engine, isNotFound } from '../engine/io/engine.ts';
 import type { PlanJson } from './placement.ts';
 
 const FORMS = '"docker service" with create, update, scale or rollback, or "docker stack deploy"';
@@ -45,7 +45,7 @@ async function findService(engine: Engine, name: string): Promise<ServiceJson | 
   try {
     return await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
   } catch (error) {
-    if (error instanceof EngineError && error.status === 404) return undefined;
+    if (isNotFound(error)) return undefined;
     throw error;
   }
 }

@@ -10,7 +10,7 @@ import { NANO_CPUS_PER_CPU } from '../../shared/docker/units.ts';
 import { isOutsideError } from '../../shared/reasons/outside.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Output } from '../autoscale/autoscale.ts';
-import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { type Engine, EngineError, isNotFound } from '../engine/io/engine.ts';
 import { ageText, table } from '../terminal/table.ts';
 
 const SETTINGS = [
@@ -57,7 +57,7 @@ async function requestExisting(
   try {
     return await request(engine, names);
   } catch (error) {
-    if (!(error instanceof EngineError && error.status === 404)) throw error;
+    if (!isNotFound(error)) throw error;
     if (names.length === 1) return [];
     return (await Promise.all(names.map((name) => requestExisting(engine, [name])))).flat();
   }

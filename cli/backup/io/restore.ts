@@ -8,7 +8,7 @@ import { writeStreamToFile } from '../../../shared/io/write-stream.ts';
 import { type LayoutChange, layoutChange } from '../../../shared/model/volume/derived-volumes.ts';
 import { readLocations } from '../../../shared/project/resolve/volume-locations.ts';
 import { clusterFeatures } from '../../../shared/project/steps/check-steps.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { type Engine, EngineError, isNotFound } from '../../engine/io/engine.ts';
 import { createFileAtomically } from '../../files/io/atomic-file.ts';
 import { recordCopy } from '../../volume/io/locations.ts';
 import { countBytes, sendArchive, volumePath } from '../../volume/io/volume-file.ts';
@@ -117,7 +117,7 @@ async function archivePath(
   const found = await engine
     .get<VolumeJson>(`/volumes/${encodeURIComponent(volume)}`)
     .catch((error: unknown) => {
-      if (!(error instanceof EngineError && error.status === 404)) throw error;
+      if (!isNotFound(error)) throw error;
     });
   if (found?.ClusterVolume !== undefined) return `/cluster${volumePath(volume)}`;
   if (mustExist) {

@@ -8,7 +8,7 @@ import {
   type ServiceImageQuery,
 } from '../../../shared/docker/api/service-images.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { type Engine, isNotFound } from '../../engine/io/engine.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { warn } from '../../output/io/output.ts';
 import type { BuildOptions, BuildPlace } from '../build-options.ts';
@@ -142,7 +142,7 @@ async function supportOf(engine: Engine): Promise<Support> {
     const { BuildInputs } = await engine.post<MissingContentJson>(MISSING_PATH, {});
     return BuildInputs ? 'inputs' : 'uploads';
   } catch (error) {
-    if (error instanceof EngineError && error.status === 404) return 'docker';
+    if (isNotFound(error)) return 'docker';
     throw error;
   }
 }

@@ -69,13 +69,13 @@ export class EngineError extends Error {
   }
 }
 
+export function isNotFound(error: unknown): error is EngineError {
+  return error instanceof EngineError && error.status === 404;
+}
+
 /** Reports whether the daemon has no route for the request, which means that its version is older than the client's. */
 export function isUnknownRoute(error: unknown): boolean {
-  return (
-    error instanceof EngineError &&
-    error.status === 404 &&
-    isOutsideError('no-route', error.message)
-  );
+  return isNotFound(error) && isOutsideError('no-route', error.message);
 }
 
 /** The daemon is not a manager, and the command has no other one to use. */

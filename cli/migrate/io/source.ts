@@ -13,7 +13,7 @@ import type {
 } from '../../../shared/docker/api/swarm.ts';
 import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { EngineError } from '../../engine/io/engine.ts';
+import { isNotFound } from '../../engine/io/engine.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import type { DockerSnapshot } from '../snapshots.ts';
 
@@ -115,7 +115,7 @@ async function ignoreNotFound<T>(request: Promise<T>): Promise<T | undefined> {
   try {
     return await request;
   } catch (error) {
-    if (error instanceof EngineError && error.status === 404) return undefined;
+    if (isNotFound(error)) return undefined;
     throw error;
   }
 }

@@ -6,7 +6,7 @@ import {
   writtenFilesPath,
 } from '../../../shared/model/container/written-files.ts';
 import { printable } from '../../../shared/text/text.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { type Engine, EngineError, isNotFound } from '../../engine/io/engine.ts';
 import { readImbalances } from '../../engine/io/problems.ts';
 import { printLine, warn } from '../../output/io/output.ts';
 import { rebalanceService } from './change-service.ts';
@@ -51,14 +51,28 @@ export async function rebalanceAll(
     const next = imbalances.find(({ ServiceID }) => !skipped.has(ServiceID));
     if (next === undefined) break;
     if (left === 0) return printLine(budgetText(budget));
-    const moved = (await keepsFiles(engine, next))
-      ? await move(engine, next.ServiceID, next.ServiceName, { budget: left, detach })
-      : 0;
+    const moved = await moveIfSafe(engine, next, { budget: left, detach });
     if (moved === 0) skipped.add(next.ServiceID);
     left -= moved;
   }
   if (left === budget)
     printLine(skipped.size > 0 ? 'no task was moved' : 'no task can move to a less loaded node');
+}
+
+async function moveIfSafe(
+  engine: Engine,
+  imbalance: ImbalanceJson,
+  options: RebalanceOptions,
+): Promise<number> {
+  const { ServiceID, ServiceName } = imbalance;
+  try {
+    if (!(await keepsFiles(engine, imbalance))) return 0;
+    return await move(engine, ServiceID, ServiceName, options);
+  } catch (error) {
+    if (!isNotFound(error)) throw error;
+    printLine(`skipping ${ServiceName}, which was removed meanwhile`);
+    return 0;
+  }
 }
 
 async function move(

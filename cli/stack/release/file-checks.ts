@@ -13,7 +13,7 @@ import {
 } from '../../../shared/project/plan/hidden-files.ts';
 import type { ServiceView } from '../../../shared/project/plan/service-view.ts';
 import { printable } from '../../../shared/text/text.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { type Engine, isNotFound } from '../../engine/io/engine.ts';
 import { warn } from '../../output/io/output.ts';
 import { lastOutput } from '../../service/io/service-logs.ts';
 import type { FollowOptions } from './follow.ts';
@@ -62,7 +62,7 @@ export async function startFileChecks(
     const warnings = watched.map((one) =>
       warningsOf(engine, one, isDeployed).catch((error: unknown) =>
         // A failed release may not have created the service.
-        error instanceof EngineError && error.status === 404
+        isNotFound(error)
           ? []
           : `cannot check the files of ${one.service.name}: ${messageOf(error)}`,
       ),

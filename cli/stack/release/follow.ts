@@ -5,7 +5,7 @@ import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { stackPath } from '../../../shared/project/steps/release.ts';
 import { printable } from '../../../shared/text/text.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { type Engine, isNotFound } from '../../engine/io/engine.ts';
 import { follow, type Operation, type Poll } from '../../follow/io/follow.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { isTerminal, printLine, printNote, statusArea, warn } from '../../output/io/output.ts';
@@ -151,7 +151,7 @@ async function read(
   try {
     return await engine.get<ReleaseJson>(`${stackPath(stack)}/releases/${number}`);
   } catch (error) {
-    if (error instanceof EngineError && error.status === 404) return undefined;
+    if (isNotFound(error)) return undefined;
     throw error;
   }
 }

@@ -4,7 +4,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { Pack } from 'tar-stream';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { type Engine, isNotFound } from '../../engine/io/engine.ts';
 import { IS_WINDOWS, slashed } from '../../files/io/local-system.ts';
 import { addEntry, tarOf } from '../../files/io/tar-entry.ts';
 import { isContent, type PathStat, resolveDestination } from '../copy-locations.ts';
@@ -74,7 +74,7 @@ async function statInContainer(
       const text = await engine.header(archive(id, at), 'x-docker-container-path-stat');
       return JSON.parse(Buffer.from(text, 'base64').toString()) as PathStat;
     } catch (error) {
-      if (error instanceof EngineError && error.status === 404) return undefined;
+      if (isNotFound(error)) return undefined;
       throw error;
     }
   };

@@ -3,7 +3,7 @@ import { newId } from '../../../shared/ids.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
 import { ONE_OFF_LEASE_MS } from '../../../shared/model/service/one-off.ts';
 import { isUnknownToRelease } from '../../../shared/reasons/legacy.ts';
-import { type Engine, EngineError, isUnknownRoute } from '../../engine/io/engine.ts';
+import { type Engine, EngineError, isNotFound, isUnknownRoute } from '../../engine/io/engine.ts';
 import { follow, type Operation, type Poll } from '../../follow/io/follow.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { reasonPrinter } from '../../output/io/output.ts';
@@ -133,10 +133,6 @@ export async function stopOneOffTask(engine: Engine, reference: string): Promise
 
 function readTask(engine: Engine, id: string): Promise<TaskJson | undefined> {
   return engine.get<TaskJson>(`/tasks/${id}`).catch(ignoreNotFound);
-}
-
-function isNotFound(error: unknown): error is EngineError {
-  return error instanceof EngineError && error.status === 404;
 }
 
 /** Reports whether the manager has forwarded the request to a leader that has no one-off tasks. */

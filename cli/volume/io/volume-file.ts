@@ -5,7 +5,7 @@ import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overv
 import { printable } from '../../../shared/text/text.ts';
 import { unframedArchive } from '../../../shared/volumes/backup-stream.ts';
 import { volumeTexts } from '../../../shared/volumes/row-text.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { type Engine, isNotFound } from '../../engine/io/engine.ts';
 import { createFileAtomically } from '../../files/io/atomic-file.ts';
 import { inputStream } from '../../files/io/input-file.ts';
 import { clearProgress, warn } from '../../output/io/output.ts';
@@ -70,7 +70,7 @@ async function rejectOutdated(engine: Engine, volume: string): Promise<void> {
   const { Status } = await engine
     .get<Inspected>(`/volumes/${encodeURIComponent(volume)}`)
     .catch(async (error: unknown) => {
-      const isMissing = error instanceof EngineError && error.status === 404;
+      const isMissing = isNotFound(error);
       throw (isMissing && (await elsewhere(engine, volume))) || error;
     });
   if (Status?.MovedTo === undefined || Status.OriginalName !== undefined) return;

@@ -2,7 +2,7 @@ import type { ClusterVolumeJson } from '../../../shared/docker/api/cluster-volum
 import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
 import type { Flags, Values } from '../../command-line/command.ts';
 import { parseTimeoutMs } from '../../command-line/timeout-flag.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { type Engine, isNotFound } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { warn } from '../../output/io/output.ts';
 
@@ -65,7 +65,7 @@ export async function findClusterVolume(
   try {
     return (await engine.get<VolumeJson>(volumePath(id))).ClusterVolume;
   } catch (error) {
-    if (error instanceof EngineError && error.status === 404) return undefined;
+    if (isNotFound(error)) return undefined;
     throw error;
   }
 }
