@@ -32,6 +32,7 @@ export class ListenerFollower {
 
   async run(onChange: () => void, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
+      // With `alignedMs`, this poll would coincide with the mesh's probes and count their sockets.
       await sleepOrAbort(this.#clock, INTERVAL_MS, signal);
       if (!signal.aborted && (await this.refresh())) onChange();
     }
