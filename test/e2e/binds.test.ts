@@ -168,7 +168,9 @@ test.serial("an image's volume keeps its data, and an unwritten bind is no data"
   await cluster.ok(manager, 'create --name base', IMAGE);
   await cluster.ok(manager, 'commit --change', 'VOLUME /data', 'base', 'declaring:1');
   write('kept', { 'app.conf': 'shipped' });
-  compose('kept', { db: { image: 'declaring:1', volumes: ['./app.conf:/app.conf'] } });
+  // The move would wait five minutes for a task that has written to a new volume and does not listen, because it may be importing.
+  const db = { image: 'declaring:1', entrypoint: ['serve'], volumes: ['./app.conf:/app.conf'] };
+  compose('kept', { db });
   const unwritten = async () => {
     const listed = await cluster.shoal(manager, 'volume', 'ls', '--format', 'json');
     const Volumes = JSON.parse(listed) as VolumeRowJson[];

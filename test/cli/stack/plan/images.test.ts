@@ -44,7 +44,8 @@ function shoal(...args: string[]): Promise<Docker> {
 }
 
 async function deploy(stack: string, services: Record<string, object>, ...flags: string[]) {
-  const settings = { deploy: { update_config: { monitor: '1ms' } } };
+  // The played tasks never report that they are ready, so each further step of an update would take 30 s.
+  const settings = { deploy: { update_config: { monitor: '1ms', parallelism: 0 } } };
   const all = Object.entries(services).map(([key, service]) => [key, { ...settings, ...service }]);
   const file = { services: Object.fromEntries(all), volumes: { rows: {} } };
   await writeFile(join(host.folder, 'compose.yaml'), JSON.stringify(file));
