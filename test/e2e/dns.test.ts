@@ -152,12 +152,13 @@ test.serial(
   },
 );
 
-for (const index of [1, 2, 3]) {
-  test.serial(`visitors avoid h${index} after it is cut off`, async (t) => {
-    const victim = cluster.host(index);
+for (const role of ['the leader', 'a follower']) {
+  test.serial(`visitors avoid ${role} after it is cut off`, async (t) => {
+    const leader = await cluster.leader(cluster.host(1));
+    const follower = cluster.host(leader === cluster.host(3) ? 2 : 3);
+    const victim = role === 'the leader' ? leader : follower;
     const others = cluster.hosts.filter((host) => host !== victim);
     const [survivor = victim] = others;
-    const role = (await cluster.leader(survivor)) === victim ? 'the leader' : 'a follower';
     const visits = visit(t);
     await visits.untilServed(0);
     const cutMs = Date.now();
