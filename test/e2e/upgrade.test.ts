@@ -1,4 +1,4 @@
-// Upgrades clusters of the first and the latest release host by host.
+// Upgrades a cluster of the latest release host by host.
 import { RELEASES, testUpgrade } from './support/upgrade.ts';
 
-for (const release of RELEASES.toSpliced(1, RELEASES.length - 2)) testUpgrade(release);
+for (const release of RELEASES.slice(-1)) testUpgrade(release);

@@ -7,6 +7,8 @@
 export const NIGHTLY = [
   // The same steps for other releases.
   'test/e2e/upgrade-{others,plan-others}.test.ts',
+  // upgrade-plan.test.ts, the reboots in dns.test.ts, and the simulations of the plans.
+  'test/e2e/maintenance.test.ts',
   // failures.test.ts, data.test.ts and the simulations.
   'test/e2e/chaos.test.ts',
   // test/deploy, and upgrade-plan.test.ts, which installs a package.
@@ -21,6 +23,10 @@ export const NIGHTLY = [
   'test/e2e/migrate.test.ts',
   // provision.test.ts and mesh.test.ts, which use the same site.
   'test/e2e/site.test.ts',
+  // The same suite with Debian 13's restic, and backups.test.ts, which uses this one.
+  'test/manager/operations/backups/restic-debian-12.real.test.ts',
+  // stack.test.ts, binds.test.ts and test/shared/project/compose.
+  'test/differential/compose.test.ts',
   // The end-to-end tests of the flags and the plugins, and the other comparisons.
   'test/differential/{inside,plugin-faults,prune,run-flags,swarm,tools}.test.ts',
 ];
@@ -37,7 +43,7 @@ export const LONG = [
   'test/sim/{autoscale/routed,cluster,operations,replication,volumes}/*.sim.test.ts',
   'test/manager/{scheduling/orchestrator/chaos,nodes/dispatcher/overload}.sim.test.ts',
   'test/manager/raft/io/crash.test.ts',
-  'test/manager/operations/backups/restic-debian-*.real.test.ts',
+  'test/manager/operations/backups/restic-debian-13.real.test.ts',
   'test/cli/backup/backup.test.ts',
   'test/cli/stack/{commands,releases}.test.ts',
   'test/cli/engine/remote.real.test.ts',
@@ -67,4 +73,6 @@ export const SLOWEST = [
   'test/e2e/backups.test.ts',
   'test/e2e/image-sharing.test.ts',
   'test/e2e/cluster-flags.test.ts',
+  'test/web/page.test.ts',
+  'test/web/sign-in.test.ts',
 ];
