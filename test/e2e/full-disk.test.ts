@@ -200,9 +200,15 @@ test.serial(
 test.serial('a disk without free inodes allows a restart of shoald and removals', async (t) => {
   await docker(`run -d --name web ${IMAGE}`);
   await mkdir(FILLER);
+  t.teardown(() => rm(FILLER, { recursive: true, force: true }));
   const script = 'i=0; while true >$i; do i=$((i + 1)); done 2>/dev/null';
-  await run('sh', ['-c', script], { cwd: FILLER });
-  t.regex(await readiness(503), / 0 inodes free/);
+  // The removal of the previous test's task, and containerd's collection of its snapshot, free inodes in the background.
+  const answer = await until('a report of 0 free inodes', async () => {
+    await run('sh', ['-c', script], { cwd: FILLER });
+    const text = await readiness(503);
+    return text.includes(' 0 inodes free') && text;
+  });
+  t.regex(answer, REMEDY);
   await cluster.local('restart', '--host', 'h1');
   await cluster.ready(cluster.host(1), 1);
   await docker('stop -t 0 web');
