@@ -1,4 +1,4 @@
-import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { completions } from '../../shared/model/jobs/completions.ts';
@@ -32,7 +32,6 @@ import { LOAD_FLAGS } from '../stack/load/flags.ts';
 import type { NameCheck } from '../stack/load/load.ts';
 import { reportingOf, VERBOSE_FLAG } from '../stack/report/reporting.ts';
 import { rollBackStack, rollbackDifference } from '../stack/rollback.ts';
-import { tasksOfServices } from '../task/io/service-tasks.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
 import { DETACH } from './service.ts';
 
@@ -315,7 +314,7 @@ const ps = command({
   examples: ['shoal stack ps shop'],
   async run({ engine, flags, rest }) {
     const found = await servicesOf(engine, oneArgument(rest, 'a stack name'));
-    const tasks = await tasksOfServices(engine, found);
+    const tasks = await engine.get<TaskJson[]>('/tasks', { service: found.map(({ ID }) => ID) });
     const nodes = await nodesOfTasks(engine, tasks);
     printList(flags, tasks, taskRows(tasks, nodes, found, Date.now()));
   },

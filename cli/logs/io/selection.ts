@@ -1,11 +1,10 @@
-import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { validServiceKey } from '../../../shared/project/compose/service-keys.ts';
 import { requireArguments } from '../../command-line/arguments.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { findStack, requireStack, resolveServices } from '../../project/io/project.ts';
 import { type ProjectFlags, selectsStack } from '../../project/project-flags.ts';
 import { memberNamed, shortName } from '../../project/service-names.ts';
-import { tasksOfServices } from '../../task/io/service-tasks.ts';
 
 export type LogSelection = Readonly<{
   /** The parameters of `GET /logs`. */
@@ -49,7 +48,7 @@ export async function replicaTasks(
   slot: number,
 ): Promise<string[]> {
   const services = await resolveServices(engine, flags, requireArguments(names, 'a service'));
-  const tasks = await tasksOfServices(engine, services);
+  const tasks = await engine.get<TaskJson[]>('/tasks', { service: services.map(({ ID }) => ID) });
   const ids = tasks.filter(({ Slot }) => Slot === slot).map(({ ID }) => ID);
   if (ids.length > 0) return ids;
   throw new Error(`replica ${slot} of ${names.join(', ')} not found: see "shoal stack ps"`);

@@ -10,7 +10,6 @@ import { readLocations } from '../../../shared/project/resolve/volume-locations.
 import type { BackupSource } from '../../backup/io/backup-source.ts';
 import { readCoverage } from '../../backup/io/coverage.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { tasksOfServices } from '../../task/io/service-tasks.ts';
 import { explainOldVersion } from '../../volume/io/replace.ts';
 import { type LossPlan, planLoss } from '../lost-node.ts';
 import { previewRemoval } from './preview.ts';
@@ -106,8 +105,10 @@ export async function readLoss(engine: Engine, node: NodeJson, backups: Backups)
     previewRemoval(engine, node.ID),
   ]);
   if (HostPaths === undefined) throw new Error(Warnings.join('\n'));
-  const grouped = services.filter(({ Spec }) => Spec.Labels?.[AVAILABILITY_GROUP_LABEL]);
-  const members = await tasksOfServices(engine, grouped);
+  const service = services.flatMap(({ ID, Spec }) =>
+    Spec.Labels?.[AVAILABILITY_GROUP_LABEL] ? ID : [],
+  );
+  const members = service.length === 0 ? [] : await engine.get<TaskJson[]>('/tasks', { service });
   const [{ stored, targetError }, loss] = [listing, preview?.loss];
   const tasks = [...own, ...members];
   const doubts = [

@@ -20,7 +20,6 @@ import { follow } from '../../follow/io/follow.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { printLine, printNote } from '../../output/io/output.ts';
-import { tasksOfServices } from '../../task/io/service-tasks.ts';
 import { confirm } from '../../terminal/io/confirm.ts';
 import { boundServices, copiesOn, type PlannedData, unagreed } from '../lost-node.ts';
 import { findNode, hasNode, quorumProblem } from '../removal.ts';
@@ -362,12 +361,12 @@ function awaitServices(engine: Engine, isAwaited: ServiceFilter, endsOnImage: bo
     const services = (await engine.get<ServiceJson[]>('/services?status=true'))
       .filter(isAwaited)
       .filter((one) => (one.ServiceStatus?.RunningTasks ?? 0) < expectedTasks(one));
-    const tasks = await tasksOfServices(engine, services);
+    const service = services.map(({ ID }) => ID);
+    const tasks = service.length === 0 ? [] : await engine.get<TaskJson[]>('/tasks', { service });
     const lacksImage = tasks.some(
       ({ Status }) => reasonFromJson(Status.Reason)?.code === 'image-missing',
     );
-    const isOver =
-      services.length === 0 || (endsOnImage && lacksImage) || performance.now() > endMs;
+    const isOver = service.length === 0 || (endsOnImage && lacksImage) || performance.now() > endMs;
     return isOver ? { stopped: services.map(({ Spec }) => Spec.Name), lacksImage } : undefined;
   });
 }

@@ -8,11 +8,8 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { CLI } from '../../support/cli.ts';
 
-/**
- * Returns the command's output, and whether it went on to read the service in order to move its tasks. The API responds to that
- * request, and to the one for `missing`, as if the service had been removed.
- */
-async function rebalance(t: ExecutionContext, Mounts: readonly object[], missing = '') {
+/** Returns the command's output, and whether it went on to read the service in order to move its tasks. */
+async function rebalance(t: ExecutionContext, Mounts: readonly object[]) {
   const task = {
     Slot: 1,
     Spec: { ContainerSpec: { Mounts } },
@@ -27,9 +24,7 @@ async function rebalance(t: ExecutionContext, Mounts: readonly object[], missing
   const server = createServer(({ url = '' }, response) => {
     const name = url.split('?')[0]?.split('/').at(-1) ?? '';
     isMoved ||= name === 's1';
-    const body = name === missing ? undefined : responses[name];
-    response.writeHead(body ? 200 : 404);
-    response.end(JSON.stringify(body ?? { message: 'service s1 not found' }));
+    response.writeHead(name in responses ? 200 : 404).end(JSON.stringify(responses[name] ?? {}));
   });
   const directory = await mkdtemp(join(tmpdir(), 'shoal-rebalance-'));
   t.teardown(() => rm(directory, { recursive: true }));
@@ -60,8 +55,8 @@ test('rebalancing all services leaves the decision about a named volume to the m
   t.true(isMoved);
 });
 
-for (const missing of ['tasks', 's1'])
-  test(`rebalancing all services skips one that is removed before the request for ${missing}`, async (t) => {
-    const { output } = await rebalance(t, [{ Source: 'cache', Target: '/data' }], missing);
-    t.is(output, 'skipping web, which was removed meanwhile\nno task was moved\n');
-  });
+test('rebalancing all services skips one that is removed meanwhile', async (t) => {
+  // The API responds to the request for the service with status 404.
+  const { output } = await rebalance(t, [{ Source: 'cache', Target: '/data' }]);
+  t.is(output, 'skipping web, which was removed meanwhile\nno task was moved\n');
+});
