@@ -419,7 +419,16 @@ export interface CapacityState {
     | Bottleneck
     | undefined;
   /** True if the tasks rejected requests at `limit_rate`, so that their idle time does not show spare capacity. */
-  rejectsAtLimit?: boolean | undefined;
+  rejectsAtLimit?:
+    | boolean
+    | undefined;
+  /** The results before the last scale-up, while its effect on errors is being watched. */
+  beforeStep?:
+    | OperatingPoint
+    | undefined;
+  /** The highest arrival rate of the last day, and its time. */
+  peakRate?: number | undefined;
+  peakAtMs?: number | undefined;
 }
 
 /** The results that a number of replicas achieved. */
@@ -445,7 +454,15 @@ export interface OperatingPoint {
     | number
     | undefined;
   /** The duration of the measurement. */
-  windowMs?: number | undefined;
+  windowMs?:
+    | number
+    | undefined;
+  /** The fraction of the responses that were errors of the application. */
+  failed?:
+    | number
+    | undefined;
+  /** The metric's percentile of the latency. */
+  percentileMs?: number | undefined;
 }
 
 /** A scale-up whose effect is being measured. */
@@ -481,6 +498,8 @@ export interface Bottleneck {
   probes: number;
   /** See ScalingTrial.peak_rate. */
   peakRate: number;
+  /** True if the added tasks made things worse for visitors. */
+  isHarmful?: boolean | undefined;
 }
 
 export interface Recommendation {
@@ -3889,6 +3908,9 @@ function createBaseCapacityState(): CapacityState {
     trial: undefined,
     bottleneck: undefined,
     rejectsAtLimit: undefined,
+    beforeStep: undefined,
+    peakRate: undefined,
+    peakAtMs: undefined,
   };
 }
 
@@ -3932,6 +3954,15 @@ export const CapacityState: MessageFns<CapacityState> = {
     }
     if (message.rejectsAtLimit !== undefined) {
       writer.uint32(104).bool(message.rejectsAtLimit);
+    }
+    if (message.beforeStep !== undefined) {
+      OperatingPoint.encode(message.beforeStep, writer.uint32(114).fork()).join();
+    }
+    if (message.peakRate !== undefined) {
+      writer.uint32(121).double(message.peakRate);
+    }
+    if (message.peakAtMs !== undefined) {
+      writer.uint32(128).int64(message.peakAtMs);
     }
     return writer;
   },
@@ -4053,6 +4084,30 @@ export const CapacityState: MessageFns<CapacityState> = {
             message.rejectsAtLimit = reader.bool();
             continue;
           }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.beforeStep = OperatingPoint.decode(reader, reader.uint32());
+            continue;
+          }
+          case 15: {
+            if (tag !== 121) {
+              break;
+            }
+
+            message.peakRate = reader.double();
+            continue;
+          }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.peakAtMs = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4087,6 +4142,11 @@ export const CapacityState: MessageFns<CapacityState> = {
       ? Bottleneck.fromPartial(object.bottleneck)
       : undefined;
     message.rejectsAtLimit = object.rejectsAtLimit ?? undefined;
+    message.beforeStep = (object.beforeStep !== undefined && object.beforeStep !== null)
+      ? OperatingPoint.fromPartial(object.beforeStep)
+      : undefined;
+    message.peakRate = object.peakRate ?? undefined;
+    message.peakAtMs = object.peakAtMs ?? undefined;
     return message;
   },
 };
@@ -4102,6 +4162,8 @@ function createBaseOperatingPoint(): OperatingPoint {
     missed: undefined,
     value: undefined,
     windowMs: undefined,
+    failed: undefined,
+    percentileMs: undefined,
   };
 }
 
@@ -4133,6 +4195,12 @@ export const OperatingPoint: MessageFns<OperatingPoint> = {
     }
     if (message.windowMs !== undefined) {
       writer.uint32(72).uint32(message.windowMs);
+    }
+    if (message.failed !== undefined) {
+      writer.uint32(81).double(message.failed);
+    }
+    if (message.percentileMs !== undefined) {
+      writer.uint32(89).double(message.percentileMs);
     }
     return writer;
   },
@@ -4222,6 +4290,22 @@ export const OperatingPoint: MessageFns<OperatingPoint> = {
             message.windowMs = reader.uint32();
             continue;
           }
+          case 10: {
+            if (tag !== 81) {
+              break;
+            }
+
+            message.failed = reader.double();
+            continue;
+          }
+          case 11: {
+            if (tag !== 89) {
+              break;
+            }
+
+            message.percentileMs = reader.double();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4248,6 +4332,8 @@ export const OperatingPoint: MessageFns<OperatingPoint> = {
     message.missed = object.missed ?? undefined;
     message.value = object.value ?? undefined;
     message.windowMs = object.windowMs ?? undefined;
+    message.failed = object.failed ?? undefined;
+    message.percentileMs = object.percentileMs ?? undefined;
     return message;
   },
 };
@@ -4403,7 +4489,16 @@ export const ScalingTrial: MessageFns<ScalingTrial> = {
 };
 
 function createBaseBottleneck(): Bottleneck {
-  return { before: undefined, after: undefined, replicas: 0, atMs: 0, probeAtMs: 0, probes: 0, peakRate: 0 };
+  return {
+    before: undefined,
+    after: undefined,
+    replicas: 0,
+    atMs: 0,
+    probeAtMs: 0,
+    probes: 0,
+    peakRate: 0,
+    isHarmful: undefined,
+  };
 }
 
 export const Bottleneck: MessageFns<Bottleneck> = {
@@ -4428,6 +4523,9 @@ export const Bottleneck: MessageFns<Bottleneck> = {
     }
     if (message.peakRate !== 0) {
       writer.uint32(57).double(message.peakRate);
+    }
+    if (message.isHarmful !== undefined) {
+      writer.uint32(64).bool(message.isHarmful);
     }
     return writer;
   },
@@ -4501,6 +4599,14 @@ export const Bottleneck: MessageFns<Bottleneck> = {
             message.peakRate = reader.double();
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.isHarmful = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4529,6 +4635,7 @@ export const Bottleneck: MessageFns<Bottleneck> = {
     message.probeAtMs = object.probeAtMs ?? 0;
     message.probes = object.probes ?? 0;
     message.peakRate = object.peakRate ?? 0;
+    message.isHarmful = object.isHarmful ?? undefined;
     return message;
   },
 };

@@ -205,7 +205,7 @@ export interface RouteSample {
   concurrent: number;
   /**
    * Counts of responses by the time until their headers, per bucket of shared/model/http/latency.ts. The counts can
-   * cover a sample of the requests. They exclude the time that a request was held.
+   * cover a sample of the requests. They include the time in the queue, but not the time that a request was held.
    */
   latencyCounts: number[];
   /** The number by which the requests that began in the window exceed those that were answered. */
@@ -221,7 +221,27 @@ export interface RouteSample {
     | AbandonedRequests
     | undefined;
   /** The responses among `requests` with a 3xx or 4xx status, which do not show that a site works. Absent before 0.6.0. */
-  inconclusive?: number | undefined;
+  inconclusive?:
+    | number
+    | undefined;
+  /** The requests that began in the window, including held ones and those that the queue rejected. Absent before 0.7.0. */
+  arrived?:
+    | number
+    | undefined;
+  /** Set while the proxy limits the requests per task. */
+  queue?: QueueSample | undefined;
+}
+
+export interface QueueSample {
+  /** The requests that wait in the proxy at the end of the window. They are included in `RouteSample.concurrent`. */
+  waiting: number;
+  /**
+   * The requests that the proxy has rejected with status 503. They are included in `RouteSample.requests` and
+   * `RouteSample.errors`, but not in `RouteSample.rejected`.
+   */
+  rejected: number;
+  /** True if the tasks have worked at their capacity in the window, so that their throughput measures it. */
+  isSaturated: boolean;
 }
 
 /** Complete requests whose client left before the response began. They are not included in `RouteSample.requests`. */
@@ -1883,6 +1903,8 @@ function createBaseRouteSample(): RouteSample {
     rejected: undefined,
     abandoned: undefined,
     inconclusive: undefined,
+    arrived: undefined,
+    queue: undefined,
   };
 }
 
@@ -1924,6 +1946,12 @@ export const RouteSample: MessageFns<RouteSample> = {
     }
     if (message.inconclusive !== undefined) {
       writer.uint32(88).uint32(message.inconclusive);
+    }
+    if (message.arrived !== undefined) {
+      writer.uint32(96).uint32(message.arrived);
+    }
+    if (message.queue !== undefined) {
+      QueueSample.encode(message.queue, writer.uint32(106).fork()).join();
     }
     return writer;
   },
@@ -2039,6 +2067,22 @@ export const RouteSample: MessageFns<RouteSample> = {
             message.inconclusive = reader.uint32();
             continue;
           }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.arrived = reader.uint32();
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.queue = QueueSample.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2069,6 +2113,89 @@ export const RouteSample: MessageFns<RouteSample> = {
       ? AbandonedRequests.fromPartial(object.abandoned)
       : undefined;
     message.inconclusive = object.inconclusive ?? undefined;
+    message.arrived = object.arrived ?? undefined;
+    message.queue = (object.queue !== undefined && object.queue !== null)
+      ? QueueSample.fromPartial(object.queue)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseQueueSample(): QueueSample {
+  return { waiting: 0, rejected: 0, isSaturated: false };
+}
+
+export const QueueSample: MessageFns<QueueSample> = {
+  encode(message: QueueSample, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.waiting !== 0) {
+      writer.uint32(8).uint32(message.waiting);
+    }
+    if (message.rejected !== 0) {
+      writer.uint32(16).uint32(message.rejected);
+    }
+    if (message.isSaturated !== false) {
+      writer.uint32(24).bool(message.isSaturated);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): QueueSample {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseQueueSample();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.waiting = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.rejected = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isSaturated = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<QueueSample>): QueueSample {
+    return QueueSample.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<QueueSample>): QueueSample {
+    const message = createBaseQueueSample();
+    message.waiting = object.waiting ?? 0;
+    message.rejected = object.rejected ?? 0;
+    message.isSaturated = object.isSaturated ?? false;
     return message;
   },
 };
