@@ -3,6 +3,8 @@ import { CLIENT_GROUPS, LATENCY_BOUNDS_MS } from '../../../shared/model/http/lat
 
 /** Sums over a period. The values can be fractions, because a sample is split between the seconds that it covers. */
 export type Counts = {
+  /** Requests that have begun, including those that wait in a proxy or that its queue has rejected. */
+  arrived: number;
   requests: number;
   /** Requests with a 5xx status or a broken response. */
   errors: number;
@@ -14,6 +16,12 @@ export type Counts = {
   latency: Float64Array;
   /** Responses with which a task reported overload. Those with status 503 are also among `errors`. */
   rejected: number;
+  /** Requests that a proxy's queue has rejected. They are also among `requests` and `errors`. */
+  shed: number;
+  /** The time in which the tasks worked at their capacity, summed over the proxies and routes. */
+  saturatedMs: number;
+  /** The time in which requests waited in a queue, summed over the proxies and routes. */
+  queuedMs: number;
   /** Requests whose client left before the response began. They are not among `requests`. Absent if there were none. */
   abandoned?: Abandoned;
 };
@@ -27,16 +35,31 @@ type Abandoned = Readonly<{
 
 export function emptyCounts(): Counts {
   const latency = new Float64Array(LATENCY_BOUNDS_MS.length);
-  return { requests: 0, errors: 0, busyMs: 0, timed: 0, latency, rejected: 0 };
+  return {
+    arrived: 0,
+    requests: 0,
+    errors: 0,
+    busyMs: 0,
+    timed: 0,
+    latency,
+    rejected: 0,
+    shed: 0,
+    saturatedMs: 0,
+    queuedMs: 0,
+  };
 }
 
 /** Adds `factor` times `added` to `sum`, and returns `sum`. */
 export function addCounts(sum: Counts, added: Readonly<Counts>, factor = 1): Counts {
+  sum.arrived += added.arrived * factor;
   sum.requests += added.requests * factor;
   sum.errors += added.errors * factor;
   sum.busyMs += added.busyMs * factor;
   sum.timed += added.timed * factor;
   sum.rejected += added.rejected * factor;
+  sum.shed += added.shed * factor;
+  sum.saturatedMs += added.saturatedMs * factor;
+  sum.queuedMs += added.queuedMs * factor;
   addBuckets(sum.latency, added.latency, factor);
   if (added.abandoned !== undefined) {
     sum.abandoned ??= emptyAbandoned();
@@ -64,17 +87,30 @@ const MAX_CONCURRENT = 10_000_000;
 
 /** Returns the counts of a sample, or undefined if its values are impossible. */
 export function countsOf(sample: RouteSample, windowMs: number): Counts | undefined {
-  const { requests, errors, concurrent, latencyCounts, rejected = 0 } = sample;
+  const { requests, errors, concurrent, latencyCounts, rejected = 0, queue } = sample;
   // The comparison also rejects NaN. The other fields are unsigned integers on the wire.
   if (!(concurrent >= 0 && concurrent <= MAX_CONCURRENT)) return undefined;
   if (Math.max(errors, rejected) > requests) return undefined;
+  if ((queue?.waiting ?? 0) > MAX_CONCURRENT) return undefined;
   if (latencyCounts.length > LATENCY_BOUNDS_MS.length) return undefined;
   const timed = latencyCounts.reduce((sum, count) => sum + count, 0);
   // Without this weight, a busy proxy that measures a part of its responses would count as little as an idle one.
   const weight = timed > 0 ? Math.max(1, requests / timed) : 0;
   const latency = new Float64Array(LATENCY_BOUNDS_MS.length);
   for (const [bucket, count] of latencyCounts.entries()) latency[bucket] = count * weight;
-  const counts = { requests, errors, busyMs: concurrent * windowMs, timed, latency, rejected };
+  const counts = {
+    // Proxies before 0.7.0 do not count arrivals.
+    arrived: sample.arrived ?? requests + (sample.unanswered ?? 0),
+    requests,
+    errors,
+    busyMs: concurrent * windowMs,
+    timed,
+    latency,
+    rejected,
+    shed: Math.min(queue?.rejected ?? 0, errors),
+    saturatedMs: queue?.isSaturated ? windowMs : 0,
+    queuedMs: queue?.waiting ? windowMs : 0,
+  };
   if (sample.abandoned === undefined) return counts;
   const abandoned = emptyAbandoned();
   addBuckets(abandoned.latency, sample.abandoned.waitCounts, 1);

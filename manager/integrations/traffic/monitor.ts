@@ -11,7 +11,7 @@ import type { RouteHealth } from './route-health.ts';
 import { SLOT_MS } from './series.ts';
 import { MAX_LAG_MS, SILENT_AFTER_MS, TrafficTable } from './table.ts';
 import type { Target } from './targets.ts';
-import type { TrafficFilter, TrafficReader, TrafficWindow } from './types.ts';
+import type { QueueState, TrafficFilter, TrafficReader, TrafficWindow } from './types.ts';
 
 export type TrafficMonitorDeps = ProbeDeps & Readonly<{ store: WatchableStore }>;
 
@@ -109,6 +109,10 @@ export class TrafficMonitor implements TrafficReader {
     filter: TrafficFilter = {},
   ): TrafficWindow | undefined {
     return this.#table?.recent(serviceId, windowMs, filter, this.#deps.clock.monotonicMs());
+  }
+
+  queue(serviceId: string, filter: TrafficFilter = {}): QueueState | undefined {
+    return this.#table?.queue(serviceId, filter, this.#deps.clock.monotonicMs());
   }
 
   /** Like `recent`, but the window does not start before the wall-clock time `sinceMs`. */

@@ -1,7 +1,8 @@
-import type { ProxySample } from '../../../shared/gen/shoal/v1/ingress.ts';
+import type { ProxySample, RouteSample } from '../../../shared/gen/shoal/v1/ingress.ts';
 import { addCounts, type Counts, countsOf, emptyCounts } from './counts.ts';
+import { Queues } from './queues.ts';
 import { MAX_WINDOW_MS, Series, SLOT_MS } from './series.ts';
-import type { TrafficFilter, TrafficWindow } from './types.ts';
+import type { QueueState, TrafficFilter, TrafficWindow } from './types.ts';
 
 /** Time until all proxies have reported a moment: a second between samples, and half a second between batches. */
 const REPORT_DELAY_MS = 1_600;
@@ -16,6 +17,7 @@ type RouteSeries = { stable?: Series; canary?: Series };
 export class TrafficTable {
   readonly #hasRoute: (serviceId: string, route: string) => boolean;
   readonly #services = new Map<string, Map<string, RouteSeries>>();
+  readonly #queues = new Queues();
   /** The end of each node's latest sample. */
   readonly #reportedAtMs = new Map<string, number>();
   /** The latest period in which samples arrived without interruption. */
@@ -30,6 +32,7 @@ export class TrafficTable {
   add(nodeId: string, { windowMs, routes }: ProxySample, endMs: number): void {
     if (windowMs <= 0) return;
     this.#noteReport(nodeId, endMs);
+    const queued: RouteSample[] = [];
     for (const sample of routes) {
       if (!this.#hasRoute(sample.serviceId, sample.route)) continue;
       const counts = countsOf(sample, windowMs);
@@ -38,7 +41,9 @@ export class TrafficTable {
       const group = sample.canary ? 'canary' : 'stable';
       groups[group] ??= new Series();
       groups[group].add(counts, endMs - windowMs, endMs);
+      if (sample.queue !== undefined) queued.push(sample);
     }
+    this.#queues.set(nodeId, queued, windowMs, endMs);
     if (endMs - this.#expiredAtMs > MAX_WINDOW_MS) this.#expire(endMs);
   }
 
@@ -73,6 +78,11 @@ export class TrafficTable {
       concurrent: counts.busyMs / windowMs,
       counts,
     };
+  }
+
+  /** See `TrafficReader.queue`. */
+  queue(serviceId: string, filter: TrafficFilter, nowMs: number): QueueState | undefined {
+    return this.#queues.of(serviceId, filter, nowMs);
   }
 
   /** Returns all of the traffic that this table has received. */
@@ -113,6 +123,7 @@ export class TrafficTable {
   /** Frees the memory of idle routes and silent nodes. */
   #expire(nowMs: number): void {
     this.#expiredAtMs = nowMs;
+    this.#queues.expire(nowMs);
     for (const serviceId of this.#services.keys()) {
       for (const series of this.#select(serviceId, {})) series.expire(nowMs);
     }

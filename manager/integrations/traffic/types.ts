@@ -12,6 +12,15 @@ export type TrafficWindow = Readonly<{
   counts: Readonly<Counts>;
 }>;
 
+/** The newest state of the queues of all proxies that limit a service's requests per task. */
+export type QueueState = Readonly<{
+  waiting: number;
+  /** The arrival rate at these proxies. It omits the proxies that have no limit. */
+  arrivedPerSecond: number;
+  /** The number of these proxies. */
+  nodes: number;
+}>;
+
 /** Selects a part of a service's traffic. An omitted field matches everything. */
 export type TrafficFilter = Readonly<{ route?: string; canary?: boolean }>;
 
@@ -22,4 +31,6 @@ export interface TrafficReader {
    * this manager has only just become the leader or no proxy has reported for 10 s.
    */
   recent(serviceId: string, windowMs: number, filter?: TrafficFilter): TrafficWindow | undefined;
+  /** Returns the sums over each proxy's newest sample, without the delay of `recent`, or undefined if no proxy has a limit. */
+  queue(serviceId: string, filter?: TrafficFilter): QueueState | undefined;
 }

@@ -62,7 +62,7 @@ export function readyTasks(service: Service, count: number, nodeId = 'n1'): Task
   );
 }
 
-export const NO_TRAFFIC: TrafficReader = { recent: () => undefined };
+export const NO_TRAFFIC: TrafficReader = { recent: () => undefined, queue: () => undefined };
 
 export class Outside {
   wanted: readonly ExternalMetric[] = [];

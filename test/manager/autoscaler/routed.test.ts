@@ -36,6 +36,7 @@ async function start(t: ExecutionContext, metric: AutoscaleMetric, options: Opti
   const tasks = readyTasks(service, options.replicas ?? 1);
   const proxies = { isReporting: true, requestsPerSecond: 0, concurrent: 0 };
   const traffic: TrafficReader = {
+    queue: () => undefined,
     recent: (_id, windowMs) =>
       proxies.isReporting
         ? { ...proxies, windowMs, errorsPerSecond: 0, counts: emptyCounts() }

@@ -102,3 +102,29 @@ test('a proxy that times a part of its responses counts with all of them', (t) =
   t.true((latencyQuantileMs(total, 1) ?? Number.NaN) >= 1_000);
   t.is(latencyQuantileMs(table.total('none', {}), 0.5), undefined);
 });
+
+test("queue() sums each node's newest sample at once, until the limit ends or the node is silent", (t) => {
+  const { table } = tableOf();
+  const queued = (waiting: number, fields: Partial<RouteSample> = {}) =>
+    routeSample({ arrived: 10, queue: { waiting, rejected: 0, isSaturated: false }, ...fields });
+  t.is(table.queue('web', {}, 0), undefined);
+  table.add('n1', { windowMs: 1_000, routes: [queued(9)] }, 1_000);
+  table.add('n1', { windowMs: 250, routes: [queued(3), queued(2, { route: 'api' })] }, 1_250);
+  table.add('n2', { windowMs: 1_000, routes: [queued(1), queued(7, { route: 'gone' })] }, 2_000);
+  table.add('n3', { windowMs: 1_000, routes: [routeSample({ arrived: 99 })] }, 2_000);
+  t.deepEqual(table.queue('web', {}, 2_000), { waiting: 6, arrivedPerSecond: 90, nodes: 2 });
+  t.like(table.queue('web', { route: 'api' }, 2_000), { waiting: 2, nodes: 1 });
+  t.is(table.queue('web', { canary: true }, 2_000), undefined);
+  t.like(table.queue('web', {}, 4_000), { waiting: 1, nodes: 1 });
+  table.add('n2', { windowMs: 1_000, routes: [] }, 4_000);
+  t.is(table.queue('web', {}, 4_000), undefined);
+});
+
+test('arrivals and the times of a queue are summed, also for proxies that count no arrivals', (t) => {
+  const { table, report } = tableOf();
+  report(1, 1, routeSample({ requests: 4, unanswered: 3 }));
+  const queue = { waiting: 0, rejected: 2, isSaturated: true };
+  report(2, 3, routeSample({ arrived: 10, requests: 5, errors: 2, queue }));
+  report(4, 4, routeSample({ arrived: 1, queue: { waiting: 1, rejected: 0, isSaturated: false } }));
+  t.like(table.total('web', {}), { arrived: 28, shed: 4, saturatedMs: 2_000, queuedMs: 1_000 });
+});
