@@ -8,6 +8,8 @@ export type TaskReading = Readonly<{
   /** Requests in progress, including WebSockets, streams and uploads. */
   active: number;
   sent: number;
+  /** All responses whose headers have arrived, whether or not their latency was measured. */
+  responses: number;
   /** The times from sending a request, or from its last byte, until its response's headers. */
   latenciesMs: readonly number[];
   /** The same times for complete requests whose client left, or that timed out. The task can still be working on them. */
