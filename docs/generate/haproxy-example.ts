@@ -39,6 +39,7 @@ export const EXAMPLE_OPTIONS: Readonly<Record<RouteOption, string>> = {
   'forward-auth': 'http://sso_auth:4180/check',
   'forward-auth-headers': 'Remote-User,X-Team',
   probe: '/health',
+  queue: '8',
 };
 
 const LABELS = Object.fromEntries([

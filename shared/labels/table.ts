@@ -288,6 +288,12 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     description:
       "The path that the proxy requests from a task [to check the route](http-routes.md#probes). The default is the route's own path.",
   },
+  [names.HTTP_QUEUE_LABEL]: {
+    ...setting('http', 'service'),
+    format: '`true`, `false`, or a number',
+    description:
+      'Lets requests [wait in the proxy](http-routes.md#request-queue) while the tasks are busy. A number is a fixed limit per task and proxy. The default is `true` for a service that scales on latency or concurrency.',
+  },
 
   [names.AVAILABILITY_GROUP_LABEL]: {
     ...setting('updates', 'service'),

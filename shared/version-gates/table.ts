@@ -771,6 +771,17 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  'route-queues': {
+    title: 'the queue settings of HTTP routes',
+    usage:
+      'A route with the option `queue`. An older node that joins later runs no proxy while such a route exists.',
+    since: '0.7.0',
+    detect: { service: ({ labels }) => routeGates(labels).includes('route-queues') },
+    requiredInLog: true,
+    requiresAllNodes: true,
+    // An older node would find no routes in the task's labels.
+    restrictsTask: ({ serviceLabels }) => routeGates(serviceLabels).includes('route-queues'),
+  },
 } satisfies Record<string, VersionGate>;
 
 export type Feature = keyof typeof TABLE;

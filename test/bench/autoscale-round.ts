@@ -54,7 +54,7 @@ const loop = new AutoscaleLoop({
   ...fixture,
   decide,
   outside,
-  traffic: { recent: () => undefined },
+  traffic: { recent: () => undefined, queue: () => undefined },
   log: silentLog,
 });
 store.onCommit((batch) => loop.onCommit(batch));

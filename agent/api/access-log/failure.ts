@@ -15,7 +15,7 @@ const STATES: Readonly<Record<string, string>> = {
   cL: 'the client stalled during the transfer',
   SC: 'the task refused the connection or is unreachable',
   sC: 'the task did not accept the connection in time',
-  sQ: 'the request waited too long for a connection to a task',
+  sQ: 'the request waited too long in the queue',
   SH: 'the task closed the connection without a complete response',
   sH: "the task did not respond within the route's timeout",
   SD: 'the task closed the connection during the transfer',
@@ -66,6 +66,9 @@ export function failureOf(line: RequestLine): string {
   if (authError === 'unavailable') return 'the authentication service is unavailable';
   if (authError === 'denied') return 'the authentication service did not admit the request';
   if (state === 'SC' && server === '') return 'the service has no task that is ready';
+  // Only the queue denies a request with this status. The other rules return a response, which has the state LR.
+  if (state === 'PR' && status === '503')
+    return 'the tasks are overloaded, so the queue rejected the request';
   // A Lua action responds if a task sends no response, so HAProxy reports a local response.
   const cause = state === 'LH' ? (NO_RESPONSE[status] ?? state) : state;
   const known = STATES[cause] ?? CAUSES[state.charAt(0)];

@@ -26,6 +26,7 @@ export type ProxyInstanceDeps = Readonly<{
     process: ProxyProcess,
     onHeld: () => void,
     onProblem: (problem: string | undefined) => void,
+    onWaiting: () => void,
   ): Promise<Haproxy>;
   /** The proxy's address on the ingress network. */
   address: string;
@@ -166,6 +167,7 @@ export class ProxyInstance {
       await launcher.prepare(binding, netnsPath),
       () => this.#reporter?.reportHeld(),
       this.#onProblem,
+      () => this.#reporter?.reportWaiting(),
     );
   }
 }

@@ -94,8 +94,9 @@ export function countsOf(sample: RouteSample, windowMs: number): Counts | undefi
   if ((queue?.waiting ?? 0) > MAX_CONCURRENT) return undefined;
   if (latencyCounts.length > LATENCY_BOUNDS_MS.length) return undefined;
   const timed = latencyCounts.reduce((sum, count) => sum + count, 0);
+  const shed = Math.min(queue?.rejected ?? 0, errors);
   // Without this weight, a busy proxy that measures a part of its responses would count as little as an idle one.
-  const weight = timed > 0 ? Math.max(1, requests / timed) : 0;
+  const weight = timed > 0 ? Math.max(1, (requests - shed) / timed) : 0;
   const latency = new Float64Array(LATENCY_BOUNDS_MS.length);
   for (const [bucket, count] of latencyCounts.entries()) latency[bucket] = count * weight;
   const counts = {
@@ -107,7 +108,7 @@ export function countsOf(sample: RouteSample, windowMs: number): Counts | undefi
     timed,
     latency,
     rejected,
-    shed: Math.min(queue?.rejected ?? 0, errors),
+    shed,
     saturatedMs: queue?.isSaturated ? windowMs : 0,
     queuedMs: queue?.waiting ? windowMs : 0,
   };

@@ -12,7 +12,7 @@ import { supports } from '../../../shared/version-gates/support.ts';
 import { gateKey } from '../../store/route-keys.ts';
 import type { ReadView } from '../../store/types.ts';
 import { canarySplitOf } from '../services/canary.ts';
-import { holdsConnections } from '../services/scaling.ts';
+import { holdsConnections, queuesByDefault } from '../services/scaling.ts';
 import { wasStoppedForMove } from '../volumes/locations/placed.ts';
 import { isActive, nameOf } from '../volumes/locations/volume-set.ts';
 import { awaitsFirstListener, notListeningIds, servesRoutes } from './route-readiness.ts';
@@ -64,6 +64,7 @@ export function serviceRoutesOf(view: ReadView, service: Service): ServiceRoutes
       awaitsFirstListener(tasks) ||
       movesWithVolume(view, service, tasks),
     ...(canary && { canary }),
+    ...(queuesByDefault(service) && { queuesByDefault: true }),
     previousTargets: previousTargetsOf(service, tasks),
     ...(taskIds.length > 0 && { notListening: { taskIds } }),
   };

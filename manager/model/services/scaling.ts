@@ -38,6 +38,13 @@ export function holdsConnections(service: Service): boolean {
   return scaling.min === 0 || scaling.schedules.some(({ min }) => min === 0);
 }
 
+/** Reports whether the service's routes have a request queue unless their option `queue` turns it off. */
+export function queuesByDefault(service: Service): boolean {
+  const scaling = scalingOf(service);
+  if (scaling === undefined || !isActive(scaling)) return false;
+  return withAutoscaleDefaults(scaling).metrics.some(needsRoute);
+}
+
 /** Returns what agents must sample for the service's tasks, or undefined if the service is not autoscaled. */
 export function samplingOf(service: Service | undefined): Sampling | undefined {
   const scaling = scalingOf(service);

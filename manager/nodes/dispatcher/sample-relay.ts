@@ -17,6 +17,8 @@ import { WakeSignal } from '../../model/loop/wake-signal.ts';
  * from zero, bypass the interval because a client is waiting.
  */
 const BATCH_PERIOD_MS = 500;
+/** Minimum interval between batches while requests wait in a proxy's queue, which can require more tasks. */
+const QUEUE_PERIOD_MS = 100;
 /** Delay for batching samples that arrive together, and minimum interval between batches with wake-ups. */
 const BATCH_DELAY_MS = 5;
 /** Maximum number of samples and wake-ups per call, which is about 0.5 MB. */
@@ -68,6 +70,7 @@ export class SampleRelay {
   readonly #pending = new Map<string, Pending>();
   readonly #wakeup = new WakeSignal();
   #isUrgent = false;
+  #hasWaiting = false;
   #wakeEarly: (() => void) | undefined;
 
   constructor(deps: SampleRelayDeps) {
@@ -92,6 +95,7 @@ export class SampleRelay {
         .slice(0, MESSAGE_MAX_UNRESPONSIVE)
         .filter((id) => id.length <= ID_MAX_LENGTH);
       const unresponsive = taskIds && { unresponsive: { taskIds } };
+      this.#hasWaiting ||= routes.some(({ queue }) => queue?.waiting);
       pending.proxySamples.push({ atMs, proxy: { ...proxy, routes, ...unresponsive } });
       if (pending.proxySamples.length > NODE_MAX_MESSAGES) pending.proxySamples.shift();
     }
@@ -101,7 +105,7 @@ export class SampleRelay {
       this.#isUrgent = true;
     }
     this.#wakeup.notify();
-    if (this.#isUrgent) this.#wakeEarly?.();
+    this.#wakeEarly?.();
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -132,19 +136,26 @@ export class SampleRelay {
     }
   }
 
-  /** Waits until the next batch is due. A wake-up ends the wait early. */
+  /** Waits until the next batch is due. Wake-ups and waiting requests shorten the wait. */
   async #pause(sentAtMs: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#deps;
-    const earlyWake = new AbortController();
-    this.#wakeEarly = () => earlyWake.abort();
-    if (!this.#isUrgent) {
-      const untilMs = sentAtMs + BATCH_PERIOD_MS;
+    const gatheredAtMs = clock.monotonicMs() + BATCH_DELAY_MS;
+    const dueMs = () => {
+      if (this.#isUrgent) return sentAtMs + BATCH_DELAY_MS;
+      const periodMs = this.#hasWaiting ? QUEUE_PERIOD_MS : BATCH_PERIOD_MS;
+      return Math.max(gatheredAtMs, sentAtMs + periodMs);
+    };
+    while (!signal.aborted && dueMs() > clock.monotonicMs()) {
+      const untilMs = dueMs();
+      const earlyWake = new AbortController();
+      this.#wakeEarly = () => {
+        if (dueMs() < untilMs) earlyWake.abort();
+      };
       const either = AbortSignal.any([signal, earlyWake.signal]);
-      await sleepOrAbort(clock, Math.max(BATCH_DELAY_MS, untilMs - clock.monotonicMs()), either);
+      await sleepOrAbort(clock, untilMs - clock.monotonicMs(), either);
+      if (!earlyWake.signal.aborted) break;
     }
     this.#wakeEarly = undefined;
-    const remainingMs = sentAtMs + BATCH_DELAY_MS - clock.monotonicMs();
-    if (remainingMs > 0) await sleepOrAbort(clock, remainingMs, signal);
   }
 
   #pendingOf(nodeId: string): Pending {
@@ -160,6 +171,7 @@ export class SampleRelay {
     for (const [nodeId, pending] of this.#pending) taken.push({ nodeId, pending });
     this.#pending.clear();
     this.#isUrgent = false;
+    this.#hasWaiting = false;
     this.#wakeup.clear();
     return taken;
   }

@@ -31,6 +31,7 @@ export type HttpRoute = {
   forwardAuth?: ForwardAuth | undefined;
   forwardAuthHeaders: string[];
   probe: string;
+  queue: string;
 };
 
 export type HeaderChange = { name: string; value: string };
@@ -67,4 +68,5 @@ export const ROUTE_DEFAULTS: Omit<HttpRoute, 'name'> = {
   compress: false,
   forwardAuthHeaders: [],
   probe: '',
+  queue: '',
 };

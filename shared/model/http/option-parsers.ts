@@ -56,6 +56,16 @@ export function parseProbe(text: string): Parsed<'probe'> {
     : 'use a path such as /health, or false';
 }
 
+const MAX_QUEUE_LIMIT = 10_000;
+
+export function parseQueue(text: string): Parsed<'queue'> {
+  const queue = text.toLowerCase();
+  const isLimit = /^[1-9]\d*$/.test(queue) && Number(queue) <= MAX_QUEUE_LIMIT;
+  return isLimit || queue === 'true' || queue === 'false'
+    ? { queue }
+    : `use true, false, or the number of requests per task from 1 to ${MAX_QUEUE_LIMIT}`;
+}
+
 export function parseProtocol(text: string): Parsed<'protocol'> {
   const protocol = text.toLowerCase();
   if (protocol === 'http') return { protocol };

@@ -21,6 +21,7 @@ import {
   parsePort,
   parseProbe,
   parseProtocol,
+  parseQueue,
   parseRateLimit,
   parseRedirectTo,
   parseStripPrefix,
@@ -28,7 +29,12 @@ import {
 } from './option-parsers.ts';
 
 /** The version gates of options. Released nodes already announce their gates, so each release needs a new one. */
-export const ROUTE_GATES = ['http-routes', 'route-options', 'route-probes'] as const;
+export const ROUTE_GATES = [
+  'http-routes',
+  'route-options',
+  'route-probes',
+  'route-queues',
+] as const;
 export type RouteGate = (typeof ROUTE_GATES)[number];
 
 type Option<F extends OptionField> = Readonly<{
@@ -166,6 +172,7 @@ export const ROUTE_OPTIONS = {
     gate: 'route-options',
   },
   probe: { field: 'probe', parse: parseProbe, form: 'text', gate: 'route-probes' },
+  queue: { field: 'queue', parse: parseQueue, form: 'text', gate: 'route-queues' },
 } as const satisfies Record<string, { [F in OptionField]: Option<F> }[OptionField]>;
 
 export type RouteOption = keyof typeof ROUTE_OPTIONS;

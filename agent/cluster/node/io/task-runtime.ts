@@ -172,9 +172,9 @@ export function createTaskRuntime(
     dataPlane,
     accessLog: parts.accessLog,
     launcher: new ProxyLauncher({ ...proxyDeps, program, directory, place: parts.detachedCommand }),
-    open: async (process, onHeld, onProblem) => {
+    open: async (process, onHeld, onProblem, onWaiting) => {
       const { openHaproxy } = await import('../../../network/proxy/haproxy/io/open-haproxy.ts');
-      return openHaproxy({ ...proxyDeps, process, onHeld, onProblem });
+      return openHaproxy({ ...proxyDeps, process, onHeld, onProblem, onWaiting });
     },
     probe: (...request) => probeTask(probePaths, ...request),
     send: (samples) => managers?.sendSamples(samples),

@@ -3,6 +3,7 @@ import type { RuleEffect } from './effect.ts';
 import { AUTH_FAILURE_RULE } from './forward-auth-rules.ts';
 import type { Layout } from './layout.ts';
 import { MISS_RULES, UPLOAD_LATENCY_RULE } from './miss-rules.ts';
+import { QUEUE_LATENCY_RULE, QUEUE_RESPONSE_RULES, queueLookupRules } from './queue-rules.ts';
 import { DEFAULT_TIMEOUT_MS, responseRules } from './response-rules.ts';
 import { found } from './rule-syntax.ts';
 import { COOKIE } from './task-rules.ts';
@@ -27,6 +28,7 @@ export const TIMEOUT: RuleEffect = {
 /** The rules of every route's backend. The table `activity` lists the backends in use and counts their latencies. */
 export const backendRules = (layout: Layout, haproxy: HaproxyVersion) => [
   'http-request set-var(txn.rate) be_sess_rate',
+  ...queueLookupRules(layout),
   `http-request track-sc0 be_name table activity if { rand(1000),mul(txn.rate) lt ${1000 * TIMED_PER_SECOND} }`,
   AUTH_FAILURE_RULE,
   ...responseRules(haproxy),
@@ -34,10 +36,12 @@ export const backendRules = (layout: Layout, haproxy: HaproxyVersion) => [
   // the task's connection, and the task would read the next client's request as the rest of the body.
   'http-request set-header connection close if { fc_http_major eq 2 } { req.hdr_val(content-length) gt 0 }',
   `http-response add-header set-cookie "${COOKIE}=%s; Path=%[var(txn.cookie)]; HttpOnly; SameSite=Lax" if ${found('var(txn.cookie)')} !{ srv_name,strcmp(txn.task) eq 0 }`,
+  ...QUEUE_RESPONSE_RULES,
   ...MISS_RULES,
   'http-response allow unless { sc0_tracked }',
   'http-response set-var-fmt(txn.latency) %Tr',
   UPLOAD_LATENCY_RULE,
+  QUEUE_LATENCY_RULE,
   `http-response set-var(txn.bucket) var(txn.latency),map_int(${layout.buckets},0)`,
   'http-response track-sc1 be_name,concat(/,txn.bucket) table activity',
 ];

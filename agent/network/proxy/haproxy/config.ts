@@ -17,10 +17,11 @@ import { authFrontendRules } from './forward-auth-rules.ts';
 import type { Layout } from './layout.ts';
 import { missLogRules, UPLOADS_TABLE } from './miss-rules.ts';
 import { PROBE_BACKEND_RULES, probeFrontendRules } from './probe.ts';
+import { limitOptions, QUEUE_TIMEOUT } from './queue-rules.ts';
 import { DEFAULT_TIMEOUT_MS, noResponseRule } from './response-rules.ts';
 import { ERROR_PAGES, frontendRules, luaScript } from './rules.ts';
 import { MAX_FILES, shareRule } from './share-rules.ts';
-import { MAPS, type Tables } from './tables.ts';
+import { backendOf, MAPS, type Tables } from './tables.ts';
 import type { ProxyProcess } from './types.ts';
 import { type HaproxyVersion, isAtLeast } from './version.ts';
 
@@ -127,7 +128,7 @@ export function baseConfig(
       `stick-table type string len 16 size 256k expire ${ACTIVITY_EXPIRY_MS}ms store conn_cnt,http_fail_cnt`,
     ]),
     section('backend held', [
-      'stick-table type string len 16 size 64k expire 1m store conn_cnt,conn_cur',
+      'stick-table type string len 16 size 64k expire 1m store gpc0,conn_cnt,conn_cur',
     ]),
     // Within the rate's long period, the rate is the number of bytes that a request has sent.
     section('backend streams', [
@@ -149,6 +150,7 @@ export function baseConfig(
       'mode http',
       'balance leastconn',
       'timeout connect 500ms',
+      `timeout queue ${QUEUE_TIMEOUT}`,
       `timeout server ${DEFAULT_TIMEOUT_MS}ms`,
       'timeout tunnel 24h',
       // Closes the task's connection when the client leaves.
@@ -190,6 +192,7 @@ export function renderFiles(
       lines([['version', version], ['backends', `${backends}`], ...realms, ...defaults, ...logs]),
     )
     .set(layout.buckets, BUCKET_MAP)
+    .set(layout.policies, '')
     .set(layout.script, luaScript(layout))
     .set(
       layout.config,
@@ -200,15 +203,17 @@ export function renderFiles(
 }
 
 function backendSections(tables: Tables, count: number, haproxy: HaproxyVersion): string {
-  const servers = Map.groupBy(tables.of('servers'), ([key]) => key.slice(0, key.indexOf('/')));
+  const servers = Map.groupBy(tables.of('servers'), ([key]) => backendOf(key));
   return backendNames(count)
     .map((name) => {
+      const options =
+        SERVER_OPTIONS + limitOptions(Number(tables.of('queues').get(name)) || undefined);
       return section(`backend ${name}`, [
         noResponseRule(haproxy),
         'use-server %[var(txn.task)] if { var(txn.task) -m found }',
         ...(isCompressing(name) ? COMPRESSION_DIRECTIVES : []),
         ...(servers.get(name) ?? []).map(
-          ([key, target]) => `server ${key.slice(name.length + 1)} ${target} ${SERVER_OPTIONS}`,
+          ([key, target]) => `server ${key.slice(name.length + 1)} ${target} ${options}`,
         ),
       ]);
     })

@@ -17,6 +17,7 @@ import { CLOSE_GATE, GATE_KEY } from './gate-rules.ts';
 import { watchWorker } from './liveness.ts';
 import { Master } from './master.ts';
 import { Meter } from './meter.ts';
+import { QueueLoop, type QueueLoopOptions } from './queue-loop.ts';
 import { luaScript } from './rules.ts';
 import {
   applyChanges,
@@ -34,6 +35,7 @@ import type { Files, Haproxy, ProxyProcess } from './types.ts';
 import { requireSupported } from './version.ts';
 
 type Options = Omit<ProcessOptions, 'haproxy'> &
+  QueueLoopOptions &
   Readonly<{
     process: ProxyProcess;
     sockets: Sockets;
@@ -76,6 +78,7 @@ export class HaproxyController implements Haproxy {
   readonly #options: Options;
   readonly #master: Master;
   readonly #meter: Meter;
+  readonly #requestQueues: QueueLoop;
   readonly #run: Run;
   readonly #queue = new Limiter(1);
   readonly #closing = new AbortController();
@@ -118,6 +121,11 @@ export class HaproxyController implements Haproxy {
         throw error;
       });
     };
+    this.#requestQueues = new QueueLoop(options, {
+      run: this.#run,
+      inTurn: (work) => this.#queue.run(work),
+      isReady: () => this.#worker !== undefined && this.#reload === undefined,
+    });
   }
 
   get isBusy(): boolean {
@@ -141,12 +149,12 @@ export class HaproxyController implements Haproxy {
     return this.#queue.run(async () => {
       const worker = this.#worker;
       if (worker !== undefined) {
-        await this.#meter.read(this.#run);
-        // The worker's notification of a held request can be lost.
+        // The worker's notifications of new traffic and of held requests can be lost.
+        this.#requestQueues.notice(await this.#meter.read(this.#run));
         if (this.#meter.hasHeld) this.#options.onHeld();
         await deleteIdleServers(this.#run, worker);
       }
-      return this.#meter.takeSample();
+      return this.#meter.takeSample(this.#requestQueues.takeWindows());
     });
   }
 
@@ -175,6 +183,7 @@ export class HaproxyController implements Haproxy {
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.#requestQueues.close();
     await this.#queue.run(async () => {
       // A failure is logged, and the next shoald repeats the reload.
       await this.#finishReload().catch((error: unknown) => this.#report(error));
@@ -252,7 +261,10 @@ export class HaproxyController implements Haproxy {
     const changes = state.tables.takeChanges(worker.tables);
     if (changes.some(({ table }) => table !== 'users')) this.#invalidateFiles();
     const { layout } = this.#options;
-    await applyChanges(this.#run, layout, worker, changes);
+    await this.#requestQueues.prepare(state.tables, changes);
+    await applyChanges(this.#run, layout, worker, changes, (key) =>
+      this.#requestQueues.limitOf(state.tables, key),
+    );
     if (this.#isGateClosed) await this.#run([`del map ${layout.loaded} ${GATE_KEY}`]);
     this.#isGateClosed = false;
   }
@@ -366,6 +378,7 @@ export class HaproxyController implements Haproxy {
       // Once the worker has responded, the session is certain to belong to it.
       await session.run(['show version']);
       await this.#meter.read(session.run);
+      await this.#requestQueues.lift();
       this.#write(target, tables, backends, true);
     } catch (error) {
       session.close();
@@ -434,8 +447,13 @@ export class HaproxyController implements Haproxy {
     this.#worker = worker;
     this.#session = sockets.open(layout.workerSocket);
     this.#isGateClosed = worker.loaded.has(GATE_KEY);
+    this.#requestQueues.attach();
+    const onEvents = (lines: string) => {
+      this.#requestQueues.notice(lines.match(/b\d+/g) ?? []);
+      if (!/^(queue b\d+\n)+$/.test(lines)) onHeld();
+    };
     // The ring's earlier lines count too, because the worker can hold a request before it has read this command.
-    this.#unfollow = sockets.follow(layout.workerSocket, 'show events holds -w', onHeld, () => {
+    this.#unfollow = sockets.follow(layout.workerSocket, 'show events holds -w', onEvents, () => {
       // The end of a reload connects again. A worker with other rules can lack the ring, and is about to be replaced.
       if (this.#reload !== undefined || worker.loaded.get('version') !== this.#target?.version)
         return;

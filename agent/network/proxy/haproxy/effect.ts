@@ -43,7 +43,7 @@ export type RuleEffect = Readonly<{
   isHttpOnly?: true;
 }>;
 
-/** An option that selects the route, its backend, its servers, its certificate or its probe. Requests stay on the direct path. */
+/** An option that selects the route, its backend, its servers, its certificate, its probe or its queue. Requests stay on the direct path. */
 type SelectionEffect = Readonly<{
   kind: 'selection';
   /** The file that implements the option. */

@@ -29,6 +29,7 @@ export const EFFECTS: Readonly<Record<RouteOption, Effect>> = {
   protocol: { kind: 'selection', file: 'route-entries.ts', value: ({ protocol }) => protocol },
   certificate: { kind: 'selection', file: 'certificates.ts' },
   probe: { kind: 'selection', file: 'probe.ts' },
+  queue: { kind: 'selection', file: 'queue-rules.ts' },
   hsts: HSTS,
   redirect: REDIRECT,
   allow: ALLOW,

@@ -16,6 +16,8 @@ export function holdRules(): string[] {
     `http-request lua.hold if ${has('hold')} { sc2_conn_cur le ${MAX_HELD_PER_ROUTE} }`,
     ...uploadRules(hasNoTask),
     abandonedRule(hasNoTask),
+    // The backend counts a released request again.
+    `http-request sc-inc-gpc0(2) if ${has('hold')}`,
   ];
 }
 
@@ -30,7 +32,7 @@ core.register_action("hold", { "http-req" }, function(txn)
   local backend = txn:get_var("txn.backend")
   local deadline = txn.f:date(0, "ms") + math.min(tonumber(txn:get_var("txn.patience")), ${MAX_HOLD_MS})
   local size
-  core.Debug("held")
+  core.Debug("held " .. backend)
   while txn.c:nbsrv(backend) == 0 and txn.f:date(0, "ms") < deadline do
     if txn.req:input() ~= size then
       size = txn.req:input()

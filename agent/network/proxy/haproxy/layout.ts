@@ -23,6 +23,8 @@ export function layoutOf({
     buckets: `${directory}/buckets.map`,
     /** Describes the parts of the configuration that only a reload changes. */
     loaded: `${directory}/loaded.map`,
+    /** The policies of the request queues. The file is always empty, because only a running shoald maintains them. */
+    policies: `${directory}/policies.map`,
     certificateList: `${directory}/certificates.list`,
     /** Lists the default certificate, which only a reload can choose. */
     defaultList: `${directory}/default-certificate.list`,
@@ -32,6 +34,8 @@ export function layoutOf({
     workerSocket: `${socketDirectory}/worker`,
     authSocket: `${socketDirectory}/auth`,
     probeSocket: `${socketDirectory}/probe`,
+    /** No process listens on this socket. */
+    absentSocket: `${socketDirectory}/absent`,
     relaySocket: `${socketDirectory}/relay`,
   };
 }

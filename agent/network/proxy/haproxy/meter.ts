@@ -5,7 +5,15 @@ import type { HeldConnections } from '../../model/types.ts';
 import { ACTIVITY_EXPIRY_MS } from './config.ts';
 import type { BackendUse } from './desired-state.ts';
 import { TAKE_MISSES } from './miss-rules.ts';
-import { increase, matchEvents, NONE_TIMED, outcomesOf, type TimedResponses } from './outcomes.ts';
+import {
+  arrivalsOf,
+  increase,
+  matchEvents,
+  NONE_TIMED,
+  outcomesOf,
+  type TimedResponses,
+} from './outcomes.ts';
+import type { QueueWindow } from './queue-loop.ts';
 import {
   type BackendCounters,
   type Misses,
@@ -37,7 +45,9 @@ export class Meter {
   readonly #spare = new Map<string, Spare>();
   #unreported = new Map<string, RouteSample>();
   #held = new Map<string, { seen: number; total: number; atMs: number }>();
-  #heldRows = 0;
+  #heldRows = new Map<string, TableRow>();
+  /** The requests that wait for each backend, and those that its queue has rejected since the previous sample. */
+  #queued = new Map<string, Readonly<{ sample: RouteSample; waiting: number; rejected: number }>>();
   #sampledAtMs: number;
 
   constructor(
@@ -53,7 +63,7 @@ export class Meter {
 
   /** Whether the last reading found held requests, or `heldRequests` has totals that it must expire. */
   get hasHeld(): boolean {
-    return this.#heldRows > 0 || this.#held.size > 0;
+    return this.#heldRows.size > 0 || this.#held.size > 0;
   }
 
   /** Continues with a worker whose counters start at zero. */
@@ -61,32 +71,34 @@ export class Meter {
     this.#counters.clear();
     this.#activity.clear();
     this.#spare.clear();
+    this.#heldRows.clear();
     for (const held of this.#held.values()) held.seen = 0;
   }
 
   /** Continues with a worker that has been running, and ignores its earlier requests. */
   async adopt(run: Run): Promise<void> {
-    const [stats = '', activity = ''] = await run([
+    const [stats = '', activity = '', held = ''] = await run([
       ALL_BACKENDS,
       'show table activity',
+      'show table held',
       TAKE_MISSES,
     ]);
     this.#counters = parseStats(stats);
     this.#activity = parseStickTable(activity);
+    this.#heldRows = parseStickTable(held);
     for (const [backend, { current }] of this.#counters) {
       if (current > 0) this.#inProgress.set(backend, current);
     }
   }
 
-  /** Reads the counters. The next sample includes the result. */
-  async read(run: Run): Promise<void> {
+  /** Reads the counters. The next sample includes the result. Returns the backends with new or waiting requests. */
+  async read(run: Run): Promise<string[]> {
     const [activityOutput = '', heldOutput = ''] = await run([
       'show table activity',
       'show table held',
     ]);
     const activity = parseStickTable(activityOutput);
     const held = parseStickTable(heldOutput);
-    this.#heldRows = held.size;
     const active = new Set(
       [...activity.keys(), ...held.keys(), ...this.#inProgress.keys()].filter((key) =>
         /^b\d+$/.test(key),
@@ -103,11 +115,12 @@ export class Meter {
 
     const timed = this.#readLatencies(activity);
     const inProgress = new Map<string, number>();
+    const busy: string[] = [];
     for (const [backend, now] of parseStats(outputs.join('\n'))) {
       const before = this.#counters.get(backend);
       this.#counters.set(backend, now);
-      const waiting = this.#useOf(backend)?.isHolding ? (held.get(backend)?.current ?? 0) : 0;
-      const current = now.current + waiting;
+      const holding = this.#useOf(backend)?.isHolding ? (held.get(backend)?.current ?? 0) : 0;
+      const current = now.current + holding;
       if (current > 0) inProgress.set(backend, current);
       const { requests, errors, rejected } = this.#outcomesOf(
         backend,
@@ -117,9 +130,16 @@ export class Meter {
         misses.get(backend),
       );
       const concurrent = (current + (this.#inProgress.get(backend) ?? 0)) / 2;
-      const unanswered = increase(before?.begun, now.begun) - requests;
-      const sample = requests > 0 || concurrent > 0 ? this.#sampleOf(backend) : undefined;
+      const begun = increase(before?.begun, now.begun);
+      const unanswered = begun - requests;
+      const arrived = arrivalsOf(begun, this.#heldRows.get(backend), held.get(backend));
+      const sample = requests + concurrent + arrived > 0 ? this.#sampleOf(backend) : undefined;
       if (sample === undefined) continue;
+      const waiting = now.queued + holding;
+      const shed = (this.#queued.get(backend)?.rejected ?? 0) + increase(before?.shed, now.shed);
+      this.#queued.set(backend, { sample, waiting, rejected: shed });
+      if (arrived + waiting > 0) busy.push(backend);
+      sample.arrived = (sample.arrived ?? 0) + arrived;
       sample.requests += requests;
       sample.errors += errors;
       if (rejected > 0) sample.rejected = (sample.rejected ?? 0) + rejected;
@@ -132,6 +152,8 @@ export class Meter {
       if (unanswered > 0 && current > 0) sample.unanswered = (sample.unanswered ?? 0) + unanswered;
     }
     this.#inProgress = inProgress;
+    this.#heldRows = held;
+    return busy;
   }
 
   #outcomesOf(
@@ -189,7 +211,15 @@ export class Meter {
     return timed;
   }
 
-  takeSample(): ProxySample {
+  /** `queues` has the backends that had a limit since the previous sample. */
+  takeSample(queues: ReadonlyMap<string, QueueWindow>): ProxySample {
+    for (const [backend, { isSaturated, bound }] of queues) {
+      const counts = this.#queued.get(backend);
+      if (counts === undefined) continue;
+      const { sample, waiting, rejected } = counts;
+      sample.queue = { waiting: waiting + bound, rejected, isSaturated };
+    }
+    this.#queued = new Map();
     const nowMs = this.#clock.monotonicMs();
     const sample = {
       windowMs: Math.round(nowMs - this.#sampledAtMs),
@@ -231,6 +261,7 @@ export class Meter {
       serviceId,
       route,
       canary,
+      arrived: 0,
       requests: 0,
       errors: 0,
       concurrent: 0,

@@ -47,9 +47,17 @@ export function missLogRules(hasAccessLog: boolean): string[] {
   const age = 'date(0,ms),sub(txn.start),set-var(txn.age)';
   // Requests on the direct path have only the address of their connection. The mask is that of the rate limit.
   const client = 'concat(|,txn.client),concat(|,sess.client),word(2,|),ipmask(32,64)';
-  const values = ['backend', 'age', 'start', 'received', 'uploading', 'reply'].map(
-    (name) => `concat(|,txn.${name})`,
-  );
+  const values = [
+    'backend',
+    'age',
+    'start',
+    'received',
+    'uploading',
+    'reply',
+    'queue',
+    'sent',
+    'server',
+  ].map((name) => `concat(|,txn.${name})`);
   return [
     `log-format-sd %[${age},${client},${values.join(',')},lua.count-unanswered]`,
     // The logger's level discards every line. With `%B`, a line is formatted when the request has ended.
@@ -92,11 +100,19 @@ core.register_action("count-rejected", { "http-res" }, function(txn)
   count_miss(txn:get_var("txn.backend"), "rejected")
 end)
 core.register_converters("count-unanswered", function(values)
-  local client, backend, age, start, received, uploading, reply = values:match("^(.-)|(.-)|(.-)|(.-)|(.-)|(.-)|(.-)$")
+  local client, backend, age, start, received, uploading, reply, queue, sent, server =
+    values:match("^(.-)|(.-)|(.-)|(.-)|(.-)|(.-)|(.-)|(.-)|(.-)|(.-)$")
   -- HAProxy replies with status 400 to some clients that have left, and counts that as a response.
   if reply == "400" then count_miss(backend, "unserved") end
-  if uploading == "" and (reply == "" or reply == "400") then
-    count_abandoned(backend, client, start + age - (tonumber(received) or start))
+  local now, has_left = tonumber(start) + tonumber(age), reply == "" or reply == "400"
+  -- The queue accepts only the beginning of an upload, so a request that waits there need not be complete.
+  local was_waiting = queue ~= "" and sent == ""
+  local is_abandoned = has_left and (uploading == "" or was_waiting)
+  if is_abandoned then count_abandoned(backend, client, now - (tonumber(received) or start)) end
+  if is_abandoned and was_waiting then
+    record_left(backend)
+  elseif sent ~= "" and (is_abandoned or reply == "504") then
+    record_event(backend, "abandoned " .. server .. " " .. now - math.max(tonumber(sent), tonumber(received) or 0))
   end
   return ""
 end)

@@ -1,7 +1,7 @@
 // Derives requests and errors from HAProxy's counters, none of which has all failures of a task.
 
 import { TIMED_PER_SECOND } from './backend-rules.ts';
-import type { BackendCounters } from './runtime-api.ts';
+import type { BackendCounters, TableRow } from './runtime-api.ts';
 import { type HaproxyVersion, isAtLeast } from './version.ts';
 
 /** The responses whose latency was recorded, and those of them whose body did not arrive completely. */
@@ -57,6 +57,18 @@ export function matchEvents(
 ): { matched: number; spare: number } {
   const matched = Math.min(responses, earlier + events);
   return { matched, spare: Math.min(events, earlier + events - matched) };
+}
+
+/** Returns the new requests of a backend that has `begun` some. A held request counts when it arrives, and not at its release. */
+export function arrivalsOf(
+  begun: number,
+  heldBefore: TableRow | undefined,
+  held: TableRow | undefined,
+): number {
+  if (held === undefined) return begun;
+  const before = heldBefore && heldBefore.total <= held.total ? heldBefore : undefined;
+  const added = increase(before?.total, held.total) - increase(before?.released, held.released);
+  return Math.max(0, begun + added);
 }
 
 /** Returns the growth of a counter that can restart at zero. */

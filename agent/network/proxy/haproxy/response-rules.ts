@@ -1,6 +1,7 @@
 // The rules that run while a request waits for its response: replays, the replies to failures, and quiet streams.
 
 import { TRACK_UPLOAD_RULE, uploadRules } from './miss-rules.ts';
+import { HAS_QUEUE, QUEUE_REQUEST_RULES, SENT_RULE } from './queue-rules.ts';
 import { FIELDS, field, found } from './rule-syntax.ts';
 import { type HaproxyVersion, isAtLeast } from './version.ts';
 
@@ -28,10 +29,12 @@ const hasEarlyErrors = (haproxy: HaproxyVersion) => isAtLeast(haproxy, '3.2');
 export function responseRules(haproxy: HaproxyVersion): string[] {
   return [
     'http-request set-var(txn.start) date(0,ms)',
+    SENT_RULE,
     ...replayRules(),
     ...earlyErrorRules(haproxy),
-    // A GET on the direct path needs no further request rule.
-    `http-request allow if { method GET } !${found('var(txn.route)')} !${found('req.hdr(content-length)')}${canExtendTimeouts(haproxy) ? '' : ` !${ACCEPTS_EVENTS}`}`,
+    // A GET on the direct path needs no further request rule, unless its route has a queue.
+    `http-request allow if { method GET } !${HAS_QUEUE} !${found('var(txn.route)')} !${found('req.hdr(content-length)')}${canExtendTimeouts(haproxy) ? '' : ` !${ACCEPTS_EVENTS}`}`,
+    ...QUEUE_REQUEST_RULES,
     // `no-response` does not run after an interim response of the task, so the proxy sends 100 Continue itself.
     // The first request of an HTTP/1.1 connection does not need that action, because it gets a new connection to the task.
     `http-request wait-for-body time 5m at-least 1 if ${found('req.hdr(expect)')} !{ http_first_req } { req.hdr_names -m sub content-length transfer-encoding }`,
@@ -124,9 +127,10 @@ core.register_action("no-response", { "tcp-res" }, function(txn)
   local has_client_left = not txn.req:may_recv() and txn.req:input() + txn.req:output() == 0
   if has_client_left then complete_upload(txn) end
   if has_client_left or txn.f:status() then return act.CONTINUE end
-  local elapsed = txn.f:date(0, "ms") - txn:get_var("txn.start")
-  if elapsed + ${CLOCK_SLACK_MS} >= timeout_of(txn) then return fail(txn, 504, "${GATEWAY_TIMEOUT}") end
-  fail(txn, 502, "${BAD_GATEWAY}")
+  local elapsed = txn.f:date(0, "ms") - (txn:get_var("txn.sent") or txn:get_var("txn.start"))
+  if elapsed + ${CLOCK_SLACK_MS} < timeout_of(txn) then return fail(txn, 502, "${BAD_GATEWAY}") end
+  complete_upload(txn)
+  fail(txn, 504, "${GATEWAY_TIMEOUT}")
 end)
 core.register_action("end-if-abandoned", { "http-req" }, function(txn)
   if txn.req:may_recv() or txn.req:input() >= ${SMALL_REQUEST_BYTES} then return end
@@ -134,6 +138,7 @@ core.register_action("end-if-abandoned", { "http-req" }, function(txn)
   if received and not txn:get_var("txn.uploading") then
     local client = txn.c:ipmask(txn:get_var("txn.client"), 32, 64)
     count_abandoned(txn:get_var("txn.backend"), client, txn.f:date(0, "ms") - received)
+    record_left(txn:get_var("txn.backend"))
   end
   txn:done({ status = ${CLIENT_LEFT} })
 end)

@@ -8,6 +8,7 @@ import { BY_PATH } from './client-rules.ts';
 import type { Digest, EncodeContext, RuleEffect } from './effect.ts';
 import { EFFECTS } from './effects.ts';
 import { authTargetEntries } from './forward-auth-rules.ts';
+import { NO_LIMIT } from './queue-rules.ts';
 import { FIELDS, type Field, type Flag, flagList } from './rule-syntax.ts';
 import type { Entry } from './tables.ts';
 import { SHARE_SCALE } from './task-rules.ts';
@@ -45,18 +46,19 @@ export type RoutePlan = Readonly<{
 
 export function planRoute(
   serviceId: string,
-  { routes: { serviceName, routes, canary, hold, previousTargets }, backends }: ProxiedService,
+  service: ProxiedService,
   route: HttpRoute,
   acquire: (owner: string) => string,
   digest: Digest,
 ): RoutePlan {
+  const { serviceName, routes, canary, hold, previousTargets, queuesByDefault } = service.routes;
   const canaryIds = new Set(canary?.taskIds);
   const previous = new Map(
     previousTargets
       .filter((each) => each.route === route.name)
       .flatMap((each) => each.taskIds.map((taskId) => [taskId, each] as const)),
   );
-  const tasks = route.redirectTo ? [] : [...backends];
+  const tasks = route.redirectTo ? [] : [...service.backends];
   const servers = tasks.flatMap(([taskId, address]) => {
     const target = targetOf(address, previous.get(taskId) ?? route);
     if (target === undefined) return [];
@@ -71,6 +73,10 @@ export function planRoute(
   const entries = owners.map((each): Entry => ['owners', acquire(each), each]);
   const backend = acquire(owner);
   const canaryBackend = isSplit ? acquire(`${owner}/canary`) : '';
+  const limit = baseLimitOf(route, queuesByDefault);
+  if (limit !== undefined) {
+    for (const each of owners) entries.push(['queues', acquire(each), `${limit}`]);
+  }
   const taskIds = new Map<string, string>();
   for (const { taskId, name, target, isCanary } of servers) {
     const key = `${isSplit && isCanary ? canaryBackend : backend}/${name}`;
@@ -122,6 +128,12 @@ export function planRoute(
     entries: [...entries, ...options.entries.filter(([table]) => table !== 'users')],
     users: options.entries.find(([table]) => table === 'users'),
   };
+}
+
+/** Returns the limit per task that applies without a policy, or undefined if the route has no queue. */
+function baseLimitOf({ queue, redirectTo }: HttpRoute, isDefault = false): number | undefined {
+  if (redirectTo || queue === 'false' || (queue === '' && !isDefault)) return undefined;
+  return Number(queue) || NO_LIMIT;
 }
 
 type Fields = { [F in Field]?: string | number | undefined };

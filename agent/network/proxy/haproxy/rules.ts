@@ -7,6 +7,7 @@ import { GATE_RULE, gateScript } from './gate-rules.ts';
 import { holdRules, holdScript } from './hold-rules.ts';
 import type { Layout } from './layout.ts';
 import { MISS_SCRIPT } from './miss-rules.ts';
+import { queueScript } from './queue-rules.ts';
 import { BAD_GATEWAY, GATEWAY_TIMEOUT, RESPONSE_SCRIPT } from './response-rules.ts';
 import { routingRules } from './routing-rules.ts';
 import { FORWARDED_CLIENT_RULE, flagList, found, reply } from './rule-syntax.ts';
@@ -58,4 +59,9 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
 
 /** Returns the Lua file with the actions that the rules call. */
 export const luaScript = (layout: Layout) =>
-  gateScript(layout) + holdScript(layout) + MISS_SCRIPT + RESPONSE_SCRIPT + optionScripts(layout);
+  gateScript(layout) +
+  holdScript(layout) +
+  queueScript(layout) +
+  MISS_SCRIPT +
+  RESPONSE_SCRIPT +
+  optionScripts(layout);

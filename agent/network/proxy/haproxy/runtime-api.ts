@@ -3,7 +3,8 @@
 import { ShoalError } from '../../../../shared/errors.ts';
 import { SERVER_OPTIONS } from './backend-rules.ts';
 import type { Layout } from './layout.ts';
-import { type Change, MAPS, Tables } from './tables.ts';
+import { limitOptions, NO_LIMIT } from './queue-rules.ts';
+import { backendOf, type Change, MAPS, Tables } from './tables.ts';
 
 /** Connects to HAProxy's sockets. */
 export interface Sockets {
@@ -16,7 +17,12 @@ export interface Sockets {
   /** Reports whether a process listens on the socket. */
   accepts(path: string): Promise<boolean>;
   /** Runs a command whose output does not end. Returns a function that disconnects without calling `onClose`. */
-  follow(path: string, command: string, onOutput: () => void, onClose: () => void): () => void;
+  follow(
+    path: string,
+    command: string,
+    onOutput: (text: string) => void,
+    onClose: () => void,
+  ): () => void;
 }
 
 export type Run = (commands: readonly string[]) => Promise<string[]>;
@@ -56,11 +62,12 @@ export async function readWorker(
     for (const [key, value] of parseMap(maps[index] ?? '')) tables.of(name).set(key, value);
   }
   const disabled = new Set<string>();
-  for (const [, backend = '', , name, , , adminState] of rowsOf(servers)) {
+  for (const [, backend = '', , name, , , adminState, weight] of rowsOf(servers)) {
     if (!/^b\d+$/.test(backend)) continue;
     const key = `${backend}/${name}`;
     // A server's name is a hash of its address, so the address need not be compared.
-    if (adminState === '0') tables.of('servers').set(key, desired?.of('servers').get(key) ?? '');
+    if (adminState === '0' && weight !== '0')
+      tables.of('servers').set(key, desired?.of('servers').get(key) ?? '');
     else disabled.add(key);
   }
   const paths = rowsOf(certificates).map(([path = '']) => path);
@@ -73,12 +80,16 @@ export async function readWorker(
   };
 }
 
-/** Applies changes in an order in which every request finds a consistent route and a server. */
+/**
+ * Applies changes in an order in which every request finds a consistent route and a server. `limitOf` returns the limit
+ * of a new server whose backend has a queue.
+ */
 export async function applyChanges(
   run: Run,
   layout: Layout,
   worker: WorkerState,
   changes: readonly Change[],
+  limitOf: (key: string) => number | undefined,
 ): Promise<void> {
   const byTable = Map.groupBy(changes, ({ table }) => table);
   const servers = byTable.get('servers') ?? [];
@@ -96,20 +107,57 @@ export async function applyChanges(
     deletions.unshift(deleted);
   }
   await expectSuccess(run, [
-    ...added.flatMap(({ key, to }) => [
-      ...(worker.disabled.delete(key) ? [] : [`add server ${key} ${to} ${SERVER_OPTIONS}`]),
-      `enable server ${key}`,
-    ]),
+    ...added.flatMap(({ key, to = '' }) => enableCommands(worker, key, to, limitOf(key))),
     ...writes,
     ...deletions.flat(),
   ]);
   // The second round trip lets requests that have just chosen a backend also choose a server.
-  await expectSuccess(
-    run,
-    removed.map(({ key }) => `disable server ${key}`),
-  );
-  for (const { key } of removed) worker.disabled.add(key);
+  // HAProxy 2.6 keeps the queue of a backend without servers, even for the backend's next route. A server that refuses
+  // connections takes those requests, which then get status 503.
+  const sinks = emptiedQueues(worker, added, removed).map((backend) => `${backend}/sink`);
+  const disabled = new Set([...removed.map(({ key }) => key), ...sinks]);
+  await expectSuccess(run, [
+    ...sinks.flatMap((key) => enableCommands(worker, key, `unix@${layout.absentSocket}`, NO_LIMIT)),
+    ...Array.from(disabled, (key) => `disable server ${key}`),
+  ]);
+  for (const key of disabled) worker.disabled.add(key);
   for (const change of changes) worker.tables.record(change);
+}
+
+function enableCommands(
+  { disabled, tables }: WorkerState,
+  key: string,
+  target: string,
+  limit: number | undefined,
+): string[] {
+  const exists = disabled.delete(key) || tables.of('servers').has(key);
+  const add = `add server ${key} ${target} ${SERVER_OPTIONS}`;
+  if (!exists && limit === undefined) return [add, `enable server ${key}`];
+  const setLimit = `set maxconn server ${key} ${limit ?? NO_LIMIT}`;
+  // The waiting requests that `enable server` takes do not count towards the limit. With the weight 0, it takes none.
+  return [
+    ...(exists ? [`set weight ${key} 0`, setLimit] : [`${add}${limitOptions(limit)} weight 0`]),
+    `enable server ${key}`,
+    `set weight ${key} 1`,
+    setLimit,
+  ];
+}
+
+/** Returns the backends that have a queue and lose their last server. */
+function emptiedQueues(
+  { tables }: WorkerState,
+  added: readonly Change[],
+  removed: readonly Change[],
+): string[] {
+  const keys = new Set(removed.map(({ key }) => key));
+  const backends = new Set(
+    [...keys].map(backendOf).filter((each) => tables.of('queues').has(each)),
+  );
+  if (backends.size === 0) return [];
+  for (const key of [...tables.of('servers').keys(), ...added.map((change) => change.key)]) {
+    if (!keys.has(key)) backends.delete(backendOf(key));
+  }
+  return [...backends];
 }
 
 /** Deletes the disabled servers that have no connections. */
@@ -121,7 +169,7 @@ export async function deleteIdleServers(run: Run, { disabled }: WorkerState): Pr
   }
 }
 
-async function expectSuccess(run: Run, commands: readonly string[]): Promise<void> {
+export async function expectSuccess(run: Run, commands: readonly string[]): Promise<void> {
   const outputs = await run(commands);
   const index = outputs.findIndex((output) => !/^(New server registered\.)?$/.test(output));
   if (index >= 0) {
@@ -129,22 +177,33 @@ async function expectSuccess(run: Run, commands: readonly string[]): Promise<voi
   }
 }
 
-function parseMap(output: string): Map<string, string> {
+export function parseMap(output: string): Map<string, string> {
   const rows = rowsOf(output).filter(([id]) => id?.startsWith('0x'));
   return new Map(rows.map(([, key = '', value = '']) => [key, value]));
 }
 
-export type TableRow = Readonly<{ total: number; current: number; failures: number }>;
+/** Only the table `held` counts `released`. */
+export type TableRow = Readonly<{
+  total: number;
+  current: number;
+  failures: number;
+  released: number;
+}>;
 
 /** Parses the output of `show table`. */
 export function parseStickTable(output: string): Map<string, TableRow> {
   const rows = output.matchAll(
-    / key=(\S+) .*? conn_cnt=(\d+)(?: conn_cur=(\d+))?(?: http_fail_cnt=(\d+))?/g,
+    / key=(\S+) .*?(?: gpc0=(\d+))? conn_cnt=(\d+)(?: conn_cur=(\d+))?(?: http_fail_cnt=(\d+))?/g,
   );
   return new Map(
-    Array.from(rows, ([, key = '', total, current = 0, failures = 0]) => [
+    Array.from(rows, ([, key = '', released = 0, total, current = 0, failures = 0]) => [
       key,
-      { total: Number(total), current: Number(current), failures: Number(failures) },
+      {
+        total: Number(total),
+        current: Number(current),
+        failures: Number(failures),
+        released: Number(released),
+      },
     ]),
   );
 }
@@ -152,6 +211,9 @@ export function parseStickTable(output: string): Map<string, TableRow> {
 export type BackendCounters = Readonly<{
   current: number;
   begun: number;
+  /** Requests that wait for any server, and those that the queue has rejected. */
+  queued: number;
+  shed: number;
   /** Finished requests with a status, and those with a 3xx, 4xx or 5xx status. */
   responses: number;
   redirects: number;
@@ -182,6 +244,8 @@ export function parseStats(output: string): Map<string, BackendCounters> {
       responseErrors: Number(columns[14]),
       current: Number(columns[4]),
       begun: Number(columns[7]),
+      queued: Number(columns[2]),
+      shed: Number(columns[10]),
     });
   }
   return counters;
@@ -197,7 +261,7 @@ export async function readServerCounters(
   run: Run,
   keys: readonly string[],
 ): Promise<Map<string, ServerCounters>> {
-  const backends = new Set(keys.map((key) => key.slice(0, key.indexOf('/'))));
+  const backends = new Set(keys.map(backendOf));
   const outputs = await run(Array.from(backends, (backend) => `show stat ${backend} 4 -1`));
   const counters = new Map<string, ServerCounters>();
   for (const line of outputs.flatMap((output) => output.split('\n'))) {

@@ -10,6 +10,7 @@ export const MAPS = [
   'certificates',
   'http2',
   'owners',
+  'queues',
   'allowed',
   'texts',
   'origins',
@@ -36,6 +37,9 @@ export type Change = Readonly<{
   from: string | undefined;
   to: string | undefined;
 }>;
+
+/** Returns the backend in a key of the table `servers`. */
+export const backendOf = (key: string) => key.slice(0, key.indexOf('/'));
 
 /** The state of the proxy, as tables of strings. */
 export class Tables {

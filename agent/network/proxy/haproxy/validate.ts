@@ -55,6 +55,8 @@ export function isUsableRoute(serviceId: string, route: HttpRoute): boolean {
     TOKEN.test(route.protocol) &&
     isBetween(route.timeoutMs, 1, MAX_TIMEOUT_MS) &&
     isBetween(route.maxBodyBytes, 0, Number.MAX_SAFE_INTEGER) &&
+    (route.queue === '' ||
+      sameValue(ROUTE_OPTIONS.queue.parse(route.queue), { queue: route.queue })) &&
     hasUsableHeaders(route) &&
     hasUsableTarget(route) &&
     (route.rateLimit === undefined || isRateLimit(route.rateLimit))

@@ -38,6 +38,7 @@ const OPTIONS: Readonly<Record<RouteOption, RouteRule>> = {
   'forward-auth': authTarget,
   'forward-auth-headers': own,
   probe: own,
+  queue: own,
 };
 
 export function isRouteLabel(label: string): boolean {

@@ -45,7 +45,11 @@ export interface ServiceRoutes {
   /** Set during an update that replaces tasks and also changes the port or protocol of a route. */
   previousTargets: PreviousTarget[];
   /** The tasks that receive no requests although their endpoint is ready, because they listen on no route's port. */
-  notListening?: TaskIds | undefined;
+  notListening?:
+    | TaskIds
+    | undefined;
+  /** If true, the routes without the option `queue` have a queue with a learned limit. Absent before 0.7.0. */
+  queuesByDefault?: boolean | undefined;
 }
 
 /** The port and protocol with which outdated tasks serve a route. */
@@ -119,6 +123,11 @@ export interface HttpRoute {
   forwardAuthHeaders: string[];
   /** The path that the proxy requests from a task to check the route, or "false". If empty, it is the route's own path. */
   probe: string;
+  /**
+   * "true" for a request queue with a learned limit, a number for a fixed limit per task and proxy, or "false" for no
+   * queue. If empty, `ServiceRoutes.queues_by_default` decides.
+   */
+  queue: string;
 }
 
 export interface HeaderChange {
@@ -522,6 +531,7 @@ function createBaseServiceRoutes(): ServiceRoutes {
     canary: undefined,
     previousTargets: [],
     notListening: undefined,
+    queuesByDefault: undefined,
   };
 }
 
@@ -547,6 +557,9 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
     }
     if (message.notListening !== undefined) {
       TaskIds.encode(message.notListening, writer.uint32(162).fork()).join();
+    }
+    if (message.queuesByDefault !== undefined) {
+      writer.uint32(168).bool(message.queuesByDefault);
     }
     return writer;
   },
@@ -620,6 +633,14 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
             message.notListening = TaskIds.decode(reader, reader.uint32());
             continue;
           }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.queuesByDefault = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -648,6 +669,7 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
     message.notListening = (object.notListening !== undefined && object.notListening !== null)
       ? TaskIds.fromPartial(object.notListening)
       : undefined;
+    message.queuesByDefault = object.queuesByDefault ?? undefined;
     return message;
   },
 };
@@ -773,6 +795,7 @@ function createBaseHttpRoute(): HttpRoute {
     forwardAuth: undefined,
     forwardAuthHeaders: [],
     probe: "",
+    queue: "",
   };
 }
 
@@ -861,6 +884,9 @@ export const HttpRoute: MessageFns<HttpRoute> = {
     }
     if (message.probe !== "") {
       writer.uint32(338).string(message.probe);
+    }
+    if (message.queue !== "") {
+      writer.uint32(346).string(message.queue);
     }
     return writer;
   },
@@ -1102,6 +1128,14 @@ export const HttpRoute: MessageFns<HttpRoute> = {
             message.probe = reader.string();
             continue;
           }
+          case 43: {
+            if (tag !== 346) {
+              break;
+            }
+
+            message.queue = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1155,6 +1189,7 @@ export const HttpRoute: MessageFns<HttpRoute> = {
       : undefined;
     message.forwardAuthHeaders = object.forwardAuthHeaders?.map((e) => e) || [];
     message.probe = object.probe ?? "";
+    message.queue = object.queue ?? "";
     return message;
   },
 };

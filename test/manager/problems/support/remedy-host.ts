@@ -73,7 +73,7 @@ export async function remedyHost() {
     ...deps,
     clock,
     decide,
-    traffic: { recent: (_id, windowMs) => ({ ...BUSY, windowMs }) },
+    traffic: { recent: (_id, windowMs) => ({ ...BUSY, windowMs }), queue: () => undefined },
     openOutside: () => new Outside(),
   });
   host.autoscaling = async (request) => autoscaler.describe(request);

@@ -5,8 +5,10 @@ import { dirname } from 'node:path';
 import type { Clock } from '../../../../../shared/clock.ts';
 import type { Log } from '../../../../../shared/log.ts';
 import { readTextOrEmpty } from '../../../../host/process/io/processes.ts';
+import { RequestQueue } from '../../queue/request-queue.ts';
 import { HaproxyController } from '../controller.ts';
 import { layoutOf } from '../layout.ts';
+import type { QueueRule } from '../queue-loop.ts';
 import { MAX_FILES } from '../share-rules.ts';
 import type { Files, Haproxy, ProxyProcess } from '../types.ts';
 import { unixSockets } from './sockets.ts';
@@ -17,6 +19,10 @@ type Options = Readonly<{
   process: ProxyProcess;
   /** Called when the proxy starts to hold a request. */
   onHeld: () => void;
+  /** Called when requests start to wait in a queue. */
+  onWaiting: () => void;
+  /** Replaces the rule of the request queues. */
+  createQueue?: ((fixedLimit: number | undefined) => QueueRule) | undefined;
   /** Called when the reason changes for which the proxy cannot apply some changes. */
   onProblem: (problem: string | undefined) => void;
   /** Overrides the limit on file descriptors, which the proxy inherits from this process. */
@@ -33,6 +39,7 @@ export function openHaproxy(options: Options): Haproxy {
     listeners: options.process.listeners,
     threads: Math.min(availableParallelism(), MAX_THREADS),
     maxFiles: options.maxFiles ?? Math.min(fileLimit(), MAX_FILES),
+    createQueue: options.createQueue ?? ((fixedLimit) => new RequestQueue(fixedLimit)),
     sockets: unixSockets,
     files,
     digest: (text) => hash('sha256', text).slice(0, 24),

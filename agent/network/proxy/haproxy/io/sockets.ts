@@ -66,7 +66,7 @@ export const unixSockets: Sockets = {
     }),
 
   follow(path, command, onOutput, onClose) {
-    const socket = connect(path);
+    const socket = connect(path).setEncoding('latin1');
     socket.on('data', onOutput).on('close', onClose);
     socket.on('error', () => socket.destroy());
     socket.write(`${command}\n`);

@@ -49,7 +49,13 @@ function model() {
       return commands.map(() => '');
     };
     state.update(update);
-    await applyChanges(run, layout, worker, state.tables.takeChanges(worker.tables));
+    await applyChanges(
+      run,
+      layout,
+      worker,
+      state.tables.takeChanges(worker.tables),
+      () => undefined,
+    );
     return sent;
   };
   return { state, worker, apply };
@@ -66,7 +72,14 @@ test('a change among 1,000 routes needs only its own commands', async (t) => {
   const verbs = async (tasks: number[]) =>
     (await apply(updateOf({ s7: service(7, tasks) }))).map((each) => each.split(' b7/')[0]);
   t.deepEqual(await verbs([2]), ['add server', 'enable server', 'disable server']);
-  t.deepEqual(await verbs([1, 2]), ['enable server']);
+  // The server still exists, and can have the limit of an earlier queue.
+  t.deepEqual(await verbs([1, 2]), [
+    'set weight',
+    'set maxconn server',
+    'enable server',
+    'set weight',
+    'set maxconn server',
+  ]);
 });
 
 test('an update does not give a removed route’s backend to another route', async (t) => {

@@ -5,6 +5,8 @@ const VERSION = { text: '3.0.11', major: 3, minor: 0 };
 const ZERO = {
   current: 0,
   begun: 0,
+  queued: 0,
+  shed: 0,
   responses: 0,
   redirects: 0,
   clientErrors: 0,

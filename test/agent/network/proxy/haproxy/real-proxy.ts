@@ -9,6 +9,7 @@ import { text } from 'node:stream/consumers';
 import { descendants, killProcess } from '../../../../../agent/host/process/io/processes.ts';
 import { openHaproxy } from '../../../../../agent/network/proxy/haproxy/io/open-haproxy.ts';
 import { unixSockets } from '../../../../../agent/network/proxy/haproxy/io/sockets.ts';
+import type { QueueRule } from '../../../../../agent/network/proxy/haproxy/queue-loop.ts';
 import { parseProcesses } from '../../../../../agent/network/proxy/haproxy/runtime-api.ts';
 import type { Haproxy, ProxyProcess } from '../../../../../agent/network/proxy/haproxy/types.ts';
 import { InstalledHaproxy } from '../../../../../agent/network/proxy/io/installed-haproxy.ts';
@@ -39,6 +40,9 @@ export class RealProxy implements ProxyProcess {
   readonly #installed = new InstalledHaproxy();
   readonly warnings: string[] = [];
   heldSignals = 0;
+  waitingSignals = 0;
+  /** Replaces the rule of the request queues. It takes effect with `reopen`. */
+  createQueue: (() => QueueRule) | undefined;
   problem: string | undefined;
   /** Takes effect with `reopen`. */
   maxFiles: number | undefined;
@@ -157,6 +161,8 @@ export class RealProxy implements ProxyProcess {
     return openHaproxy({
       process: this,
       onHeld: () => this.heldSignals++,
+      onWaiting: () => this.waitingSignals++,
+      createQueue: this.createQueue,
       onProblem: (problem) => {
         this.problem = problem;
       },
