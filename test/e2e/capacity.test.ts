@@ -59,7 +59,7 @@ test.before(async () => {
   const h1 = cluster.host(1);
   await cluster.ok(h1, 'swarm update --dispatcher-heartbeat 5s');
   await run('bash', [here('support/database-image.sh'), ROOTFS]);
-  await run('cc', ['-O2', '-static', '-o', `${directory}/server`, here('../bench/burst/server.c')]);
+  await run('cc', ['-O2', '-static', '-o', `${directory}/server`, here('support/slow-server.c')]);
   await writeFile(`${directory}/Dockerfile`, 'FROM postgres:15\nCOPY server /\n');
   await writeFile(`${directory}/compose.yaml`, FILE);
   await cluster.ok(h1, 'import -c', 'ENV PATH=/bin', ROOTFS, 'postgres:15');

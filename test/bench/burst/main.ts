@@ -1,91 +1,37 @@
-// Sends bursts of impatient visitors to the Compose file of the project's README. See README.md in this directory.
-import { execFile } from 'node:child_process';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { networkInterfaces, tmpdir } from 'node:os';
+/** Measures what impatient visitors of an autoscaled service experience in bursts and overloads. See README.md. Requires root. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { availableParallelism, networkInterfaces, tmpdir } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs, promisify } from 'node:util';
-import { BOUNDS, until } from '../../e2e/support/cluster.ts';
-import { COMPOSE } from '../../support/readme.ts';
-import { LAUNCHER, systemsOf } from '../compare/systems.ts';
-import { type Reading, type Run, summaryOf, timelineOf } from './report.ts';
-import { SCENARIOS, type Scenario, START_MS, STEADY_S, WORK_MS } from './scenarios.ts';
-import { type Site, sendVisitors } from './visitors.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { TestCluster } from '../../e2e/support/cluster.ts';
+import { loadDuring, settle } from '../compare/machine.ts';
+import { APPS, type AppName } from './apps.ts';
+import { type Options, readArguments } from './arguments.ts';
+import { type Calibration, calibrate } from './capacity.ts';
+import { Containers, loadImage, run } from './containers.ts';
+import { figuresOf, pagesIn, percentile, type Reading, type Run } from './figures.ts';
+import { neededTasks } from './need.ts';
+import type { Deployment, Platform, Testbed } from './platform.ts';
+import { lineOf, type Result, tableOf, timelineOf } from './report.ts';
+import { rateOf, type Scenario } from './scenarios.ts';
+import { type Job, schedule } from './schedule.ts';
+import { MAX_REPLICAS, TARGET_MS } from './shoal.ts';
+import { holdStreams } from './streams.ts';
+import { arrivalsOf, sendVisitors } from './visitors.ts';
 
-const run = promisify(execFile);
-
-const IMAGE = 'burst-server:1';
 const CLIENTS = 16;
-/** Minimum time between the starts of two bursts, so that their first tasks do not compete for the CPU. */
-const STAGGER_MS = 15_000;
+/** Cores that the cluster's own daemons use. */
+const CLUSTER_CORES = 0.15;
 
-const { values } = parseArgs({
-  options: {
-    release: { type: 'string' },
-    only: { type: 'string' },
-    parallel: { type: 'string', default: '1' },
-    seconds: { type: 'string' },
-    replicas: { type: 'string' },
-    hosts: { type: 'string', default: '3' },
-    timeline: { type: 'boolean', default: false },
-  },
-});
+const results: Result[] = [];
+/** Each app is measured once, so that all platforms receive the same requests. */
+const calibrations = new Map<AppName, Calibration>();
+let isInterrupted = false;
 
-function wholeNumber(flag: string, text: string, min: number): number {
-  if (/^\d+$/.test(text) && Number(text) >= min) return Number(text);
-  throw new Error(`--${flag} must be a whole number of at least ${min}, not "${text}"`);
-}
-
-function scenarioNamed(name: string): Scenario {
-  const names = SCENARIOS.map((one) => one.name).join(', ');
-  const scenario = SCENARIOS.find((one) => one.name === name);
-  if (scenario === undefined) throw new Error(`unknown scenario "${name}": choose from ${names}`);
-  return scenario;
-}
-
-const parallel = wholeNumber('parallel', values.parallel, 1);
-const hosts = wholeNumber('hosts', values.hosts, 1);
-const fixed = values.replicas && wholeNumber('replicas', values.replicas, 1);
-const duration = values.seconds && { seconds: wholeNumber('seconds', values.seconds, 25) };
-const scenarios = [...new Set(values.only?.split(',').map(scenarioNamed) ?? SCENARIOS)].map(
-  (scenario) => ({ ...scenario, ...duration }),
-);
-const targetMs = Number(/latency: (\d+)ms/.exec(COMPOSE)?.[1]);
-if (Number.isNaN(targetMs)) throw new Error("the README's file has no latency target");
-const system = systemsOf(values.release === undefined ? [] : [values.release]).at(-1);
-if (system === undefined || system.kind === 'swarm') throw new Error('--release needs a commit');
-const { cluster, checkout } = system;
-const directory = await mkdtemp(`${tmpdir()}/shoal-burst-`);
-
-/** Returns the README's file with the benchmark's server, and with a host name that is served over HTTP. */
-function composeFile({ name, steadyRate, backlog }: Scenario): string {
-  const command = ['/server', WORK_MS, START_MS, backlog ?? []].flat().map(String);
-  const server = [
-    `image: ${IMAGE}`,
-    `command: ${JSON.stringify(command)}`,
-    // Otherwise, the service would reach zero only after its cooldown.
-    ...(steadyRate === 0 && !fixed ? ['deploy: {replicas: 0}'] : []),
-  ];
-  const file = COMPOSE.replace('build: .', server.join('\n    ')).replace(
-    'host: shop.example.com',
-    `host: ${name}.test, redirect: false`,
-  );
-  if (file.includes(IMAGE) && file.includes(`${name}.test`))
-    return fixed ? file.replace(/min: \d+, max: \d+/, `min: ${fixed}, max: ${fixed}`) : file;
-  throw new Error("the README's file has changed: update composeFile()");
-}
-
-async function loadServerImage(): Promise<void> {
-  const source = `${import.meta.dirname}/server.c`;
-  await run('cc', ['-O2', '-static', '-s', '-o', `${directory}/server`, source]);
-  await run('tar', ['-C', directory, '-cf', `${directory}/files.tar`, 'server']);
-  await cluster.ok(cluster.host(1), 'import', `${directory}/files.tar`, IMAGE);
-  await cluster.ok(cluster.host(1), 'save -o', `${directory}/image.tar`, IMAGE);
-  for (const host of cluster.hosts.slice(1))
-    await cluster.ok(host, 'load -q -i', `${directory}/image.tar`);
-}
+const sleepUntil = (atMs: number) => sleep(Math.max(0, atMs - performance.now()));
 
 /** Adds addresses to the machine's link to the cluster, and returns them. The link is deleted with the cluster. */
-async function addClientAddresses(): Promise<string[]> {
+async function addClientAddresses(cluster: TestCluster): Promise<string[]> {
   const prefix = cluster.host(1).address.replace(/\d+$/, '');
   const [link] =
     Object.entries(networkInterfaces()).find(([, all]) =>
@@ -97,99 +43,130 @@ async function addClientAddresses(): Promise<string[]> {
   return addresses;
 }
 
-function shoal(...args: string[]): Promise<unknown> {
-  const host = ['-H', `unix://${cluster.host(1).socket}`];
-  return run(`${checkout}deploy/shoal`, [...host, ...args], { ...BOUNDS, cwd: directory });
+async function prepare(cluster: TestCluster, directory: string): Promise<Testbed> {
+  const mount = await loadImage(cluster, directory);
+  const clients = await addClientAddresses(cluster);
+  return { cluster, directory, mount, clients, containers: new Containers(cluster, mount) };
 }
 
-async function deploy(scenario: Scenario): Promise<void> {
-  const file = `${directory}/${scenario.name}.yaml`;
-  await writeFile(file, composeFile(scenario));
-  await shoal('stack', 'deploy', '-c', file, scenario.name);
+async function calibrateApps({ containers }: Testbed, scenarios: readonly Scenario[]) {
+  const apps = [...new Set(scenarios.map(({ app }) => app))].filter((it) => !calibrations.has(it));
+  if (apps.length === 0) return;
+  await settle();
+  const { busy } = await loadDuring(async () => {
+    for (const [app, measured] of await calibrate(containers, apps)) {
+      calibrations.set(app, measured);
+      const { capacity, startMs } = measured;
+      const pages = Number.isFinite(capacity) ? capacity.toFixed(1) : 'any number of';
+      console.log(`${app}: starts in ${Math.round(startMs)} ms, serves ${pages} pages per second`);
+    }
+  });
+  console.log(`[machine ${Math.round(busy * 100)}% busy while the capacities were measured]`);
 }
 
-async function read({ name }: Scenario): Promise<Omit<Reading, 'atMs'>> {
-  const path = `/services/${name}_web/autoscale`;
-  const { status, body, text } = await cluster.api(cluster.host(1), 'GET', path);
-  if (status !== 200) throw new Error(`GET ${path}: ${status} ${text}`);
-  type Decision = Readonly<{ Reason: string; Message: string }>;
-  const state = body as { Replicas: number; ReadyTasks: number; Last?: Decision };
-  const reason = state.Last === undefined ? '' : `${state.Last.Reason}: ${state.Last.Message}`;
-  return { replicas: state.Replicas, ready: state.ReadyTasks, reason };
-}
-
-/** The times at which the bursts begin. */
-const burstsAtMs: number[] = [];
-
-function reserveBurst(earliestMs: number): number {
-  let atMs = earliestMs;
-  for (const otherMs of burstsAtMs.toSorted((a, b) => a - b))
-    if (Math.abs(otherMs - atMs) < STAGGER_MS) atMs = otherMs + STAGGER_MS;
-  burstsAtMs.push(atMs);
-  return atMs;
-}
-
-async function measure(scenario: Scenario, site: Site): Promise<Run> {
-  const steadyMs = scenario.steadyRate > 0 ? STEADY_S * 1_000 : 0;
-  const burstAtMs = reserveBurst(performance.now() + steadyMs);
-  const sinceBurstMs = () => performance.now() - burstAtMs;
+/** Sends a scenario's requests. Its measured phase begins at `beginMs`. */
+async function measure(
+  { site, begin, read }: Deployment,
+  { scenario, capacity }: Job,
+  seed: number,
+  beginMs: number,
+): Promise<Readonly<{ run: Run; busy: number }>> {
+  const { app, before, during, after } = scenario;
+  const nowMs = () => performance.now() - beginMs;
+  const endMs = during.seconds * 1_000;
   const readings: Reading[] = [];
   const observe = async () => {
-    while (sinceBurstMs() < scenario.seconds * 1_000) {
-      readings.push({ ...(await read(scenario)), atMs: sinceBurstMs() });
-      await sleep(1_000 - (performance.now() % 1_000));
+    await begin?.();
+    for (let atMs = -before.seconds * 1_000; atMs < endMs + after.seconds * 1_000; atMs += 1_000) {
+      await sleepUntil(beginMs + atMs + 900);
+      readings.push({ ...(await read()), atMs: nowMs() });
     }
   };
-  const [visits] = await Promise.all([sendVisitors(site, scenario, sinceBurstMs), observe()]);
-  return { scenario, visits, readings };
+  const arrivals = arrivalsOf(scenario, capacity, site.proxies.length, seed);
+  await sleepUntil(beginMs - before.seconds * 1_000);
+  const sending = sendVisitors(site, scenario, arrivals, nowMs);
+  const [visits, streamFailures, { busy }] = await Promise.all([
+    sending,
+    holdStreams(site, scenario, sending),
+    sleepUntil(beginMs).then(() => loadDuring(() => sleep(endMs))),
+    observe(),
+  ]);
+  const load = { rate: rateOf(during, capacity), capacity };
+  const policy = { targetMs: TARGET_MS, max: MAX_REPLICAS };
+  const need = neededTasks(APPS[app], load, pagesIn({ visits }, 0, endMs), policy);
+  return { run: { scenario, capacity, need, visits, readings, streamFailures }, busy };
 }
 
-/** Waits until every proxy responds. The request names no route, so that it wakes no service. */
-async function awaitProxies(): Promise<void> {
-  for (const host of cluster.hosts) {
-    const curl = ['curl', '-s', '--noproxy', '*', '-m', '3', `http://${host.address}/`];
-    await until(`the proxy of ${host.name}`, async () => {
-      return (await cluster.exec(host, ...curl)).code === 0;
+async function measurePlatform(platform: Platform, options: Options, directory: string) {
+  const scenarios = options.scenarios.filter(platform.supports);
+  if (scenarios.length === 0) throw new Error(`${platform.name} supports none of the scenarios`);
+  const deploy = await platform.up(directory);
+  const testbed = await prepare(platform.cluster, directory);
+  await calibrateApps(testbed, scenarios);
+  const jobs = Array.from({ length: options.runs }, (_, index) => index + 1)
+    .flatMap((seed) => scenarios.map((scenario) => ({ scenario, seed })))
+    .map((job) => ({ ...job, capacity: calibrations.get(job.scenario.app)?.capacity ?? 0 }));
+  const cores = availableParallelism() * options.cpuShare - CLUSTER_CORES;
+  const slots = schedule(jobs, { cores, parallel: options.parallel });
+  const seconds = Math.max(...slots.map(({ endS }) => endS));
+  console.error(`${platform.name}: ${slots.length} runs will take about ${seconds} s`);
+  const startMs = performance.now();
+  const runSlot = async (slot: (typeof slots)[number]) => {
+    const { scenario, seed } = slot;
+    await sleepUntil(startMs + slot.deployS * 1_000);
+    const deployment = await deploy(testbed, scenario, `${scenario.name}-${seed}`);
+    try {
+      const earliestMs = performance.now() + (scenario.before.seconds + 1) * 1_000;
+      const beginMs = Math.max(earliestMs, startMs + slot.measureS * 1_000);
+      const { run, busy } = await measure(deployment, slot, seed, beginMs);
+      const lateness = run.visits.map(({ lateMs }) => lateMs);
+      const conditions = { busy, lateMs: percentile(lateness, 0.99) };
+      const names = { platform: platform.name, scenario: scenario.name };
+      const result = { ...names, ...conditions, figures: figuresOf(run) };
+      results.push(result);
+      const timeline = options.hasTimeline ? [...timelineOf(run), ''] : [];
+      console.log([lineOf(result), ...timeline].join('\n'));
+    } finally {
+      await deployment.remove();
+    }
+  };
+  const failed = (name: string) => (error: unknown) => report(error, `${platform.name}: ${name}: `);
+  await Promise.all(slots.map((slot) => runSlot(slot).catch(failed(slot.scenario.name))));
+  await platform.cluster.down();
+}
+
+function report(error: unknown, prefix = ''): void {
+  if (!isInterrupted) console.error(`${prefix}${messageOf(error)}`);
+  process.exitCode = 1;
+}
+
+async function main(): Promise<void> {
+  const options = readArguments();
+  const { platforms, scenarios } = options;
+  const directory = await mkdtemp(`${tmpdir()}/shoal-burst-`);
+  const printAndCleanUp = async () => {
+    const baseline = platforms.find(({ isBaseline }) => isBaseline)?.name;
+    const names = scenarios.map(({ name }) => name);
+    if (results.length > 0) console.log(['', ...tableOf(results, names, baseline)].join('\n'));
+    await Promise.all(platforms.map(({ cluster }) => cluster.down()));
+    await rm(directory, { recursive: true, force: true });
+  };
+  let finishing: Promise<void> | undefined;
+  const finish = () => (finishing ??= printAndCleanUp());
+  for (const signal of ['SIGINT', 'SIGTERM']) {
+    // npm forwards the signal, so it can arrive twice.
+    process.on(signal, () => {
+      isInterrupted = true;
+      void finish().finally(() => process.exit(130));
     });
+  }
+  try {
+    for (const platform of platforms) {
+      if (!isInterrupted) await measurePlatform(platform, options, await mkdtemp(`${directory}/`));
+    }
+  } finally {
+    await finish();
   }
 }
 
-async function measureAll(): Promise<Run[]> {
-  await cluster.up(hosts, hosts < 3 ? 1 : 3, '--root', LAUNCHER);
-  await cluster.ready(cluster.host(1), hosts);
-  await loadServerImage();
-  const proxies = cluster.hosts.map(({ address }) => address);
-  const clients = await addClientAddresses();
-  const runs: Run[] = [];
-  const waiting = [...scenarios.entries()];
-  const work = async () => {
-    for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
-      const [index, scenario] = next;
-      await deploy(scenario);
-      await awaitProxies();
-      console.error(`${scenario.name} is deployed`);
-      const result = await measure(scenario, { name: `${scenario.name}.test`, proxies, clients });
-      runs[index] = result;
-      if (values.timeline) console.log([scenario.name, ...timelineOf(result), ''].join('\n'));
-      await cluster.ok(cluster.host(1), `service rm ${scenario.name}_web`);
-    }
-  };
-  await Promise.all(Array.from({ length: parallel }, work));
-  return runs;
-}
-
-async function cleanUp(): Promise<void> {
-  await rm(directory, { recursive: true, force: true });
-  await cluster.down();
-}
-
-for (const signal of ['SIGINT', 'SIGTERM'])
-  process.once(signal, () => void cleanUp().finally(() => process.exit(1)));
-try {
-  const summary = summaryOf(await measureAll(), targetMs);
-  console.log(
-    [`${system.name}, hosts: ${hosts}, parallel: ${parallel}`, '', ...summary].join('\n'),
-  );
-} finally {
-  await cleanUp();
-}
+await main().catch(report);

@@ -1,137 +1,133 @@
-import { type Scenario, WORK_MS } from './scenarios.ts';
-import type { Outcome, Visit } from './visitors.ts';
+import { median } from '../scale/measure.ts';
+import { type Figure, pagesIn, percentile, type Run } from './figures.ts';
+import type { Outcome } from './visitors.ts';
 
-/** The visitors of the burst's first seconds do not count toward the served share. */
-const REACTION_MS = 20_000;
-const GOOD_SHARE = 0.9;
-/** The served share is computed over windows of this length, which is also the length of a timeline's row. */
-const WINDOW_MS = 5_000;
-/** The percentile that a latency target applies to by default. */
-const PERCENTILE = 0.95;
-const MAX_NEED_RATIO = 1.5;
+const ROW_MS = 2_000;
 
-/** The autoscaler's state at a time that is relative to the start of the burst. */
-export type Reading = Readonly<{ atMs: number; replicas: number; ready: number; reason: string }>;
-export type Run = Readonly<{
-  scenario: Scenario;
-  visits: readonly Visit[];
-  readings: readonly Reading[];
+/** The figures of one run. `busy` is the machine's CPU use, and `lateMs` the 99th percentile of the generator's lateness. */
+export type Result = Readonly<{
+  platform: string;
+  scenario: string;
+  figures: readonly Figure[];
+  busy: number;
+  lateMs: number;
 }>;
 
-/** Returns the lines of a Markdown table with one row per run. README.md explains the columns. */
-export function summaryOf(runs: readonly Run[], targetMs: number): string[] {
-  const titles = [
-    'scenario',
-    'visitors per second',
-    'served after 20 s',
-    `within ${targetMs} ms`,
-    '90% served from',
-    'worst 5 s afterwards',
-    'peak count',
-    'final count',
-    'need',
-    'final to need',
-    `at most ${MAX_NEED_RATIO} times the need from`,
-    'last change',
-  ];
-  const rows = runs.map((run) => rowOf(run, targetMs));
-  return [titles, titles.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`);
+export function lineOf({ platform, scenario, figures, busy, lateMs }: Result): string {
+  const parts = figures.map((figure) => {
+    const hasFailed = typeof figure.bound === 'number' && !passes(figure, [figure.value], []);
+    return `${figure.title} ${textOf(figure, figure.value)}${hasFailed ? ' (FAIL)' : ''}`;
+  });
+  return `${platform}: ${scenario}: ${parts.join(', ')} [${disturbanceOf(busy, lateMs)}]`;
 }
 
-function rowOf({ scenario, visits, readings }: Run, targetMs: number): (string | number)[] {
-  const endMs = scenario.seconds * 1_000;
-  const counted = arrivedIn(visits, REACTION_MS, endMs);
-  const fast = counted.filter(({ outcome, tookMs }) => outcome === 'served' && tookMs <= targetMs);
-  const shares = Array.from({ length: (endMs - WINDOW_MS) / 1_000 + 1 }, (_, second) =>
-    servedShare(arrivedIn(visits, second * 1_000, second * 1_000 + WINDOW_MS)),
-  );
-  const recoveredS = shares.findIndex((share) => share >= GOOD_SHARE);
-  const during = readings.filter(({ atMs }) => atMs >= 0 && atMs <= endMs);
-  const final = during.at(-1)?.replicas ?? 0;
-  const need = neededTasks(arrivedIn(visits, 0, endMs), targetMs);
-  const holdsFrom = (holds: (replicas: number) => boolean) => {
-    const reading = during[during.findLastIndex(({ replicas }) => !holds(replicas)) + 1];
-    return reading === undefined ? 'never' : `${Math.round(reading.atMs / 1_000)} s`;
-  };
-  return [
-    scenario.name,
-    `${scenario.steadyRate} to ${scenario.rate}`,
-    percent(servedShare(counted)),
-    percent(fast.length / counted.length),
-    recoveredS < 0 ? 'never' : `${recoveredS} s`,
-    recoveredS < 0 ? '' : percent(Math.min(...shares.slice(recoveredS))),
-    Math.max(...during.map(({ replicas }) => replicas)),
-    final,
-    need,
-    (final / need).toFixed(2),
-    holdsFrom((replicas) => replicas <= MAX_NEED_RATIO * need),
-    holdsFrom((replicas) => replicas === final),
-  ];
+/** Returns the lines of a Markdown table with a row for each figure, and a line about each platform's conditions. */
+export function tableOf(
+  results: readonly Result[],
+  scenarios: readonly string[],
+  baseline: string | undefined,
+): string[] {
+  const byPlatform = Map.groupBy(results, ({ platform }) => platform);
+  const platforms = [...byPlatform.keys()];
+  const rows = scenarios.flatMap((scenario) => {
+    const runs = results.filter((result) => result.scenario === scenario);
+    const figures = new Map(
+      runs.flatMap((run) => run.figures.map((it) => [it.title, it] as const)),
+    );
+    return [...figures.values()].map((figure) => {
+      const valuesOf = (platform: string | undefined) =>
+        runs
+          .filter((run) => run.platform === platform)
+          .flatMap((run) => run.figures.find(({ title }) => title === figure.title)?.value ?? []);
+      const cells = platforms.flatMap((platform) =>
+        cellsOf(figure, valuesOf(platform), platform === baseline ? [] : valuesOf(baseline)),
+      );
+      return [scenario, figure.title, boundOf(figure), ...cells];
+    });
+  });
+  const columns = platforms.flatMap((name) => [`${name}, median / worst`, 'result']);
+  const header = ['scenario', 'figure', 'bound', ...columns];
+  const conditions = [...byPlatform].map(([name, runs]) => {
+    const highest = (key: 'busy' | 'lateMs') => Math.max(...runs.map((run) => run[key]));
+    return `${name}: ${runs.length} runs, at worst ${disturbanceOf(highest('busy'), highest('lateMs'))}`;
+  });
+  const table = [header, header.map(() => '---'), ...rows];
+  return [...table.map((cells) => `| ${cells.join(' | ')} |`), '', ...conditions];
 }
 
-/** Returns a line per window, with the visitors who arrived in it and the autoscaler's state at its end. */
-export function timelineOf({ scenario, visits, readings }: Run): string[] {
-  const outcomes: readonly Outcome[] = ['served', 'abandoned', 'rejected', 'failed'];
-  const titles = ['second', 'count', 'ready', ...outcomes, 'p95 ms'];
-  const line = (cells: readonly (string | number)[], reason: string) =>
-    [...cells.map((cell, at) => String(cell).padStart(titles[at]?.length ?? 0)), reason].join('  ');
-  const lines = [line(titles, 'reason')];
-  const firstMs = Math.floor((visits[0]?.atMs ?? 0) / WINDOW_MS) * WINDOW_MS;
-  for (let fromMs = firstMs; fromMs < scenario.seconds * 1_000; fromMs += WINDOW_MS) {
-    const arrived = arrivedIn(visits, fromMs, fromMs + WINDOW_MS);
-    const byOutcome = Map.groupBy(arrived, ({ outcome }) => outcome);
-    const times = (byOutcome.get('served') ?? []).map(({ tookMs }) => tookMs).sort((a, b) => a - b);
-    const earlier = readings.filter(({ atMs }) => atMs < fromMs + WINDOW_MS);
-    // A change of the count says more than the reason for keeping the count afterwards.
+/** Returns a line for every 2 s, with the pages that arrived in them and the autoscaler's state at their end. */
+export function timelineOf(run: Run): string[] {
+  const { before, during, after } = run.scenario;
+  const outcomes: readonly Outcome[] = ['served', 'rejected', 'abandoned', 'failed'];
+  const titles = ['second', 'arrivals', ...outcomes, 'p95 ms', 'count', 'ready'];
+  const line = (cells: readonly (string | number)[], text: string) =>
+    [...cells.map((cell, at) => String(cell).padStart(titles[at]?.length ?? 0)), text].join('  ');
+  const lines = [line(titles, 'message')];
+  const firstMs = -Math.ceil((before.seconds * 1_000) / ROW_MS) * ROW_MS;
+  for (let fromMs = firstMs; fromMs < (during.seconds + after.seconds) * 1_000; fromMs += ROW_MS) {
+    const pages = pagesIn(run, fromMs, fromMs + ROW_MS);
+    const byOutcome = Map.groupBy(pages, ({ outcome }) => outcome);
+    const times = byOutcome.get('served')?.map(({ tookMs }) => tookMs);
+    const earlier = run.readings.filter(({ atMs }) => atMs < fromMs + ROW_MS);
+    // The reason for a change of the count is more useful than the reason for keeping the count afterwards.
     const change = earlier.findLast(
       ({ atMs, replicas }, at) => atMs >= fromMs && replicas !== earlier[at - 1]?.replicas,
     );
     const last = earlier.at(-1);
     const cells = [
       fromMs / 1_000,
+      pages.length,
+      ...outcomes.map((outcome) => byOutcome.get(outcome)?.length ?? 0),
+      times === undefined ? '' : Math.round(percentile(times, 0.95)),
       last?.replicas ?? '',
       last?.ready ?? '',
-      ...outcomes.map((outcome) => byOutcome.get(outcome)?.length ?? 0),
-      times[Math.floor(PERCENTILE * times.length)]?.toFixed(0) ?? '',
     ];
-    lines.push(line(cells, (change ?? last)?.reason ?? ''));
+    lines.push(line(cells, (change ?? last)?.message ?? ''));
   }
   return lines;
 }
 
-/** Returns the smallest number of tasks that would have met the target, without any delay in the network or the proxies. */
-function neededTasks(visits: readonly Visit[], targetMs: number): number {
-  for (let tasks = 1; tasks < visits.length; tasks++) {
-    const fast = latenciesWith(visits, tasks).filter((ms) => ms <= targetMs);
-    if (fast.length >= PERCENTILE * visits.length) return tasks;
+function cellsOf(figure: Figure, values: readonly number[], baseline: readonly number[]): string[] {
+  if (values.length === 0) return ['', ''];
+  const worst = figure.better === 'higher' ? Math.min(...values) : Math.max(...values);
+  const shown = values.length === 1 ? values : [median(values), worst];
+  const hasPassed = passes(figure, values, baseline);
+  const result = hasPassed === undefined ? '' : hasPassed ? 'pass' : 'FAIL';
+  return [shown.map((value) => textOf(figure, value)).join(' / '), result];
+}
+
+/** Reports whether the runs meet the figure's bound. Returns undefined without a bound, or without enough runs to compare. */
+function passes(
+  { bound, better }: Figure,
+  values: readonly number[],
+  baseline: readonly number[],
+): boolean | undefined {
+  const isAsGood = (a: number, b: number) => (better === 'higher' ? a >= b : a <= b);
+  if (bound === undefined) return undefined;
+  if (typeof bound === 'number') return isAsGood(median(values), bound);
+  if (bound === 'range') {
+    if (values.length < 2 || baseline.length < 2) return undefined;
+    return values.some((value) => baseline.some((other) => isAsGood(value, other)));
   }
-  return visits.length;
+  if (baseline.length === 0) return undefined;
+  return isAsGood(median(values), bound.ofBaseline * median(baseline));
 }
 
-/** Replays the visits. Like HAProxy, each proxy takes turns among the tasks that have the fewest of its own requests. */
-function latenciesWith(visits: readonly Visit[], tasks: number): number[] {
-  const freeAtMs = new Array<number>(tasks).fill(0);
-  const turns = new Map<string, { task: number; endsMs: number[] }[]>();
-  return visits.map(({ atMs, proxy }) => {
-    const turn = turns.get(proxy) ?? freeAtMs.map((_, task) => ({ task, endsMs: [] as number[] }));
-    for (const one of turn) one.endsMs = one.endsMs.filter((endMs) => endMs > atMs);
-    const next = turn.reduce((a, b) => (b.endsMs.length < a.endsMs.length ? b : a));
-    const doneMs = Math.max(atMs, freeAtMs[next.task] ?? 0) + WORK_MS;
-    freeAtMs[next.task] = doneMs;
-    next.endsMs.push(doneMs);
-    turns.set(proxy, [...turn.filter((one) => one !== next), next]);
-    return doneMs - atMs;
-  });
+function boundOf({ bound, better, unit }: Figure): string {
+  if (bound === undefined) return '';
+  if (bound === 'range') return "within the baseline's range";
+  const limit =
+    typeof bound === 'number' ? `${bound}${unit}` : `${bound.ofBaseline * 100}% of the baseline`;
+  return `${better === 'higher' ? 'at least' : 'at most'} ${limit}`;
 }
 
-function arrivedIn(visits: readonly Visit[], fromMs: number, toMs: number): Visit[] {
-  return visits.filter(({ atMs }) => atMs >= fromMs && atMs < toMs);
+/** Rounds toward the worse value, so that a figure that fails never looks like its bound. */
+function textOf({ unit, better }: Figure, value: number): string {
+  const scale = unit === '' ? 100 : 10;
+  const round = better === 'higher' ? Math.floor : Math.ceil;
+  return `${round(Number((value * scale).toFixed(6))) / scale}${unit}`;
 }
 
-function servedShare(visits: readonly Visit[]): number {
-  return visits.filter(({ outcome }) => outcome === 'served').length / visits.length;
-}
-
-function percent(share: number): string {
-  return `${(share * 100).toFixed(1)}%`;
+function disturbanceOf(busy: number, lateMs: number): string {
+  return `machine ${Math.round(busy * 100)}% busy, generator ${Math.round(lateMs)} ms late`;
 }

@@ -1,37 +1,106 @@
-/** Time for which a request occupies a task's only worker. */
-export const WORK_MS = 100;
-/** Time from the start of a task until it listens. */
-export const START_MS = 2_000;
-/** Duration of the steady load before a burst. */
-export const STEADY_S = 60;
+import type { AppName } from './apps.ts';
+
+export const STATIC_FILES_PER_PAGE = 2;
+/** Number of WebSockets or long polls in the scenarios that have them. */
+export const STREAMS = 100;
+const SLOW_START_S = 12;
+/** The unit of the load for a server whose capacity is unbounded, in pages per second. */
+const ASYNCHRONOUS_UNIT = 10;
+
+/** `load` is a multiple of the measured capacity of one task. */
+export type Phase = Readonly<{ load: number; seconds: number }>;
 
 export type Scenario = Readonly<{
   name: string;
-  /** Visitors per second before the burst. With 0, the service has no task when the burst begins. */
-  steadyRate: number;
-  /** Visitors per second during the burst. */
-  rate: number;
-  seconds: number;
-  /** How long a visitor waits for each response. */
-  patienceMs: number;
-  /** Maximum number of requests per visitor. */
-  attempts: number;
-  /** Number of waiting requests at which a task responds with 503. By default, its queue is unbounded. */
-  backlog?: number;
+  /** Selects the figures and their bounds. */
+  kind: 'burst' | 'settle' | 'zero' | 'overload' | 'normal' | 'dependency';
+  app: AppName;
+  before: Phase;
+  /** The measured phase. All times are relative to its start. */
+  during: Phase;
+  after: Phase;
+  /** Number of tasks at the start. */
+  replicas: number;
+  /** Replace the bounds in the README's file. */
+  min?: number;
+  max?: number;
+  /** Time for which a task does not listen after its start. */
+  delayS: number;
+  patienceS: number;
+  /** Sends 90% of the requests to one proxy. */
+  isUneven?: boolean;
+  streams?: 'sockets' | 'polls';
+  /** Number of requests that arrive at the same time. */
+  groupSize?: number;
+  /** Time for which the pages of the measured phase wait. */
+  slowWaitMs?: number;
 }>;
 
-const FROM_ZERO = { steadyRate: 0, rate: 30, seconds: 180, patienceMs: 5_000, attempts: 1 };
-const FROM_STEADY = { ...FROM_ZERO, steadyRate: 6, rate: 60 };
+const NONE: Phase = { load: 0, seconds: 0 };
+const STEADY_S = 20;
+const OVERLOADED_TASKS = 2;
+const BASE = { before: NONE, after: NONE, replicas: 1, delayS: 0, patienceS: 5 };
+
+function burst(name: string, app: AppName, more: Partial<Scenario> = {}): Scenario {
+  const before = { load: 0.25, seconds: STEADY_S };
+  return { ...BASE, name, kind: 'burst', app, before, during: { load: 2.5, seconds: 60 }, ...more };
+}
+
+function zero(name: string, app: AppName, more: Partial<Scenario> = {}): Scenario {
+  return burst(name, app, { kind: 'zero', before: NONE, replicas: 0, ...more });
+}
+
+function overload(
+  name: string,
+  app: AppName,
+  factor: number,
+  patienceS: number,
+  more: Partial<Scenario> = {},
+): Scenario {
+  const steady = { load: 0.5 * OVERLOADED_TASKS, seconds: STEADY_S };
+  // The overload must continue well after the backlog has grown beyond the visitors' patience.
+  const seconds = Math.max(30, Math.ceil(patienceS / (factor - 1)) + 25);
+  const during = { load: factor * OVERLOADED_TASKS, seconds };
+  const phases = { before: steady, during, after: steady };
+  const tasks = { replicas: OVERLOADED_TASKS, max: OVERLOADED_TASKS };
+  return { ...BASE, ...phases, ...tasks, name, kind: 'overload', app, patienceS, ...more };
+}
+
+function normal(name: string, app: AppName): Scenario {
+  const phases = { before: { load: 1, seconds: 5 }, during: { load: 1, seconds: 30 } };
+  return { ...BASE, ...phases, name, kind: 'normal', app, replicas: 3 };
+}
+
+function dependency(name: string, more: Partial<Scenario> = {}): Scenario {
+  const phases = { before: { load: 1, seconds: STEADY_S }, during: { load: 1, seconds: 60 } };
+  return { ...BASE, ...phases, name, kind: 'dependency', app: 'node', slowWaitMs: 3_000, ...more };
+}
 
 export const SCENARIOS: readonly Scenario[] = [
-  // The longest scenario starts first, so that the others can run beside it.
-  { ...FROM_ZERO, name: 'lasting', seconds: 600 },
-  { ...FROM_STEADY, name: 'steady-5s' },
-  { ...FROM_STEADY, name: 'steady-2s', patienceMs: 2_000 },
-  // With this backlog, every accepted request meets the latency target, so only the rejections show the overload.
-  { ...FROM_STEADY, name: 'rejects', steadyRate: 2, rate: 30, backlog: 1 },
-  { ...FROM_ZERO, name: 'zero-5s' },
-  { ...FROM_ZERO, name: 'zero-2s', patienceMs: 2_000 },
-  { ...FROM_ZERO, name: 'retries', patienceMs: 2_000, attempts: 3 },
-  { ...FROM_ZERO, name: 'large', rate: 120 },
+  burst('burst-gunicorn', 'gunicorn'),
+  burst('burst-gthread-cpu', 'gthread-cpu'),
+  burst('burst-php-cpu', 'php-cpu'),
+  burst('burst-node', 'node'),
+  burst('burst-slow-php', 'php', { delayS: SLOW_START_S }),
+  burst('burst-500ms', 'gunicorn-500ms', { kind: 'settle', during: { load: 2.5, seconds: 180 } }),
+  zero('zero-node-cpu', 'node-cpu'),
+  zero('zero-slow-gunicorn', 'gunicorn', { delayS: SLOW_START_S }),
+  overload('overload-gunicorn', 'gunicorn', 5, 2, { isUneven: true }),
+  overload('overload-gthread-cpu', 'gthread-cpu', 3, 5),
+  overload('overload-php', 'php', 1.5, 10),
+  overload('overload-php-cpu', 'php-cpu', 2, 2, { isUneven: true }),
+  overload('overload-node-cpu', 'node-cpu', 5, 10),
+  overload('sockets-node-pool', 'node-pool', 2, 2, { streams: 'sockets', isUneven: true }),
+  overload('polls-node-pool', 'node-pool', 2, 5, { streams: 'polls' }),
+  overload('polls-node-cpu', 'node-cpu', 3, 5, { streams: 'polls' }),
+  normal('normal-gunicorn-cpu', 'gunicorn-cpu'),
+  normal('normal-php', 'php'),
+  normal('normal-node', 'node'),
+  dependency('dependency-steady'),
+  dependency('dependency-groups', { groupSize: 30 }),
 ];
+
+/** Returns the pages per second of a phase. */
+export function rateOf({ load }: Phase, capacity: number): number {
+  return load * (Number.isFinite(capacity) ? capacity : ASYNCHRONOUS_UNIT);
+}

@@ -1,63 +1,101 @@
-import { Agent, get } from 'node:http';
+import { Agent, get, type RequestOptions } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { type Scenario, STEADY_S } from './scenarios.ts';
+import { rateOf, type Scenario, STATIC_FILES_PER_PAGE } from './scenarios.ts';
 
-/** Pause before a visitor repeats a request that was rejected or has failed. */
-const RETRY_MS = 1_000;
+const UNEVEN_SHARE = 0.9;
 
 /** `rejected` is a response with status 503. `failed` is any other error. */
 export type Outcome = 'served' | 'abandoned' | 'rejected' | 'failed';
-/** The outcome of a visitor's last request. `atMs` is the arrival, relative to the start of the burst. */
-export type Visit = Readonly<{ atMs: number; tookMs: number; outcome: Outcome; proxy: string }>;
-/** The host name of a site, the addresses of its proxies, and the addresses from which visitors connect. */
+/** A planned request. `proxy` is an index into the site's proxies. */
+export type Arrival = Readonly<{ atMs: number; isPage: boolean; proxy: number }>;
+/** `lateMs` is the time by which the load generator missed the arrival. `tookMs` does not include it. */
+export type Visit = Arrival & Readonly<{ tookMs: number; lateMs: number; outcome: Outcome }>;
+/** The host name of a site, its proxies, and the addresses from which visitors connect. */
 export type Site = Readonly<{
   name: string;
-  proxies: readonly string[];
+  proxies: readonly Readonly<{ host: string; port: number }>[];
   clients: readonly string[];
 }>;
 
-/** Returns the arrival times of a Poisson process, relative to the start of the burst. They are the same in every run. */
-export function arrivalsOf({ steadyRate, rate, seconds }: Scenario): number[] {
-  const random = new SeededRandom(1);
-  const between = (fromMs: number, toMs: number, perSecond: number) => {
-    const times: number[] = [];
-    const gapMs = () => (-Math.log(1 - random.next()) * 1_000) / perSecond;
-    for (let atMs = fromMs + gapMs(); atMs < toMs; atMs += gapMs()) times.push(atMs);
-    return times;
-  };
-  return [...between(-STEADY_S * 1_000, 0, steadyRate), ...between(0, seconds * 1_000, rate)];
+/** Returns the requests of a Poisson process, in the order of their arrival. */
+export function arrivalsOf(
+  scenario: Scenario,
+  capacity: number,
+  proxies: number,
+  seed: number,
+): Arrival[] {
+  const { before, during, after, groupSize = 1 } = scenario;
+  const random = new SeededRandom(seed);
+  const arrivals: Arrival[] = [];
+  let fromMs = -before.seconds * 1_000;
+  for (const phase of [before, during, after]) {
+    const toMs = fromMs + phase.seconds * 1_000;
+    const groupsPerSecond = (rateOf(phase, capacity) * (1 + STATIC_FILES_PER_PAGE)) / groupSize;
+    const gapMs = () => (-Math.log(1 - random.next()) * 1_000) / groupsPerSecond;
+    for (let atMs = fromMs + gapMs(); atMs < toMs; atMs += gapMs()) {
+      for (let member = 0; member < groupSize; member++) {
+        const isPage = random.next() * (1 + STATIC_FILES_PER_PAGE) < 1;
+        arrivals.push({ atMs, isPage, proxy: chooseProxy(scenario, proxies, random) });
+      }
+    }
+    fromMs = toMs;
+  }
+  return arrivals;
 }
 
-/** Sends each visitor at its time, without waiting for earlier ones. `sinceBurstMs` is the clock of the arrivals. */
+export function chooseProxy({ isUneven }: Scenario, proxies: number, random: SeededRandom): number {
+  if (!isUneven || proxies === 1) return Math.floor(random.next() * proxies);
+  return random.next() < UNEVEN_SHARE ? 0 : 1 + Math.floor(random.next() * (proxies - 1));
+}
+
+/** Returns the options of a request to one of the site's proxies. `client` is any whole number. */
+export function targetOf(site: Site, proxy: number, client: number): RequestOptions {
+  const localAddress = site.clients[client % site.clients.length];
+  return { ...site.proxies[proxy], localAddress, headers: { host: site.name } };
+}
+
+/** Sends one request, and closes its connection unless the response is complete within the patience. */
+export function send(options: RequestOptions, patienceMs: number): Promise<Outcome> {
+  return new Promise((resolve) => {
+    const finish = (outcome: Outcome) => {
+      clearTimeout(timer);
+      resolve(outcome);
+    };
+    const request = get(options, (response) => {
+      const { statusCode } = response;
+      const outcome = statusCode === 200 ? 'served' : statusCode === 503 ? 'rejected' : 'failed';
+      response.on('error', () => finish('failed')).on('end', () => finish(outcome));
+      response.resume();
+    }).on('error', () => finish('failed'));
+    const timer = setTimeout(() => {
+      finish('abandoned');
+      request.destroy();
+    }, patienceMs);
+  });
+}
+
+/** Sends each request at its time, without waiting for earlier ones. `nowMs` is the clock of the arrivals. */
 export async function sendVisitors(
   site: Site,
-  scenario: Scenario,
-  sinceBurstMs: () => number,
+  { patienceS, slowWaitMs, during }: Scenario,
+  arrivals: readonly Arrival[],
+  nowMs: () => number,
 ): Promise<Visit[]> {
-  const agent = new Agent({ keepAlive: true, timeout: 4_000 });
-  const random = new SeededRandom(2);
-  const anyOf = (all: readonly string[]) => all[Math.floor(random.next() * all.length)] ?? '';
-  const visit = async (atMs: number): Promise<Visit> => {
-    const [host, localAddress] = [anyOf(site.proxies), anyOf(site.clients)];
-    for (let attempt = 1; ; attempt++) {
-      const signal = AbortSignal.timeout(scenario.patienceMs);
-      const outcome = await new Promise<Outcome>((resolve) => {
-        get({ host, localAddress, agent, signal, headers: { host: site.name } }, (response) => {
-          const { statusCode } = response.resume();
-          resolve(statusCode === 200 ? 'served' : statusCode === 503 ? 'rejected' : 'failed');
-        }).on('error', () => resolve(signal.aborted ? 'abandoned' : 'failed'));
-      });
-      if (outcome === 'served' || attempt === scenario.attempts)
-        return { atMs, tookMs: sinceBurstMs() - atMs, outcome, proxy: host };
-      if (outcome !== 'abandoned') await sleep(RETRY_MS);
-    }
+  const agent = new Agent({ keepAlive: true });
+  const visit = async (arrival: Arrival, index: number): Promise<Visit> => {
+    const { atMs, isPage, proxy } = arrival;
+    const isSlow = slowWaitMs !== undefined && atMs >= 0 && atMs < during.seconds * 1_000;
+    const path = isPage ? `/page${isSlow ? `?${slowWaitMs}` : ''}` : '/site.css';
+    const sentMs = nowMs();
+    const outcome = await send({ ...targetOf(site, proxy, index), path, agent }, patienceS * 1_000);
+    return { ...arrival, outcome, tookMs: nowMs() - sentMs, lateMs: sentMs - atMs };
   };
   const visits: Promise<Visit>[] = [];
-  for (const atMs of arrivalsOf(scenario)) {
-    const waitMs = atMs - sinceBurstMs();
+  for (const [index, arrival] of arrivals.entries()) {
+    const waitMs = arrival.atMs - nowMs();
     if (waitMs > 0) await sleep(waitMs);
-    visits.push(visit(atMs));
+    visits.push(visit(arrival, index));
   }
   return Promise.all(visits).finally(() => agent.destroy());
 }
