@@ -40,9 +40,11 @@ function rowOf(
   const shown = Hosts.find((host) => host.CertificateError || isExpired(host, nowMs)) ?? Hosts[0];
   const { Canary } = route;
   const canary = trafficTexts(Canary?.Traffic);
+  const traffic = trafficTexts(route.Traffic);
   const notes = [
     route.RedirectTo ? `redirects to ${route.RedirectTo}` : `${ServiceName}:${Port}`,
     problem ? `${objectText(problem)}: ${causeText(problem)}` : error,
+    isQueueing(route) && `${route.Traffic?.Waiting ?? 0} waiting, ${traffic.rejected} rejected`,
     Canary &&
       `canary gets ${percentText(Canary.Share)}, errors ${canary.errors}, abandoned ${canary.abandoned}, p95 ${canary.p95}`,
   ];
@@ -61,12 +63,18 @@ function rowOf(
     desired: DesiredBackends,
     certificate: shown === undefined ? '' : certificateText(shown, nowMs),
     issuer: shown?.Certificate?.Issuer ?? '',
-    ...trafficTexts(route.Traffic),
+    ...traffic,
   };
 }
 
-function levelOf({ ReadyBackends, DesiredBackends, Canary, Traffic }: RouteJson): Level {
+function isQueueing({ Traffic }: RouteJson): boolean {
+  return Boolean(Traffic?.Waiting || Traffic?.RejectedPerSecond);
+}
+
+function levelOf(route: RouteJson): Level {
+  const { ReadyBackends, DesiredBackends, Canary, Traffic } = route;
   if (DesiredBackends === 0) return 'off';
+  if (isQueueing(route)) return 'busy';
   if (Traffic?.AbandonedPerSecond && Traffic.RequestsPerSecond === 0) return 'busy';
   return ReadyBackends < DesiredBackends || Canary !== undefined ? 'busy' : 'ok';
 }

@@ -25,6 +25,8 @@ export function routeRows(routes: readonly RouteJson[], nowMs: number): Listing 
       'P50',
       'P95',
       'ABANDONED',
+      'WAITING',
+      'REJECTED',
     ],
     rows: routes.flatMap((route) => {
       const { ServiceName, Port, ReadyBackends, DesiredBackends, Traffic, Canary } = route;
@@ -80,6 +82,6 @@ export function routeWarnings(listed: RoutesJson, problems: readonly ProblemJson
 }
 
 function trafficCells(traffic: RouteTrafficJson | undefined): string[] {
-  const { requests, errors, p50, p95, abandoned } = trafficTexts(traffic);
-  return [requests, errors, p50, p95, abandoned];
+  const { requests, errors, p50, p95, abandoned, waiting, rejected } = trafficTexts(traffic);
+  return [requests, errors, p50, p95, abandoned, waiting, rejected];
 }

@@ -10217,6 +10217,13 @@ components:
         AbandonedPerSecond:
           description: Complete requests whose client left before the response began. `RequestsPerSecond` does not include them.
           type: number
+        RejectedPerSecond:
+          description: Requests that the queue has rejected with status 503. `RequestsPerSecond` and `ErrorsPerSecond` include them.
+          type: number
+        Waiting:
+          type: integer
+          format: int64
+          description: The requests that wait in the proxies' queues now. Absent while no proxy limits the requests per task.
         Concurrent:
           description: Mean number of requests in progress, including open WebSockets.
           type: number

@@ -18,7 +18,7 @@ import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { isWorking } from '../integrations/traffic/route-health.ts';
-import { isAbandoned, routeStatuses } from '../integrations/traffic/route-status.ts';
+import { errorRatio, isAbandoned, routeStatuses } from '../integrations/traffic/route-status.ts';
 import { displayName } from '../model/find.ts';
 import { portProblemOf } from '../model/routes/route-readiness.ts';
 import { proxyNodeFilter } from '../model/routes/routes.ts';
@@ -247,10 +247,7 @@ function routeFindings(facts: Facts, service: Service, tasks: readonly Task[]): 
   // Other rules report a service without tasks. Whether its routes work is unknown meanwhile.
   const isDown = backed.some((route) => route.desiredBackends > 0 && route.readyBackends === 0);
   const measured = backed.filter((route) => (route.traffic?.requestsPerSecond ?? 0) > 0);
-  const erring = measured.find(
-    ({ traffic: { errorsPerSecond = 0, requestsPerSecond = 0 } = {} }) =>
-      errorsPerSecond > MAX_ERROR_RATIO * requestsPerSecond,
-  );
+  const erring = measured.find((route) => errorRatio(traffic, route) > MAX_ERROR_RATIO);
   const abandoned = backed.find((route) => isAbandoned(traffic, route));
   const addressOf = ({ hosts, path }: RouteStatus) => `${hosts[0]?.host ?? ''}${path}`;
   const failures = erring

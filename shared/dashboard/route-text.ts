@@ -54,21 +54,22 @@ function endedRate({ RequestsPerSecond, AbandonedPerSecond = 0 }: RouteTrafficJs
   return RequestsPerSecond + AbandonedPerSecond;
 }
 
-/** Returns the abandoned share of all requests that have ended. */
-function abandonedText(traffic: RouteTrafficJson | undefined): string {
-  if (traffic?.AbandonedPerSecond === undefined) return UNKNOWN;
-  const ended = endedRate(traffic);
-  return ended > 0 ? percentText(traffic.AbandonedPerSecond / ended) : UNKNOWN;
+/** Returns a rate as a share of all requests that have ended. */
+function shareText(traffic: RouteTrafficJson | undefined, perSecond: number | undefined): string {
+  const ended = traffic ? endedRate(traffic) : 0;
+  return perSecond !== undefined && ended > 0 ? percentText(perSecond / ended) : UNKNOWN;
 }
 
-/** Returns the request rate, the rates of errors and abandoned requests, and latency percentiles as text. An unknown value is a dash. */
+/** Returns the rates, the number of waiting requests and the latency percentiles as text. An unknown value is a dash. */
 export function trafficTexts(traffic: RouteTrafficJson | undefined) {
   const latency = (ns: number | undefined) =>
     ns === undefined ? UNKNOWN : `${figure(ns / 1e6)} ms`;
   return {
     requests: traffic === undefined ? UNKNOWN : figure(endedRate(traffic)),
     errors: traffic?.RequestsPerSecond ? percentText(errorRate(traffic)) : UNKNOWN,
-    abandoned: abandonedText(traffic),
+    abandoned: shareText(traffic, traffic?.AbandonedPerSecond),
+    waiting: String(traffic?.Waiting ?? UNKNOWN),
+    rejected: shareText(traffic, traffic?.RejectedPerSecond),
     p50: latency(traffic?.Latency?.P50),
     p95: latency(traffic?.Latency?.P95),
   };

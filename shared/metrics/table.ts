@@ -415,6 +415,18 @@ export const METRICS = {
     labels: ['service', 'service_id', 'route'],
     help: 'Number of complete requests whose client left before the response began. They do not count as answered.',
   },
+  shoal_http_queue_waiting: {
+    topic: 'routes',
+    type: 'gauge',
+    labels: ['service', 'service_id', 'route'],
+    help: "Number of requests that wait in the proxies' queues for a task.",
+  },
+  shoal_http_queue_rejected_total: {
+    topic: 'routes',
+    type: 'counter',
+    labels: ['service', 'service_id', 'route'],
+    help: 'Number of requests that a queue has rejected with status 503. They also count as answered and as errors.',
+  },
   shoal_http_in_progress_seconds_total: {
     topic: 'routes',
     type: 'counter',

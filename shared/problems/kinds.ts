@@ -137,7 +137,7 @@ const TABLE = {
     subject: 'service',
     severity: 'warning',
     condition:
-      'More than 5% of the requests to a route fail, or clients [abandon](http-routes.md#failures) more than 90% after 1 to 20 s, measured every 30 s. It ends when a measurement with answered requests is below both.',
+      'More than 5% of the requests to a route fail, or clients [abandon](http-routes.md#failures) more than 90% after 1 to 20 s, measured every 30 s. [Static files](http-routes.md#failures) are left out of the 5%. It ends when a measurement with answered requests is below both.',
     delayMs: 5 * MINUTE,
     remedy: 'read "shoal service logs NAME", and check "shoal route ls"',
   },

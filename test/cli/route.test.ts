@@ -45,7 +45,13 @@ test.before(async (t) => {
   );
   const routes = [
     routeSample(
-      { serviceId, requests: 120, errors: 3, abandoned: abandonedRequests(30, 2_000) },
+      {
+        serviceId,
+        requests: 120,
+        errors: 3,
+        abandoned: abandonedRequests(30, 2_000),
+        queue: { waiting: 7, rejected: 3, isSaturated: true },
+      },
       2,
     ),
   ];
@@ -61,9 +67,9 @@ test('route ls prints a table, and the problems as warnings', async (t) => {
       .split('\n')
       .map((line) => line.split(/ {2,}/).join('|')),
     [
-      'ROUTE|SERVICE|READY|CERTIFICATE|REQ/S|ERRORS|P50|P95|ABANDONED',
-      '*.api.test/v1|api:80|0/0|none|0|-|-|-|-',
-      'shop.test|web:80|0/0|acme, 60 days left|150|2.5%|1.5 ms|1.9 ms|20%',
+      'ROUTE|SERVICE|READY|CERTIFICATE|REQ/S|ERRORS|P50|P95|ABANDONED|WAITING|REJECTED',
+      '*.api.test/v1|api:80|0/0|none|0|-|-|-|-|-|-',
+      'shop.test|web:80|0/0|acme, 60 days left|150|2.5%|1.5 ms|1.9 ms|20%|7|2%',
       ' \\_ www.shop.test|none, error',
       'zoo.test|old -> https://shop.test|none',
     ],
@@ -99,5 +105,5 @@ test('a canary has its own row, and unknown traffic is not shown as zero', async
     Routes.map((route) => ({ ...route, Canary: { Share: 0.1 } })),
     0,
   );
-  t.deepEqual(rows[1], [' \\_ canary (10%)', '', '', '', '-', '-', '-', '-', '-']);
+  t.deepEqual(rows[1], [' \\_ canary (10%)', '', '', '', ...Array(7).fill('-')]);
 });

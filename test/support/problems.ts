@@ -11,6 +11,7 @@ export function trackProblems(
   const traffic = {
     recent: () => undefined,
     recentSince: () => undefined,
+    queue: () => undefined,
     isSilent: () => false,
     healthOf: () => undefined,
     failedVisit: () => undefined,

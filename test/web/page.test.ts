@@ -431,7 +431,13 @@ test.serial('the routes page shows traffic and problems, and opens the service',
     ].map((record) => createAction('certificate', RouteCertificate.fromPartial(record))),
   );
   host.traffic = await measuredTraffic(host.store, 'other', [
-    routeSample({ serviceId, requests: 250, errors: 2, abandoned: abandonedRequests(50, 100) }),
+    routeSample({
+      serviceId,
+      requests: 250,
+      errors: 2,
+      abandoned: abandonedRequests(50, 100),
+      queue: { waiting: 7, rejected: 2, isSaturated: true },
+    }),
   ]);
   const shop = row(page, 'routes', 'shop.test');
   await shop.getByText('no task is ready').waitFor();
@@ -444,6 +450,7 @@ test.serial('the routes page shows traffic and problems, and opens the service',
   for (const text of ['1 / 1', 'cluster, 30 days left', '300', '0.8%', '17%']) {
     await shop.getByText(text, { exact: true }).waitFor();
   }
+  await shop.getByText('7 waiting, 0.67% rejected').waitFor();
   await row(page, 'routes', 'api.test/v1')
     .getByText(`certificate of api.test: ${MARKUP}`)
     .waitFor();

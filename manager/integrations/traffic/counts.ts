@@ -14,6 +14,8 @@ export type Counts = {
   timed: number;
   /** Estimated number of all responses in each bucket of `LATENCY_BOUNDS_MS`. */
   latency: Float64Array;
+  /** Estimated number of responses that are static files, such as images and scripts. */
+  staticFiles: number;
   /** Responses with which a task reported overload. Those with status 503 are also among `errors`. */
   rejected: number;
   /** Requests that a proxy's queue has rejected. They are also among `requests` and `errors`. */
@@ -42,6 +44,7 @@ export function emptyCounts(): Counts {
     busyMs: 0,
     timed: 0,
     latency,
+    staticFiles: 0,
     rejected: 0,
     shed: 0,
     saturatedMs: 0,
@@ -56,6 +59,7 @@ export function addCounts(sum: Counts, added: Readonly<Counts>, factor = 1): Cou
   sum.errors += added.errors * factor;
   sum.busyMs += added.busyMs * factor;
   sum.timed += added.timed * factor;
+  sum.staticFiles += added.staticFiles * factor;
   sum.rejected += added.rejected * factor;
   sum.shed += added.shed * factor;
   sum.saturatedMs += added.saturatedMs * factor;
@@ -107,6 +111,7 @@ export function countsOf(sample: RouteSample, windowMs: number): Counts | undefi
     busyMs: concurrent * windowMs,
     timed,
     latency,
+    staticFiles: Math.min(sample.staticFiles ?? 0, timed) * weight,
     rejected,
     shed,
     saturatedMs: queue?.isSaturated ? windowMs : 0,

@@ -42,6 +42,14 @@ export function routeMetrics(view: ReadView, traffic: TrafficMonitor): Metric[] 
       each(({ total }) => Math.round(abandonedOf(total))),
     ),
     metric(
+      'shoal_http_queue_waiting',
+      each(({ route }) => route.traffic?.waiting ?? 0),
+    ),
+    metric(
+      'shoal_http_queue_rejected_total',
+      each(({ total }) => total.shed),
+    ),
+    metric(
       'shoal_http_in_progress_seconds_total',
       each(({ total }) => total.busyMs / 1000),
     ),

@@ -27,11 +27,16 @@ import { abandonedOf, latencyQuantileMs } from './counts.ts';
 import type { TrafficMonitor } from './monitor.ts';
 import { isFailing, isMostlyAbandoned, type RouteHealth } from './route-health.ts';
 import { targetsOf } from './targets.ts';
-import type { TrafficWindow } from './types.ts';
+import type { QueueState, TrafficWindow } from './types.ts';
 
 const WINDOW_MS = 30_000;
+/** Without this minimum, a single error would be all other requests of a site that has only static files. */
+const MIN_DYNAMIC_SHARE = 0.1;
 
-export type Traffic = Pick<TrafficMonitor, 'recent' | 'recentSince' | 'isSilent' | 'healthOf'>;
+export type Traffic = Pick<
+  TrafficMonitor,
+  'recent' | 'recentSince' | 'queue' | 'isSilent' | 'healthOf'
+>;
 
 /** Returns all routes with their backends, certificates and recent traffic, and the problems of the proxies. */
 export function listRoutes(view: ReadView, traffic: Traffic): ListRoutesResponse {
@@ -96,15 +101,28 @@ export function routeStatuses(view: ReadView, traffic: Traffic, service: Service
       ...(forwardAuth && authProblem(view, service, forwardAuth)),
       ...(readyBackends > 0 && !redirectTo && failureOf(route, traffic.healthOf(service.id, name))),
       desiredBackends: wanted.length,
-      traffic: summaryOf(traffic.recent(service.id, WINDOW_MS, { route: name })),
+      traffic: summaryOf(
+        traffic.recent(service.id, WINDOW_MS, { route: name }),
+        traffic.queue(service.id, { route: name }),
+      ),
       canary: split && {
         share: split.share,
         traffic: summaryOf(
           traffic.recentSince(service.id, WINDOW_MS, { route: name, canary: true }, startedAtMs),
+          traffic.queue(service.id, { route: name, canary: true }),
         ),
       },
     };
   });
+}
+
+/** Returns the recent errors of a route as a fraction of its requests. Static files count for little, because they would hide failing pages. */
+export function errorRatio(traffic: Traffic, { serviceId, name }: RouteStatus): number {
+  const window = traffic.recent(serviceId, WINDOW_MS, { route: name });
+  if (!window?.requestsPerSecond) return 0;
+  const { requestsPerSecond, errorsPerSecond, counts, windowMs } = window;
+  const others = requestsPerSecond - (counts.staticFiles * 1000) / windowMs;
+  return errorsPerSecond / Math.max(others, MIN_DYNAMIC_SHARE * requestsPerSecond);
 }
 
 /** Reports whether clients have recently given up on nearly all requests to a route that has a ready task. */
@@ -165,10 +183,15 @@ function authProblem(
   };
 }
 
-function summaryOf(window: TrafficWindow | undefined): RouteTraffic | undefined {
+function summaryOf(
+  window: TrafficWindow | undefined,
+  queue: QueueState | undefined,
+): RouteTraffic | undefined {
   if (window === undefined) return undefined;
   const { counts, ...rates } = window;
   const [p50Ms, p95Ms, p99Ms] = [0.5, 0.95, 0.99].map((each) => latencyQuantileMs(counts, each));
   const abandonedPerSecond = (abandonedOf(counts) * 1000) / rates.windowMs;
-  return { ...rates, abandonedPerSecond, p50Ms, p95Ms, p99Ms };
+  const rejectedPerSecond = (counts.shed * 1000) / rates.windowMs;
+  const waiting = queue && { waiting: queue.waiting };
+  return { ...rates, abandonedPerSecond, rejectedPerSecond, ...waiting, p50Ms, p95Ms, p99Ms };
 }

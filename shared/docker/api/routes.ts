@@ -90,6 +90,10 @@ export type RouteTrafficJson = Readonly<{
   ErrorsPerSecond: number;
   /** Complete requests whose client left before the response began. `RequestsPerSecond` does not include them. */
   AbandonedPerSecond?: number;
+  /** Requests that the queue has rejected with status 503. `RequestsPerSecond` and `ErrorsPerSecond` include them. */
+  RejectedPerSecond?: number;
+  /** The requests that wait in the proxies' queues now. Absent while no proxy limits the requests per task. */
+  Waiting?: Integer;
   /** Mean number of requests in progress, including open WebSockets. */
   Concurrent: number;
   /** Percentiles of the time until the response headers, in nanoseconds. */

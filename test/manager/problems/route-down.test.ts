@@ -223,6 +223,14 @@ test('abandoned requests are a warning if the probe passes, or a few requests ar
   }
 });
 
+test('static files do not hide failing pages, and a few errors among them raise nothing', async (t) => {
+  const { run, problems } = await site(t);
+  await run(400, () => ({ requests: 1_000, staticFiles: 998, errors: 2 }));
+  t.is(problems(), '');
+  await run(400, () => ({ requests: 100, staticFiles: 96, errors: 4 }));
+  t.regex(problems(), /^route-errors warning/);
+});
+
 test('long polls, visitors who leave early and one client among served ones raise nothing', async (t) => {
   for (const sample of [
     { unanswered: 5, abandoned: abandonedRequests(5, 30_000, 5) },

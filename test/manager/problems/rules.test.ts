@@ -424,6 +424,7 @@ test('the errors of a route end with good responses, and not with a lack of requ
   const traffic = {
     recent,
     recentSince: recent,
+    queue: () => undefined,
     isSilent: () => false,
     healthOf: () => undefined,
     failedVisit: () => undefined,

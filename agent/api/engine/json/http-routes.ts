@@ -89,6 +89,10 @@ function trafficJson({ p50Ms, p95Ms = 0, p99Ms = 0, ...traffic }: RouteTraffic):
     ...(traffic.abandonedPerSecond !== undefined && {
       AbandonedPerSecond: traffic.abandonedPerSecond,
     }),
+    ...(traffic.rejectedPerSecond !== undefined && {
+      RejectedPerSecond: traffic.rejectedPerSecond,
+    }),
+    ...(traffic.waiting !== undefined && { Waiting: traffic.waiting }),
     Concurrent: traffic.concurrent,
     ...(p50Ms !== undefined && { Latency: { P50: ns(p50Ms), P95: ns(p95Ms), P99: ns(p99Ms) } }),
   };

@@ -18,6 +18,10 @@ export const TIMED_PER_SECOND = 200;
  */
 export const SERVER_OPTIONS = 'pool-max-conn -1 pool-purge-delay 1s';
 
+/** The beginnings of the content types of static files. */
+const STATIC_TYPES =
+  'image/ font/ audio/ video/ text/css text/javascript application/javascript application/wasm';
+
 /** `backendRules` and `holdRules` read the value. */
 export const TIMEOUT: RuleEffect = {
   kind: 'rules',
@@ -25,7 +29,7 @@ export const TIMEOUT: RuleEffect = {
   rules: {},
 };
 
-/** The rules of every route's backend. The table `activity` lists the backends in use and counts their latencies. */
+/** The rules of every route's backend. The table `activity` lists the backends in use and counts their latencies and static files. */
 export const backendRules = (layout: Layout, haproxy: HaproxyVersion) => [
   'http-request set-var(txn.rate) be_sess_rate',
   ...queueLookupRules(layout),
@@ -44,6 +48,7 @@ export const backendRules = (layout: Layout, haproxy: HaproxyVersion) => [
   QUEUE_LATENCY_RULE,
   `http-response set-var(txn.bucket) var(txn.latency),map_int(${layout.buckets},0)`,
   'http-response track-sc1 be_name,concat(/,txn.bucket) table activity',
+  `http-response sc-inc-gpc0(1) if { status 304 } || { status 200 206 } { res.fhdr(content-type) -m beg ${STATIC_TYPES} }`,
 ];
 
 /** Maps ranges of milliseconds to the index of their bucket. */

@@ -125,7 +125,7 @@ export function baseConfig(
     section('backend relay-h2', [`${relay} proto h2`]),
     section('backend probe', PROBE_BACKEND_RULES),
     section('backend activity', [
-      `stick-table type string len 16 size 256k expire ${ACTIVITY_EXPIRY_MS}ms store conn_cnt,http_fail_cnt`,
+      `stick-table type string len 16 size 256k expire ${ACTIVITY_EXPIRY_MS}ms store gpc0,conn_cnt,http_fail_cnt`,
     ]),
     section('backend held', [
       'stick-table type string len 16 size 64k expire 1m store gpc0,conn_cnt,conn_cur',

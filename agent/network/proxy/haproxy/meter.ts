@@ -194,7 +194,7 @@ export class Meter {
   /** Adds the latencies to the samples, and returns the timed responses of each backend. */
   #readLatencies(activity: Map<string, TableRow>): Map<string, TimedResponses> {
     const timed = new Map<string, TimedResponses>();
-    for (const [key, { total, failures }] of activity) {
+    for (const [key, { total, failures, marked }] of activity) {
       const [backend = '', bucket] = key.split('/');
       const index = Number(bucket);
       if (!(index < LATENCY_BOUNDS_MS.length)) continue;
@@ -205,7 +205,11 @@ export class Meter {
         count: sum.count + count,
         broken: sum.broken + increase(before?.failures, failures),
       });
-      if (count > 0) addAt(this.#sampleOf(backend)?.latencyCounts ?? [], index, count);
+      const sample = count > 0 ? this.#sampleOf(backend) : undefined;
+      if (sample === undefined) continue;
+      addAt(sample.latencyCounts, index, count);
+      const staticFiles = Math.min(count, increase(before?.marked, marked));
+      if (staticFiles > 0) sample.staticFiles = (sample.staticFiles ?? 0) + staticFiles;
     }
     this.#activity = activity;
     return timed;

@@ -67,7 +67,7 @@ export function arrivalsOf(
 ): number {
   if (held === undefined) return begun;
   const before = heldBefore && heldBefore.total <= held.total ? heldBefore : undefined;
-  const added = increase(before?.total, held.total) - increase(before?.released, held.released);
+  const added = increase(before?.total, held.total) - increase(before?.marked, held.marked);
   return Math.max(0, begun + added);
 }
 

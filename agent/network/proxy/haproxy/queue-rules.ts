@@ -116,7 +116,10 @@ local function ask_worker(command)
   return output or error("cannot run " .. command)
 end
 local function lift_policies()
-  for backend in ask_worker("show map ${layout.policies}"):gmatch("0x%x+ (b%d+) ") do
+  local output = ask_worker("show info; show map ${layout.policies}")
+  -- From the start of a reload, the socket leads to another worker.
+  if not output:find("\nPid: " .. core.get_info().Pid .. "\n") then return end
+  for backend in output:gmatch("0x%x+ (b%d+) ") do
     for server in ask_worker("show servers state " .. backend):gmatch("\n%d+ b%d+ %d+ (%S+)") do
       ask_worker("set maxconn server " .. backend .. "/" .. server .. " " .. (queues:lookup(backend) or ${NO_LIMIT}))
     end
@@ -126,9 +129,8 @@ end
 -- The remaining time, or nil while no task watches it. Counting steps makes it independent of changes of the clock.
 local lease_ms
 local function watch_lease()
-  -- After a reload, the socket leads to another worker.
-  while core.get_info().Stopping == 0 do
-    if lease_ms <= 0 and pcall(lift_policies) and lease_ms <= 0 then break end
+  -- shoald can renew the lease while the policies are being lifted.
+  while not (lease_ms <= 0 and pcall(lift_policies) and lease_ms <= 0) do
     core.msleep(${LEASE_STEP_MS})
     lease_ms = lease_ms - ${LEASE_STEP_MS}
   end

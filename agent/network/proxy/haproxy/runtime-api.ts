@@ -182,12 +182,12 @@ export function parseMap(output: string): Map<string, string> {
   return new Map(rows.map(([, key = '', value = '']) => [key, value]));
 }
 
-/** Only the table `held` counts `released`. */
+/** `marked` counts the released requests in the table `held`, and the static files in `activity`. */
 export type TableRow = Readonly<{
   total: number;
   current: number;
   failures: number;
-  released: number;
+  marked: number;
 }>;
 
 /** Parses the output of `show table`. */
@@ -196,13 +196,13 @@ export function parseStickTable(output: string): Map<string, TableRow> {
     / key=(\S+) .*?(?: gpc0=(\d+))? conn_cnt=(\d+)(?: conn_cur=(\d+))?(?: http_fail_cnt=(\d+))?/g,
   );
   return new Map(
-    Array.from(rows, ([, key = '', released = 0, total, current = 0, failures = 0]) => [
+    Array.from(rows, ([, key = '', marked = 0, total, current = 0, failures = 0]) => [
       key,
       {
         total: Number(total),
         current: Number(current),
         failures: Number(failures),
-        released: Number(released),
+        marked: Number(marked),
       },
     ]),
   );

@@ -238,7 +238,11 @@ export interface RouteSample {
     | number
     | undefined;
   /** Set while the proxy limits the requests per task. */
-  queue?: QueueSample | undefined;
+  queue?:
+    | QueueSample
+    | undefined;
+  /** The responses among `latency_counts` that are static files, such as images and scripts. Absent before 0.7.0. */
+  staticFiles?: number | undefined;
 }
 
 export interface QueueSample {
@@ -1940,6 +1944,7 @@ function createBaseRouteSample(): RouteSample {
     inconclusive: undefined,
     arrived: undefined,
     queue: undefined,
+    staticFiles: undefined,
   };
 }
 
@@ -1987,6 +1992,9 @@ export const RouteSample: MessageFns<RouteSample> = {
     }
     if (message.queue !== undefined) {
       QueueSample.encode(message.queue, writer.uint32(106).fork()).join();
+    }
+    if (message.staticFiles !== undefined) {
+      writer.uint32(112).uint32(message.staticFiles);
     }
     return writer;
   },
@@ -2118,6 +2126,14 @@ export const RouteSample: MessageFns<RouteSample> = {
             message.queue = QueueSample.decode(reader, reader.uint32());
             continue;
           }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.staticFiles = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2152,6 +2168,7 @@ export const RouteSample: MessageFns<RouteSample> = {
     message.queue = (object.queue !== undefined && object.queue !== null)
       ? QueueSample.fromPartial(object.queue)
       : undefined;
+    message.staticFiles = object.staticFiles ?? undefined;
     return message;
   },
 };

@@ -97,7 +97,15 @@ export interface RouteTraffic {
     | number
     | undefined;
   /** Requests whose client left before the response began. They are not among the requests. Absent before 0.6.0. */
-  abandonedPerSecond?: number | undefined;
+  abandonedPerSecond?:
+    | number
+    | undefined;
+  /** The requests that wait in the proxies' queues now. Absent while no proxy limits the requests per task. */
+  waiting?:
+    | number
+    | undefined;
+  /** Requests that a queue has rejected. They are among the requests and the errors. Absent before 0.7.0. */
+  rejectedPerSecond?: number | undefined;
 }
 
 export interface RouteCanary {
@@ -837,6 +845,8 @@ function createBaseRouteTraffic(): RouteTraffic {
     p95Ms: undefined,
     p99Ms: undefined,
     abandonedPerSecond: undefined,
+    waiting: undefined,
+    rejectedPerSecond: undefined,
   };
 }
 
@@ -865,6 +875,12 @@ export const RouteTraffic: MessageFns<RouteTraffic> = {
     }
     if (message.abandonedPerSecond !== undefined) {
       writer.uint32(65).double(message.abandonedPerSecond);
+    }
+    if (message.waiting !== undefined) {
+      writer.uint32(72).uint32(message.waiting);
+    }
+    if (message.rejectedPerSecond !== undefined) {
+      writer.uint32(81).double(message.rejectedPerSecond);
     }
     return writer;
   },
@@ -946,6 +962,22 @@ export const RouteTraffic: MessageFns<RouteTraffic> = {
             message.abandonedPerSecond = reader.double();
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.waiting = reader.uint32();
+            continue;
+          }
+          case 10: {
+            if (tag !== 81) {
+              break;
+            }
+
+            message.rejectedPerSecond = reader.double();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -971,6 +1003,8 @@ export const RouteTraffic: MessageFns<RouteTraffic> = {
     message.p95Ms = object.p95Ms ?? undefined;
     message.p99Ms = object.p99Ms ?? undefined;
     message.abandonedPerSecond = object.abandonedPerSecond ?? undefined;
+    message.waiting = object.waiting ?? undefined;
+    message.rejectedPerSecond = object.rejectedPerSecond ?? undefined;
     return message;
   },
 };

@@ -39,7 +39,16 @@ test.before(async (t) => {
   });
   const serviceId = host.store.byName('service', 'shop')?.id ?? '';
   const traffic = await measuredTraffic(host.store, host.self.id, [
-    routeSample({ serviceId, requests: 9, errors: 1, concurrent: 2 }, 15),
+    routeSample(
+      {
+        serviceId,
+        requests: 9,
+        errors: 1,
+        concurrent: 2,
+        queue: { waiting: 3, rejected: 1, isSaturated: false },
+      },
+      15,
+    ),
     routeSample({ serviceId, requests: 1, canary: true }, 500),
   ]);
   host.managerMetrics = () => [
@@ -90,6 +99,7 @@ test('a route has counters and a cumulative histogram', async (t) => {
       .map((line) => Number(line.split(' ').at(-1)));
   t.deepEqual(values('requests_total'), [200]);
   t.deepEqual(values('errors_total'), [20]);
+  t.deepEqual([values('queue_waiting'), values('queue_rejected_total')], [[3], [20]]);
   t.deepEqual(values('in_progress_seconds_total'), [40]);
   t.deepEqual(values('response_duration_seconds_bucket'), [0, 180, 180, 180, 200, 200, 200, 200]);
   t.deepEqual(values('response_duration_seconds_count'), [200]);

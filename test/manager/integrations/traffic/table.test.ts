@@ -128,3 +128,12 @@ test('arrivals and the times of a queue are summed, also for proxies that count 
   report(4, 4, routeSample({ arrived: 1, queue: { waiting: 1, rejected: 0, isSaturated: false } }));
   t.like(table.total('web', {}), { arrived: 28, shed: 4, saturatedMs: 2_000, queuedMs: 1_000 });
 });
+
+test('the timed responses stand for all responses except those of the queue', (t) => {
+  const { table, report } = tableOf();
+  const queue = { waiting: 0, rejected: 80, isSaturated: true };
+  const latencyCounts = [10];
+  report(1, 1, routeSample({ requests: 100, errors: 80, latencyCounts, staticFiles: 4, queue }));
+  const { latency, staticFiles } = table.total('web', {});
+  t.deepEqual([latency[0], staticFiles], [20, 8]);
+});

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { holdsConnections } from '../../../../manager/model/services/scaling.ts';
+import { holdsConnections, queuesByDefault } from '../../../../manager/model/services/scaling.ts';
 import { AutoscaleSpec } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { Service } from '../../../../shared/gen/shoal/v1/objects.ts';
 
@@ -32,3 +32,13 @@ for (const [which, autoscale, holds] of ROWS) {
     t.is(holdsConnections(scaled(autoscale)), holds);
   });
 }
+
+test('routes have a queue by default if their service actively scales on latency or concurrency', (t) => {
+  const has = ($case: 'latency' | 'concurrency' | 'cpu', fields = {}) =>
+    queuesByDefault(scaled({ max: 5, metrics: [{ kind: { $case, value: {} } }], ...fields }));
+  t.deepEqual([has('latency'), has('concurrency'), has('latency', { min: 5 })], [true, true, true]);
+  t.deepEqual(
+    [has('cpu'), has('latency', { mode: 'recommend' }), has('latency', { mode: 'off' })],
+    [false, false, false],
+  );
+});

@@ -54,6 +54,24 @@ test('samples from all nodes are batched and sent at most twice a second', async
   t.is(sent.flatMap(({ batch }) => batch.nodes).length, 30);
 });
 
+test('samples with waiting requests are sent early, but at most ten times a second', async (t) => {
+  const { clock, sent, relay, samples } = await relayOf(t);
+  const startMs = clock.monotonicMs();
+  const report = (waiting: number) => {
+    const routes = [RouteSample.fromPartial({ queue: { waiting } })];
+    relay.add('n1', { ...samples(), proxy: { windowMs: 250, routes } });
+  };
+  for (const waiting of [0, 0, 0, 0, 0, 1, 1, 1, 1, 0]) {
+    report(waiting);
+    await clock.advance(40);
+  }
+  await clock.advance(1_000);
+  t.deepEqual(
+    sent.map(({ atMs }) => atMs - startMs),
+    [5, 200, 300, 400],
+  );
+});
+
 test('a relayed sample includes how long it was queued', async (t) => {
   const { clock, sent, relay, samples } = await relayOf(t);
   relay.add('n1', samples(0.1));

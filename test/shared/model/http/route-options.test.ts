@@ -36,6 +36,8 @@ test('values are normalized', (t) => {
     ['hsts', 'false', ''],
     ['probe', 'False', 'false'],
     ['probe', 'true', ''],
+    ['queue', 'True', 'true'],
+    ['queue', '8', '8'],
     ['probe', '/health/?deep=1', '/health/?deep=1'],
     ['hsts', '0', 'max-age=0'],
     ['hsts', '63072000 preload subdomains', 'max-age=63072000; includeSubDomains; preload'],
@@ -194,6 +196,13 @@ test('an option needs its gate even with its default value', (t) => {
   t.deepEqual(routeGates(labelsOf({ sticky: 'true' })), ['http-routes']);
   t.deepEqual(routeGates(labelsOf({ compress: 'false' })), ['http-routes', 'route-options']);
   t.deepEqual(routeGates(labelsOf({ compress: 'maybe' })), []);
+});
+
+test('a queue needs its gate, and a fixed limit is a positive integer', (t) => {
+  t.deepEqual(routeGates(labelsOf({ queue: 'false' })), ['http-routes', 'route-queues']);
+  for (const queue of ['0', '-1', '1.5', '1e3', '10001', 'auto']) {
+    t.regex(routeErrors(labelsOf({ queue })).join(), /from 1 to 10000/, queue);
+  }
 });
 
 test('a route that redirects opens no port of the tasks', (t) => {

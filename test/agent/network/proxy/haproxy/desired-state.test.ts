@@ -383,3 +383,19 @@ test('postponed routes never exceed the worker’s capacity, and end in the same
     { numRuns: 30 },
   );
 });
+
+test('a route has a queue by its option or by default, and stays on the direct path', (t) => {
+  for (const [queue, queuesByDefault, limit] of [
+    ['', false, undefined],
+    ['', true, '100000'],
+    ['false', true, undefined],
+    ['true', false, '100000'],
+    ['4', true, '4'],
+  ] as const) {
+    const state = new DesiredState(new BackendPool(), (text) => text, silentLog);
+    const a = serviceOf([routeOf('a.test', 80, { queue })], [1], { queuesByDefault });
+    state.update(updateOf({ a }));
+    t.is(state.tables.of('queues').get('b0'), limit);
+    t.is(state.tables.of('direct-http').get('a.test'), 'b0');
+  }
+});

@@ -54,6 +54,7 @@ export async function fixture(
         const { url, headers } = request;
         if (url === '/hang') return;
         response.statusCode = { '/fail': 500, '/busy': 503 }[url ?? ''] ?? 200;
+        if (url?.endsWith('.css')) response.setHeader('content-type', 'text/css');
         const body = JSON.stringify({ task, url, headers, bytes });
         if (url === '/slow') setTimeout(() => response.end(body), 120);
         else response.end(body);

@@ -174,6 +174,16 @@ for (const version of HAPROXY_VERSIONS) {
     t.deepEqual(totalsOf((await real.proxy.sample()).routes), { ...NOTHING, abandoned: 1 });
   });
 
+  test(`HAProxy ${version} counts the responses that are static files`, async (t) => {
+    const { real, port } = await fixture(t, binary);
+    await real.proxy.apply(
+      updateOf({ a: serviceOf([routeOf('a.test', port)]) }, { complete: true }),
+    );
+    for (const path of ['/', '/style.css', '/fail']) await real.send('a.test', path);
+    await real.settle();
+    t.like((await real.proxy.sample()).routes, [{ arrived: 3, requests: 3, staticFiles: 1 }]);
+  });
+
   test(`HAProxy ${version} counts only a task's responses as rejections`, async (t) => {
     const { real, port } = await fixture(t, binary);
     const rateLimit = { requests: 1, periodMs: 3_600_000, burst: 1 };

@@ -3,7 +3,8 @@
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { Agent, createServer, type ServerResponse } from 'node:http';
-import { connect } from 'node:net';
+import { createServer as createHttp2Server, type Http2ServerResponse } from 'node:http2';
+import { type AddressInfo, connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { failureOf } from '../../../../../agent/api/access-log/failure.ts';
@@ -30,7 +31,7 @@ import { LATENCY_BOUNDS_MS } from '../../../../../shared/model/http/latency.ts';
 import { HAPROXY_VERSIONS, haproxyBinary } from '../../../../support/haproxy.ts';
 import { freePort } from '../../../../support/ports.ts';
 import { until } from '../../../../support/until.ts';
-import { fixture, SECRET_HASH } from './fixture.ts';
+import { echoOf, fixture, SECRET_HASH } from './fixture.ts';
 import { totalsOf } from './totals.ts';
 import { routeOf, serviceOf, updateOf } from './updates.ts';
 
@@ -51,7 +52,10 @@ async function site(t: ExecutionContext, binary: string, route: Partial<HttpRout
   const port = await freePort();
   const received: { task: number; url: string; response: ServerResponse }[] = [];
   for (const task of [1, 2]) {
-    const server = createServer(({ url = '' }, response) => received.push({ task, url, response }));
+    const server = createServer(({ url = '' }, response) => {
+      received.push({ task, url, response });
+      if (url === '/dropped') response.destroy();
+    });
     await once(server.listen(port, `127.0.0.${task}`), 'listening');
     t.teardown(() => server.close().closeAllConnections());
   }
@@ -184,7 +188,6 @@ for (const version of HAPROXY_VERSIONS) {
     const slowPost = get('/slow-post', { method: 'POST' });
     await waiting(1);
     const dropped = get('/dropped', { method: 'POST' });
-    (await requestTo('/dropped')).response.destroy();
     t.deepEqual(await Promise.all([slow, slowPost, dropped]), [504, 504, 502]);
     await tick();
     const abandonedMs = readings.flatMap(({ tasks }) =>
@@ -379,5 +382,37 @@ for (const version of HAPROXY_VERSIONS) {
     t.deepEqual(await limits(), [NO_LIMIT]);
     t.is((await real.proxy.sample()).routes[0]?.queue, undefined);
     t.deepEqual(real.warnings, []);
+  });
+
+  test(`${version}: authentication requests wait in the queue of their h2c target`, async (t) => {
+    const { real, port } = await fixture(t, binary);
+    const checks: Http2ServerResponse[] = [];
+    const target = createHttp2Server((_, response) => checks.push(response)).listen(0, '127.0.0.1');
+    t.teardown(() => void target.close());
+    await once(target, 'listening');
+    const forwardAuth = {
+      service: 'auth',
+      port: (target.address() as AddressInfo).port,
+      path: '/',
+    };
+    const route = routeOf('auth.test', forwardAuth.port, { protocol: 'h2c', queue: '1' });
+    const services = {
+      auth: serviceOf([route], [1], { serviceName: 'auth' }),
+      a: serviceOf([routeOf('a.test', port, { forwardAuth, queue: '1' })]),
+    };
+    await real.proxy.apply(updateOf(services, { complete: true }));
+    const replies = [real.send('a.test')];
+    await until('the first check', async () => checks[0]);
+    replies.push(real.send('a.test'));
+    await until('a waiting request', async () =>
+      (await real.proxy.sample()).routes.some(
+        ({ serviceId, queue }) => serviceId === 'auth' && queue?.waiting === 1,
+      ),
+    );
+    for (const index of [0, 1]) (await until('a check', async () => checks[index])).end();
+    t.deepEqual(
+      (await Promise.all(replies)).map((reply) => echoOf(reply).task),
+      [1, 1],
+    );
   });
 }

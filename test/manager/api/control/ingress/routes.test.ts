@@ -103,6 +103,7 @@ test('an older node that joins later is reported instead of counted as a proxy',
   const traffic = {
     recent: () => undefined,
     recentSince: () => undefined,
+    queue: () => undefined,
     isSilent: () => false,
     healthOf: () => undefined,
   };
@@ -378,6 +379,7 @@ test('the list of routes explains an unreachable target of forward-auth', async 
   const traffic = {
     recent: () => undefined,
     recentSince: () => undefined,
+    queue: () => undefined,
     isSilent: () => false,
     healthOf: () => undefined,
   };

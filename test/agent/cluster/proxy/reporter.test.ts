@@ -1,0 +1,36 @@
+import test from 'ava';
+import { ProxyReporter } from '../../../../agent/cluster/proxy/reporter.ts';
+import { RouteSample } from '../../../../shared/gen/shoal/v1/ingress.ts';
+import { silentLog } from '../../../../shared/log.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+
+test('waiting requests cause an early sample, and tasks are still observed once a second', async (t) => {
+  const clock = new ManualClock();
+  const startMs = clock.monotonicMs();
+  const sentAtMs: number[] = [];
+  const observed: number[] = [];
+  const reporter = new ProxyReporter({
+    proxy: {
+      sample: async () => ({ windowMs: 1, routes: [RouteSample.create()] }),
+      taskCounters: async () => [],
+      heldRequests: async () => [],
+    },
+    unresponsive: {
+      observe: async (samples) => void observed.push(samples.length),
+      reportable: () => [],
+    },
+    isRunning: () => true,
+    send: () => sentAtMs.push(clock.monotonicMs() - startMs),
+    onBroken: () => t.fail(),
+    clock,
+    log: silentLog,
+  });
+  for (const atMs of [1_100, 1_200, 1_900]) {
+    await clock.advance(startMs + atMs - clock.monotonicMs());
+    reporter.reportWaiting();
+  }
+  await clock.advance(1_200);
+  await reporter.close();
+  t.deepEqual(sentAtMs, [1_000, 1_250, 1_900, 2_150, 3_000]);
+  t.deepEqual(observed, [1, 3, 1]);
+});
