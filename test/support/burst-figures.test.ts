@@ -44,7 +44,7 @@ test('an overload counts responses by their end, and the recovery by arrival', (
     pages(9, 20, 'abandoned'),
   ];
   const after = [pages(3, 35, 'served'), pages(1, 45, 'abandoned')];
-  t.deepEqual(valuesOf('overload-gunicorn', [...uncounted, ...during, ...after]), [50, 75]);
+  t.deepEqual(valuesOf('overload-php-cpu', [...uncounted, ...during, ...after]), [50, 75]);
 });
 
 test('the need rises for a latency target only if pages can meet the target', (t) => {

@@ -15,7 +15,8 @@ const WAITS = { waitMs: 100, cpuMs: 0 };
 const COMPUTES = { waitMs: 0, cpuMs: 12, cpus: 0.15 };
 
 export const APPS = {
-  gunicorn: { ...WAITS, server: 'gunicorn', workers: 1 },
+  // With 100 ms, a page that waits for one other page would just miss the target, and the need would depend on that margin.
+  gunicorn: { ...WAITS, server: 'gunicorn', workers: 1, waitMs: 80 },
   'gunicorn-500ms': { ...WAITS, server: 'gunicorn', workers: 1, waitMs: 500 },
   'gunicorn-cpu': { ...COMPUTES, server: 'gunicorn', workers: 1 },
   'gthread-cpu': { ...COMPUTES, server: 'gthread', workers: 8 },

@@ -21,7 +21,7 @@ import { arrivalsOf, sendVisitors } from './visitors.ts';
 
 const CLIENTS = 16;
 /** Cores that the cluster's own daemons use. */
-const CLUSTER_CORES = 0.15;
+const CLUSTER_CORES = 0.1;
 
 const results: Result[] = [];
 /** Each app is measured once, so that all platforms receive the same requests. */

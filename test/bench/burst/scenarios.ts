@@ -38,7 +38,6 @@ export type Scenario = Readonly<{
 
 const NONE: Phase = { load: 0, seconds: 0 };
 const STEADY_S = 20;
-const OVERLOADED_TASKS = 2;
 const BASE = { before: NONE, after: NONE, replicas: 1, delayS: 0, patienceS: 5 };
 
 function burst(name: string, app: AppName, more: Partial<Scenario> = {}): Scenario {
@@ -57,12 +56,13 @@ function overload(
   patienceS: number,
   more: Partial<Scenario> = {},
 ): Scenario {
-  const steady = { load: 0.5 * OVERLOADED_TASKS, seconds: STEADY_S };
+  const { max = 2 } = more;
+  const steady = { load: 0.5 * max, seconds: STEADY_S };
   // The overload must continue well after the backlog has grown beyond the visitors' patience.
   const seconds = Math.max(30, Math.ceil(patienceS / (factor - 1)) + 25);
-  const during = { load: factor * OVERLOADED_TASKS, seconds };
+  const during = { load: factor * max, seconds };
   const phases = { before: steady, during, after: steady };
-  const tasks = { replicas: OVERLOADED_TASKS, max: OVERLOADED_TASKS };
+  const tasks = { replicas: max, max };
   return { ...BASE, ...phases, ...tasks, name, kind: 'overload', app, patienceS, ...more };
 }
 
@@ -83,16 +83,17 @@ export const SCENARIOS: readonly Scenario[] = [
   burst('burst-node', 'node'),
   burst('burst-slow-php', 'php', { delayS: SLOW_START_S }),
   burst('burst-500ms', 'gunicorn-500ms', { kind: 'settle', during: { load: 2.5, seconds: 180 } }),
-  zero('zero-node-cpu', 'node-cpu'),
+  zero('zero-php-cpu', 'php-cpu'),
   zero('zero-slow-gunicorn', 'gunicorn', { delayS: SLOW_START_S }),
-  overload('overload-gunicorn', 'gunicorn', 5, 2, { isUneven: true }),
+  // The scenarios with the most requests have one task, so that more scenarios fit on the machine.
+  overload('overload-gunicorn', 'gunicorn', 5, 2, { max: 1, isUneven: true }),
   overload('overload-gthread-cpu', 'gthread-cpu', 3, 5),
   overload('overload-php', 'php', 1.5, 10),
   overload('overload-php-cpu', 'php-cpu', 2, 2, { isUneven: true }),
-  overload('overload-node-cpu', 'node-cpu', 5, 10),
-  overload('sockets-node-pool', 'node-pool', 2, 2, { streams: 'sockets', isUneven: true }),
-  overload('polls-node-pool', 'node-pool', 2, 5, { streams: 'polls' }),
-  overload('polls-node-cpu', 'node-cpu', 3, 5, { streams: 'polls' }),
+  overload('overload-node-cpu', 'node-cpu', 5, 10, { max: 1 }),
+  overload('sockets-node-pool', 'node-pool', 2, 2, { max: 1, streams: 'sockets', isUneven: true }),
+  overload('polls-node-pool', 'node-pool', 2, 5, { max: 1, streams: 'polls' }),
+  overload('polls-node-cpu', 'node-cpu', 2, 5, { streams: 'polls' }),
   normal('normal-gunicorn-cpu', 'gunicorn-cpu'),
   normal('normal-php', 'php'),
   normal('normal-node', 'node'),

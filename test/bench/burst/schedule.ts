@@ -2,14 +2,15 @@
 import { APPS, cpuLimitOf } from './apps.ts';
 import { type Phase, rateOf, type Scenario, STATIC_FILES_PER_PAGE } from './scenarios.ts';
 
+// These costs were measured on a machine with two cores.
 /** CPU time of one request in the load generator, the proxy and the server together. */
-const REQUEST_CPU_S = 0.001;
+const REQUEST_CPU_S = 0.0017;
 /** Time that is reserved for deploying a scenario, and the cores that this uses. */
-const DEPLOY = { seconds: 8, cores: 0.2 };
+const DEPLOY = { seconds: 8, cores: 0.3 };
 /** The same for removing a scenario. */
-const REMOVE = { seconds: 3, cores: 0.2 };
+const REMOVE = { seconds: 6, cores: 0.3 };
 /** The same for starting the tasks of a burst. No other burst begins during that time. */
-const SCALE_UP = { seconds: 8, cores: 0.3 };
+const SCALE_UP = { seconds: 8, cores: 0.5 };
 
 export type Job = Readonly<{ scenario: Scenario; capacity: number }>;
 /** The seconds at which a run is deployed, begins its measured phase, and has been removed. */

@@ -110,6 +110,7 @@ function proxyConfig(address: string, socket: string): string {
   return `global
   maxconn 8000
   stats socket ${socket} level admin
+  stats maxconn 100
 listen pods
   bind ${address}
   mode http
