@@ -7,8 +7,7 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { routesOfTask } from '../../shared/model/http/service-routes.ts';
-import { canRunTwice, lacksOrder } from '../../shared/model/http/update-order.ts';
-import { usesHostNetwork } from '../../shared/model/network/host-network.ts';
+import { canOverlapWithoutRoute, lacksOrder } from '../../shared/model/http/update-order.ts';
 import { hasListened } from '../../shared/model/service/readiness.ts';
 import { isTrusted } from '../../shared/replication/record.ts';
 import { isDown, isDrained, meets, takesNewTasks } from '../model/nodes/node-state.ts';
@@ -55,10 +54,7 @@ export function isReplacedFirst(
   if (spec === undefined || !hasListened(task) || routesOfTask(task).length > 0) return false;
   const next = { spec: spec.task, ports: spec.endpoint?.ports ?? [], serviceLabels: spec.labels };
   const isStateless = (one: typeof next) =>
-    canRunTwice(one) &&
-    !isStateful(service, one.spec) &&
-    !one.spec?.placement?.maxReplicasPerNode &&
-    !usesHostNetwork(one.spec);
+    canOverlapWithoutRoute(one) && !isStateful(service, one.spec);
   if (!lacksOrder(service, purpose) || !isStateless(task) || !isStateless(next)) return false;
   // A task that no other node can run would only delay the drain until its deadline.
   return purpose === 'update' || hasSuccessorNode(view, service, task);

@@ -2,7 +2,9 @@
 // new task first, unless two of its tasks could conflict.
 
 import type { Service, Task } from '../../gen/shoal/v1/objects.ts';
+import { AVAILABILITY_GROUP_LABEL, PLACE_GROUP_LABEL } from '../../labels/names.ts';
 import { containerOptions } from '../container/container-options.ts';
+import { usesHostNetwork } from '../network/host-network.ts';
 import { hasComposeLifecycle } from '../service/lifecycle.ts';
 import { partitionPolicyOf } from '../service/partition.ts';
 import { routesOfSpec, routesOfTask } from './service-routes.ts';
@@ -28,16 +30,39 @@ export function updateOrderOf(
  * Reports whether the user has left it to Shoal in which order a task without routes is replaced. A service without the
  * Compose life cycle has Swarm's default, stop-first, in updates, and also in moves if it has update settings.
  */
-export function lacksOrder(
-  { spec, previousSpec, updateStatus }: Service,
-  purpose: 'update' | 'move',
-): boolean {
+export function lacksOrder(service: Service, purpose: 'update' | 'move'): boolean {
+  const { spec, updateStatus } = service;
   if (!hasComposeLifecycle(spec?.labels ?? {})) return purpose === 'move' && !spec?.update;
   const isRollback = ['rollback_started', 'rollback_paused'].includes(updateStatus?.state ?? '');
-  if (!isRollback) return !spec?.update?.order;
+  return !hasOrder(service, isRollback);
+}
+
+/**
+ * Reports whether an update or a rollback of a service without routes starts first for each task that has listened. The
+ * result is for display, and is false for the few specs for which the managers also consider the kind of a volume or a group.
+ */
+export function startsListenersFirst(service: Service, isRollback: boolean): boolean {
+  const { spec } = service;
+  if (spec === undefined || routesOfSpec(spec).length > 0) return false;
+  const { labels, task } = spec;
   return (
-    !spec?.rollback?.order &&
-    [spec, previousSpec].every((each) => each?.update?.order !== 'stop-first')
+    hasComposeLifecycle(labels) &&
+    !hasOrder(service, isRollback) &&
+    canOverlapWithoutRoute({
+      spec: task,
+      ports: spec.endpoint?.ports ?? [],
+      serviceLabels: labels,
+    }) &&
+    !task?.container?.mounts.some(({ type }) => type === 'volume' || type === 'cluster') &&
+    !(AVAILABILITY_GROUP_LABEL in labels || PLACE_GROUP_LABEL in labels)
+  );
+}
+
+function hasOrder({ spec, previousSpec }: Service, isRollback: boolean): boolean {
+  if (!isRollback) return Boolean(spec?.update?.order);
+  return (
+    Boolean(spec?.rollback?.order) ||
+    [spec, previousSpec].some((each) => each?.update?.order === 'stop-first')
   );
 }
 
@@ -47,6 +72,13 @@ type Overlapping = Pick<Task, 'spec' | 'ports' | 'serviceLabels'>;
 export function toleratesOverlap(task: Overlapping): boolean {
   return (
     routesOfTask(task).length > 0 && !task.spec?.placement?.maxReplicasPerNode && canRunTwice(task)
+  );
+}
+
+/** Reports whether the replacement of a task without routes can run beside it, unless the service has data. */
+export function canOverlapWithoutRoute(task: Overlapping): boolean {
+  return (
+    canRunTwice(task) && !task.spec?.placement?.maxReplicasPerNode && !usesHostNetwork(task.spec)
   );
 }
 

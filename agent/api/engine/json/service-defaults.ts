@@ -6,12 +6,11 @@ import type {
   EndpointSpec,
   Service,
   ServiceSpec,
-  TaskSpec,
   UpdateConfig,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { routesOfSpec } from '../../../../shared/model/http/service-routes.ts';
-import { updateOrderOf } from '../../../../shared/model/http/update-order.ts';
+import { startsListenersFirst, updateOrderOf } from '../../../../shared/model/http/update-order.ts';
 import { isJob } from '../../../../shared/model/jobs/jobs.ts';
 import { hasComposeLifecycle } from '../../../../shared/model/service/lifecycle.ts';
 import { shownTaskSpec, withStoredTask } from '../../../../shared/model/service/task-defaults.ts';
@@ -32,15 +31,18 @@ export function shownSpec(spec: ServiceSpec): ServiceSpec {
 /**
  * Returns a service's spec as inspect and list show it. If the order is automatic, the spec always has an update config,
  * because `docker service update --update-delay` would otherwise create one with the order stop-first. Only
- * `insertDefaults` fills in the order, so that a client that sends the spec back does not set it.
+ * `insertDefaults` fills in the order, so that a client that sends the spec back does not set it. `isListening` is whether a
+ * task has listened on a port, which decides the order of a service without routes.
  */
 export function shownServiceSpec(
   service: Service,
   spec: ServiceSpec,
   insertDefaults: boolean,
+  isListening: boolean,
 ): ServiceSpec {
   const shown = (config: UpdateConfig | undefined, isRollback: boolean) => {
-    if (updateOrderOf(service, isRollback) !== 'automatic') return config;
+    const startsFirst = insertDefaults && isListening && startsListenersFirst(service, isRollback);
+    if (!startsFirst && updateOrderOf(service, isRollback) !== 'automatic') return config;
     const given = config ?? filledUpdate(undefined);
     return insertDefaults ? { ...given, order: 'start-first' } : given;
   };
@@ -98,11 +100,13 @@ export function withStoredParts(given: ServiceSpec, service: Service): ServiceSp
   const keepUpdate = (field: 'update' | 'rollback') => {
     const shown = (config: UpdateConfig | undefined) => shownUpdate(config, given);
     const [next, before] = [given[field], stored[field]];
-    if (updateOrderOf(service, field === 'rollback') !== 'automatic')
-      return keep(next, before, shown);
+    const isRollback = field === 'rollback';
     // An order that `insertDefaults` filled in must stay automatic, or it would also apply to a later writable mount.
-    const isFilledIn = next?.order === 'start-first' && hasInsertedDefaults(given.task);
+    const isFilledIn = next?.order === 'start-first' && hasInsertedDefaults(given);
     const meant = isFilledIn ? { ...next, order: '' } : next;
+    const isAutomatic = updateOrderOf(service, isRollback) === 'automatic';
+    if (!isAutomatic && !(isFilledIn && startsListenersFirst(service, isRollback)))
+      return keep(next, before, shown);
     return sameValue(shown(meant), shown(before ?? filledUpdate(undefined))) ? before : meant;
   };
   return {
@@ -114,10 +118,10 @@ export function withStoredParts(given: ServiceSpec, service: Service): ServiceSp
   };
 }
 
-/** Reports whether a task spec has the fields that `withDefaults` adds, and that clients otherwise omit. */
-function hasInsertedDefaults(task: TaskSpec | undefined): boolean {
+/** Reports whether a spec has the fields that `withDefaults` adds, and that clients otherwise omit. */
+function hasInsertedDefaults({ task, update, rollback }: ServiceSpec): boolean {
   const fields = [task?.container?.stopGracePeriodNs, task?.container?.dns, task?.restart?.delayNs];
-  return fields.every((field) => field !== undefined);
+  return [...fields, update, rollback].every((field) => field !== undefined);
 }
 
 /** For a service with an HTTP route or the Compose life cycle, an empty order stays empty, because it can differ from stop-first. */

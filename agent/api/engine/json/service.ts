@@ -165,15 +165,19 @@ export const serviceSpec: Codec<ServiceSpec> = via(
   }),
 );
 
-/** A service as `GET /services/{id}` shows it. */
-export function serviceJson(service: Service, insertDefaults = false): Record<string, unknown> {
+/** A service as `GET /services/{id}` shows it. `isListening` is whether one of its tasks has listened on a port. */
+export function serviceJson(
+  service: Service,
+  insertDefaults = false,
+  isListening = false,
+): Record<string, unknown> {
   const spec = service.spec ?? serviceSpec.decode(undefined, '');
   const iteration = jobIterationOf(service);
   const hasSchedule = cronOf(service.spec) !== undefined;
   const nextMs = nextRunMs(service);
   return {
     ...metaFields(service),
-    Spec: serviceSpec.encode(shownServiceSpec(service, spec, insertDefaults)),
+    Spec: serviceSpec.encode(shownServiceSpec(service, spec, insertDefaults, isListening)),
     ...(service.previousSpec && {
       PreviousSpec: serviceSpec.encode(shownSpec(service.previousSpec)),
     }),

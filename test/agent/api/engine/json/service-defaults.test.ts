@@ -40,6 +40,22 @@ test('inspect shows the order that is in effect', (t) => {
   t.is(orderOf(created(fileOf({ order: 'stop-first' }))), 'stop-first');
 });
 
+test('inspect shows start-first for a stateless service without a route once it listens', (t) => {
+  const specOf = (service: Service, isListening: boolean) =>
+    serviceJson(service, true, isListening).Spec as ServiceSpecJson;
+  const inner = created(fileOf(undefined, null));
+  const others = [
+    fileOf({ order: 'stop-first' }, null),
+    stackOf({ services: { web: { image: 'web:1', volumes: ['/data:/data'] } } }),
+  ].map((file) => specOf(created(file), true));
+  t.deepEqual(
+    [specOf(inner, true), specOf(inner, false), ...others].map((one) => one.UpdateConfig?.Order),
+    ['start-first', 'stop-first', 'stop-first', 'stop-first'],
+  );
+  const { update, rollback } = updated(inner, specOf(inner, true)).spec ?? {};
+  t.deepEqual([update, rollback], [undefined, undefined]);
+});
+
 for (const insertDefaults of [false, true]) {
   test(`a spec that is sent back sets no order (insertDefaults: ${insertDefaults})`, (t) => {
     for (const service of [created(), created(fileOf({ delay: '1s' }))]) {
