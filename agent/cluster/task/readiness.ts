@@ -13,6 +13,7 @@ import {
 } from '../../../shared/model/http/probe.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
+import { withoutPrefix } from '../../../shared/model/network/cidr.ts';
 import { LOOPBACK_ADDRESS } from '../../../shared/model/network/port-address.ts';
 import { isUnresponsive, MAX_STARTUP_MS } from '../../../shared/model/service/readiness.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
@@ -49,6 +50,8 @@ type Options = Readonly<{
   isAwaited: () => boolean;
   /** Reports whether another task of the service is ready. */
   hasOtherBackend: () => boolean;
+  /** Reports whether the process has left a connection unaccepted or unread. */
+  hasUnreadInput: () => Promise<boolean>;
   /** Called with what the task is waiting for, unless it is ready at once. */
   onWait: (message: Reason | 'started') => void;
   /** Called when the result has changed after the task became ready. */
@@ -107,19 +110,21 @@ export class Readiness {
     return this.#options.clock.monotonicMs() - this.#startedAtMs;
   }
 
-  /** Resolves when the task has responded, when the wait has timed out, or on abort. */
+  /** Resolves when the task has responded, when the wait has timed out, or on abort. `Task.must_respond` extends the wait. */
   async wait(): Promise<void> {
     const { task, expected, clock, signal, ranMs, hasOtherBackend, onWait, onChange } =
       this.#options;
     const isRouted = routePorts(routesOfTask(task())).length > 0;
-    const { status, predecessor } = task();
+    const { status, predecessor, mustRespond } = task();
     // A restart of the agent must not take a working task out of load balancing.
     const wasReady =
-      ranMs >= MAX_STARTUP_MS || (status?.state === TaskState.RUNNING && status.healthy);
+      (ranMs >= MAX_STARTUP_MS && !mustRespond) ||
+      (status?.state === TaskState.RUNNING && status.healthy);
     this.#isUnresponsive = wasReady
       ? isUnresponsive(task())
       : isRouted || expected.earlier !== undefined;
     await this.#untilListening(wasReady);
+    if (mustRespond && !wasReady && this.#isSilent) await this.#holdWhileSilent();
     // Without another backend, a connection that waits in the listen queue is better than one that is refused.
     if (!isRouted && (this.#isSilent || !hasOtherBackend())) this.#isUnresponsive = false;
     if (!this.#isUnresponsive || signal.aborted) return;
@@ -138,6 +143,9 @@ export class Readiness {
       // The managers' last status of an adopted task can be newer than the saved one.
       if (ranMs === 0 && this.#ageMs < SLOW_MS) onWait('started');
       await this.#explained(responded, limitMs, () => [awaited(), limitMs]);
+      // Some servers never close an empty connection, but every server accepts it.
+      const isStuck = async () => this.#isUnresponsive && (await this.#options.hasUnreadInput());
+      if (mustRespond) await this.#holdWhile(isStuck, ranMs === 0 ? awaited() : undefined);
     }
     isWaiting = false;
   }
@@ -167,6 +175,28 @@ export class Readiness {
       });
     }
     this.#isSilent = (await listening) === 'silent';
+  }
+
+  async #holdWhileSilent(): Promise<void> {
+    const { readPorts, expected } = this.#options;
+    const isSilent = async () => {
+      this.#open = await readPorts();
+      this.#isSilent = !isListening(this.#open, expected);
+      return this.#isSilent;
+    };
+    await this.#holdWhile(
+      isSilent,
+      `listen on ${portsText(tcpPorts(expected.earlier ?? expected.ports))}`,
+    );
+  }
+
+  /** Keeps the task unready beyond its time limit. The wait is reported if `awaited` is set. */
+  async #holdWhile(isStuck: () => Promise<boolean>, awaited: string | undefined): Promise<void> {
+    const { clock, signal, onWait } = this.#options;
+    for (let polls = 1; !signal.aborted && (await isStuck()); polls += 1) {
+      if (polls === 1 && awaited) onWait({ code: 'not-responding', awaited, isHeld: true });
+      await sleepOrAbort(clock, RETRY_PAUSES.lastMs, signal);
+    }
   }
 
   /** Waits for `done`, but at most until the task is `untilMs` old. Reports a slow wait with its subject and its limit. */
@@ -272,5 +302,5 @@ function routeChecks(task: Task, open: ReadonlySet<string>): Omit<PortCheck, 'ad
 }
 
 function addressesOf({ networks }: Task): string[] {
-  return networks.flatMap(({ addresses }) => addresses[0]?.split('/')[0] ?? []);
+  return networks.flatMap(({ addresses }) => addresses.slice(0, 1).map(withoutPrefix));
 }

@@ -241,6 +241,7 @@ export class TaskProcess {
         readPorts,
         checkPort: (portCheck, within) => this.#deps.checkPort(pid, portCheck, within),
         hasOtherBackend: () => this.#deps.hasBackend?.(task().serviceId) === true,
+        hasUnreadInput: async () => (await this.#deps.pendingInput(pid)) === 'unread',
         onWait: (message) => onProgress({ kind: 'not-ready', message }),
         onChange: this.#options.onListenersChanged,
       });

@@ -1,9 +1,11 @@
 // When the old task of a slot stops, once an update or a move has created its replacement.
 
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
+import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import {
   awaitsResponse,
+  hasListened,
+  isHeldUnready,
   isUnresponsive,
   MAX_STARTUP_MS,
 } from '../../../shared/model/service/readiness.ts';
@@ -26,7 +28,7 @@ import {
   type Slot,
 } from './draft.ts';
 import { fallbackOf } from './fallback.ts';
-import { awaitsHandover, isNeededForRoutes } from './order.ts';
+import { awaitsHandover, isNeededForRoutes, startsFirst } from './order.ts';
 import { permitStop, RECHECK_RULES_MS } from './permit.ts';
 import { startDueMs } from './tasks.ts';
 import { keptUntilMs } from './together.ts';
@@ -80,6 +82,29 @@ export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceCont
   else if (cause !== undefined) draft.moveProblem = refusal ?? draft.moveProblem;
 }
 
+/**
+ * Sets `Task.must_respond` in the tasks that an update creates while only tasks of earlier versions respond. A rollback is
+ * exempt, because its version has worked. Tasks with routes are covered by `isNeededForRoutes`.
+ */
+export function requireResponse(draft: ServiceDraft, context: ServiceContext): void {
+  if (draft.service?.updateStatus?.state !== 'updating') return;
+  const wanted = [...draft.slots.values()].flatMap((slot) => slot.wanted);
+  const isOld = ({ task }: Entry) => isDirty(context, task);
+  const created = wanted.filter(
+    (entry) =>
+      entry.stored === undefined &&
+      entry.task.predecessor !== undefined &&
+      routesOfTask(entry.task).length === 0 &&
+      !isOld(entry),
+  );
+  if (created.length === 0) return;
+  const responding = wanted.filter(
+    (entry) => isServing(entry) && hasListened(entry.task) && !isUnresponsive(entry.task),
+  );
+  if (responding.length === 0 || !responding.every(isOld)) return;
+  for (const entry of created) entry.task = { ...entry.task, mustRespond: true };
+}
+
 /** Returns when the old task can stop, or undefined if that depends on the progress of the new one. */
 function handoverAtMs(
   draft: ServiceDraft,
@@ -109,6 +134,10 @@ function handoverAtMs(
     old === slot.newest && old.task.specVersion === service?.workingVersion?.specVersion;
   if (isCover && listensOnNoRoute(next.task)) return undefined;
   if (!isServing(old)) return 0;
+  // The operator can choose stop-first for a new task that turns out to wait for the old one.
+  if (service && isHeldUnready(next.task)) {
+    if (startsFirst(service, currentPolicyOf(service).order, old.task, context)) return undefined;
+  }
   const departure = context.leaving(old.task);
   if (service && departure?.cause === 'rebalance') return provenAtMs(service, old, next, context);
   const isUpdated = isDirty(context, old.task) && !departure;

@@ -9,7 +9,7 @@ import { leavingCheck } from './departure.ts';
 import { DirtyCheck } from './dirty.ts';
 import { ServiceDraft } from './draft.ts';
 import { recordMayFinish } from './finish.ts';
-import { finishSlot } from './handover.ts';
+import { finishSlot, requireResponse } from './handover.ts';
 import { stepJob } from './jobs.ts';
 import { killOf, recordKills } from './kills.ts';
 import { explainMoves, forgetVolumeMove, moveTasks } from './move.ts';
@@ -142,6 +142,7 @@ function roll(draft: ServiceDraft, service: Service, context: ServiceContext): v
   reviewWorkingVersion(draft, context);
   restoreFailedSlots(draft, context);
   coverStalledSlots(draft, context);
+  requireResponse(draft, context);
   for (const slot of draft.slots.values()) {
     finishSlot(draft, slot, context);
     startPrepared(draft, slot, context);

@@ -7,7 +7,11 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { readinessWaitOf } from '../../../shared/model/replica/diagnosis.ts';
-import { awaitsResponse, isUnresponsive } from '../../../shared/model/service/readiness.ts';
+import {
+  awaitsResponse,
+  isHeldUnready,
+  isUnresponsive,
+} from '../../../shared/model/service/readiness.ts';
 import { canaryRulesOf } from '../../../shared/model/service/rollout-labels.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
@@ -273,9 +277,12 @@ function measure(
     if (lost.has(current.task) && slots.some((other) => isDirtySlot(other, context)))
       draft.wakeAt(nowMs + RECHECK_RULES_MS);
     const runningSinceMs = cluster.lifetime(current.task.id)?.runningSinceMs;
-    // A task that cannot serve the routes of the old tasks yet counts as starting, however long that takes.
+    const isOverdue =
+      isHeldUnready(current.task) && unreadyUntilMs(draft, current, context) <= nowMs;
+    // A task that cannot serve the clients of the old tasks yet counts as starting, however long that takes.
     if (
       isRunning(current) &&
+      !isOverdue &&
       !awaitsListener(service, slot, current.task, context) &&
       !old.some(({ task }) => isNeededForRoutes(task, current.task, context))
     ) {

@@ -14,6 +14,11 @@ export function isUnresponsive({ status }: Task): boolean {
   return status?.listeners?.unresponsive === true;
 }
 
+/** Reports whether the agent is keeping a task unready until it responds, without a time limit. */
+export function isHeldUnready(task: Task): boolean {
+  return task.mustRespond === true && awaitsResponse(task);
+}
+
 /** Reports whether the agent is keeping a task unready until it responds, or was doing so when the task exited. */
 export function awaitsResponse(task: Task): boolean {
   return isUnresponsive(task) && !task.status?.healthy;

@@ -347,6 +347,13 @@ export interface Task {
   predecessor?:
     | Listeners
     | undefined;
+  /**
+   * Set if the task's version has yet to show that it can replace tasks that respond. The agent then keeps the task
+   * unready beyond the time limit, for as long as it listens on no port or accepts no connection.
+   */
+  mustRespond?:
+    | boolean
+    | undefined;
   /** The cluster volumes that the scheduler assigned to the task. */
   volumes?:
     | TaskVolumes
@@ -3311,6 +3318,7 @@ function createBaseTask(): Task {
     preStart: undefined,
     fallbackFor: undefined,
     predecessor: undefined,
+    mustRespond: undefined,
     volumes: undefined,
     localVolumes: undefined,
   };
@@ -3386,6 +3394,9 @@ export const Task: MessageFns<Task> = {
     }
     if (message.predecessor !== undefined) {
       Listeners.encode(message.predecessor, writer.uint32(178).fork()).join();
+    }
+    if (message.mustRespond !== undefined) {
+      writer.uint32(184).bool(message.mustRespond);
     }
     if (message.volumes !== undefined) {
       TaskVolumes.encode(message.volumes, writer.uint32(242).fork()).join();
@@ -3596,6 +3607,14 @@ export const Task: MessageFns<Task> = {
             message.predecessor = Listeners.decode(reader, reader.uint32());
             continue;
           }
+          case 23: {
+            if (tag !== 184) {
+              break;
+            }
+
+            message.mustRespond = reader.bool();
+            continue;
+          }
           case 30: {
             if (tag !== 242) {
               break;
@@ -3668,6 +3687,7 @@ export const Task: MessageFns<Task> = {
     message.predecessor = (object.predecessor !== undefined && object.predecessor !== null)
       ? Listeners.fromPartial(object.predecessor)
       : undefined;
+    message.mustRespond = object.mustRespond ?? undefined;
     message.volumes = (object.volumes !== undefined && object.volumes !== null)
       ? TaskVolumes.fromPartial(object.volumes)
       : undefined;

@@ -21,7 +21,13 @@ const after = (...ports: number[]): Fields => ({ predecessor: { ports } });
 function start(
   t: ExecutionContext,
   fields: Fields,
-  { open = [] as string[], exposed = [] as string[], ranMs = 0, hasOtherBackend = true } = {},
+  {
+    open = [] as string[],
+    exposed = [] as string[],
+    ranMs = 0,
+    hasOtherBackend = true,
+    accepts = false,
+  } = {},
 ) {
   const task = taskFixture({ networks: [{ addresses: ['10.0.1.2/24'] }], ...fields });
   const clock = new ManualClock();
@@ -45,6 +51,7 @@ function start(
     signal: stop.signal,
     isAwaited: () => false,
     hasOtherBackend: () => hasOtherBackend,
+    hasUnreadInput: async () => accepts === false,
     onWait: (wait) => seen.waits.push(typeof wait === 'string' ? wait : reasonText(wait)),
     onChange: () => {
       seen.changes += 1;
@@ -163,6 +170,32 @@ for (const [title, fields, options, seconds] of [
     t.deepEqual([seen.isReady, readiness.listeners?.unresponsive], [true, false]);
   });
 }
+
+const REQUIRED: Fields = { ...after(8080), mustRespond: true };
+
+for (const ranMs of [0, 100_000]) {
+  test(`a task that must respond is not ready until it listens (adopted after ${ranMs} ms)`, async (t) => {
+    const { readiness, seen, open, load, run } = start(t, REQUIRED, { ranMs });
+    await run(100);
+    t.deepEqual([seen.isReady, readiness.listeners?.unresponsive], [false, true]);
+    t.regex(seen.waits.at(-1) ?? '', /does not listen on port 8080, .* "healthcheck: {disable/);
+    open.push('8080/tcp');
+    await load('closed');
+    await run(1);
+    t.deepEqual([seen.isReady, readiness.isSilent], [true, false]);
+  });
+}
+
+test('a task that must respond has to accept a connection, but not to close it', async (t) => {
+  const hung = start(t, REQUIRED, { open: ['8080/tcp'] });
+  const patient = start(t, REQUIRED, { open: ['8080/tcp'], accepts: true });
+  for (const { run } of [hung, patient]) await run(100);
+  t.deepEqual([hung.seen.isReady, patient.seen.isReady], [false, true]);
+  t.regex(hung.seen.waits.at(-1) ?? '', /does not handle a connection on port 8080/);
+  await hung.load('closed');
+  await hung.run(1);
+  t.true(hung.seen.isReady);
+});
 
 test('a task without routes gets no connection if it is the first or the only one', async (t) => {
   const first = start(t, {}, { open: ['8080/tcp'] });

@@ -129,6 +129,41 @@ test('stop-first waits for each task that needs over 30 s, and completes after t
   t.deepEqual([seen.fewest, ready().length], [2, 3]);
 });
 
+const HUNG = { ports: [], readyMs: 1e9 };
+
+for (const [title, fields, kept] of [
+  ['one replica', {}, 1],
+  ['three replicas that stop first', STOP_FIRST, 2],
+] as const) {
+  test(`a version that never listens does not replace ${title}, but its correction does`, async (t) => {
+    const { cluster, id, seen, ready, replaceWith, update, state } = await start(t, fields);
+    replaceWith((task) => (imageOf(task) === 'api:2' ? HUNG : { ports: [], silentMs: 0 }));
+    await update();
+    await cluster.run(110_000);
+    t.deepEqual([seen.fewest, state()], [kept, 'updating']);
+    await cluster.update(id, () => specOf('api:3', fields));
+    await cluster.until(() => state() === 'completed');
+    t.true(ready().every((task) => imageOf(task) === 'api:3'));
+  });
+}
+
+test('stop-first releases an old task for which the new one waits', async (t) => {
+  const { cluster, id, isOld, replaceWith, update } = await start(t, {});
+  replaceWith(() => HUNG);
+  await update();
+  await cluster.run(110_000);
+  await update({ update: { order: 'stop-first' } });
+  await cluster.until(() => !cluster.running(id).some(isOld), 1_000);
+  t.is(cluster.running(id).length, 1);
+});
+
+test('a task need not respond if its order has left no task to keep', async (t) => {
+  const { cluster, id, update } = await start(t, { update: { order: 'stop-first' } });
+  await update();
+  await cluster.run(1_000);
+  t.like(cluster.running(id), [{ predecessor: { ports: [8080] }, mustRespond: undefined }]);
+});
+
 test('only the first task of a version that stops listening is expected to listen', async (t) => {
   const { cluster, ready, replaceWith, update, state } = await start(t, STOP_FIRST);
   replaceWith(({ predecessor }) => ({ ports: [], silentMs: predecessor ? 9_000 : 300 }));
