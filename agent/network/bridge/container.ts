@@ -8,7 +8,7 @@ import {
 } from '../../../shared/model/network/cidr.ts';
 import { interfaceNameProblem, sysctlsOn } from '../../../shared/model/network/endpoint-options.ts';
 import type { PortReservation } from '../kernel/ports.ts';
-import { CONTAINER_NAMESERVER } from '../model/names.ts';
+import { CONTAINER_NAMESERVER, NETNS_DIR } from '../model/names.ts';
 import { freeAddress, isHostAddress, macOf, withPrefixOf } from './addresses.ts';
 import type { NamedContainer } from './container-names.ts';
 import { BRIDGE_ID, isHidden } from './definitions.ts';
@@ -246,7 +246,7 @@ export function networkStatusOf({
   const reachable = places.length > 0 || attachment.cluster !== undefined;
   const shown = places.filter(({ network }) => !isHidden(network));
   return {
-    netnsPath: `/run/netns/${namespaceOf(attachment)}`,
+    netnsPath: `${NETNS_DIR}/${namespaceOf(attachment)}`,
     nameservers: reachable ? [CONTAINER_NAMESERVER] : [],
     sysctls: Object.assign({}, ...shown.map(sysctlsOf)),
     hostPorts: ports.map(({ protocol, target, published }) =>

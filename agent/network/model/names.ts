@@ -1,7 +1,9 @@
 import { parseIp } from '../../../shared/model/network/cidr.ts';
 import { hash32 } from './hash.ts';
 
-/** Name prefixes of Shoal's namespaces. Other namespaces under /run/netns are never touched. */
+/** The directory of the named network namespaces. */
+export const NETNS_DIR = '/run/netns';
+/** Name prefixes of Shoal's namespaces. Other namespaces in that directory are never touched. */
 export const NETWORK_NAMESPACE_PREFIX = 'sw-n-';
 export const TASK_NAMESPACE_PREFIX = 'sw-t-';
 /** The path of the host's own network namespace. */

@@ -44,7 +44,7 @@ import type { SocketPortReserver } from '../../../network/kernel/io/host-ports.t
 import type { RuleChanges } from '../../../network/kernel/rule-changes.ts';
 import type { PeerListener } from '../../../network/mesh/table.ts';
 import { linkAddresses } from '../../../network/model/internal-addresses.ts';
-import { PROXY_TASK_ID, taskNamespace } from '../../../network/model/names.ts';
+import { NETNS_DIR, PROXY_TASK_ID, taskNamespace } from '../../../network/model/names.ts';
 import { LinuxDataPlane } from '../../../network/overlay/io/linux-data-plane.ts';
 import { probeTask } from '../../../network/proxy/haproxy/io/probe-task.ts';
 import { ProxyLauncher, type ProxyLauncherOptions } from '../../../network/proxy/io/launcher.ts';
@@ -164,7 +164,7 @@ export function createTaskRuntime(
   const { proxyLauncher: program, proxyRun: directory } = parts.paths;
   const probePaths = {
     socketPath: parts.paths.proxyProbeSocket,
-    netnsPath: `/run/netns/${taskNamespace(PROXY_TASK_ID)}`,
+    netnsPath: `${NETNS_DIR}/${taskNamespace(PROXY_TASK_ID)}`,
   };
   const proxy = new ProxyController({
     ...proxyDeps,

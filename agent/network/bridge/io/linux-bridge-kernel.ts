@@ -10,7 +10,7 @@ import { type HostForwarding, isForwarding } from '../../kernel/io/forwarding.ts
 import { LinuxKernel, writeSetting } from '../../kernel/io/linux-kernel.ts';
 import { run } from '../../kernel/io/run.ts';
 import { oneLine } from '../../kernel/io/shells.ts';
-import { BRIDGE_TABLE } from '../../model/names.ts';
+import { BRIDGE_TABLE, NETNS_DIR } from '../../model/names.ts';
 import type { BridgeKernel } from '../kernel.ts';
 import type { HostState, LinkState } from '../links.ts';
 import {
@@ -21,7 +21,6 @@ import {
 } from '../names.ts';
 import { parseHostState, parseLinks } from '../state.ts';
 
-const NETNS_DIR = '/run/netns';
 const DUMP_SCRIPT = [
   'ip -d -j link show',
   'ip -j addr show',

@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto';
-import { closeSync, read, readSync, write, writeSync } from 'node:fs';
-import { promisify } from 'node:util';
+import { closeSync, readSync, writeSync } from 'node:fs';
 import {
   clearVolatile,
   generationRequest,
@@ -8,12 +7,11 @@ import {
   ROUTING_DUMPS,
   routingDumpRequest,
 } from '../change-detection.ts';
-import { DATAGRAM_BYTES, errnoOf } from '../netlink.ts';
+import { errnoOf } from '../netlink.ts';
 import { openSockets, systemError } from './namespace-sockets.ts';
+import { dumpFrom } from './netlink-socket.ts';
 
 const GENERATION_REPLY_BYTES = 256;
-const readAsync = promisify(read);
-const writeAsync = promisify(write);
 
 /** Returns the number that the kernel increments for each nftables transaction in the network namespace at `path`. */
 export function rulesetGeneration(path: string): number {
@@ -35,19 +33,15 @@ export function rulesetGeneration(path: string): number {
  */
 export async function routingDigest(path: string): Promise<string> {
   const hash = createHash('sha256');
-  const buffer = new Uint8Array(DATAGRAM_BYTES);
   const [socket] = openSockets(path, ['route']);
   try {
     for (const [name, dump] of Object.entries(ROUTING_DUMPS)) {
-      await writeAsync(socket, routingDumpRequest(dump));
-      // Each read makes the kernel queue the next datagram.
-      for (let isDone = false; !isDone; ) {
-        const { bytesRead } = await readAsync(socket, buffer, 0, buffer.length, null);
-        const datagram = buffer.subarray(0, bytesRead);
-        if (errnoOf(datagram) !== 0) throw systemError(`list ${name}`, errnoOf(datagram));
-        isDone = clearVolatile(datagram, dump);
-        hash.update(datagram);
-      }
+      const parse = (datagram: Uint8Array) => ({
+        items: [datagram],
+        isDone: clearVolatile(datagram, dump),
+      });
+      for await (const datagrams of dumpFrom(socket, name, routingDumpRequest(dump), parse))
+        for (const datagram of datagrams) hash.update(datagram);
     }
     return hash.digest('base64');
   } finally {

@@ -7,6 +7,7 @@ import { type Families, IPV4, IPV6 } from '../../model/family.ts';
 import {
   GATEWAY_LINK,
   HOST_LINK_PREFIX,
+  NETNS_DIR,
   NETWORK_NAMESPACE_PREFIX,
   TASK_NAMESPACE_PREFIX,
   VXLAN_LINK,
@@ -32,7 +33,6 @@ import { exemptNarrowerRoutes, pinFlows } from './pin-flows.ts';
 import { run } from './run.ts';
 import { IpShell, type LineError, lineErrors, NftReader, NftShell, ScriptShell } from './shells.ts';
 
-const NETNS_DIR = '/run/netns';
 const NSFS_MAGIC = 0x6e736673;
 /**
  * With at least this many flows to delete, it is cheaper to list the conntrack table first and skip flows that do not

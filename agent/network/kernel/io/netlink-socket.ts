@@ -10,29 +10,40 @@ const closeAsync = promisify(close);
 const REQUESTS_PER_DATAGRAM = 256;
 
 type Kind = 'netfilter' | 'sock-diag';
+type Parse<Item> = (datagram: Uint8Array) => { items: Item[]; isDone: boolean };
 
 /** Yields the items of a dump in the network namespace at `path`, one datagram at a time. */
 export async function* dump<Item>(
   path: string,
   kind: Kind,
   request: Uint8Array,
-  parse: (datagram: Uint8Array) => { items: Item[]; isDone: boolean },
+  parse: Parse<Item>,
 ): AsyncGenerator<Item[]> {
   const [fd] = openSockets(path, [kind]);
   try {
-    await writeAsync(fd, request);
-    const buffer = new Uint8Array(DATAGRAM_BYTES);
-    // Each read makes the kernel queue the next datagram.
-    for (let isDone = false; !isDone; ) {
-      const { bytesRead } = await readAsync(fd, buffer, 0, buffer.length, null);
-      const datagram = buffer.subarray(0, bytesRead);
-      if (errnoOf(datagram) !== 0) throw systemError('list connections', errnoOf(datagram));
-      const part = parse(datagram);
-      yield part.items;
-      isDone = part.isDone;
-    }
+    yield* dumpFrom(fd, 'connections', request, parse);
   } finally {
     await closeAsync(fd);
+  }
+}
+
+/** Like `dump`, but on an open socket. `subject` names the items in errors. Each datagram overwrites the previous one. */
+export async function* dumpFrom<Item>(
+  fd: number,
+  subject: string,
+  request: Uint8Array,
+  parse: Parse<Item>,
+): AsyncGenerator<Item[]> {
+  await writeAsync(fd, request);
+  const buffer = new Uint8Array(DATAGRAM_BYTES);
+  // Each read makes the kernel queue the next datagram.
+  for (let isDone = false; !isDone; ) {
+    const { bytesRead } = await readAsync(fd, buffer, 0, buffer.length, null);
+    const datagram = buffer.subarray(0, bytesRead);
+    if (errnoOf(datagram) !== 0) throw systemError(`list ${subject}`, errnoOf(datagram));
+    const part = parse(datagram);
+    yield part.items;
+    isDone = part.isDone;
   }
 }
 

@@ -6,6 +6,7 @@ import {
   startProcess,
 } from '../../../../shared/io/run-program.ts';
 import { isOutsideError } from '../../../../shared/reasons/outside.ts';
+import { NETNS_DIR } from '../../model/names.ts';
 import type { Namespace } from '../kernel.ts';
 import { run, TOOL_ENV } from './run.ts';
 
@@ -315,7 +316,7 @@ function runOnce(
 
 // Use nsenter, because `ip -n` would keep a copy of all mounts for as long as it runs.
 function inNamespace(namespace: Namespace, tool: readonly string[]): readonly string[] {
-  return namespace === undefined ? tool : ['nsenter', `--net=/run/netns/${namespace}`, ...tool];
+  return namespace === undefined ? tool : ['nsenter', `--net=${NETNS_DIR}/${namespace}`, ...tool];
 }
 
 /** Reports whether nft lacks `-i`. Some distributions build it without a line editor, and it then exits immediately. */

@@ -14,7 +14,13 @@ import { hasIpv6, hasLink } from '../../kernel/io/network-features.ts';
 import type { RuleChanges } from '../../kernel/rule-changes.ts';
 import type { PeerListener } from '../../mesh/table.ts';
 import { familiesIn } from '../../model/family.ts';
-import { MESH_LINK, networkNamespace, PROXY_TASK_ID, taskNamespace } from '../../model/names.ts';
+import {
+  MESH_LINK,
+  NETNS_DIR,
+  networkNamespace,
+  PROXY_TASK_ID,
+  taskNamespace,
+} from '../../model/names.ts';
 import type { LocalTask, NetworkView, TaskNetworking, ViewUpdate } from '../../model/types.ts';
 import { taskWithoutIpv6, withoutIpv6 } from '../../model/without-ipv6.ts';
 import { LinuxProbeLinks } from '../../paths/io/probe-links.ts';
@@ -22,8 +28,6 @@ import { Responder, type ResponderCommand } from '../../paths/io/responder.ts';
 import { PathProber } from '../../paths/prober.ts';
 import { NetworkController } from '../data-plane.ts';
 import { WireGuard } from './wireguard.ts';
-
-const NETNS_DIR = '/run/netns';
 
 export type LinuxDataPlaneOptions = DnsResolversOptions &
   Readonly<{

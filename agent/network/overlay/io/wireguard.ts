@@ -22,10 +22,10 @@ import {
   wireguardConfig,
 } from '../../model/encryption.ts';
 import { MIN_IPV6_MTU } from '../../model/facts.ts';
-import { ENCRYPTED_NAMESPACE } from '../../model/names.ts';
+import { ENCRYPTED_NAMESPACE, NETNS_DIR } from '../../model/names.ts';
 
 const DEVICE = 'wg-shoal';
-const NETNS = `/run/netns/${ENCRYPTED_NAMESPACE}`;
+const NETNS = `${NETNS_DIR}/${ENCRYPTED_NAMESPACE}`;
 /** Key rotation interval, which is the same as Docker's. */
 const ROTATE_MS = 12 * 3_600_000;
 /** Timeout for reading the key. The call is synchronous and blocks the daemon. */
