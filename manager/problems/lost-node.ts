@@ -2,7 +2,7 @@
 
 import { type Node, NodeRole } from '../../shared/gen/shoal/v1/objects.ts';
 import { nodeReference } from '../model/find.ts';
-import { takesNewTasks } from '../model/nodes/node-state.ts';
+import { isDown, takesNewTasks } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { setOfLocation } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
@@ -16,16 +16,27 @@ export const ROBUST_MANAGERS = 3;
  */
 export function lostNodeRemedy(view: ReadView, node: Node): string {
   const isManager = node.managerStatus !== undefined;
-  const [spare] = isManager ? spareWorkers(view, 1) : [];
+  const successor = successorOf(view, node);
+  const [spare] = isManager && !successor?.managerStatus ? spareWorkers(view, 1) : [];
   const removal = `run "shoal node rm --force ${nodeReference(view, node.id)}"${spare ? ` and "shoal node promote ${spare}"` : ''}`;
   if (node.status?.downRule === 'left') return removal;
   const hasData = view
     .byKey('location', 'node', node.id)
     .some((one) => one.nodeId === node.id && setOfLocation(view, one).members.length > 0);
+  if (successor !== undefined && !hasData)
+    return `a newer node has the name ${hostnameOf(view, node.id)}. If the host was reinstalled, ${removal}. Otherwise, start the older host again`;
   const lacksVote =
     isManager && !spare && view.countByKey('node', 'raft', 'member') <= ROBUST_MANAGERS;
   const replacement = replaceText(view, node.id);
   return hasData || lacksVote ? replacement : `${replacement}, or ${removal}`;
+}
+
+/** Returns a node that is up, and has joined under the name of an older one. */
+function successorOf(view: ReadView, { description, meta }: Node): Node | undefined {
+  if (!description?.hostname) return undefined;
+  return view
+    .byKey('node', 'name', description.hostname)
+    .find((other) => !isDown(other) && (other.meta?.createdAtMs ?? 0) > (meta?.createdAtMs ?? 0));
 }
 
 export function replaceText(view: ReadView, nodeId: string): string {

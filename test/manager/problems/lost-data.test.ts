@@ -77,3 +77,11 @@ test('the remedy for a lost node has its ID if another node has taken its name',
     t.true(lostNodeRemedy(store, lost).endsWith(commands));
   }
 });
+
+test('the remedy for the former entry of a reinstalled manager is its removal', async (t) => {
+  const manager = { description: { hostname: 'h3' }, managerStatus: {} };
+  const lost = nodeFixture({ ...manager, id: 'old', status: { state: NodeState.DOWN } });
+  const successor = nodeFixture({ ...manager, id: 'new', meta: { createdAtMs: 2e12 } });
+  const { store } = await storeFixture({ node: [lost, successor] });
+  t.regex(lostNodeRemedy(store, lost), /reinstalled, run "shoal node rm --force old"\./);
+});
