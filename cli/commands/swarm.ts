@@ -105,6 +105,12 @@ export const nodeJoin = command({
   ],
   async run({ engine, flags, rest }) {
     const remotes = requireArguments(rest, 'HOST:PORT');
+    // --wait would take such an address for a name that does not resolve yet.
+    const invalid = remotes.find((remote) => /^(:\d*)?$|[\s,]/.test(remote));
+    if (invalid !== undefined)
+      throw new UsageError(
+        `invalid address "${invalid}": give each manager as a separate HOST[:PORT]`,
+      );
     if (flags.timeout !== undefined && !flags.wait)
       throw new UsageError('--timeout requires --wait');
     const timeoutMs = parseTimeoutMs(flags.timeout);

@@ -62,8 +62,10 @@ const RESIGN_TIMEOUT_MS = 10_000;
 const DEMOTE_TIMEOUT_MS = 10_000;
 const HANDOVER_TIMEOUT_MS = 600_000;
 const HANDOVER_RETRY_MS = 1_000;
+const BUSY =
+  'another init, join or leave operation is in progress on this node: try again after it finishes';
 
-/** Marks the errors of an enrollment after which a client can try again, because the managers are absent or have no leader. */
+/** Marks the errors of a join after which a client can try again, because this node is busy, or the managers are absent or have no leader. */
 function withJoinReason(cause: unknown): unknown {
   if (!isShoalError(cause, 'unavailable') && !isShoalError(cause, 'unknown-outcome')) return cause;
   const { code, message } = cause as ShoalError;
@@ -272,7 +274,8 @@ export class NodeMembership implements Membership {
     });
   }
 
-  join(request: JoinRequest, signal: AbortSignal): Promise<string | undefined> {
+  async join(request: JoinRequest, signal: AbortSignal): Promise<string | undefined> {
+    if (this.#busy) throw withJoinReason(new ShoalError('unavailable', BUSY));
     return this.#exclusively(async () => {
       if (request.remoteAddresses.length === 0) {
         throw new ShoalError('invalid-argument', 'at least one RemoteAddr is required to join');
@@ -651,12 +654,7 @@ export class NodeMembership implements Membership {
   }
 
   async #exclusively<T>(work: () => Promise<T>, leaving = false): Promise<T> {
-    if (this.#busy) {
-      throw new ShoalError(
-        'unavailable',
-        'another init, join or leave operation is in progress on this node: try again after it finishes',
-      );
-    }
+    if (this.#busy) throw new ShoalError('unavailable', BUSY);
     if (!leaving && this.#damage !== undefined) throw new ShoalError('unavailable', this.#damage);
     // A locked node is still in its cluster, so its state must not be overwritten.
     const isPart = this.#member !== undefined || this.#locked !== undefined;

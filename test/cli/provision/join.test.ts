@@ -52,13 +52,14 @@ test('a wrong token and another cluster end the wait at once', async (t) => {
 test("node join sends all addresses, and accepts only the membership in the token's cluster", async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
-  const join = (token: string) =>
+  const join = (token: string, first = 'h1') =>
     promisify(execFile)(process.execPath, [
       ...[CLI, '--host', `unix://${host.socketPath}`, 'node', 'join', '--wait'],
-      ...['--token', token, 'h1', 'h2:3377'],
+      ...['--token', token, first, 'h2:3377'],
     ]);
   host.ownJoinToken = 'SWMTKN-1-own-secret';
   t.regex((await join(host.ownJoinToken)).stdout, /already in the cluster/);
+  await t.throwsAsync(join(host.ownJoinToken, 'h1,h3'), { message: /invalid address "h1,h3"/ });
   t.deepEqual(host.membershipCalls, []);
   await t.throwsAsync(join('SWMTKN-1-other-secret'), { message: /already part of a swarm/ });
   t.like(host.membershipCalls, [['join', { remoteAddresses: ['h1', 'h2:3377'] }]]);

@@ -252,6 +252,14 @@ for (const [code, reason] of [
   });
 }
 
+test('a join during another one can be tried again', async (t) => {
+  const { node } = newNode({ ready: async () => undefined });
+  const first = node.join(JOIN, signal);
+  const error = await t.throwsAsync(node.join(JOIN, signal), { message: /is in progress/ });
+  t.is(carriedRefusal(error)?.code, 'join-unanswered');
+  await first;
+});
+
 test("a join can advertise a manager's address only if that manager is gone", async (t) => {
   const request = { ...JOIN, advertiseAddress: '10.0.0.2' };
   const { node, done } = newNode({}, { isManagerAt: async () => true });
