@@ -71,7 +71,7 @@ test('the remedy for a lost node has its ID if another node has taken its name',
     ['h5', 'h4'],
     ['h4', 'old'],
   ] as const) {
-    const other = nodeFixture({ id: 'new', description: { hostname } });
+    const other = nodeFixture({ id: 'new', description: { hostname }, status: lost.status });
     const { store } = await storeFixture({ node: [lost, other] });
     const commands = `"shoal node replace ${reference} root@SERVER", or run "shoal node rm --force ${reference}"`;
     t.true(lostNodeRemedy(store, lost).endsWith(commands));
