@@ -25,6 +25,8 @@ export type ExpectedPorts = Readonly<{
   arePublished: boolean;
   /** The TCP ports on which the task's predecessor listened. For a task with routes, only their ports count. */
   earlier?: ReadonlySet<string>;
+  /** Whether the task has to listen like its predecessor in order to replace it. See `Task.must_respond`. */
+  isRequired?: boolean;
 }>;
 
 /**
@@ -69,7 +71,10 @@ export function expectedPorts(task: Task, exposed: readonly string[]): ExpectedP
   const before = (task.predecessor?.ports ?? [])
     .map((port) => `${port}/tcp`)
     .filter((port) => routed.length === 0 || routed.includes(port));
-  const earlier = before.length > 0 && { earlier: new Set(before) };
+  const earlier = before.length > 0 && {
+    earlier: new Set(before),
+    ...(task.mustRespond && { isRequired: true }),
+  };
   if (routed.length > 0) return { ports: new Set(routed), arePublished: true, ...earlier };
   const published = task.ports.map(
     ({ targetPort, protocol }) => `${targetPort}/${protocol || 'tcp'}`,
@@ -103,13 +108,11 @@ export function openPorts(
 export function readinessDelayMs(open: ReadonlySet<string>, expected: ExpectedPorts): number {
   const { ports, arePublished, earlier } = expected;
   const isOpen = [...ports].some((port) => open.has(port));
+  if (expected.isRequired && lackingPorts(open, expected).length > 0) return MAX_STARTUP_MS;
   if (earlier !== undefined && !(isOpen && arePublished)) {
     if (!isListening(open, expected)) return MAX_STARTUP_MS;
-    // Servers often open a management port first. A port that the predecessor lacked suggests other settings instead.
-    const tcp = [...open].filter(isTcp);
-    const isPartial = tcp.length > 0 && tcp.every((port) => earlier.has(port));
     const isComplete = [...earlier].every((port) => open.has(port));
-    if (isPartial && !isComplete) return PUBLISHED_MS;
+    if (hasOnlyPortsOf(earlier, open) && !isComplete) return PUBLISHED_MS;
     // The image can expose ports that the service has never used.
     if (!arePublished && isComplete) return 0;
   }
@@ -117,6 +120,26 @@ export function readinessDelayMs(open: ReadonlySet<string>, expected: ExpectedPo
   if (![...ports].some(isTcp)) return isListening(open, expected) ? 0 : UNKNOWN_MS;
   if (arePublished) return PUBLISHED_MS;
   return isListening(open, expected) ? OTHER_PORT_MS : EXPOSED_MS;
+}
+
+/**
+ * Returns the predecessor's ports without which a task has evidently not finished its start. The result is empty if the
+ * task listens on a published port, on all exposed ports of the predecessor, or on a port that the predecessor lacked.
+ */
+export function lackingPorts(open: ReadonlySet<string>, expected: ExpectedPorts): string[] {
+  const { ports, arePublished, earlier = new Set() } = expected;
+  const missing = [...earlier].filter((port) => !open.has(port));
+  if (!isListening(open, expected)) return missing;
+  const isServing =
+    [...ports].some((port) => open.has(port)) &&
+    (arePublished || !missing.some((port) => ports.has(port)));
+  return hasOnlyPortsOf(earlier, open) && !isServing ? missing : [];
+}
+
+/** Servers often open a management port first. A port that the predecessor lacked suggests other settings instead. */
+function hasOnlyPortsOf(earlier: ReadonlySet<string>, open: ReadonlySet<string>): boolean {
+  const tcp = [...open].filter(isTcp);
+  return tcp.length > 0 && tcp.every((port) => earlier.has(port));
 }
 
 /**

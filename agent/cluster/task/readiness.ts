@@ -20,6 +20,7 @@ import type { Reason } from '../../../shared/reasons/codes.ts';
 import {
   type ExpectedPorts,
   isListening,
+  lackingPorts,
   type ReadPorts,
   readinessDelayMs,
   untilReady,
@@ -124,7 +125,7 @@ export class Readiness {
       ? isUnresponsive(task())
       : isRouted || expected.earlier !== undefined;
     await this.#untilListening(wasReady);
-    if (mustRespond && !wasReady && this.#isSilent) await this.#holdWhileSilent();
+    if (mustRespond && !wasReady) await this.#holdUntilListening();
     // Without another backend, a connection that waits in the listen queue is better than one that is refused.
     if (!isRouted && (this.#isSilent || !hasOtherBackend())) this.#isUnresponsive = false;
     if (!this.#isUnresponsive || signal.aborted) return;
@@ -177,17 +178,16 @@ export class Readiness {
     this.#isSilent = (await listening) === 'silent';
   }
 
-  async #holdWhileSilent(): Promise<void> {
+  async #holdUntilListening(): Promise<void> {
     const { readPorts, expected } = this.#options;
-    const isSilent = async () => {
+    const lacking = () => tcpPorts(new Set(lackingPorts(this.#open, expected)));
+    if (lacking().length === 0) return;
+    const isStuck = async () => {
       this.#open = await readPorts();
-      this.#isSilent = !isListening(this.#open, expected);
-      return this.#isSilent;
+      return lacking().length > 0;
     };
-    await this.#holdWhile(
-      isSilent,
-      `listen on ${portsText(tcpPorts(expected.earlier ?? expected.ports))}`,
-    );
+    await this.#holdWhile(isStuck, `listen on ${portsText(lacking())}`);
+    this.#isSilent = !isListening(this.#open, expected);
   }
 
   /** Keeps the task unready beyond its time limit. The wait is reported if `awaited` is set. */

@@ -349,7 +349,7 @@ export interface Task {
     | undefined;
   /**
    * Set if the task's version has yet to show that it can replace tasks that respond. The agent then keeps the task
-   * unready beyond the time limit, for as long as it listens on no port or accepts no connection.
+   * unready beyond the time limit, for as long as it lacks its predecessor's ports or accepts no connection.
    */
   mustRespond?:
     | boolean

@@ -186,6 +186,21 @@ for (const ranMs of [0, 100_000]) {
   });
 }
 
+for (const [title, fields, exposed, isReady] of [
+  ['no declared port', {}, [], false],
+  ['both ports exposed', {}, ['8080', '9090'], false],
+  ['only that port exposed', {}, ['9090'], true],
+  ['that port published', { ports: [{ targetPort: 9090 }] }, [], true],
+] as const satisfies [string, Fields, string[], boolean][]) {
+  test(`one of two ports ${isReady ? 'suffices' : 'is too few'} for a task that must respond, with ${title}`, async (t) => {
+    const task = { ...fields, ...after(8080, 9090), mustRespond: true };
+    const { seen, load, run } = start(t, task, { open: ['9090/tcp'], exposed: [...exposed] });
+    await load('closed');
+    await run(100);
+    t.is(seen.isReady, isReady);
+  });
+}
+
 test('a task that must respond has to accept a connection, but not to close it', async (t) => {
   const hung = start(t, REQUIRED, { open: ['8080/tcp'] });
   const patient = start(t, REQUIRED, { open: ['8080/tcp'], accepts: true });
