@@ -83,11 +83,12 @@ export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceCont
 }
 
 /**
- * Sets `Task.must_respond` in the tasks that an update creates while only tasks of earlier versions respond. A rollback is
+ * Sets `Task.must_respond` in the new tasks of the current version while only earlier versions respond. A rollback is
  * exempt, because its version has worked. Tasks with routes are covered by `isNeededForRoutes`.
  */
 export function requireResponse(draft: ServiceDraft, context: ServiceContext): void {
-  if (draft.service?.updateStatus?.state !== 'updating') return;
+  const state = draft.service?.updateStatus?.state;
+  if (state === 'rollback_started' || state === 'rollback_paused') return;
   const wanted = [...draft.slots.values()].flatMap((slot) => slot.wanted);
   const isOld = ({ task }: Entry) => isDirty(context, task);
   const created = wanted.filter(
@@ -136,7 +137,7 @@ function handoverAtMs(
   if (!isServing(old)) return 0;
   // The operator can choose stop-first for a new task that turns out to wait for the old one.
   if (service && isHeldUnready(next.task)) {
-    if (startsFirst(service, currentPolicyOf(service).order, old.task, context)) return undefined;
+    return startsFirst(service, currentPolicyOf(service).order, old.task, context) ? undefined : 0;
   }
   const departure = context.leaving(old.task);
   if (service && departure?.cause === 'rebalance') return provenAtMs(service, old, next, context);

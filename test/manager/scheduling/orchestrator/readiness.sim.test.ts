@@ -147,11 +147,20 @@ for (const [title, fields, kept] of [
   });
 }
 
+test('a version that crashes and then hangs replaces no task while its update is paused', async (t) => {
+  const { cluster, id, isOld, replaceWith, update, state } = await start(t, {});
+  const crash = { end: { state: TaskState.FAILED, afterMs: 500 } };
+  replaceWith(() => ({ ...HUNG, ...(state() !== 'paused' && crash) }));
+  await update();
+  await cluster.run(110_000);
+  t.deepEqual([state(), cluster.running(id).map(isOld).sort()], ['paused', [false, true]]);
+});
+
 test('stop-first releases an old task for which the new one waits', async (t) => {
   const { cluster, id, isOld, replaceWith, update } = await start(t, {});
   replaceWith(() => HUNG);
   await update();
-  await cluster.run(110_000);
+  await cluster.run(5_000);
   await update({ update: { order: 'stop-first' } });
   await cluster.until(() => !cluster.running(id).some(isOld), 1_000);
   t.is(cluster.running(id).length, 1);
