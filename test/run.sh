@@ -26,12 +26,11 @@ export PATH="$PWD/node_modules/.bin:$PATH"
 out=$(mktemp -d)
 # Some tests run programs as other users, who must reach the temporary files.
 chmod 711 "$out"
-mkdir "$out/tmp" "$out/selected"
+mkdir "$out/tmp" "$out/selected" "$out/clusters"
 : >"$out/counts"
 : >"$out/durations"
-clusters() { find "${SHOAL_LOCAL_STATE:-/var/lib/shoal-local}" -mindepth 1 -maxdepth 1 -name 'e2e-*' -printf '%f\n' 2>/dev/null; }
-# Clusters that already exist belong to another run and must not be removed.
-others=$(clusters)
+# The tests list the clusters that they create here (test/support/run-clusters.ts).
+export SHOAL_TEST_CLUSTERS=$out/clusters
 [ -e /var/lib/docker ] && had_docker=yes || had_docker=''
 running='' background='' in_process=''
 stop() { [ -z "$1" ] || { kill "$1"; wait "$1"; } 2>/dev/null; }
@@ -41,9 +40,7 @@ clean_up() {
   stop "$running"
   [ -e "$out/background-done" ] || stop "$background"
   [ -e "$out/in-process-done" ] || stop "$in_process"
-  [ -z "$(cat "$out"/selected/{alone,pairs,clusters} 2>/dev/null)" ] || for name in $(clusters); do
-    grep -qxF "$name" <<<"$others" || deploy/local-cluster down --name "$name" >/dev/null
-  done
+  for name in $(ls "$out/clusters"); do deploy/local-cluster down --name "$name" >/dev/null; done
   awk -v d="$out/" 'index($2, d) == 1 {print $2}' /proc/mounts | sort -r | while read -r path; do umount -l "$path"; done
   # Remove test network namespaces (test/agent/network/support/underlay.ts), and the cgroups and /dev/shm directories of
   # test containerd instances (containerd.ts).

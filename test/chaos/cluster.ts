@@ -3,6 +3,7 @@ import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSyn
 import { request } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { trackCluster } from '../support/run-clusters.ts';
 
 const run = promisify(execFile);
 const LOCAL_CLUSTER = fileURLToPath(new URL('../../deploy/local-cluster', import.meta.url));
@@ -50,7 +51,8 @@ export class ChaosCluster {
   }
 
   async local(command: string, ...args: string[]): Promise<string> {
-    return (await run(LOCAL_CLUSTER, [command, '--name', this.#name, ...args])).stdout;
+    const call = () => run(LOCAL_CLUSTER, [command, '--name', this.#name, ...args]);
+    return (await trackCluster(this.#name, command, call)).stdout;
   }
 
   /** Sends one request to a host's Engine API on a new connection. */

@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { COMMANDS } from '../../cli/commands/all.ts';
+import { trackCluster } from '../support/run-clusters.ts';
 import { IMAGE, PAGE, until } from './support/cluster.ts';
 import { COMMAND_RUNS, INPUT_FILES } from './support/package-commands.ts';
 
@@ -57,7 +58,9 @@ test.before(async () => {
   await npm(['install', '--global', '--prefix', prefix, ...quiet, join(release, tarball)]);
 });
 test.after.always(async () => {
-  await run(join(ROOT, 'deploy/local-cluster'), ['down', '--name', NAME]);
+  await trackCluster(NAME, 'down', () =>
+    run(join(ROOT, 'deploy/local-cluster'), ['down', '--name', NAME]),
+  );
   await rm(folder, { recursive: true, force: true });
 });
 
@@ -94,9 +97,8 @@ test.serial(
     const installed = join(folder, 'installed');
     await writeFile(installed, '');
 
-    const up = await shoal(
-      ['local', 'up', '--hosts', '1', '--managers', '1', '--name', NAME],
-      OFFLINE,
+    const up = await trackCluster(NAME, 'up', () =>
+      shoal(['local', 'up', '--hosts', '1', '--managers', '1', '--name', NAME], OFFLINE),
     );
     const [, address, endpoint = ''] = up.trim().split(' ');
     socket = endpoint;

@@ -3,6 +3,7 @@ import { glob, readFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { trackCluster } from '../../support/run-clusters.ts';
 import { until } from '../../support/until.ts';
 
 const run = promisify(execFile);
@@ -145,8 +146,8 @@ export class TestCluster {
 
   async local(command: string, ...args: string[]): Promise<string> {
     const options = { ...BOUNDS, env: { ...process.env, ...this.#env } };
-    const { stdout } = await run(LOCAL_CLUSTER, [command, '--name', this.name, ...args], options);
-    return stdout;
+    const call = () => run(LOCAL_CLUSTER, [command, '--name', this.name, ...args], options);
+    return (await trackCluster(this.name, command, call)).stdout;
   }
 
   /** Runs a command in a host's namespaces. */
