@@ -154,6 +154,8 @@ suite() { # suite SUITE TITLE AVA_ARGUMENTS...
 run_background() {
   trap 'stop "$running"; exit 130' TERM
   niceness=19
+  # The short tests leave no time unused. At a lower priority than theirs, the checks would start after them, on one core.
+  [ ! -e "$out/selected/sample" ] || niceness=5
   if [ -e "$out/selected/checks" ]; then
     check 'lint' biome check
     # Each additional checker repeats some of the work.
