@@ -1,18 +1,23 @@
+import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { SourceMap } from 'node:module';
 import { dirname, join, relative } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { setFlagsFromString } from 'node:v8';
 import { Script } from 'node:vm';
+import { Worker } from 'node:worker_threads';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
 import { writeOutput } from '../output.ts';
 import { type BundleIndex, OWN_TARGET, packOrigin, WORD_BYTES } from './format.ts';
+import type { WarmUp } from './warm-up.ts';
 
 /** Packages that only optional features load. They stay in `node_modules`, so that they cost nothing until then. */
 const EXTERNAL = ['@grpc/proto-loader', '@nats-io/*', 'ioredis', 'nodemailer', 'openid-client'];
 
 /** A cache with all functions lets the first task compile nothing. The manager would hold more memory without a measurable gain. */
 const COMPILED_AHEAD = 'agent/main.ts';
+
+const WARM_UP_TIMEOUT_MS = 600_000;
 
 const COMMON = {
   bundle: true,
@@ -41,11 +46,14 @@ const OMIT_UNUSED_GRPC: Plugin = {
 /**
  * Bundles a program and every program that it starts. For `agent/main.ts`, it writes `agent/main.bundle` and the
  * launcher `agent/main.js` to `directory`. The code caches are valid only for the V8 flags of the calling process.
+ *
+ * The build runs `first` with each of the command lines in `warmUp`, and adds the functions that have run to its code cache.
  */
 export async function bundlePrograms(
   root: string,
   first: string,
   directory: string,
+  warmUp: WarmUp['commandLines'] = [],
 ): Promise<void> {
   const { outputFiles } = await build({
     ...COMMON,
@@ -53,10 +61,17 @@ export async function bundlePrograms(
   });
   const programs = new Set([first]);
   for (const program of programs) {
-    const bundle = await bundleProgram(root, program, (other) => programs.add(other));
+    const { source, sourceMap } = await bundleProgram(root, program, (other) =>
+      programs.add(other),
+    );
+    const programUrl = pathToFileURL(join(root, program)).href;
+    const codeCache =
+      program === first && warmUp.length > 0
+        ? await warmCodeCacheOf({ source, programUrl, commandLines: warmUp })
+        : codeCacheOf(source, program === COMPILED_AHEAD);
     const target = join(directory, program.replace(/\.ts$/, ''));
     writeOutput(join(dirname(target), 'package.json'), '{"type":"commonjs"}\n');
-    writeOutput(`${target}.bundle`, bundle);
+    writeOutput(`${target}.bundle`, bundleFile(source, sourceMap, codeCache));
     writeOutput(`${target}.js`, outputFiles[0]?.text ?? '');
   }
 }
@@ -65,7 +80,7 @@ async function bundleProgram(
   root: string,
   program: string,
   onProgram: (program: string) => void,
-): Promise<Buffer> {
+): Promise<{ source: string; sourceMap: string }> {
   const { outputFiles } = await build({
     ...COMMON,
     absWorkingDir: root,
@@ -84,7 +99,7 @@ async function bundleProgram(
   });
   const output = (suffix: string) =>
     outputFiles.find(({ path }) => path.endsWith(suffix))?.text ?? '';
-  return bundleFile(toAscii(output('.js')), output('.map'), program === COMPILED_AHEAD);
+  return { source: toAscii(output('.js')), sourceMap: output('.map') };
 }
 
 /** Keeps `import.meta` pointing to where each module would be in the output directory if it were not bundled. */
@@ -116,7 +131,7 @@ function toAscii(source: string): string {
   );
 }
 
-function bundleFile(source: string, sourceMap: string, isComplete: boolean): Buffer {
+function bundleFile(source: string, sourceMap: string, codeCache: Uint8Array): Buffer {
   const map = new SourceMap(JSON.parse(sourceMap));
   const files = map.payload.sources;
   const fileIndexes = new Map(files.map((file, index) => [file, index]));
@@ -128,7 +143,6 @@ function bundleFile(source: string, sourceMap: string, isComplete: boolean): Buf
     const fileIndex = fileIndexes.get(entry.originalSource) ?? -1;
     lineTable.writeUInt32LE(packOrigin(fileIndex, entry.originalLine + 1), number * WORD_BYTES);
   }
-  const codeCache = codeCacheOf(source, isComplete);
   const index: BundleIndex = {
     sourceBytes: source.length,
     lineTableBytes: lineTable.length,
@@ -148,4 +162,22 @@ function codeCacheOf(source: string, isComplete: boolean): Buffer {
   // The cache records the flags, which have to be those of the daemon.
   setFlagsFromString('--lazy');
   return script.createCachedData();
+}
+
+async function warmCodeCacheOf(workerData: WarmUp): Promise<Uint8Array> {
+  const worker = new Worker(new URL('warm-up.ts', import.meta.url), {
+    workerData,
+    // The commands must not depend on the builder's settings, and their output is discarded.
+    env: { DOCKER_CONFIG: '/nonexistent' },
+    stdout: true,
+    stderr: true,
+  });
+  worker.stdout.resume();
+  worker.stderr.resume();
+  try {
+    const signal = AbortSignal.timeout(WARM_UP_TIMEOUT_MS);
+    return (await once(worker, 'message', { signal }))[0];
+  } finally {
+    await worker.terminate();
+  }
 }

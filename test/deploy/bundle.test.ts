@@ -8,7 +8,11 @@ import { bundlePrograms } from '../../deploy/bundle/bundle.ts';
 import { sanitized, sanitizedAddonEnv } from '../support/c-programs.ts';
 
 /** Bundles `agent/main.ts` from these sources, and returns a function that runs the result. */
-async function bundled(t: ExecutionContext, sources: Readonly<Record<string, string>>) {
+async function bundled(
+  t: ExecutionContext,
+  sources: Readonly<Record<string, string>>,
+  warmUp?: string[][],
+) {
   const root = mkdtempSync(join(tmpdir(), 'shoal-bundle-'));
   t.teardown(() => rmSync(root, { recursive: true, force: true }));
   for (const [name, text] of Object.entries(sources)) {
@@ -16,7 +20,7 @@ async function bundled(t: ExecutionContext, sources: Readonly<Record<string, str
     writeFileSync(join(root, name), text);
   }
   const out = join(root, 'dist');
-  await bundlePrograms(root, 'agent/main.ts', out);
+  await bundlePrograms(root, 'agent/main.ts', out, warmUp);
   const run = (env: NodeJS.ProcessEnv = {}) =>
     spawnSync(process.execPath, ['--expose-gc', join(out, 'agent/main.js')], {
       encoding: 'utf8',
@@ -105,12 +109,28 @@ test('a program that uses only the messages of a generated service is bundled wi
   t.false(readFileSync(join(out, 'agent/main.bundle'), 'latin1').includes('@grpc/grpc-js'));
 });
 
-test('V8 accepts the code cache in a bundle', async (t) => {
-  const { out } = await bundled(t, { 'agent/main.ts': 'console.log(1);' });
+function codeCacheIn(out: string) {
   const file = readFileSync(join(out, 'agent/main.bundle'));
   const index = JSON.parse(file.subarray(-4 - file.readUInt32LE(file.length - 4), -4).toString());
   const start = index.sourceBytes + index.lineTableBytes;
   const cachedData = file.subarray(start, start + index.codeCacheBytes);
   const source = file.toString('latin1', 0, index.sourceBytes);
-  t.false(new Script(source, { cachedData, filename: 'other.js' }).cachedDataRejected);
+  const { cachedDataRejected } = new Script(source, { cachedData, filename: 'other.js' });
+  return { cachedData, cachedDataRejected };
+}
+
+test('V8 accepts the code cache in a bundle', async (t) => {
+  const { out } = await bundled(t, { 'agent/main.ts': 'console.log(1);' });
+  t.false(codeCacheIn(out).cachedDataRejected);
+});
+
+test('a warm-up adds only the functions that have run to the code cache', async (t) => {
+  const source = `function late() { console.log('has run late'); process.exitCode = 1; }
+function never() { console.log('has never run'); }
+setImmediate(process.argv[2] === 'late' ? late : never);`;
+  const { out } = await bundled(t, { 'agent/main.ts': source }, [['late']]);
+  const { cachedData, cachedDataRejected } = codeCacheIn(out);
+  t.false(cachedDataRejected);
+  t.true(cachedData.includes('has run late'));
+  t.false(cachedData.includes('has never run'));
 });
