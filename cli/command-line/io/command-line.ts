@@ -18,6 +18,7 @@ import { withLeadingFlags, withoutComposeFlags } from './compose-syntax.ts';
 import { tokensOf } from './tokens.ts';
 
 const HELP_FLAGS = { all: { short: 'a', about: 'List all commands' } } as const satisfies Flags;
+const FLAGS_OF_COMMANDS = new WeakMap<readonly NamedCommand[], FlagSyntax>();
 
 /** A parsed command line: either a command to run, or the help or version text to print. */
 export type Request =
@@ -130,9 +131,13 @@ export function splitCommandLine(args: readonly string[], commands: readonly Nam
  * values of the flags that precede those words.
  */
 function flagsOf(commands: readonly NamedCommand[]): FlagSyntax {
+  const cached = FLAGS_OF_COMMANDS.get(commands);
+  if (cached !== undefined) return cached;
   const parsed = commands.filter(({ command }) => command.passesAfter === undefined);
   const declared = parsed.map(({ command }) => command.flags);
-  return Object.assign({}, GLOBAL_FLAGS, ...declared, COMPOSE_GLOBAL_FLAGS, ...declared);
+  const flags = Object.assign({}, GLOBAL_FLAGS, ...declared, COMPOSE_GLOBAL_FLAGS, ...declared);
+  FLAGS_OF_COMMANDS.set(commands, flags);
+  return flags;
 }
 
 function fullHelp(entries: readonly Entry[]): string {

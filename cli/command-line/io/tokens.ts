@@ -6,8 +6,13 @@ import type { FlagSyntax } from '../command.ts';
  * declaration of a short form applies.
  */
 export function tokensOf(args: readonly string[], known: FlagSyntax) {
+  // Node validates every declaration, which is slow with the flags of all commands. Only those that occur matter.
+  const typed = args.filter((arg) => arg.startsWith('-')).join(' ');
+  const occurring = Object.entries(known).filter(
+    ([name, { short }]) => typed.includes(name) || (short !== undefined && typed.includes(short)),
+  );
   const options = Object.fromEntries(
-    Object.entries(known).map(([name, { short, value }]) => [
+    occurring.map(([name, { short, value }]) => [
       name,
       {
         type: value === undefined ? ('boolean' as const) : ('string' as const),
