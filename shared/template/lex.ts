@@ -105,9 +105,8 @@ function withoutTail(text: string): string {
 
 function linesIn(text: string, from: number, to: number): number {
   let lines = 0;
-  for (let at = text.indexOf('\n', from); at >= 0 && at < to; at = text.indexOf('\n', at + 1)) {
-    lines += 1;
-  }
+  // indexOf() would search beyond `to`, which takes quadratic time on a long line.
+  for (let at = from; at < to; at++) if (text[at] === '\n') lines += 1;
   return lines;
 }
 
