@@ -3,6 +3,7 @@ import { HEADER_BYTES, readHead, readRecord, recordBytes } from './record.ts';
 /** The unit that a disk writes atomically, even on power loss. */
 const SECTOR_BYTES = 512;
 const ALIGNMENT = 8;
+const ZEROS = Buffer.alloc(4 << 10);
 
 export type Damage =
   /** The rest of the file is zeros, so nothing was written there. */
@@ -44,6 +45,9 @@ function corrupt(why: string): Damage {
 /** Returns the offset after the last non-zero byte, or `at` if the rest is all zeros. */
 function endOfData(bytes: Uint8Array, at: number): number {
   let end = bytes.length;
+  // Most of the last segment is zeros, which a native comparison skips much faster.
+  while (end - at >= ZEROS.length && ZEROS.compare(bytes, end - ZEROS.length, end) === 0)
+    end -= ZEROS.length;
   while (end > at && bytes[end - 1] === 0) end--;
   return end;
 }

@@ -3,7 +3,8 @@ import type { Disk, DiskFile } from '../../../../manager/raft/io/disk.ts';
 /** Thrown by the operation at which power is lost, and by all later operations. */
 export class PowerLoss extends Error {}
 
-type Content = { bytes: Uint8Array; size: number };
+/** Copies of a file share its bytes until one of them is written. */
+type Content = { bytes: Uint8Array; size: number; isShared?: boolean };
 type Pending =
   | Readonly<{ kind: 'write'; file: Inode; at: number; bytes: Uint8Array }>
   | Readonly<{ kind: 'truncate'; file: Inode; size: number }>;
@@ -181,8 +182,9 @@ export function errno(code: string): NodeJS.ErrnoException {
 function empty(): Content {
   return { bytes: new Uint8Array(0), size: 0 };
 }
-function clone({ bytes, size }: Content): Content {
-  return { bytes: bytes.slice(0, size), size };
+function clone(content: Content): Content {
+  content.isShared = true;
+  return { ...content };
 }
 function put(content: Content, bytes: Uint8Array, at: number): void {
   resize(content, Math.max(content.size, at + bytes.length));
@@ -193,7 +195,9 @@ function resize(content: Content, size: number): void {
     const grown = new Uint8Array(Math.max(size, content.bytes.length * 2));
     grown.set(content.bytes.subarray(0, content.size));
     content.bytes = grown;
-  } else if (size < content.size) content.bytes.fill(0, size, content.size);
+  } else if (content.isShared) content.bytes = new Uint8Array(content.bytes);
+  content.isShared = false;
+  if (size < content.size) content.bytes.fill(0, size, content.size);
   content.size = size;
 }
 function writeSectors(
