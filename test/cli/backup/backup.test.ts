@@ -11,7 +11,10 @@ import type { Engine } from '../../../cli/engine/io/engine.ts';
 import { BackupFileError, encodePreamble, MAGIC } from '../../../shared/backups/format.ts';
 import { backupFrames } from '../../../shared/backups/wire.ts';
 import { BackupMessage } from '../../../shared/gen/shoal/v1/control.ts';
+import { useCheapBackupKeys } from '../../support/cheap-backup-keys.ts';
 import { partialFake } from '../../support/partial-fake.ts';
+
+useCheapBackupKeys();
 
 const NO_PROGRESS = () => undefined;
 const header = BackupMessage.encode({

@@ -238,6 +238,8 @@ test('the Prometheus rules select the problems of the metric, and cover every ki
     file,
     JSON.stringify({
       rule_files: [rules],
+      // Every step evaluates all rules, and only the last step is checked.
+      evaluation_interval: '5m',
       tests: tests.map((one) => ({ interval: '1m', ...one })),
     }),
   );

@@ -16,9 +16,12 @@ import { volumeHealth } from '../../../../shared/volumes/health.ts';
 import { collectReports } from '../../../../shared/volumes/node-report.ts';
 import { volumeOverview } from '../../../../shared/volumes/overview.ts';
 import { volumeTexts } from '../../../../shared/volumes/row-text.ts';
+import { useCheapBackupKeys } from '../../../support/cheap-backup-keys.ts';
 import { clusterFixture, configFixture, nodeFixture } from '../../../support/objects.ts';
 import { trackProblems } from '../../../support/problems.ts';
 import { storeFixture } from '../../../support/store.ts';
+
+useCheapBackupKeys();
 
 const never = new AbortController().signal;
 const node = (id: string, state: NodeState = NodeState.READY) =>

@@ -38,6 +38,19 @@ type Version = Readonly<{
   clients?: number;
 }>;
 
+const ABANDONED = new Map<string, Counts>();
+
+/** Returns the counts of one abandoned request. They are cached, because the tests add millions of them. */
+function abandonedRequest(waitMs: number, client: number): Counts {
+  const key = `${waitMs} ${client}`;
+  const counts =
+    ABANDONED.get(key) ??
+    countsOf(routeSample({ abandoned: abandonedRequests(1, waitMs, 1, client) }), 1_000) ??
+    emptyCounts();
+  ABANDONED.set(key, counts);
+  return counts;
+}
+
 function serve(counts: Counts, requests: number, version: Version, random: SeededRandom): void {
   const {
     errors = 0,
@@ -49,8 +62,7 @@ function serve(counts: Counts, requests: number, version: Version, random: Seede
   } = version;
   for (let i = 0; i < requests; i++) {
     if (hangs > 0 && random.next() < hangs) {
-      const abandoned = abandonedRequests(1, patienceMs, 1, Math.floor(random.next() * clients));
-      addCounts(counts, countsOf(routeSample({ abandoned }), 1_000) ?? emptyCounts());
+      addCounts(counts, abandonedRequest(patienceMs, Math.floor(random.next() * clients)));
       continue;
     }
     const normal =

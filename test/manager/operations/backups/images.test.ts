@@ -14,7 +14,6 @@ import type { NodeImages } from '../../../../manager/operations/backups/images/t
 import { DirectoryStore } from '../../../../manager/operations/backups/io/directory-store.ts';
 import { readSeries } from '../../../../manager/operations/backups/series.ts';
 import { runBackupVerification } from '../../../../manager/operations/backups/verification.ts';
-import { SCRYPT } from '../../../../shared/backups/format.ts';
 import {
   blobName,
   imageListFor,
@@ -32,12 +31,12 @@ import {
   type Service,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
+import { useCheapBackupKeys } from '../../../support/cheap-backup-keys.ts';
 import { nodeFixture, serviceFixture } from '../../../support/objects.ts';
 import { storeFixture } from '../../../support/store.ts';
 import { HOUR_MS, scheduledCluster } from './support.ts';
 
-// These tests derive dozens of keys, and do not depend on the cost of a derivation.
-Object.assign(SCRYPT, { N: 16 });
+useCheapBackupKeys();
 
 const never = new AbortController().signal;
 const clusterId = 'k3x9';

@@ -18,11 +18,14 @@ import {
   NodeRole,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
+import { useCheapBackupKeys } from '../../../support/cheap-backup-keys.ts';
 import { controlFixture } from '../../../support/control.ts';
 import { nodeFixture, secretFixture } from '../../../support/objects.ts';
 import { B03E9246_FEATURES } from '../../../support/released-features.ts';
 import { soon } from '../../autoscaler/sources/support/servers.ts';
 import { HOUR_MS, noImages, scheduledCluster } from './support.ts';
+
+useCheapBackupKeys();
 
 const KEY = secretFixture({ spec: { name: 'key', data: Buffer.from('correct horse\r\n') } });
 

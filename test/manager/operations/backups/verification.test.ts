@@ -15,8 +15,11 @@ import { verifyImages } from '../../../../shared/backups/io/verify-images.ts';
 import { backupName } from '../../../../shared/backups/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { tar } from '../../../fuzz/tar.ts';
+import { useCheapBackupKeys } from '../../../support/cheap-backup-keys.ts';
 import { secretFixture } from '../../../support/objects.ts';
 import { HOUR_MS, scheduledCluster } from './support.ts';
+
+useCheapBackupKeys();
 
 const NAMED = { name: '', clusterId: 'c1', volume: 'data', node: '', atMs: 0 };
 
