@@ -45,10 +45,11 @@ export const backendRules = (layout: Layout, haproxy: HaproxyVersion) => [
   'http-response allow unless { sc0_tracked }',
   'http-response set-var-fmt(txn.latency) %Tr',
   UPLOAD_LATENCY_RULE,
+  `http-response set-var(txn.file) int(1) if { status 304 } || { status 200 206 } { res.fhdr(content-type) -m beg ${STATIC_TYPES} }`,
   QUEUE_LATENCY_RULE,
   `http-response set-var(txn.bucket) var(txn.latency),map_int(${layout.buckets},0)`,
   'http-response track-sc1 be_name,concat(/,txn.bucket) table activity',
-  `http-response sc-inc-gpc0(1) if { status 304 } || { status 200 206 } { res.fhdr(content-type) -m beg ${STATIC_TYPES} }`,
+  `http-response sc-inc-gpc0(1) if ${found('var(txn.file)')}`,
 ];
 
 /** Maps ranges of milliseconds to the index of their bucket. */

@@ -22,7 +22,7 @@ type QueueStats = Readonly<{ backend: Row | undefined; servers: ReadonlyMap<stri
 type QueueEvents = Readonly<{
   left: number;
   /** `rate` is the request rate from which the timed requests were chosen. */
-  served: readonly Readonly<{ server: string; ms: number; rate: number }>[];
+  served: readonly Readonly<{ server: string; ms: number; rate: number; isFile: boolean }>[];
   abandoned: readonly Readonly<{ server: string; ms: number }>[];
 }>;
 
@@ -81,8 +81,13 @@ export function parseQueueEvents(output: string): QueueEvents {
   return {
     left: output.match(/^left$/gm)?.length ?? 0,
     served: Array.from(
-      output.matchAll(/^served (\w+) (\d+) (\d+)$/gm),
-      ([, server = '', ms, rate]) => ({ server, ms: Number(ms), rate: Number(rate) }),
+      output.matchAll(/^served (\w+) (\d+) (\d+)( file)?$/gm),
+      ([, server = '', ms, rate, file]) => ({
+        server,
+        ms: Number(ms),
+        rate: Number(rate),
+        isFile: file !== undefined,
+      }),
     ),
     abandoned: Array.from(output.matchAll(/^abandoned (\w+) (\d+)$/gm), ([, server = '', ms]) => ({
       server,
@@ -98,7 +103,10 @@ export function boundOf({ servers }: QueueStats): number {
 
 export function readingOf(before: Snapshot, now: Snapshot, elapsedMs: number): QueueReading {
   const { left, served, abandoned } = now.events;
-  const [servedBy, abandonedBy] = [served, abandoned].map((events) =>
+  const { pages = [], files = [] } = Object.groupBy(served, ({ isFile }) =>
+    isFile ? 'files' : 'pages',
+  );
+  const [servedBy, filesBy, abandonedBy] = [pages, files, abandoned].map((events) =>
     Map.groupBy(events, ({ server }) => server),
   );
   const tasks = new Map(
@@ -109,6 +117,7 @@ export function readingOf(before: Snapshot, now: Snapshot, elapsedMs: number): Q
         sent: increase(before.servers.get(name)?.begun, begun),
         responses: increase(before.servers.get(name)?.responses, responses),
         latenciesMs: servedBy?.get(name)?.map(({ ms }) => ms) ?? [],
+        filesMs: filesBy?.get(name)?.map(({ ms }) => ms) ?? [],
         abandonedMs: abandonedBy?.get(name)?.map(({ ms }) => ms) ?? [],
       },
     ]),

@@ -46,7 +46,7 @@ export const queueLookupRules = (layout: Layout) => [
 ];
 
 const IS_SHED = [
-  `${found('var(txn.policy),field(1,|),set-var(txn.admitted)')} { queue gt 0 }`,
+  found('var(txn.policy),field(1,|),set-var(txn.admitted)'),
   `!${FOLLOWS_LONG_POLL} { rand(${ADMITTED_SCALE}),sub(txn.admitted) ge 0 }`,
 ].join(' ');
 
@@ -101,7 +101,7 @@ core.register_action("announce", { "http-req" }, function(txn)
 end)
 core.register_action("record-latency", { "http-res" }, function(txn)
   local latency = tonumber(txn:get_var("txn.latency"))
-  record_event(txn.f:be_name(), "served " .. txn:get_var("txn.server") .. " " .. latency .. " " .. txn:get_var("txn.rate"))
+  record_event(txn.f:be_name(), "served " .. txn:get_var("txn.server") .. " " .. latency .. " " .. txn:get_var("txn.rate") .. (txn:get_var("txn.file") and " file" or ""))
   txn:set_var("txn.latency", latency + math.max(txn:get_var("txn.waited") or 0, 0))
 end)
 core.register_cli({ "${TAKE_QUEUE.replace(' ', '", "')}" }, "${TAKE_QUEUE} BACKEND", function(applet, _, _, backend)

@@ -1,8 +1,26 @@
+import { Admission } from './admission.ts';
+import { Baseline, BUDGET_FACTOR } from './baseline.ts';
+import { Episode, isCollapsing, isPilingUp } from './episode.ts';
+import { Outcomes } from './outcomes.ts';
+import { TaskLimit } from './task-limit.ts';
+import { type Tick, Traffic } from './traffic.ts';
 import type { QueuePolicy, QueueReading } from './types.ts';
+
+/** The minimum number of slots with which a new task begins. */
+const FIRST_SLOTS = 2;
 
 /** Decides how many requests each task of one backend receives at once, and what happens to the others. */
 export class RequestQueue {
   readonly #fixedLimit: number | undefined;
+  readonly #usual = new Baseline();
+  readonly #traffic = new Traffic();
+  readonly #tasks = new Map<string, TaskLimit>();
+  /** Set while the learned limits apply. */
+  #episode: Episode | undefined;
+  #pause = 0;
+  #admission = new Admission();
+  /** The number of consecutive episodes that have not helped. */
+  #failures = 0;
 
   /** Without `fixedLimit`, the limits are learned, and apply only in an overload. */
   constructor(fixedLimit?: number) {
@@ -10,10 +28,99 @@ export class RequestQueue {
   }
 
   /** Returns undefined while the tasks have no limit. */
-  update({ tasks }: QueueReading): QueuePolicy | undefined {
-    const firstLimit = this.#fixedLimit;
-    if (firstLimit === undefined) return undefined;
-    const limits = new Map(Array.from(tasks.keys(), (name) => [name, firstLimit]));
-    return { limits, firstLimit, isNewestFirst: false, rejectedShare: 0, isSaturated: false };
+  update(reading: QueueReading): QueuePolicy | undefined {
+    const { tick, byTask } = this.#count(reading);
+    this.#traffic.add(tick);
+    this.#usual.add(tick, this.#traffic, this.#episode !== undefined);
+    const fixed = this.#fixedLimit;
+    if (fixed === undefined) this.#review(tick);
+    if (this.#episode === undefined && fixed === undefined) return undefined;
+
+    const isWaiting = reading.waiting > 0 && this.#tasks.size > 0;
+    // A fixed limit has no episodes, so its order returns to normal with the queue's end.
+    if (fixed !== undefined && reading.waiting === 0) this.#admission = new Admission();
+    const floor = Math.max(1, this.#usualSlots());
+    const limits = new Map<string, number>();
+    for (const [name, task, outcomes] of byTask) {
+      task.adjust(outcomes, floor, isWaiting);
+      limits.set(name, fixed ?? task.limit);
+    }
+    const tasks = [...this.#tasks.values()];
+    const areLowest = fixed === undefined && tasks.every(({ isLowest }) => isLowest);
+    const admission = this.#admission.update(tick, this.#traffic, areLowest ? tasks.length : 0);
+    return {
+      limits,
+      firstLimit: fixed ?? this.#firstSlots(),
+      isNewestFirst: admission.isNewestFirst,
+      rejectedShare: tasks.length > 0 ? admission.rejectedShare : 0,
+      isSaturated: isWaiting && this.#showsCapacity(tasks),
+    };
+  }
+
+  /** Tasks whose limits still grow, or that work for clients that have left, serve less than they can. */
+  #showsCapacity(tasks: readonly TaskLimit[]): boolean {
+    const { latency, abandoned, pages } = this.#traffic.now;
+    const haveBeenSlow = 2 * tasks.filter(({ isSaturated }) => isSaturated).length > tasks.length;
+    const isFull =
+      this.#fixedLimit !== undefined || haveBeenSlow || latency > 2 * this.#usual.latency;
+    return isFull && abandoned < pages / 2;
+  }
+
+  #count(reading: QueueReading) {
+    const { arrived, left, waiting, weight, tasks } = reading;
+    const seconds = Math.max(1, reading.elapsedMs) / 1000;
+    const { slow, givenUp } = this.#traffic.lately;
+    const { latency: usual, budget } = this.#usual;
+    const scale = { usual, budget, ignoresFiles: slow + givenUp > 1 };
+    const sums = { sent: 0, used: 0, earlier: -arrived, outcomes: new Outcomes() };
+    const tick = { seconds, arrived, left, waiting, ...sums };
+    const byTask: [name: string, TaskLimit, Outcomes][] = [];
+    for (const name of this.#tasks.keys()) if (!tasks.has(name)) this.#tasks.delete(name);
+    for (const [name, each] of tasks) {
+      const task = this.#tasks.get(name) ?? new TaskLimit(this.#episode && this.#firstSlots());
+      const outcomes = Outcomes.of(each, weight, scale);
+      this.#tasks.set(name, task);
+      task.count(each, outcomes, seconds, weight);
+      tick.sent += each.sent;
+      tick.used += task.used;
+      tick.earlier += each.active;
+      tick.outcomes.add(outcomes);
+      byTask.push([name, task, outcomes]);
+    }
+    return { tick, byTask };
+  }
+
+  /** Begins or ends an episode. A service without tasks has one, so that its first task does not get all held requests. */
+  #review(tick: Tick): void {
+    const [traffic, usual] = [this.#traffic, this.#usual];
+    this.#pause -= tick.seconds;
+    const isOverloaded = () => isPilingUp(tick, traffic, usual) || isCollapsing(traffic, usual);
+    if (this.#tasks.size === 0 || (!this.#episode && this.#pause <= 0 && isOverloaded())) {
+      this.#episode = new Episode(traffic, usual, this.#failures);
+      return;
+    }
+    if (this.#episode === undefined) return;
+    const isHolding = tick.waiting > 0 || this.#admission.hasCeiling;
+    const ending = this.#episode.review(tick, traffic, usual, isHolding);
+    const { budget, slots } = this.#episode.correction(tick, traffic, usual.budget) ?? {};
+    if (budget !== undefined) usual.latency = budget / BUDGET_FACTOR;
+    if (slots !== undefined)
+      for (const task of this.#tasks.values()) task.restart(slots / this.#tasks.size);
+    if (ending === undefined) return;
+    this.#episode = undefined;
+    this.#admission = new Admission();
+    this.#failures = ending.isFutile ? this.#failures + 1 : 0;
+    if (ending.isFutile) usual.acceptRate(traffic.arrived);
+    this.#pause = ending.pause ?? 0;
+    for (const task of this.#tasks.values()) task.restart(undefined);
+  }
+
+  /** Returns half of a task's usual pages in progress. With these slots, no proxy can crowd out the others. */
+  #usualSlots(): number {
+    return (this.#usual.pages * this.#usual.latency) / 2 / Math.max(1, this.#tasks.size);
+  }
+
+  #firstSlots(): number {
+    return Math.floor(Math.max(FIRST_SLOTS, this.#usualSlots()));
   }
 }

@@ -12,6 +12,8 @@ export type TaskReading = Readonly<{
   responses: number;
   /** The times from sending a request, or from its last byte, until its response's headers. */
   latenciesMs: readonly number[];
+  /** The same times for responses with the content type of a static file, which `latenciesMs` omits. */
+  filesMs: readonly number[];
   /** The same times for complete requests whose client left, or that timed out. The task can still be working on them. */
   abandonedMs: readonly number[];
 }>;
@@ -25,7 +27,7 @@ export type QueueReading = Readonly<{
   waiting: number;
   /** Requests whose client left while they waited. */
   left: number;
-  /** The number of responses that each entry of `latenciesMs` stands for. A busy proxy measures only some of them. */
+  /** The number of responses that each measured one stands for. A busy proxy measures only some of them. */
   weight: number;
   /** All tasks that can receive requests, by server name. */
   tasks: ReadonlyMap<string, TaskReading>;
@@ -38,7 +40,7 @@ export type QueuePolicy = Readonly<{
   /** The limit of a task that is added before the next reading. */
   firstLimit: number;
   isNewestFirst: boolean;
-  /** The fraction of the new requests that get status 503 while others wait. */
+  /** The fraction of the new requests that get status 503. */
   rejectedShare: number;
   /** True if the tasks work at their capacity, so that their throughput measures it. */
   isSaturated: boolean;

@@ -140,13 +140,23 @@ test('a reading has the enabled tasks, their measurements and all waiting reques
   worker.servers.set('s1', { ...IDLE, queued: 2, active: 3, begun: 9 });
   worker.servers.set('gone', { ...IDLE, status: 'MAINT' });
   worker.events =
-    'left\nserved s1 20 100\nabandoned s1 900\nleft\nserved gone 5 200\nserved s1 30 800';
+    'left\nserved s1 20 100\nabandoned s1 900\nleft\nserved gone 5 200\nserved s1 30 800\nserved s1 7 400 file';
   await start();
   t.like(rule.readings, [{ waiting: 7, left: 2, weight: 2 }]);
   t.deepEqual(
     rule.readings[0]?.tasks,
     new Map([
-      ['s1', { active: 3, sent: 9, responses: 0, latenciesMs: [20, 30], abandonedMs: [900] }],
+      [
+        's1',
+        {
+          active: 3,
+          sent: 9,
+          responses: 0,
+          latenciesMs: [20, 30],
+          filesMs: [7],
+          abandonedMs: [900],
+        },
+      ],
     ]),
   );
 });

@@ -117,6 +117,20 @@ async function site(t: ExecutionContext, binary: string, route: Partial<HttpRout
 for (const version of HAPROXY_VERSIONS) {
   const binary = haproxyBinary(version);
 
+  test(`${version}: the readings separate static files from pages`, async (t) => {
+    const { readings, deploy, get, requestTo, tick } = await site(t, binary, { queue: '1' });
+    await deploy([1]);
+    for (const type of ['text/css', 'image/png', 'text/html']) {
+      const status = get(`/${type}`);
+      (await requestTo(`/${type}`)).response.setHeader('content-type', type).end();
+      t.is(await status, 200);
+    }
+    await tick();
+    const tasks = readings.flatMap(({ tasks }) => [...tasks.values()]);
+    t.is(sum(tasks.map(({ filesMs }) => filesMs.length)), 2);
+    t.is(sum(tasks.map(({ latenciesMs }) => latenciesMs.length)), 1);
+  });
+
   test(`${version}: requests wait for a free task, and the readings separate the queue from the task`, async (t) => {
     const { real, readings, received, deploy, get, open, answer, requestTo, waiting, tick } =
       await site(t, binary, { queue: '1' });

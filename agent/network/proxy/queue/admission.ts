@@ -1,0 +1,47 @@
+import type { Tick, Traffic } from './traffic.ts';
+import type { QueuePolicy } from './types.ts';
+
+/** Visitors are giving up if this fraction of them leaves. */
+const LEAVING_SHARE = 0.1;
+/** While visitors give up, the queue admits this multiple of the requests that the tasks take. */
+const ADMITTED_FACTOR = 2;
+/** The slots that a page adds to the ceiling, and that an abandoned request removes. */
+const CEILING_STEP = 0.5;
+
+/** Decides in which order requests leave the queue, and how many are rejected before they enter it. */
+export class Admission {
+  #isLeaving = false;
+  /** The slots of all tasks together. A task's limit cannot fall below 1, which can be too much for a shared database. */
+  #ceiling = Infinity;
+
+  /** True while the ceiling holds requests back, although none waits. */
+  get hasCeiling(): boolean {
+    return this.#ceiling < Infinity;
+  }
+
+  /** `lowestLimits` is the number of tasks if all have the lowest limit, and otherwise 0. */
+  update(
+    tick: Tick,
+    traffic: Traffic,
+    lowestLimits: number,
+  ): Pick<QueuePolicy, 'isNewestFirst' | 'rejectedShare'> {
+    const { waiting, used, outcomes } = tick;
+    const { arrived, sent, now, lately } = traffic;
+    // Once the oldest requests expire, each frees its slot for the next one and leaves its work behind. That must end at once.
+    const isMany = (leaving: number, all: number) => leaving > 1 + LEAVING_SHARE * all;
+    this.#isLeaving ||=
+      waiting > 0 &&
+      (isMany(tick.left + outcomes.abandoned, tick.arrived) ||
+        isMany(traffic.left + 2 * now.abandoned, arrived));
+
+    const highest =
+      lately.givenUp > lately.pages + 2 ? Math.min(this.#ceiling, used) : this.#ceiling;
+    const ceiling = Math.max(2, highest + CEILING_STEP * (outcomes.pages / 2 - outcomes.givenUp));
+    this.#ceiling = ceiling < 2 * lowestLimits ? ceiling : Infinity;
+    const surplus = Math.max(0, 1 - (ADMITTED_FACTOR * (sent + 1)) / arrived);
+    return {
+      isNewestFirst: this.#isLeaving,
+      rejectedShare: used > this.#ceiling ? 1 : this.#isLeaving && waiting > 0 ? surplus : 0,
+    };
+  }
+}

@@ -1,0 +1,74 @@
+import type { Outcomes } from './outcomes.ts';
+import { LONG_POLL_MS, type TaskReading } from './types.ts';
+
+/** The slots that a page with a latency of zero adds. A limit grows faster until its task has been too slow once. */
+const GAIN = { first: 2, later: 0.5 } as const;
+/** A request's claim on its slot fades with this time constant, so that long polls and uploads block nobody. */
+const FADE_S = 4;
+
+const fade = (seconds: number) => Math.exp(-seconds / FADE_S);
+
+/** The limit of one task in one proxy. */
+export class TaskLimit {
+  /** The slots in use. A request frees its slot when its response begins, or gradually while it waits for that. */
+  used = 0;
+  /** True once the task has been too slow. */
+  isSaturated = false;
+  /** True while the limit cannot fall further. */
+  isLowest = false;
+  #slots: number | undefined;
+  /** The requests in progress that use no slot, and their growth in the last tick. */
+  #others = 0;
+  #newOthers = 0;
+  /** The time since the last page was sent, if it was timely. */
+  #sinceTimely = Infinity;
+  /** The time for which abandoned requests are known not to have waited for the task's capacity. */
+  #excused = 0;
+
+  /** Without `slots`, the first limit admits one request more than the task has. */
+  constructor(slots: number | undefined) {
+    this.#slots = slots;
+  }
+
+  /** The maximum number of requests in progress. It leaves room for as many new streams as the last tick had. */
+  get limit(): number {
+    return Math.max(1, Math.round((this.#slots ?? 0) + this.#others) + Math.floor(this.#newOthers));
+  }
+
+  count(reading: TaskReading, outcomes: Outcomes, seconds: number, weight: number): void {
+    let added = reading.sent - reading.responses;
+    // A long poll passes its slot on to the client's next one.
+    for (const ms of reading.latenciesMs.concat(reading.filesMs))
+      if (ms < LONG_POLL_MS) added += weight * (1 - fade(ms / 1000));
+    for (const ms of reading.abandonedMs) added -= fade(ms / 1000);
+    this.used = Math.min(reading.active, this.used * fade(seconds) + added * fade(seconds / 2));
+    const others = reading.active - this.used;
+    this.#newOthers = Math.max(0, others - this.#others);
+    this.#others = others;
+
+    const { pages, margin, latency, patience } = outcomes;
+    this.#sinceTimely = pages === 0 ? this.#sinceTimely + seconds : margin > 0 ? latency : Infinity;
+    // A request that a later page has overtaken has waited for something else, such as a dependency that hangs.
+    if (this.#sinceTimely < (this.#slots === undefined ? 1 : 2) * patience)
+      this.#excused = 3 * patience;
+    else this.#excused = margin < 0 ? 0 : this.#excused - seconds;
+  }
+
+  /** Raises the limit while requests wait and pages are timely, and lowers it while they are slow or abandoned. */
+  adjust({ margin, givenUp, latency }: Outcomes, floor: number, isWaiting: boolean): void {
+    const lost = this.#excused > 0 ? -givenUp : givenUp;
+    this.isSaturated ||= margin < 0 || lost > 0;
+    const gain = this.isSaturated ? GAIN.later : GAIN.first * Math.max(1, latency);
+    const change = gain * margin - lost;
+    if (this.#slots === undefined) this.#sinceTimely = Infinity;
+    const slots = this.#slots ?? this.used + 1;
+    this.#slots = Math.max(floor, slots + (isWaiting ? change : Math.min(0, change)));
+    this.isLowest = this.#slots < floor + 0.5;
+  }
+
+  /** Begins again with quick growth. See the constructor for `slots`. */
+  restart(slots: number | undefined): void {
+    this.#slots = slots;
+    this.isSaturated = false;
+  }
+}

@@ -1,0 +1,48 @@
+import { Outcomes } from './outcomes.ts';
+
+/** One tick of a backend, summed over its tasks. */
+export type Tick = Readonly<{
+  seconds: number;
+  arrived: number;
+  sent: number;
+  left: number;
+  waiting: number;
+  /** The slots in use. */
+  used: number;
+  /** The number by which the requests in progress exceed this tick's arrivals. */
+  earlier: number;
+  outcomes: Outcomes;
+}>;
+
+/** The time that `Traffic.lately` covers. */
+export const LATELY_S = 3;
+
+/** The latest traffic of a backend, as sums in which older ticks fade. */
+export class Traffic {
+  /** Requests in about the last second. */
+  arrived = 0;
+  sent = 0;
+  left = 0;
+  /** Requests in about the last `LATELY_S`. */
+  arrivedLately = 0;
+  readonly now = new Outcomes();
+  readonly lately = new Outcomes();
+
+  add({ seconds, arrived, sent, left, outcomes }: Tick): void {
+    const kept = Math.max(0, 1 - seconds);
+    this.arrived = kept * this.arrived + arrived;
+    this.sent = kept * this.sent + sent;
+    this.left = kept * this.left + left;
+    this.now.add(outcomes, kept * kept);
+    const keptLately = Math.max(0, 1 - seconds / LATELY_S);
+    this.arrivedLately = keptLately * this.arrivedLately + arrived;
+    this.lately.add(outcomes, keptLately);
+  }
+
+  /** Returns the patience of clients if many give up at about the time that pages take, and otherwise undefined. */
+  get exceededPatience(): number | undefined {
+    const { givenUp, pages, patience, latency } = this.lately;
+    const isExceeded = pages > 1 && givenUp > 2 + pages / 4 && patience < 2 * latency;
+    return isExceeded ? patience : undefined;
+  }
+}

@@ -1,0 +1,121 @@
+import test from 'ava';
+import { RequestQueue } from '../../../../../agent/network/proxy/queue/request-queue.ts';
+import type { QueueReading, TaskReading } from '../../../../../agent/network/proxy/queue/types.ts';
+import { SeededRandom } from '../../../../support/seeded-random.ts';
+
+const times = (count: number, ms: number) => Array<number>(count).fill(ms);
+
+function reading(task: Partial<TaskReading> | undefined, fields: Partial<QueueReading> = {}) {
+  const { latenciesMs = [], sent = latenciesMs.length } = task ?? {};
+  const whole = {
+    active: 0,
+    sent,
+    responses: latenciesMs.length,
+    latenciesMs,
+    filesMs: [],
+    abandonedMs: [],
+  };
+  const tasks = new Map(task === undefined ? [] : [['a', { ...whole, ...task }]]);
+  return { elapsedMs: 250, arrived: sent, waiting: 0, left: 0, weight: 1, tasks, ...fields };
+}
+
+/** Returns a queue that has seen eight pages of 100 ms per second for a minute. */
+function calmQueue(streams = 0): RequestQueue {
+  const queue = new RequestQueue();
+  for (let tick = 0; tick < 240; tick++) {
+    const policy = queue.update(reading({ active: streams, latenciesMs: times(2, 100) }));
+    if (policy !== undefined) throw new Error('a normal load has a limit');
+  }
+  return queue;
+}
+
+/** Sends ten times the load to a task that cannot keep up, and returns the first policy. */
+function overload(queue: RequestQueue, streams = 0) {
+  for (let tick = 1; tick <= 4; tick++) {
+    const task = { active: streams + 18 * tick, sent: 20, latenciesMs: times(2, 200 * tick) };
+    const policy = queue.update(reading(task));
+    if (policy !== undefined) return { policy, active: task.active };
+  }
+  throw new Error('the overload has no limit after a second');
+}
+
+test('a surge that piles up gets a limit near the requests in progress, oldest first', (t) => {
+  const { policy, active } = overload(calmQueue());
+  t.like(policy, { isNewestFirst: false, rejectedShare: 0, firstLimit: 2 });
+  t.true(Math.abs((policy.limits.get('a') ?? 0) - active) <= 3);
+});
+
+test('a surge that the task keeps up with gets no limit', (t) => {
+  const queue = calmQueue();
+  for (let tick = 0; tick < 40; tick++)
+    t.is(queue.update(reading({ active: 8, latenciesMs: times(20, 100) })), undefined);
+});
+
+test('open streams keep their slots when abandoned requests lower the limit to its minimum', (t) => {
+  const queue = calmQueue(100);
+  const { active } = overload(queue, 100);
+  const left = { active: 100, sent: 0, abandonedMs: times(active - 100, 500) };
+  queue.update(reading(left, { arrived: 20, waiting: 50 }));
+  const limits = Array.from({ length: 40 }, () =>
+    queue.update(reading({ active: 100 }, { arrived: 20, waiting: 50 }))?.limits.get('a'),
+  );
+  t.true([101, 102].includes(limits.at(-1) ?? 0), `${limits}`);
+});
+
+test('once visitors leave, the newest go first and most arrivals are rejected, until the queue has ended', (t) => {
+  const queue = calmQueue();
+  overload(queue);
+  const busy = { active: 5, latenciesMs: times(2, 500) };
+  let policy = queue.update(reading(busy, { arrived: 100, waiting: 200 }));
+  t.like(policy, { isNewestFirst: false, rejectedShare: 0 });
+  policy = queue.update(reading(busy, { arrived: 100, waiting: 200, left: 98 }));
+  t.true(policy?.isNewestFirst && policy.rejectedShare > 0.5);
+  t.like(queue.update(reading({ latenciesMs: times(2, 100) })), { rejectedShare: 0 });
+  for (let tick = 0; tick < 20; tick++) policy = queue.update(reading({ latenciesMs: [100] }));
+  t.is(policy, undefined);
+});
+
+test('a service without a task has a limit for its first one, and rejects nobody', (t) => {
+  const policy = new RequestQueue().update(
+    reading(undefined, { arrived: 9, waiting: 99, left: 9 }),
+  );
+  t.like(policy, { firstLimit: 2, rejectedShare: 0, isSaturated: false });
+});
+
+test('a fixed limit applies at any load', (t) => {
+  const policy = new RequestQueue(7).update(reading({ latenciesMs: [100] }));
+  t.like(policy, { limits: new Map([['a', 7]]), firstLimit: 7, isNewestFirst: false });
+});
+
+test('any sequence of readings gives whole limits of at least 1, and a valid share', (t) => {
+  const random = new SeededRandom(1);
+  const upTo = (max: number) => (random.next() < 0.3 ? 0 : Math.floor(max ** random.next()));
+  const list = () => Array.from({ length: upTo(20) }, () => upTo(60_000));
+  let limited = 0;
+  for (let round = 0; round < 50; round++) {
+    const queue = new RequestQueue();
+    for (let tick = 0; tick < 100; tick++) {
+      const counts = { active: upTo(500), sent: upTo(500), responses: upTo(50) };
+      const task =
+        tick % 17 === 0
+          ? undefined
+          : { ...counts, latenciesMs: list(), filesMs: list(), abandonedMs: list() };
+      const fields = {
+        arrived: upTo(900),
+        waiting: upTo(900),
+        left: upTo(90),
+        weight: 1 + upTo(9),
+      };
+      const policy = queue.update(reading(task, { ...fields, elapsedMs: upTo(100_000) }));
+      if (policy === undefined) continue;
+      limited += 1;
+      const { limits, firstLimit, rejectedShare } = policy;
+      const areWhole = [firstLimit, ...limits.values()].every((n) => Number.isInteger(n) && n >= 1);
+      if (!areWhole || !(rejectedShare >= 0 && rejectedShare <= 1))
+        t.fail(
+          `round ${round}, tick ${tick}: ${[...limits.values()]} ${firstLimit} ${rejectedShare}`,
+        );
+    }
+  }
+  t.true(limited > 1000);
+});
