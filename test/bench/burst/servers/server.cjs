@@ -29,7 +29,7 @@ const server = createServer(async (request, response) => {
   const [path, waitMs = process.env.WAIT_MS] = request.url.split('?');
   if (path === '/page') response.end(await page(Number(waitMs)));
   else if (path === '/poll') response.end(await sleep(Number(waitMs), 'no news\n'));
-  else response.end(FILE);
+  else response.setHeader('content-type', 'text/css').end(FILE);
 });
 server.on('upgrade', ({ headers }, socket) => {
   const hash = require('node:crypto').createHash('sha1');

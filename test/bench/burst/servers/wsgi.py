@@ -17,8 +17,8 @@ def static_file():
 
 
 def app(request, respond):
-    body = page() if request['PATH_INFO'] == '/page' else static_file()
-    respond('200 OK', [('Content-Length', str(len(body)))])
+    kind, body = ('text/html', page()) if request['PATH_INFO'] == '/page' else ('text/css', static_file())
+    respond('200 OK', [('Content-Type', kind), ('Content-Length', str(len(body)))])
     return [body]
 
 
