@@ -44,6 +44,7 @@ export function explainText(state: AutoscalingJson): string {
     );
   }
   parts.push(`Up: ${rulesText(effective, 'up')}. Down: ${rulesText(effective, 'down')}.`, '');
+  if (state.Capacity !== undefined) parts.push(capacityText(state.Capacity, effective), '');
   if (state.Forecast !== undefined)
     parts.push('Forecast:', ...state.Forecast.Messages.map((message) => `  ${message}`), '');
   parts.push(
@@ -52,6 +53,17 @@ export function explainText(state: AutoscalingJson): string {
       : historyText(state.Records),
   );
   return `${parts.join('\n').trimEnd()}\n`;
+}
+
+function capacityText(
+  { TaskRate, PeakRate, PeakAt }: NonNullable<AutoscalingJson['Capacity']>,
+  effective: Effective,
+): string {
+  const max = Number(effective.max);
+  const about = (rate: number) => Number(rate.toPrecision(2));
+  const total = `${max} ${max === 1 ? 'task' : 'tasks'} can serve about ${about(max * TaskRate)} requests per second`;
+  const peak = `The recent peak was ${about(PeakRate)}, at ${dayAndTimeOf(PeakAt)}`;
+  return `Capacity: ${total} (${about(TaskRate)} each), unless a dependency limits them. ${peak}.`;
 }
 
 /** Formats the output of `service autoscale NAME --replay`, which compares each recorded decision with its replay. */

@@ -7085,6 +7085,23 @@ components:
         Forecast:
           description: Absent if the forecast is disabled.
           $ref: '#/components/schemas/Forecast'
+        Capacity:
+          description: Present once requests have waited in the queue of a route for a few seconds.
+          type: object
+          properties:
+            TaskRate:
+              description: Requests per second that a task answered at its capacity.
+              type: number
+            PeakRate:
+              description: Highest number of requests per second of about the last day.
+              type: number
+            PeakAt:
+              type: string
+              format: date-time
+          required:
+            - TaskRate
+            - PeakRate
+            - PeakAt
         Records:
           description: Recorded decisions, oldest first.
           type: array

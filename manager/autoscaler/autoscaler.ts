@@ -133,12 +133,15 @@ function describe(
   if (watched === undefined) {
     return { ...common, spec: undefined, readyTasks: 0, setByHand: false };
   }
-  const { spec, replicas, setReplicas, tasks, last } = watched;
+  const { spec, replicas, setReplicas, tasks, last, memory } = watched;
+  const measured = memory.capacity?.metrics.find(({ measuredRate }) => measuredRate !== undefined);
+  const { measuredRate: taskRate, peakRate = 0, peakAtMs = 0 } = measured ?? {};
   return {
     ...common,
     spec,
     readyTasks: tasks.ready,
     ...(last === undefined ? {} : { last }),
+    ...(taskRate !== undefined && { capacity: { taskRate, peakRate, peakAtMs } }),
     setByHand: setReplicas !== undefined && setReplicas !== replicas,
   };
 }

@@ -55,7 +55,7 @@ export type AutoscaleLoopDeps = LeaderDeps &
 
 /**
  * Evaluates each autoscaled service once per second. A service at zero replicas is also evaluated as soon as a client
- * connection waits for it. Samples are kept only in memory. Decisions are stored along with the state that the next
+ * connection waits for it, and any service when its requests begin to queue. Samples are kept only in memory. Decisions are stored along with the state that the next
  * leader needs.
  */
 export class AutoscaleLoop implements LoopBody {
@@ -109,6 +109,9 @@ export class AutoscaleLoop implements LoopBody {
       for (const sample of samples?.samples ?? []) {
         this.#services.get(sample.serviceId)?.tasks.sampled(nodeId, sample, endMs);
       }
+      for (const { serviceId, queue } of samples?.proxy?.routes ?? []) {
+        if (queue?.waiting) isUrgent = this.#wakeIfQueued(serviceId, monotonicMs) || isUrgent;
+      }
       const knocks = samples?.knocks ?? [];
       if (knocks.length === 0) continue;
       const reaches = reachOf(store, nodeId);
@@ -131,6 +134,16 @@ export class AutoscaleLoop implements LoopBody {
     if (service === undefined || service.replicas > 0 || service.knocks === 0) return false;
     this.#due.add(id);
     return true;
+  }
+
+  /** Marks a service as due when requests begin to wait in a proxy, and reports whether it did. */
+  #wakeIfQueued(id: string, monotonicMs: number): boolean {
+    const service = this.#services.get(id);
+    if (service === undefined) return false;
+    const isNew = monotonicMs - service.queuedAtMs > 2 * DECISION_INTERVAL_MS;
+    service.queuedAtMs = monotonicMs;
+    if (isNew) this.#due.add(id);
+    return isNew;
   }
 
   // ---- Leader loop callbacks: follow store commits and evaluate the services that are due ----

@@ -56,7 +56,7 @@ export function readMetrics(
       failures: 0,
     };
     if (given.kind === 'routed' && isMeasuredByProxies(metric)) {
-      return readRouted(metric, given.windows, question);
+      return readRouted(metric, given, question);
     }
     return withTrial(readLoad(name, rule, given, rules, input, nowMs), metric, question);
   });

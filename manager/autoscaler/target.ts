@@ -2,6 +2,7 @@ import { nsToMs } from '../../shared/docker/units.ts';
 import type { ScaleMemory } from '../../shared/gen/shoal/v1/autoscale.ts';
 import {
   type FilledAutoscaleSpec,
+  hasDefaultPolicies,
   METRIC_WINDOW_MS,
 } from '../../shared/model/autoscale/autoscale.ts';
 import {
@@ -160,14 +161,21 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
     return { ...base, reason, message, proposed, fastAtMs, recommended: replicas };
   }
 
-  const windows = { upMs: nsToMs(rules.up.stabilizeNs), downMs: nsToMs(rules.down.stabilizeNs) };
+  const isUndo = reads.some(({ finding }) => finding?.isHarmful);
+  const downMs = isUndo ? 0 : nsToMs(rules.down.stabilizeNs);
+  const windows = { upMs: nsToMs(rules.up.stabilizeNs), downMs };
   const stable = stabilize(replicas, proposed, known.recommendations, windows, nowMs);
   const holdUntilMs = (situation && outlook?.holdUntilMs) ?? 0;
   const isSettling = holdUntilMs !== 0 && nowMs < holdUntilMs;
   const defers = situation && outlook && isDeferred(outlook, replicas, stable.replicas);
   const stabilized =
-    open || isSettling || defers ? Math.max(replicas, stable.replicas) : stable.replicas;
-  const exempt = situation && outlook ? exemptCount(outlook) : 0;
+    (open && !isUndo) || isSettling || defers
+      ? Math.max(replicas, stable.replicas)
+      : stable.replicas;
+  const exempt = Math.max(
+    situation && outlook ? exemptCount(outlook) : 0,
+    best?.read.isCalculated && hasDefaultPolicies(rules.up) ? best.replicas : 0,
+  );
   const limited =
     stabilized > replicas
       ? Math.min(stabilized, Math.max(exempt, upLimit(rules.up, replicas, known.events, nowMs)))
@@ -268,7 +276,7 @@ function steady(
   const missed = reads.find(isBeyondTarget);
   if (missed !== undefined) {
     const load = loadPhrase(missed, replicas);
-    const message = `kept at ${replicas}: ${load}; too few recent requests have missed the target to count as an overload`;
+    const message = `kept at ${replicas}: ${load}; the misses of the last seconds are too few to show an overload`;
     return { reason: 'as-needed', message, load };
   }
   const measured = loadPhrase(best.read, replicas);

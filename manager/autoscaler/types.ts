@@ -108,6 +108,8 @@ export type Read = Readonly<{
   isMissed?: boolean;
   /** For a routed metric, true if more requests fail than the target allows. */
   isFailing?: boolean;
+  /** True if the proposal follows from a task's measured capacity, so that the default rate policies do not limit it. */
+  isCalculated?: boolean;
   /** For CPU, the tasks' loads without the cost of their start-up, and the number of tasks that have such a cost. */
   startup?: Readonly<{ loads: readonly Windowed[]; tasks: number }> | undefined;
   /** The state of the metric's trials for the next decision. */
@@ -121,6 +123,8 @@ export type Finding = Readonly<{
   message: string;
   /** For a bottleneck, the measurements that showed it. The text is the same in each decision. */
   observed?: string;
+  /** True if added tasks have made things worse. They are then removed without the usual delay. */
+  isHarmful?: boolean;
 }>;
 
 export type Decision = Readonly<{

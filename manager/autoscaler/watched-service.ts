@@ -69,6 +69,8 @@ export class WatchedService {
   memory: ScaleMemory;
   /** Number of client connections that have waited for a task of the service since the last decision. */
   knocks = 0;
+  /** The monotonic time at which a proxy last reported waiting requests. */
+  queuedAtMs = Number.NEGATIVE_INFINITY;
   /** The last decision's record without its inputs, whether or not it was stored. */
   last: ScaleRecord | undefined;
   /** The monotonic time since which decisions have had the current reason. */

@@ -110,6 +110,14 @@ export const AUTOSCALING: Section = {
       'Effective?': stringMap('The settings with their defaults.'),
       'Last?': ref('ScaleRecord', 'The latest decision, even if it was not recorded.'),
       'Forecast?': ref('Forecast', 'Absent if the forecast is disabled.'),
+      'Capacity?': object(
+        {
+          TaskRate: number('Requests per second that a task answered at its capacity.'),
+          PeakRate: number('Highest number of requests per second of about the last day.'),
+          PeakAt: time(),
+        },
+        'Present once requests have waited in the queue of a route for a few seconds.',
+      ),
       Records: array(ref('ScaleRecord'), 'Recorded decisions, oldest first.'),
       'History?': object(
         {

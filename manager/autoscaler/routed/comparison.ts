@@ -1,101 +1,50 @@
-import type { OperatingPoint } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { METRIC_WINDOW_MS } from '../../../shared/model/autoscale/autoscale.ts';
-import type { RouteWindow } from './windows.ts';
+// Compares a service's results at two points.
+import type { OperatingPoint as Point } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { countIn, noiseOf, RARE, type RouteWindow } from './windows.ts';
 
-/** Replicas helped if throughput or latency improved by this fraction, or by a third of a smaller step. */
-const IMPROVEMENT = 0.15;
-/** Factors by which the demand or the latency must change to count as a different load. */
-const CHANGE = { rate: 1.15, latency: 1.5 } as const;
-/** The number of standard deviations by which a difference must exceed its threshold. A check that is
- * repeated every second needs the most. */
-const DEVIATIONS = { likely: 1, certain: 2, repeated: 3 } as const;
+/** A result has changed if it differs by this factor, and by more than chance explains. */
+const CHANGE = 1.15;
 
-type Confidence = keyof typeof DEVIATIONS;
-
-export function pointOf(window: RouteWindow, replicas: number): OperatingPoint {
-  const { rate: demand, served: rate, timed, lengthMs: windowMs, medianMs, missed } = window;
-  const responses = Math.round((rate * windowMs) / 1000);
-  return { replicas, rate, latencyMs: medianMs, responses, timed, demand, missed, windowMs };
-}
-
-export function hasMoreThroughput(
-  before: OperatingPoint,
-  after: OperatingPoint,
-  confidence: Confidence,
-): boolean {
-  const required = before.rate * requiredGain(before, after);
-  return exceeds(after.rate, required, [before, after], confidence);
-}
-
-/** Reports whether the typical request has become faster, or fewer requests miss the target. */
-export function isFaster(
-  before: OperatingPoint,
-  after: OperatingPoint,
-  confidence: Confidence,
-): boolean {
-  if (isFailingPoint(after) || after.timed === 0) return false;
-  const margin = noise(before.timed, after.timed, confidence);
-  const gain = requiredGain(before, after);
-  return after.latencyMs * (gain + margin) < before.latencyMs || missesMore(before, after, gain);
-}
-
-/** Reports whether the demand has clearly risen from `before` to `after`. */
-export function hasMoreDemand(before: OperatingPoint, after: OperatingPoint): boolean {
-  return exceeds(demandOf(after), demandOf(before) * CHANGE.rate, [before, after], 'repeated');
-}
-
-/** Reports whether the throughput has clearly risen, whatever the replicas. */
-export function hasRecovered(before: OperatingPoint, after: OperatingPoint): boolean {
-  return exceeds(after.rate, before.rate * CHANGE.rate, [before, after], 'repeated');
-}
-
-/** Reports whether requests have clearly become slower, or miss the target more often. */
-export function isSlower(before: OperatingPoint, after: OperatingPoint): boolean {
-  if (isFailingPoint(before) || before.timed === 0) return false;
-  const latency = CHANGE.latency + noise(before.timed, after.timed, 'certain');
-  return after.latencyMs > before.latencyMs * latency || missesMore(after, before, CHANGE.latency);
-}
-
-/** Reports whether most requests failed. The latency then depends on timeouts rather than on the replicas. */
-export function isFailingPoint(point: OperatingPoint): boolean {
-  return point.rate < demandOf(point) / 2;
-}
-
-/** Reports whether most requests met the target. The others can belong to a slow endpoint, or be long polls. */
-export function missesOnlyTail(point: OperatingPoint, slowMs: number): boolean {
-  return point.timed > 0 && point.latencyMs <= slowMs && !isFailingPoint(point);
+export function pointOf(window: RouteWindow, replicas: number, waiting = 0): Point {
+  const { arrivals: demand, answered: rate, timed, missed, failed, medianMs: latencyMs } = window;
+  const size = { timed, responses: Math.round(countIn(rate, window)), windowMs: window.lengthMs };
+  return { replicas, demand, rate, waiting, latencyMs, missed, failed, ...size };
 }
 
 /** Version 0.5.0 did not store the demand. */
-export function demandOf({ demand, rate }: OperatingPoint): number {
-  return demand ?? rate;
+export const demandOf = ({ demand, rate }: Point) => demand ?? rate;
+
+export const servesMore = (a: Point, b: Point, doubt = 1) => rises(a.rate, b.rate, [a, b], doubt);
+/** Reports whether more tasks serve more. If the earlier ones kept up, that would only show a higher load. */
+export const gains = (a: Point, b: Point, doubt = 1) =>
+  ((a.missed ?? 1) > RARE || CHANGE * a.rate < demandOf(a)) && servesMore(a, b, doubt);
+export const hasMoreDemand = (a: Point, b: Point) =>
+  rises(CHANGE * demandOf(a), demandOf(b), [a, b], 1);
+
+/** Reports whether responses are quicker at `b`, fewer miss the target, or the queue has gone. In a queue, the first two depend on its order. */
+export function isFaster(a: Point, b: Point): boolean {
+  const isQuicker = b.latencyMs * (CHANGE + noiseIn(a, b) / 2) < a.latencyMs;
+  if (a.waiting && !a.timed && !b.waiting) return CHANGE * b.rate > demandOf(b);
+  return !b.waiting && ((isQuicker && CHANGE * b.rate > demandOf(b)) || falls('missed', a, b));
 }
 
-/** Reports whether the share of misses in `worse` certainly exceeds `factor` times that in `better`. */
-function missesMore(worse: OperatingPoint, better: OperatingPoint, factor: number): boolean {
-  if (worse.missed === undefined || better.missed === undefined) return false;
-  const pooled =
-    (worse.missed * worse.timed + better.missed * better.timed) / (worse.timed + better.timed);
-  const margin = Math.sqrt(pooled * (1 - pooled)) * noise(worse.timed, better.timed, 'certain');
-  return worse.missed > factor * better.missed + margin;
+/** Reports whether more responses are errors at `b`, and a smaller share of the visitors is served. */
+export function failsMore(a: Point, b: Point): boolean {
+  const served = (point: Point) => (point.rate * (1 - (point.failed ?? 0))) / demandOf(point);
+  return falls('failed', b, a) && CHANGE * served(b) < Math.min(1, served(a));
 }
+
+function falls(share: 'missed' | 'failed', a: Point, b: Point): boolean {
+  const [high, low] = [a[share] ?? 0, b[share] ?? 0];
+  const pooled = (high * sizeOf(a) + low * sizeOf(b)) / (sizeOf(a) + sizeOf(b));
+  return high > CHANGE * low + Math.sqrt(pooled * (1 - pooled)) * noiseIn(a, b);
+}
+
+const sizeOf = ({ timed, responses }: Point) => timed || responses;
+const noiseIn = (a: Point, b: Point) => Math.hypot(noiseOf(sizeOf(a)), noiseOf(sizeOf(b)));
 
 /** Compares two rates of random events. The square root of a count has a standard deviation of 0.5, whatever the count. */
-function exceeds(
-  rate: number,
-  threshold: number,
-  points: readonly OperatingPoint[],
-  confidence: Confidence,
-): boolean {
-  const variance = points.reduce((sum, { windowMs = METRIC_WINDOW_MS }) => sum + 250 / windowMs, 0);
-  return Math.sqrt(rate) - Math.sqrt(threshold) > DEVIATIONS[confidence] * Math.sqrt(variance);
-}
-
-function requiredGain(before: OperatingPoint, after: OperatingPoint): number {
-  return 1 + Math.min(IMPROVEMENT, (after.replicas / before.replicas - 1) / 3);
-}
-
-/** Returns the relative difference that chance causes between two samples of the given sizes. */
-function noise(a: number, b: number, confidence: Confidence): number {
-  return DEVIATIONS[confidence] * Math.sqrt(1 / Math.max(1, a) + 1 / Math.max(1, b));
+function rises(from: number, to: number, points: readonly Point[], doubt: number): boolean {
+  const variance = points.reduce((sum, { windowMs = Infinity }) => sum + 1000 / windowMs, 0);
+  return Math.sqrt(to) - Math.sqrt(CHANGE * from) > doubt * Math.sqrt(variance);
 }

@@ -1,26 +1,11 @@
 import { nsToMs } from '../../../shared/docker/units.ts';
 import type { AutoscaleMetric } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { DEFAULT_LATENCY_PERCENTILE } from '../../../shared/model/autoscale/autoscale.ts';
-import { LATENCY_BOUNDS_MS } from '../../../shared/model/http/latency.ts';
-import {
-  abandonedOf,
-  type Counts,
-  EARLY_LEAVE_MS,
-  largestClientShare,
-  latencyQuantileMs,
-  responsesOf,
-  responsesWithin,
-} from '../../integrations/traffic/counts.ts';
+import * as histogram from '../../integrations/traffic/counts.ts';
 import type { TrafficReader, TrafficWindow } from '../../integrations/traffic/types.ts';
 import type { Windows } from '../signals.ts';
 import type { MetricInput } from '../types.ts';
-import {
-  LONG_WINDOW_MS,
-  MIN_RESPONSES,
-  type RouteWindow,
-  SHORT_WINDOW_MS,
-  uncertaintyOf,
-} from './windows.ts';
+import { FEW, LONG_WINDOW_MS, type RouteWindow, SHORT_WINDOW_MS } from './windows.ts';
 
 /** A request that takes longer than `targetMs` is a miss. `percentile` is the fraction that must not miss. */
 export type MissRule = Readonly<{ targetMs?: number; percentile: number }>;
@@ -41,88 +26,50 @@ export function routedInput(
   { fastMs, stableMs }: Windows,
   rule: MissRule,
 ): MetricInput {
-  const [fast, short, stable, long] = [fastMs, SHORT_WINDOW_MS, stableMs, LONG_WINDOW_MS].map(
-    (lengthMs) => traffic.recent(serviceId, lengthMs),
-  );
+  const lengths = [fastMs, SHORT_WINDOW_MS, stableMs, LONG_WINDOW_MS];
+  const all = lengths.flatMap((lengthMs) => traffic.recent(serviceId, lengthMs) ?? []);
+  const [fast, short, stable, long] = all.map((window) => summarize(window, rule));
   if (!fast || !short || !stable || !long) return { kind: 'routed', windows: undefined };
-  const windows = {
-    fast: summarize(fast, rule),
-    short: summarize(short, rule),
-    stable: summarize(stable, rule),
-    long: summarize(long, rule),
-  };
-  const isOneClient = [short, long].some(({ counts }) => isFromOneClient(counts, rule));
+  const queue = traffic.queue(serviceId);
+  const isOneClient = all.some(({ counts }) => {
+    const abandoned = histogram.abandonedOf(counts);
+    const budget = Math.max(FEW, (1 - rule.percentile) * (abandoned + counts.requests));
+    return abandoned >= budget && histogram.largestClientShare(counts) >= ONE_CLIENT_SHARE;
+  });
+  const windows = { fast, short, stable, long, ...(queue && queue.waiting > 0 && { queue }) };
   return { kind: 'routed', windows, ...(isOneClient && { isOneClient }) };
 }
 
-function isFromOneClient(counts: Counts, { percentile }: MissRule): boolean {
-  const abandoned = abandonedOf(counts);
-  const matters =
-    abandoned >= Math.max(MIN_RESPONSES, (1 - percentile) * (abandoned + counts.requests));
-  return matters && largestClientShare(counts) >= ONE_CLIENT_SHARE;
-}
-
 function summarize(window: TrafficWindow, { targetMs, percentile }: MissRule): RouteWindow {
-  const { counts, requestsPerSecond, errorsPerSecond, windowMs } = window;
-  const { latency, late } = withLateAbandoned(counts, targetMs ?? EARLY_LEAVE_MS);
-  // A proxy records no latency for a request that times out. While most requests fail without one, their mean duration
-  // (by Little's law) is used as a lower bound. Otherwise a service in which every request times out would look idle.
-  const isFailing = counts.errors >= Math.max(MIN_RESPONSES, counts.requests / 2, 2 * counts.timed);
-  const meanMs = isFailing ? counts.busyMs / (counts.requests + late) : 0;
-  const timed = (isFailing ? Math.max(counts.timed, counts.errors) : counts.timed) + late;
-  const at = (quantile: number) =>
-    rounded(Math.max(meanMs, latencyQuantileMs({ latency }, quantile) ?? 0));
-  const uncertainty = uncertaintyOf(percentile, timed);
-  const hasBound = timed >= MIN_RESPONSES && uncertainty < percentile;
-  const perSecond = (count: number) => (count * 1000) / windowMs;
-  const shareOf = (count: number, total = counts.requests + late) =>
-    count > 0 ? rounded(Math.min(1, count / total)) : 0;
-  const measured = responsesOf({ latency });
-  const slow =
-    targetMs === undefined
-      ? shareOf(late)
-      : meanMs > targetMs
-        ? 1
-        : shareOf(measured - responsesWithin({ latency }, targetMs), measured);
-  const failed = Math.max(errorsPerSecond, perSecond(counts.rejected));
-  const medianMs = at(0.5);
-  const hasFewAnswers = isFailing || counts.timed === 0;
+  const { counts, windowMs } = window;
+  const { arrived, requests, errors, rejected, shed, timed } = counts;
+  const waits = histogram.withAbandoned(counts, targetMs ?? histogram.EARLY_LEAVE_MS);
+  // A request that times out has no latency. Neither have most responses of a busy proxy, but those succeed.
+  const untimed = timed < requests - errors ? 0 : Math.min(errors, requests - timed);
+  const unserved = rejected + Math.max(shed, untimed);
+  const answered = Math.max(0, requests - unserved);
+  const ended = requests + waits.abandoned;
+  const within = histogram.responsesWithin(counts, targetMs ?? Infinity);
+  const quick = timed > 0 ? within / histogram.responsesOf(counts) : 1;
+  const perSecond = (count: number) => rounded((Math.max(0, count) * 1000) / windowMs);
+  const shareOf = (count: number, total = ended) => rounded(Math.max(0, count / total) || 0);
   return {
     lengthMs: windowMs,
-    rate: rounded(requestsPerSecond + perSecond(late)),
-    served: rounded(Math.max(0, requestsPerSecond - failed)),
+    arrivals: perSecond(arrived - histogram.abandonedOf(counts) + waits.abandoned),
+    rate: perSecond(ended),
+    answered: perSecond(answered),
+    failed: shareOf(Math.min(answered, errors - unserved), answered),
     concurrent: rounded(window.concurrent),
     timed: rounded(timed),
-    latencyMs: at(percentile),
-    lowerBoundMs: hasBound ? at(percentile - uncertainty) : 0,
-    medianMs,
-    answeredMs: hasFewAnswers ? medianMs : rounded(latencyQuantileMs(counts, 0.5) ?? 0),
-    abandoned: shareOf(late),
-    rejected: shareOf(counts.rejected),
-    missed: rounded(Math.min(1, slow + shareOf(counts.rejected))),
+    medianMs: rounded(histogram.latencyQuantileMs(counts, 0.5) ?? 0),
+    latencyMs: rounded(histogram.latencyQuantileMs(waits, percentile) ?? 0),
+    abandoned: shareOf(waits.abandoned),
+    rejected: shareOf(rejected),
+    lost: shareOf(ended - answered),
+    missed: shareOf(ended - answered * quick),
+    isSaturated: counts.saturatedMs >= windowMs / 2,
   };
 }
 
-/**
- * Adds the requests that were abandoned after the target time to the histogram. The time that a client has waited is a
- * lower bound of the latency. A bucket counts only if it lies entirely above the target.
- */
-function withLateAbandoned(
-  { latency, abandoned }: Counts,
-  targetMs: number,
-): Readonly<{ latency: Float64Array; late: number }> {
-  if (abandoned === undefined) return { latency, late: 0 };
-  let late = 0;
-  const sum = latency.map((count, bucket) => {
-    const isLate = (LATENCY_BOUNDS_MS[bucket - 1] ?? 0) >= targetMs;
-    const added = isLate ? (abandoned.latency[bucket] ?? 0) : 0;
-    late += added;
-    return count + added;
-  });
-  return { latency: sum, late };
-}
-
-/** Keeps four significant digits, because decision inputs are stored as text. */
-function rounded(value: number): number {
-  return Number(value.toPrecision(4));
-}
+/** Keeps four decimal places, because decision inputs are stored as text. */
+const rounded = (value: number) => Math.round(value * 1e4) / 1e4;

@@ -1,239 +1,97 @@
 import { nsToMs } from '../../../shared/docker/units.ts';
-import type {
-  AutoscaleMetric,
-  CapacityState,
-  MetricReading,
-  OperatingPoint,
-} from '../../../shared/gen/shoal/v1/autoscale.ts';
-import {
-  DEFAULT_LATENCY_PERCENTILE,
-  metricName,
-} from '../../../shared/model/autoscale/autoscale.ts';
+import type { AutoscaleMetric, CapacityState } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { metricName } from '../../../shared/model/autoscale/autoscale.ts';
 import { percentile } from '../../../shared/model/autoscale/values.ts';
-import { percent, quantity, tasks, type Unit } from '../format.ts';
 import { limitsAt } from '../limits.ts';
 import { proposeByTotal, toleranceOf } from '../ratio.ts';
-import { advance } from '../trial/machine.ts';
-import { bottleneckFinding, trialFinding } from '../trial/outcome.ts';
 import { recallState } from '../trial/state.ts';
-import type { Finding, Question, Read } from '../types.ts';
-import { demandOf } from './comparison.ts';
-import { ConcurrencyGoal } from './concurrency.ts';
-import type { Goal, Situation, Sizing } from './goal.ts';
+import type { MetricInput, Question, Read } from '../types.ts';
+import { control } from './control.ts';
 import { missRuleOf } from './input.ts';
-import { LatencyGoal } from './latency.ts';
-import { TrafficObjective } from './objective.ts';
-import { HEADROOM } from './replica-limit.ts';
-import { isSilent } from './symptoms.ts';
-import { Traffic } from './traffic.ts';
-import { currentWindow, type RouteWindow, type RouteWindows, windowsSince } from './windows.ts';
+import { isMet, type Situation } from './misses.ts';
+import { findingOf, summaryOf, valueIn, withRecords } from './report.ts';
+import { type Sizing, steadyCount } from './steady.ts';
+import { currentWindow, type RouteWindow, windowsSince } from './windows.ts';
 
 /** At zero replicas, a lower mean of requests in progress comes from requests that the proxies answer themselves. */
 const HELD_REQUEST = 0.5;
-/** Descriptions omit smaller shares of abandoned, rejected and failed requests. */
-const NOTABLE_SHARE = 0.01;
+/** For a concurrency metric, responses are slow if their median exceeds the usual one by this factor. */
+const SLOWDOWN = 2;
 
-/** A metric that the proxies measure, in a normalized form. */
-type Rule = Readonly<{
-  kind: 'latency' | 'concurrency' | 'requests';
-  /** The metric's name in messages. */
-  title: string;
-  target: number;
-  unit: Unit;
-}>;
-
-type Outcome = Sizing &
-  Readonly<{ state?: CapacityState; finding?: Finding | undefined; isMissed?: boolean }>;
-
-/** Evaluates a metric from the proxies' measurements. `windows` is undefined if the proxies have not reported. */
+/** Evaluates a metric from the proxies' measurements. */
 export function readRouted(
   metric: AutoscaleMetric,
-  windows: RouteWindows | undefined,
+  { windows, isOneClient }: Extract<MetricInput, { kind: 'routed' }>,
   { rules, input, capacity, nowMs }: Question,
 ): Read {
-  const rule = ruleOf(metric);
-  const { target, unit } = rule;
+  const { kind } = metric;
+  const { replicas, updating } = input;
+  const isLatency = kind?.$case === 'latency';
+  const rule = missRuleOf(metric);
+  const name = metricName(metric);
+  const title = isLatency ? `${name} ${percentile.write(rule.percentile)}` : name;
+  const isByCount = kind?.$case === 'requests' || kind?.$case === 'concurrency';
+  const target = isLatency ? nsToMs(kind.value.targetNs) : isByCount ? kind.value.perReplica : 0;
+  const unit = isLatency ? 'ms' : kind?.$case === 'requests' ? '/s' : '';
   const ready = input.tasks.filter(({ phase }) => phase === 'ready').length;
-  const reading: MetricReading = {
-    name: metricName(metric),
-    target,
-    counted: 0,
-    missing: 0,
-    notReady: 0,
-    error: '',
-  };
   // What was learned about latency is valid only for one target.
-  const key = rule.kind === 'latency' ? `${rule.title} ${target}` : rule.title;
-  const known = rule.kind === 'requests' ? undefined : recallState(capacity, key, ready, nowMs);
+  const key = isLatency ? `${title} ${target}` : title;
+  const known = unit === '/s' ? undefined : recallState(capacity, key, ready, nowMs);
+  const reading = { name, target, counted: 0, missing: 0, notReady: 0, error: '' };
   const common = { unit, indicatesActivity: true, fallback: undefined, isRouted: true } as const;
   if (windows === undefined) {
-    return {
-      ...common,
-      reading: { ...reading, error: 'no samples from the proxies' },
-      state: 'unmeasured',
-      stable: undefined,
-      fast: undefined,
-      active: undefined,
-      capacity: known,
-    };
+    const unknown = { stable: undefined, fast: undefined, active: undefined, capacity: known };
+    const error = 'no samples from the proxies';
+    return { ...common, ...unknown, reading: { ...reading, error }, state: 'unmeasured' };
   }
 
-  const { replicas, updating } = input;
-  const maxReplicas = limitsAt(rules, nowMs).max;
-  const missBudget = 1 - missRuleOf(metric).percentile;
-  const situation = { rules, windows, replicas, ready, maxReplicas, missBudget, updating, nowMs };
-  const outcome = known === undefined ? byRate(rule, situation) : control(rule, known, situation);
-  const window = shownWindow(rule, outcome, situation);
-  const value = measure(rule, window, ready);
+  const slowMs = isLatency ? target : SLOWDOWN * (known?.usualMs || Infinity);
+  const fleet = { replicas, ready, maxReplicas: limitsAt(rules, nowMs).max, nowMs, updating };
+  const goal = { isLatency, target, slowMs, missBudget: 1 - rule.percentile };
+  const s = { ...fleet, ...goal, rules, windows, isOneClient: isOneClient === true };
+  const { state, fast, demand, ...sizing } = known ? byCapacity(known, s) : byRate(s);
+  // During and just after a step, only the last seconds count.
+  const usual = isLatency ? currentWindow(windows) : windows.stable;
+  const isStale =
+    state?.trial || !windowsSince(windows, state?.endedAtMs ?? 0, nowMs).includes(usual);
+  const window = isStale && windows.short.timed > 0 ? windows.short : usual;
+  const value = valueIn(unit, window, ready);
   const ratio = (value ?? 0) / target;
-  const { fast, stable } = windows;
+  const fastValue = rules.fast.disabled ? undefined : valueIn(unit, windows.fast, ready);
+  const values = { value, fastValue, ratio: value === undefined ? undefined : ratio };
+  const finding = state && findingOf(state, sizing.replicas, s);
+  const isOpen = state?.trial !== undefined || finding !== undefined;
+  const { rate, concurrent } = windows.stable;
   return {
     ...common,
-    reading: {
-      ...reading,
-      counted: ready,
-      value,
-      ratio: value === undefined ? undefined : ratio,
-      proposal: outcome.replicas,
-      fastValue: rules.fast.disabled ? undefined : measure(rule, fast, ready),
-    },
+    reading: { ...reading, ...values, counted: ready, proposal: sizing.replicas },
     state: 'ok',
-    stable: { ratio, replicas: outcome.replicas },
-    fast: outcome.fast,
-    active: replicas === 0 ? fast.concurrent >= HELD_REQUEST : stable.rate + stable.concurrent > 0,
-    demand: outcome.demand,
-    capacity: outcome.state,
-    finding: outcome.finding,
-    isMissed: outcome.isMissed || (rule.kind !== 'latency' && ratio > 1 + rules.toleranceUp),
-    isFailing: window.served < (1 - missBudget) * window.rate,
-    summary: {
-      target: targetText(rule),
-      stable: describe(rule, window, outcome.state, ready),
-      fast: `${describe(rule, fast, outcome.state, ready)} in the fast window`,
-    },
+    stable: { ratio, replicas: sizing.replicas },
+    fast,
+    active: replicas === 0 ? windows.fast.concurrent >= HELD_REQUEST : rate + concurrent > 0,
+    demand,
+    capacity: state && withRecords(state, s),
+    finding,
+    isMissed: (isOpen && !isMet(usual, s)) || (!isLatency && ratio > 1 + rules.toleranceUp),
+    isFailing: window.lost + window.failed > s.missBudget,
+    isCalculated: state?.trial?.capacity !== undefined,
+    summary: summaryOf({ title, unit, window, state }, s),
   };
 }
 
-function ruleOf(metric: AutoscaleMetric): Rule {
-  const { kind } = metric;
-  const title = metricName(metric);
-  switch (kind?.$case) {
-    case 'latency': {
-      const rank = percentile.write(kind.value.percentile ?? DEFAULT_LATENCY_PERCENTILE);
-      const target = nsToMs(kind.value.targetNs);
-      return { kind: 'latency', title: `${title} ${rank}`, target, unit: 'ms' };
-    }
-    case 'concurrency':
-      return { kind: 'concurrency', title, target: kind.value.perReplica, unit: '' };
-    case 'requests':
-      return { kind: 'requests', title, target: kind.value.perReplica, unit: '/s' };
-    default:
-      throw new Error(`the proxies do not measure ${title}`);
-  }
-}
+type Outcome = Sizing & { state?: CapacityState };
 
-function byRate({ target }: Rule, { rules, windows, replicas }: Situation): Outcome {
+function byRate({ target, rules, windows, replicas }: Situation): Outcome {
   const propose = ({ rate }: RouteWindow) =>
     proposeByTotal(rate, target, replicas, toleranceOf(rules));
-  return {
-    replicas: propose(windows.stable).replicas,
-    fast: rules.fast.disabled ? undefined : propose(windows.fast),
-    demand: windows.stable.rate / target,
-    isUnreachable: false,
-  };
+  const fast = !rules.fast.disabled && { fast: propose(windows.fast) };
+  const demand = windows.stable.rate / target;
+  return { replicas: propose(windows.stable).replicas, demand, ...fast };
 }
 
-function control(rule: Rule, known: CapacityState, situation: Situation): Outcome {
-  const { windows, replicas, ready } = situation;
-  const goal: Goal =
-    rule.kind === 'latency'
-      ? new LatencyGoal(rule.target, situation)
-      : new ConcurrencyGoal(rule.target, known.usualMs, situation);
-  const held = { fast: undefined, demand: undefined, isUnreachable: false };
-  if (ready === 0) {
-    const state = { ...known, ready, trial: undefined, bottleneck: undefined };
-    // Held requests count as in progress, but have no latency yet.
-    return rule.kind === 'latency' ? { ...held, replicas, state } : { ...goal.size(state), state };
-  }
-  const traffic = new Traffic(goal, situation);
-  const objective = new TrafficObjective(traffic);
-  const state = advance(known, objective, situation);
-  const { trial, bottleneck } = state;
-  const window = currentWindow(windows);
-  const isMissed = () => !traffic.isResolved(window);
-  if (trial !== undefined) {
-    const finding = trialFinding(trial, replicas, pointText);
-    return { ...held, replicas: trial.replicas, state, finding, isMissed: isMissed() };
-  }
-  if (bottleneck !== undefined) {
-    const allowed = objective.allowedBy(bottleneck);
-    const finding = bottleneckFinding(bottleneck, allowed, pointText);
-    return { ...held, replicas: allowed, state, finding, isMissed: isMissed() };
-  }
-  const sizing = goal.size(state);
-  if (!sizing.isUnreachable) return { ...sizing, state };
-  const each = Math.round(100 * Math.min(window.concurrent / ready, 1)) / 100;
-  const observed = 'responses are slow although requests do not queue';
-  const message = `more replicas do not help: ${observed} (${each} in progress per task)`;
-  return { ...sizing, state, finding: { reason: 'bottleneck', message, observed }, isMissed: true };
-}
-
-/** Returns the window that the proposal is based on. During and just after a trial, only the last seconds count. */
-function shownWindow(
-  { kind }: Rule,
-  { state }: Outcome,
-  { windows, nowMs }: Situation,
-): RouteWindow {
-  const usual = kind === 'latency' ? currentWindow(windows) : windows.stable;
-  if (state === undefined || windows.short.timed === 0) return usual;
-  const isAfterTrial =
-    kind === 'latency' && !windowsSince(windows, state.endedAtMs, nowMs).includes(usual);
-  return state.trial !== undefined || isAfterTrial ? windows.short : usual;
-}
-
-/** Returns a metric's value in the unit of its target. A window without responses has no latency. */
-function measure({ kind }: Rule, window: RouteWindow, ready: number): number | undefined {
-  if (kind === 'latency') return window.timed > 0 ? window.latencyMs : undefined;
-  return (kind === 'requests' ? window.rate : window.concurrent) / Math.max(1, ready);
-}
-
-function describe(
-  rule: Rule,
-  window: RouteWindow,
-  state: CapacityState | undefined,
-  ready: number,
-): string {
-  const { kind, title, target, unit } = rule;
-  const value = measure(rule, window, ready);
-  if (value === undefined) {
-    const waiting = isSilent(window)
-      ? ` (${Math.round(window.concurrent)} requests in progress)`
-      : '';
-    return `${title} without responses to measure${waiting}`;
-  }
-  const load = `${title} at ${quantity(value, unit)} of a target of ${quantity(target, unit)}`;
-  if (kind !== 'latency') return `${load} per task over ${tasks(ready)}${failuresText(window)}`;
-  const isSized = state?.limitRate && state.trial === undefined && state.bottleneck === undefined;
-  const each = isSized ? ` (one task handles ${quantity(HEADROOM * state.limitRate, '/s')})` : '';
-  return `${load} with requests at ${quantity(window.rate, '/s')}${each}${failuresText(window)}`;
-}
-
-function failuresText({ rate, served, abandoned, rejected }: RouteWindow): string {
-  const failed = rate > 0 ? 1 - served / rate - abandoned - rejected : 0;
-  return Object.entries({ abandoned, rejected, failed })
-    .filter(([, share]) => share >= NOTABLE_SHARE)
-    .map(([outcome, share]) => `, ${percent(share)} ${outcome}`)
-    .join('');
-}
-
-function targetText({ title, target, unit }: Rule): string {
-  return `${title} of ${quantity(target, unit)}`;
-}
-
-function pointText(point: OperatingPoint): string {
-  const { replicas, rate, latencyMs, missed, timed } = point;
-  if (timed === 0) return `${tasks(replicas)} (no response)`;
-  const served = `${quantity(rate, '')} of ${quantity(demandOf(point), '/s')} served`;
-  const misses = missed ? `, ${percent(missed)} slow or rejected` : '';
-  return `${tasks(replicas)} (${served}, median ${quantity(latencyMs, 'ms')}${misses})`;
+function byCapacity(known: CapacityState, s: Situation): Outcome {
+  if (s.ready > 0) return control(known, s);
+  const state = { ...known, ready: 0, trial: undefined, bottleneck: undefined };
+  // Held requests count as in progress, but have no latency yet.
+  return s.isLatency ? { replicas: s.replicas, state } : { ...steadyCount(state, s), state };
 }

@@ -1,45 +1,41 @@
-/** A summary of a service's traffic through the proxies in one window. Latencies are 0 if `timed` is 0. */
+import type { QueueState } from '../../integrations/traffic/types.ts';
+
+/** A summary of a service's traffic through the proxies in one window. Rates are per second. */
 export type RouteWindow = Readonly<{
   lengthMs: number;
-  /** Requests that ended per second, including those that were abandoned after the target time. */
+  /** Requests that began, and that ended. Both omit those whose client left before the target time. */
+  arrivals: number;
   rate: number;
-  /** Responses per second without an error. */
-  served: number;
+  /** Responses of tasks except rejections, and the fraction of them that were errors. */
+  answered: number;
+  failed: number;
   /** Mean number of requests in progress. */
   concurrent: number;
-  /** Number of requests whose latency was measured. An abandoned request counts with the time that its client waited. */
+  /** Number of measured responses, and their median latency. A WebSocket is measured when it opens. */
   timed: number;
-  /** The metric's percentile of the latency. */
-  latencyMs: number;
-  /** A lower confidence bound of `latencyMs`. It is 0 if there are too few responses. */
-  lowerBoundMs: number;
   medianMs: number;
-  /** The median of the requests that were answered, or `medianMs` if hardly any was. */
-  answeredMs: number;
-  /** Fractions of `rate`. `missed` has the slow, abandoned and rejected requests. */
+  /** The metric's percentile. An abandoned request counts with the time that its client waited. */
+  latencyMs: number;
+  /** Fractions of `rate`. `lost` also has those that were shed or timed out, and `missed` also the slow ones. */
   abandoned: number;
   rejected: number;
+  lost: number;
   missed: number;
+  /** True if the proxies have held requests back from tasks that worked at their capacity. */
+  isSaturated: boolean;
 }>;
 
-/** The windows of one decision. All end at the same time, and are shorter than usual on a new leader. */
-export type RouteWindows = Readonly<{
-  fast: RouteWindow;
-  short: RouteWindow;
-  stable: RouteWindow;
-  long: RouteWindow;
-}>;
+/** The windows of one decision, and the proxies' newest samples if requests wait. Windows are shorter on a new leader. */
+export type RouteWindows = Readonly<Record<Length, RouteWindow> & { queue?: QueueState }>;
+type Length = 'fast' | 'short' | 'stable' | 'long';
 
 export const SHORT_WINDOW_MS = 5_000;
 export const LONG_WINDOW_MS = 60_000;
-
-/** Minimum number of responses for a usable percentile. */
-export const ENOUGH_RESPONSES = 30;
-/** Nothing is inferred from fewer responses than this. */
-export const MIN_RESPONSES = 8;
-/** Width of a confidence interval, in standard deviations. */
-const CONFIDENCE = 2.5;
-
+/** Nothing is inferred from fewer than `FEW` requests, and a percentile needs `ENOUGH`. */
+export const FEW = 8;
+export const ENOUGH = 30;
+/** If a smaller share of the requests misses the target, the others were served as they arrived. */
+export const RARE = 1 / 3;
 /** The windows end up to this long before the decision, because all proxies must have reported. */
 const LAG_MS = 3_000;
 
@@ -50,32 +46,12 @@ export function windowsSince(windows: RouteWindows, sinceMs: number, nowMs: numb
     .sort((a, b) => a.lengthMs - b.lengthMs);
 }
 
-/** Returns the first window of at least `minMs` that has enough responses, or else the longest of at least `minMs`. */
-export function representative(
-  ascending: readonly RouteWindow[],
-  minMs: number,
-): RouteWindow | undefined {
-  const candidates = ascending.filter(({ lengthMs }) => lengthMs >= minMs);
-  return candidates.find(({ timed }) => timed >= ENOUGH_RESPONSES) ?? candidates.at(-1);
-}
-
 /** Returns the stable window, or the long one if the service has few requests. */
 export function currentWindow({ stable, long }: RouteWindows): RouteWindow {
-  return stable.timed >= ENOUGH_RESPONSES ? stable : long;
+  return Math.max(stable.timed, countIn(stable.arrivals, stable)) >= ENOUGH ? stable : long;
 }
 
-/** Returns the change of the number of requests in progress, per second. It is positive while a queue builds up. */
-export function backlogGrowth({ fast, short }: RouteWindows): number {
-  const distanceMs = (short.lengthMs - fast.lengthMs) / 2;
-  return distanceMs === 0 ? 0 : ((fast.concurrent - short.concurrent) * 1000) / distanceMs;
-}
+export const countIn = (rate: number, { lengthMs }: RouteWindow) => (rate * lengthMs) / 1000;
 
-/** Returns by how much the fraction `share` can vary by chance in a sample of `count` requests. */
-export function uncertaintyOf(share: number, count: number): number {
-  return CONFIDENCE * Math.sqrt((share * (1 - share)) / count) + 2 / count;
-}
-
-/** Returns a lower confidence bound of the request rate, so that random bursts do not count as load. */
-export function certainRate({ rate, lengthMs }: RouteWindow): number {
-  return Math.max(0, rate - 2 * Math.sqrt((rate * 1000) / lengthMs));
-}
+/** Returns the relative error that chance can cause in a count. */
+export const noiseOf = (count: number) => 2 / Math.sqrt(Math.max(1, count));

@@ -8,7 +8,14 @@ import type {
 } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import { ceil, floor } from '../ratio.ts';
-import { type Fleet, type Objective, OPEN, type Step, type Trial } from './objective.ts';
+import {
+  type Fleet,
+  type Objective,
+  OPEN,
+  type Step,
+  type Trial,
+  type Useless,
+} from './objective.ts';
 
 /** A step that multiplies the count by less than this cannot prove a bottleneck. */
 const CONCLUSIVE_GROWTH = 1.5;
@@ -50,7 +57,8 @@ function begun(step: Step, { nowMs }: Fleet): Trial {
   return { ...step, startedAtMs: nowMs, readyAtMs: 0 };
 }
 
-function withReadyCount(state: CapacityState, { ready, nowMs }: Fleet): CapacityState {
+/** Records a change of the number of ready tasks, and drops an expired limit. */
+export function withReadyCount(state: CapacityState, { ready, nowMs }: Fleet): CapacityState {
   const isExpired = state.limitRate > 0 && nowMs >= state.limitUntilMs;
   const current = isExpired ? { ...state, limitRate: 0, limitUntilMs: 0 } : state;
   if (ready === state.ready) return current;
@@ -71,8 +79,10 @@ function advanceTrial(
 ): CapacityState {
   const { ready, maxReplicas, nowMs } = fleet;
   const hasNewTask = ready > known.before.replicas;
-  const readyAtMs = hasNewTask ? known.readyAtMs || readyTime(state, known, fleet) : 0;
-  const trial = objective.observe?.({ ...known, readyAtMs }) ?? { ...known, readyAtMs };
+  const readyAtMs = hasNewTask
+    ? known.readyAtMs || (isStarting(state, known, fleet) ? 0 : nowMs)
+    : 0;
+  const trial = { ...known, readyAtMs };
   const verdict = !hasNewTask
     ? objective.revise(state, trial)
     : readyAtMs > 0
@@ -98,17 +108,7 @@ function advanceTrial(
         const next = isSmall ? begun({ ...trial, replicas: conclusive }, fleet) : trial;
         return { ...state, trial: next };
       }
-      const probes = state.bottleneck === undefined ? 0 : state.bottleneck.probes + 1;
-      const intervalMs = Math.min(PROBE_INTERVAL_MS.max, PROBE_INTERVAL_MS.first * 2 ** probes);
-      const bottleneck = {
-        before: trial.before,
-        after: verdict.after,
-        replicas: Math.max(1, Math.min(verdict.replicas, state.bottleneck?.replicas ?? Infinity)),
-        atMs: nowMs,
-        probeAtMs: nowMs + intervalMs,
-        probes,
-        peakRate: trial.peakRate,
-      };
+      const bottleneck = bottleneckAfter(state, trial, verdict, nowMs);
       return { ...state, trial: undefined, bottleneck };
     }
     default:
@@ -116,14 +116,35 @@ function advanceTrial(
   }
 }
 
-/** Returns the current time if the evaluation of a trial can begin, and otherwise 0. */
-function readyTime({ changedAtMs }: CapacityState, trial: Trial, fleet: Fleet): number {
+/** Returns the bottleneck that a useless step has shown. */
+export function bottleneckAfter(
+  { bottleneck: known }: CapacityState,
+  { before, peakRate }: Pick<Trial, 'before' | 'peakRate'>,
+  { after, replicas, isHarmful }: Useless,
+  nowMs: number,
+): Bottleneck {
+  const probes = known === undefined ? 0 : known.probes + 1;
+  const intervalMs = Math.min(PROBE_INTERVAL_MS.max, PROBE_INTERVAL_MS.first * 2 ** probes);
+  return {
+    before,
+    after,
+    replicas: Math.max(1, Math.min(replicas, known?.replicas ?? Infinity)),
+    atMs: nowMs,
+    probeAtMs: nowMs + intervalMs,
+    probes,
+    peakRate,
+    ...(isHarmful && { isHarmful }),
+  };
+}
+
+/** Reports whether a trial still waits for some of its tasks. */
+export function isStarting({ changedAtMs }: CapacityState, trial: Trial, fleet: Fleet): boolean {
   const { ready, maxReplicas, nowMs } = fleet;
-  const hasStarted =
-    ready >= Math.min(trial.replicas, maxReplicas) ||
-    nowMs - Math.max(trial.startedAtMs, changedAtMs) >= START_TIMEOUT_MS ||
-    nowMs - trial.startedAtMs >= PROBE_INTERVAL_MS.first;
-  return hasStarted ? nowMs : 0;
+  return (
+    ready < Math.min(trial.replicas, maxReplicas) &&
+    nowMs - Math.max(trial.startedAtMs, changedAtMs) < START_TIMEOUT_MS &&
+    nowMs - trial.startedAtMs < PROBE_INTERVAL_MS.first
+  );
 }
 
 function conclusiveCount(replicas: number, objective: Objective, { maxReplicas }: Fleet): number {

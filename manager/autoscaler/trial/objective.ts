@@ -26,8 +26,10 @@ export type Verdict =
   | Readonly<{ kind: 'resolved'; learned?: Partial<CapacityState> }>
   /** The added tasks have helped, but are not enough. */
   | Readonly<{ kind: 'helped'; next: Step }>
-  /** The added tasks have not helped. Only `replicas` of them are useful. */
-  | Readonly<{ kind: 'useless'; after: OperatingPoint; replicas: number }>;
+  | (Readonly<{ kind: 'useless' }> & Useless);
+
+/** The added tasks have not helped, or have made things worse. Only `replicas` tasks are useful. */
+export type Useless = Readonly<{ after: OperatingPoint; replicas: number; isHarmful?: boolean }>;
 
 export const OPEN: Verdict = { kind: 'open' };
 
@@ -40,8 +42,6 @@ export interface Objective {
   readonly usefulReplicas: number;
   /** Returns the first step of a trial, if the target is missed. */
   start(state: CapacityState): Step | undefined;
-  /** Records measurements in a trial, in each of its decisions. */
-  observe?(trial: Trial): Trial;
   /** Evaluates a trial while none of its tasks is ready. */
   revise(state: CapacityState, trial: Trial): Verdict;
   /** Evaluates a trial whose tasks have been ready since `trial.readyAtMs`. */

@@ -40,15 +40,18 @@ export function bottleneckFinding(
   describe: PointText,
   hint = '',
 ): Finding {
-  const { before, after, probeAtMs } = bottleneck;
+  const { before, after, probeAtMs, isHarmful } = bottleneck;
   const [first, second] = [before, after].map((point) => point && describe(point));
   const figures =
     (after?.replicas ?? 0) > (before?.replicas ?? 0)
       ? `compared ${first} with ${second}`
       : `measured ${second}`;
   const observed = `${figures}${hint}`;
-  const message = `more replicas do not help: ${observed}; limited to ${tasks(allowed)} until the load changes or until ${formatTime(probeAtMs)}`;
-  return { reason: 'bottleneck', message, observed };
+  const [verdict, end] = isHarmful
+    ? ['more replicas made things worse', 'at most until']
+    : ['more replicas do not help', 'until the load changes or until'];
+  const message = `${verdict}: ${observed}; limited to ${tasks(allowed)} ${end} ${formatTime(probeAtMs)}`;
+  return { reason: 'bottleneck', message, observed, ...(isHarmful && { isHarmful }) };
 }
 
 /** Adds a metric's trial or bottleneck to the explanation of a decision. The replica count does not change. */

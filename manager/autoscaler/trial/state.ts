@@ -44,7 +44,8 @@ export function shouldPersistCapacity(
       known?.trial?.readyAtMs !== state.trial?.readyAtMs ||
       known?.bottleneck?.atMs !== state.bottleneck?.atMs ||
       differs(known?.limitRate ?? 0, state.limitRate) ||
-      differs(known?.usualMs ?? 0, state.usualMs)
+      differs(known?.usualMs ?? 0, state.usualMs) ||
+      differs(known?.measuredRate ?? 0, state.measuredRate ?? 0)
     );
   });
 }

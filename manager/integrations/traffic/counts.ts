@@ -73,9 +73,10 @@ export function addCounts(sum: Counts, added: Readonly<Counts>, factor = 1): Cou
   return sum;
 }
 
-function addBuckets(sum: Float64Array, added: ArrayLike<number>, factor: number): void {
+function addBuckets(sum: Float64Array, added: Float64Array, factor: number): void {
   for (let bucket = 0; bucket < sum.length; bucket++) {
-    sum[bucket] = (sum[bucket] ?? 0) + (added[bucket] ?? 0) * factor;
+    const count = added[bucket] as number;
+    if (count !== 0) sum[bucket] = (sum[bucket] as number) + count * factor;
   }
 }
 
@@ -119,14 +120,33 @@ export function countsOf(sample: RouteSample, windowMs: number): Counts | undefi
   };
   if (sample.abandoned === undefined) return counts;
   const abandoned = emptyAbandoned();
-  addBuckets(abandoned.latency, sample.abandoned.waitCounts, 1);
-  addBuckets(abandoned.clients, sample.abandoned.clientCounts, 1);
+  abandoned.latency.set(sample.abandoned.waitCounts.slice(0, LATENCY_BOUNDS_MS.length));
+  abandoned.clients.set(sample.abandoned.clientCounts.slice(0, CLIENT_GROUPS));
   return { ...counts, abandoned };
 }
 
 /** Returns the number of requests that were abandoned after more than `afterMs`, or all of them by default. */
 export function abandonedOf({ abandoned }: Pick<Counts, 'abandoned'>, afterMs = 0): number {
   return abandoned ? Math.max(0, responsesOf(abandoned) - responsesWithin(abandoned, afterMs)) : 0;
+}
+
+/**
+ * Returns the histogram with the requests that were abandoned after `afterMs`, and their number. The time that a client
+ * has waited is a lower bound of the latency. A bucket counts only if it lies entirely above `afterMs`.
+ */
+export function withAbandoned(
+  counts: Counts,
+  afterMs: number,
+): Readonly<{ latency: Float64Array; abandoned: number }> {
+  const waits = counts.abandoned?.latency;
+  if (waits === undefined) return { latency: counts.latency, abandoned: 0 };
+  const latency = counts.latency.slice();
+  let abandoned = 0;
+  for (let bucket = waits.length - 1; (LATENCY_BOUNDS_MS[bucket - 1] ?? -1) >= afterMs; bucket--) {
+    abandoned += waits[bucket] ?? 0;
+    latency[bucket] = (latency[bucket] ?? 0) + (waits[bucket] ?? 0);
+  }
+  return { latency, abandoned };
 }
 
 /**
@@ -148,7 +168,9 @@ export function withoutLargestClient(counts: Pick<Counts, 'abandoned'>, count: n
 
 /** Returns the number of responses in the histogram. */
 export function responsesOf({ latency }: Pick<Counts, 'latency'>): number {
-  return latency.reduce((sum, count) => sum + count, 0);
+  let sum = 0;
+  for (let bucket = 0; bucket < latency.length; bucket++) sum += latency[bucket] as number;
+  return sum;
 }
 
 /**
@@ -161,9 +183,10 @@ export function latencyQuantileMs(
 ): number | undefined {
   let remaining = responsesOf(counts) * quantile;
   let lastMs: number | undefined;
-  for (const [bucket, upperMs] of LATENCY_BOUNDS_MS.entries()) {
+  for (let bucket = 0; bucket < LATENCY_BOUNDS_MS.length; bucket++) {
     const count = counts.latency[bucket] ?? 0;
     if (count <= 0) continue;
+    const upperMs = LATENCY_BOUNDS_MS[bucket] ?? 0;
     const lowerMs = LATENCY_BOUNDS_MS[bucket - 1] ?? 0;
     if (remaining <= count) return lowerMs + ((upperMs - lowerMs) * remaining) / count;
     remaining -= count;
@@ -174,9 +197,11 @@ export function latencyQuantileMs(
 
 /** Returns the number of responses that took at most `limitMs`. It interpolates linearly within a bucket. */
 export function responsesWithin(counts: Pick<Counts, 'latency'>, limitMs: number): number {
-  return LATENCY_BOUNDS_MS.reduce((sum, upperMs, bucket) => {
-    const lowerMs = LATENCY_BOUNDS_MS[bucket - 1] ?? 0;
-    const part = Math.min(1, Math.max(0, (limitMs - lowerMs) / (upperMs - lowerMs)));
-    return sum + (counts.latency[bucket] ?? 0) * part;
-  }, 0);
+  let [sum, lowerMs] = [0, 0];
+  for (let bucket = 0; bucket < LATENCY_BOUNDS_MS.length && lowerMs < limitMs; bucket++) {
+    const upperMs = LATENCY_BOUNDS_MS[bucket] ?? 0;
+    sum += (counts.latency[bucket] ?? 0) * Math.min(1, (limitMs - lowerMs) / (upperMs - lowerMs));
+    lowerMs = upperMs;
+  }
+  return sum;
 }

@@ -17,6 +17,12 @@ export type QueueState = Readonly<{
   waiting: number;
   /** The arrival rate at these proxies. It omits the proxies that have no limit. */
   arrivedPerSecond: number;
+  /** The rate of the tasks' responses through these proxies, without rejections. */
+  answeredPerSecond: number;
+  /** The length of the shortest sample. */
+  windowMs: number;
+  /** True if most requests wait for tasks that work at their capacity. */
+  isSaturated: boolean;
   /** The number of these proxies. */
   nodes: number;
 }>;

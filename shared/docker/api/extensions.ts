@@ -18,6 +18,7 @@ export type AutoscalingJson = Readonly<{
   Last?: ScaleRecordJson;
   /** Absent if the forecast is disabled. */
   Forecast?: Readonly<{ Messages: readonly string[] }>;
+  Capacity?: Readonly<{ TaskRate: number; PeakRate: number; PeakAt: string }>;
   Records: readonly ScaleRecordJson[];
   History?: LoadHistoryJson;
 }>;

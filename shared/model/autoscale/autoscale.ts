@@ -119,6 +119,11 @@ export function withAutoscaleDefaults(spec: AutoscaleSpec): FilledAutoscaleSpec 
   };
 }
 
+/** Reports whether the user has left the rate of scaling up as it is by default. */
+export function hasDefaultPolicies({ policies, select }: FilledAutoscaleSpec['up']): boolean {
+  return select === 'max' && policies[0] === DEFAULT_UP_POLICIES[0];
+}
+
 const DEFAULT_METRIC: AutoscaleMetric = {
   name: '',
   kind: { $case: 'cpu', value: { utilization: DEFAULT_CPU_UTILIZATION } },

@@ -207,6 +207,14 @@ test('explainText() shows the forecast', (t) => {
   );
 });
 
+test('explainText() shows what the maximum count can serve, beside the peak', (t) => {
+  const Capacity = { TaskRate: 33.4, PeakRate: 128, PeakAt: '2026-01-01T10:00:05Z' };
+  t.regex(
+    explainText({ ...STATE, Effective: { ...STATE.Effective, max: '20' }, Capacity }),
+    /\nCapacity: 20 tasks can serve about 670 requests per second \(33 each\).* peak was 130, at 2026-01-01 /,
+  );
+});
+
 test('explainText() shows past decisions for a service that is no longer autoscaled', (t) => {
   const { Settings: _, Effective: __, Last: ___, ...bare } = STATE;
   t.is(

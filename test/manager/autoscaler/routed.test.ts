@@ -1,10 +1,11 @@
 import test, { type ExecutionContext } from 'ava';
 import { recallState } from '../../../manager/autoscaler/trial/state.ts';
 import { emptyCounts } from '../../../manager/integrations/traffic/counts.ts';
-import type { TrafficReader } from '../../../manager/integrations/traffic/types.ts';
+import type { QueueState, TrafficReader } from '../../../manager/integrations/traffic/types.ts';
 import { samplingOf } from '../../../manager/model/services/scaling.ts';
 import type { Writer } from '../../../manager/store/types.ts';
 import { type AutoscaleMetric, CapacityState } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { RouteSample } from '../../../shared/gen/shoal/v1/ingress.ts';
 import { lead, PUBLISHED, readyTasks, scaledService } from './leader-fixture.ts';
 
 const LATENCY: AutoscaleMetric = { name: '', kind: { $case: 'latency', value: { targetNs: 2e8 } } };
@@ -35,18 +36,28 @@ async function start(t: ExecutionContext, metric: AutoscaleMetric, options: Opti
   const service = routedService(metric, options);
   const tasks = readyTasks(service, options.replicas ?? 1);
   const proxies = { isReporting: true, requestsPerSecond: 0, concurrent: 0 };
+  let queue: QueueState | undefined;
   const traffic: TrafficReader = {
-    queue: () => undefined,
-    recent: (_id, windowMs) =>
-      proxies.isReporting
-        ? { ...proxies, windowMs, errorsPerSecond: 0, counts: emptyCounts() }
-        : undefined,
+    queue: () => queue,
+    recent(_id, windowMs) {
+      const requests = (proxies.requestsPerSecond * windowMs) / 1000;
+      const counts = { ...emptyCounts(), requests, arrived: requests };
+      return proxies.isReporting ? { ...proxies, windowMs, errorsPerSecond: 0, counts } : undefined;
+    },
   };
   const leader = await lead(t, [service], tasks, { ...options, traffic });
   return {
     proxies,
     replicas: () => leader.replicas(service.id),
     knock: () => leader.knock(service.id),
+    message: () => leader.stored(service.id)?.records.at(-1)?.message,
+    /** Reports a queue in front of tasks that work at their capacity. */
+    enqueue(state: Pick<QueueState, 'waiting' | 'arrivedPerSecond' | 'answeredPerSecond'>) {
+      queue = { ...state, nodes: 1, windowMs: 1_000, isSaturated: true };
+      const routes = [RouteSample.fromPartial({ serviceId: service.id, queue })];
+      const samples = { samples: [], knocks: [], proxy: { windowMs: 1_000, routes } };
+      leader.autoscaler.report({ nodes: [{ nodeId: 'n1', ageMs: 0, samples }] });
+    },
     async pass(seconds: number, directRequests = 0) {
       for (let second = 0; second < seconds; second++) {
         leader.sample(tasks, { requests: directRequests });
@@ -105,6 +116,17 @@ test('a held request wakes the service, and a request that the proxy answers doe
   knock();
   await advance(20);
   t.is(replicas(), 1);
+});
+
+test('a queue causes a decision at once, whose count the default rate policies do not limit', async (t) => {
+  const { proxies, pass, replicas, enqueue, advance, message } = await start(t, LATENCY);
+  proxies.requestsPerSecond = 5;
+  await pass(3);
+  await advance(100);
+  enqueue({ waiting: 700, arrivedPerSecond: 700, answeredPerSecond: 100 });
+  await advance(20);
+  t.is(replicas(), 9);
+  t.regex(message() ?? '', /; 700\/s \/ 75 % \/ 110\/s per task = 9 tasks: 1 -> 9$/);
 });
 
 test('a request that is held while the service is being scaled to zero wakes it in the next round', async (t) => {

@@ -12,7 +12,7 @@ import { rfc3339 } from './meta.ts';
 
 /** Returns a service's autoscaling state for `GET /services/{id}/autoscale`. */
 export function autoscalingJson(shown: ServiceAutoscaling): Record<string, unknown> {
-  const { spec, last, forecast } = shown;
+  const { spec, last, forecast, capacity } = shown;
   return {
     ServiceID: shown.serviceId,
     ServiceName: shown.serviceName,
@@ -27,6 +27,13 @@ export function autoscalingJson(shown: ServiceAutoscaling): Record<string, unkno
     }),
     ...(last && { Last: recordJson(last) }),
     ...(forecast && { Forecast: forecastJson(forecast) }),
+    ...(capacity && {
+      Capacity: {
+        TaskRate: capacity.taskRate,
+        PeakRate: capacity.peakRate,
+        PeakAt: rfc3339(capacity.peakAtMs),
+      },
+    }),
     ...(shown.history && { History: loadHistoryJson(shown.history) }),
     Records: shown.records.map((record, index) => {
       const replay = shown.replayed[index];

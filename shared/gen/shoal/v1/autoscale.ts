@@ -422,9 +422,9 @@ export interface CapacityState {
   rejectsAtLimit?:
     | boolean
     | undefined;
-  /** The results before the last scale-up, while its effect on errors is being watched. */
-  beforeStep?:
-    | OperatingPoint
+  /** The rate at which a task answered while it worked at its capacity. */
+  measuredRate?:
+    | number
     | undefined;
   /** The highest arrival rate of the last day, and its time. */
   peakRate?: number | undefined;
@@ -434,14 +434,14 @@ export interface CapacityState {
 /** The results that a number of replicas achieved. */
 export interface OperatingPoint {
   replicas: number;
-  /** Successful responses per second. For a metric that the proxies do not measure, network bytes per second. */
+  /** Responses per second, without rejections. For a metric that the proxies do not measure, network bytes per second. */
   rate: number;
   /** The median latency. */
   latencyMs: number;
   /** The number of responses, and the number among them whose latency was measured. */
   responses: number;
   timed: number;
-  /** Requests per second, including those that failed or were abandoned. */
+  /** Arriving requests per second, including those that failed or were abandoned. */
   demand?:
     | number
     | undefined;
@@ -461,8 +461,8 @@ export interface OperatingPoint {
   failed?:
     | number
     | undefined;
-  /** The metric's percentile of the latency. */
-  percentileMs?: number | undefined;
+  /** The requests that waited in the proxies' queues. */
+  waiting?: number | undefined;
 }
 
 /** A scale-up whose effect is being measured. */
@@ -476,12 +476,16 @@ export interface ScalingTrial {
   peakRate: number;
   /** True if there is evidence that the load per replica caused the miss. */
   isConfirmed: boolean;
-  /** True if `peak_rate` is only a lower bound of a replica's capacity, because most clients gave up or the tasks were new. */
+  /** True if the rates are only lower bounds of a replica's capacity, because most clients gave up or the tasks were new. */
   isPeakUncertain?:
     | boolean
     | undefined;
   /** True if the tasks rejected requests at some time. */
-  hasRejected?: boolean | undefined;
+  hasRejected?:
+    | boolean
+    | undefined;
+  /** The rate per replica from which `replicas` was computed. Absent if it was unknown, so that the count was multiplied. */
+  capacity?: number | undefined;
 }
 
 /** The result of a trial in which more replicas did not help. */
@@ -3908,7 +3912,7 @@ function createBaseCapacityState(): CapacityState {
     trial: undefined,
     bottleneck: undefined,
     rejectsAtLimit: undefined,
-    beforeStep: undefined,
+    measuredRate: undefined,
     peakRate: undefined,
     peakAtMs: undefined,
   };
@@ -3955,8 +3959,8 @@ export const CapacityState: MessageFns<CapacityState> = {
     if (message.rejectsAtLimit !== undefined) {
       writer.uint32(104).bool(message.rejectsAtLimit);
     }
-    if (message.beforeStep !== undefined) {
-      OperatingPoint.encode(message.beforeStep, writer.uint32(114).fork()).join();
+    if (message.measuredRate !== undefined) {
+      writer.uint32(113).double(message.measuredRate);
     }
     if (message.peakRate !== undefined) {
       writer.uint32(121).double(message.peakRate);
@@ -4085,11 +4089,11 @@ export const CapacityState: MessageFns<CapacityState> = {
             continue;
           }
           case 14: {
-            if (tag !== 114) {
+            if (tag !== 113) {
               break;
             }
 
-            message.beforeStep = OperatingPoint.decode(reader, reader.uint32());
+            message.measuredRate = reader.double();
             continue;
           }
           case 15: {
@@ -4142,9 +4146,7 @@ export const CapacityState: MessageFns<CapacityState> = {
       ? Bottleneck.fromPartial(object.bottleneck)
       : undefined;
     message.rejectsAtLimit = object.rejectsAtLimit ?? undefined;
-    message.beforeStep = (object.beforeStep !== undefined && object.beforeStep !== null)
-      ? OperatingPoint.fromPartial(object.beforeStep)
-      : undefined;
+    message.measuredRate = object.measuredRate ?? undefined;
     message.peakRate = object.peakRate ?? undefined;
     message.peakAtMs = object.peakAtMs ?? undefined;
     return message;
@@ -4163,7 +4165,7 @@ function createBaseOperatingPoint(): OperatingPoint {
     value: undefined,
     windowMs: undefined,
     failed: undefined,
-    percentileMs: undefined,
+    waiting: undefined,
   };
 }
 
@@ -4199,8 +4201,8 @@ export const OperatingPoint: MessageFns<OperatingPoint> = {
     if (message.failed !== undefined) {
       writer.uint32(81).double(message.failed);
     }
-    if (message.percentileMs !== undefined) {
-      writer.uint32(89).double(message.percentileMs);
+    if (message.waiting !== undefined) {
+      writer.uint32(89).double(message.waiting);
     }
     return writer;
   },
@@ -4303,7 +4305,7 @@ export const OperatingPoint: MessageFns<OperatingPoint> = {
               break;
             }
 
-            message.percentileMs = reader.double();
+            message.waiting = reader.double();
             continue;
           }
         }
@@ -4333,7 +4335,7 @@ export const OperatingPoint: MessageFns<OperatingPoint> = {
     message.value = object.value ?? undefined;
     message.windowMs = object.windowMs ?? undefined;
     message.failed = object.failed ?? undefined;
-    message.percentileMs = object.percentileMs ?? undefined;
+    message.waiting = object.waiting ?? undefined;
     return message;
   },
 };
@@ -4348,6 +4350,7 @@ function createBaseScalingTrial(): ScalingTrial {
     isConfirmed: false,
     isPeakUncertain: undefined,
     hasRejected: undefined,
+    capacity: undefined,
   };
 }
 
@@ -4376,6 +4379,9 @@ export const ScalingTrial: MessageFns<ScalingTrial> = {
     }
     if (message.hasRejected !== undefined) {
       writer.uint32(64).bool(message.hasRejected);
+    }
+    if (message.capacity !== undefined) {
+      writer.uint32(73).double(message.capacity);
     }
     return writer;
   },
@@ -4457,6 +4463,14 @@ export const ScalingTrial: MessageFns<ScalingTrial> = {
             message.hasRejected = reader.bool();
             continue;
           }
+          case 9: {
+            if (tag !== 73) {
+              break;
+            }
+
+            message.capacity = reader.double();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4484,6 +4498,7 @@ export const ScalingTrial: MessageFns<ScalingTrial> = {
     message.isConfirmed = object.isConfirmed ?? false;
     message.isPeakUncertain = object.isPeakUncertain ?? undefined;
     message.hasRejected = object.hasRejected ?? undefined;
+    message.capacity = object.capacity ?? undefined;
     return message;
   },
 };

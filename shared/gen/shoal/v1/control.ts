@@ -371,7 +371,19 @@ export interface ServiceAutoscaling {
     | ForecastStatus
     | undefined;
   /** Set if `history` was requested and this leader has evaluated the service. */
-  history?: LoadSamples | undefined;
+  history?:
+    | LoadSamples
+    | undefined;
+  /** Set once the proxies have measured what a task can serve. */
+  capacity?: RouteCapacity | undefined;
+}
+
+/** Rates are requests per second. */
+export interface RouteCapacity {
+  taskRate: number;
+  /** The highest arrival rate of about the last day, and its time. */
+  peakRate: number;
+  peakAtMs: number;
 }
 
 export interface ScaleReplay {
@@ -3422,6 +3434,7 @@ function createBaseServiceAutoscaling(): ServiceAutoscaling {
     replayed: [],
     forecast: undefined,
     history: undefined,
+    capacity: undefined,
   };
 }
 
@@ -3459,6 +3472,9 @@ export const ServiceAutoscaling: MessageFns<ServiceAutoscaling> = {
     }
     if (message.history !== undefined) {
       LoadSamples.encode(message.history, writer.uint32(162).fork()).join();
+    }
+    if (message.capacity !== undefined) {
+      RouteCapacity.encode(message.capacity, writer.uint32(250).fork()).join();
     }
     return writer;
   },
@@ -3564,6 +3580,14 @@ export const ServiceAutoscaling: MessageFns<ServiceAutoscaling> = {
             message.history = LoadSamples.decode(reader, reader.uint32());
             continue;
           }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.capacity = RouteCapacity.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3600,6 +3624,88 @@ export const ServiceAutoscaling: MessageFns<ServiceAutoscaling> = {
     message.history = (object.history !== undefined && object.history !== null)
       ? LoadSamples.fromPartial(object.history)
       : undefined;
+    message.capacity = (object.capacity !== undefined && object.capacity !== null)
+      ? RouteCapacity.fromPartial(object.capacity)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseRouteCapacity(): RouteCapacity {
+  return { taskRate: 0, peakRate: 0, peakAtMs: 0 };
+}
+
+export const RouteCapacity: MessageFns<RouteCapacity> = {
+  encode(message: RouteCapacity, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.taskRate !== 0) {
+      writer.uint32(9).double(message.taskRate);
+    }
+    if (message.peakRate !== 0) {
+      writer.uint32(17).double(message.peakRate);
+    }
+    if (message.peakAtMs !== 0) {
+      writer.uint32(24).int64(message.peakAtMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RouteCapacity {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRouteCapacity();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.taskRate = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.peakRate = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.peakAtMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RouteCapacity>): RouteCapacity {
+    return RouteCapacity.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RouteCapacity>): RouteCapacity {
+    const message = createBaseRouteCapacity();
+    message.taskRate = object.taskRate ?? 0;
+    message.peakRate = object.peakRate ?? 0;
+    message.peakAtMs = object.peakAtMs ?? 0;
     return message;
   },
 };

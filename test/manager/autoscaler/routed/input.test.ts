@@ -17,7 +17,10 @@ function inputOf(fields: Partial<RouteSample>) {
   const routes = [RouteSample.fromPartial({ serviceId: 'web', ...fields })];
   for (let second = 1; second <= 70; second++)
     table.add('n', { windowMs: 1000, routes }, second * 1000);
-  const traffic = { recent: (id: string, ms: number) => table.recent(id, ms, {}, 70_000) };
+  const traffic = {
+    recent: (id: string, ms: number) => table.recent(id, ms, {}, 70_000),
+    queue: (id: string) => table.queue(id, {}, 70_000),
+  };
   const input = routedInput(
     traffic,
     'web',
@@ -29,7 +32,7 @@ function inputOf(fields: Partial<RouteSample>) {
 }
 
 for (const [title, fields, expected] of [
-  ['fast responses are no misses', SERVED, { rate: 10, served: 10, missed: 0 }],
+  ['fast responses are no misses', SERVED, { rate: 10, answered: 10, missed: 0 }],
   [
     'a visitor who leaves before the target time is neither a miss nor demand',
     { ...SERVED, abandoned: { waitCounts: after(190, 10), clientCounts: MANY_CLIENTS } },
@@ -38,16 +41,23 @@ for (const [title, fields, expected] of [
   [
     'a visitor who leaves later is both',
     { ...SERVED, abandoned: { waitCounts: after(2_000, 10), clientCounts: MANY_CLIENTS } },
-    { rate: 20, served: 10, missed: 0.5, abandoned: 0.5, isOneClient: undefined },
+    { rate: 20, answered: 10, missed: 0.5, abandoned: 0.5, isOneClient: undefined },
   ],
   [
     'abandoned requests of one client are marked, even if it leaves early',
     { ...SERVED, abandoned: { waitCounts: after(50, 10), clientCounts: [1, 9] } },
     { isOneClient: true },
   ],
-  ['a fast 503 is a miss', { ...SERVED, errors: 4, rejected: 4 }, { served: 6, missed: 0.4 }],
-  ["a task's 429 is a miss", { ...SERVED, rejected: 4 }, { served: 6, missed: 0.4 }],
-  ['a fast 500 is not served, but no miss', { ...SERVED, errors: 4 }, { served: 6, missed: 0 }],
+  ['a fast 503 is a miss', { ...SERVED, errors: 4, rejected: 4 }, { answered: 6, missed: 0.4 }],
+  ["a task's 429 is a miss", { ...SERVED, rejected: 4 }, { answered: 6, missed: 0.4 }],
+  ['a fast 500 is an answer that failed', { ...SERVED, errors: 4 }, { failed: 0.4, missed: 0 }],
+  ['a timeout is a miss', { ...SERVED, requests: 20, errors: 10 }, { answered: 10, lost: 0.5 }],
+  [
+    "the queue's 503 is a miss, but no failure of a task",
+    { ...SERVED, arrived: 50, requests: 40, errors: 30, queue: { rejected: 30, waiting: 5 } },
+    { arrivals: 50, answered: 10, failed: 0, rejected: 0, lost: 0.75 },
+  ],
+  ['a proxy of 0.6.0 reports arrivals indirectly', { ...SERVED, unanswered: 5 }, { arrivals: 15 }],
 ] as const) {
   test(`routedInput(): ${title}`, (t) => {
     t.like(inputOf(fields as Partial<RouteSample>), expected);

@@ -112,7 +112,8 @@ test("queue() sums each node's newest sample at once, until the limit ends or th
   table.add('n1', { windowMs: 250, routes: [queued(3), queued(2, { route: 'api' })] }, 1_250);
   table.add('n2', { windowMs: 1_000, routes: [queued(1), queued(7, { route: 'gone' })] }, 2_000);
   table.add('n3', { windowMs: 1_000, routes: [routeSample({ arrived: 99 })] }, 2_000);
-  t.deepEqual(table.queue('web', {}, 2_000), { waiting: 6, arrivedPerSecond: 90, nodes: 2 });
+  t.like(table.queue('web', {}, 2_000), { waiting: 6, arrivedPerSecond: 90, nodes: 2 });
+  t.like(table.queue('web', {}, 2_000), { windowMs: 250, isSaturated: false });
   t.like(table.queue('web', { route: 'api' }, 2_000), { waiting: 2, nodes: 1 });
   t.is(table.queue('web', { canary: true }, 2_000), undefined);
   t.like(table.queue('web', {}, 4_000), { waiting: 1, nodes: 1 });

@@ -12,10 +12,10 @@ import type { LoadModel, ScaleRecord } from '../../../../shared/gen/shoal/v1/aut
 import type { RouteSample } from '../../../../shared/gen/shoal/v1/ingress.ts';
 import { FAST_WINDOW_MS, METRIC_WINDOW_MS } from '../../../../shared/model/autoscale/autoscale.ts';
 import { parseSettings, type Settings } from '../../../../shared/model/autoscale/settings.ts';
-import { LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
 import { WrittenMemory } from '../../../support/written-memory.ts';
 import { SeededRandom } from '../../random.ts';
-import { type Conditions, QueueingService } from './service.ts';
+import type { Conditions } from './conditions.ts';
+import { QueueingService } from './service.ts';
 import { type Footprint, TaskMeter } from './task-meter.ts';
 
 export type Scenario = Readonly<{
@@ -31,6 +31,8 @@ export type Scenario = Readonly<{
   /** Number of tasks for which the nodes have room. */
   room?: number;
   footprint?: Footprint;
+  /** Whether the route has `queue: false`, or proxies without a queue. */
+  lacksQueue?: boolean;
 }>;
 
 /** Hides measurements from the autoscaler, which shows that the simulation notices their absence. */
@@ -39,8 +41,9 @@ export type Blindness = 'abandoned' | 'rejected' | 'activity';
 /** One simulated second. `slow` counts the responses that took longer than about 200 ms. */
 export type Second = Readonly<{
   replicas: number;
-  responses: number;
   slow: number;
+  /** The served visitors whose response was an error of the application. */
+  failed: number;
   /** Visitors who got a response, and those who gave up for good. */
   served: number;
   lost: number;
@@ -57,11 +60,12 @@ export type Run = Readonly<{
   /** The decisions that changed the count or the reason, with their inputs. */
   records: readonly ScaleRecord[];
   writes: number;
+  /** Returns the share of the visitors who arrived in these seconds and were served. */
+  servedOf(from: number, to: number): number;
 }>;
 
 export const EPOCH_MS = Date.UTC(2026, 0, 5);
 const WINDOWS = { fastMs: FAST_WINDOW_MS, stableMs: METRIC_WINDOW_MS };
-const FIRST_SLOW_BUCKET = LATENCY_BOUNDS_MS.findIndex((boundMs) => boundMs >= 200) + 1;
 
 /** Runs the production traffic table, forecast and `decide` against a simulated service. */
 export function runScenario(scenario: Scenario, seed: number, blindness?: Blindness): Run {
@@ -69,7 +73,10 @@ export function runScenario(scenario: Scenario, seed: number, blindness?: Blindn
   const parsed = parseSettings({ max: '40', ...scenario.settings });
   if (!parsed.ok) throw new Error(JSON.stringify(parsed.errors));
   const { spec } = parsed;
-  const service = new QueueingService(new SeededRandom(seed));
+  const isRouted = spec.metrics.some(({ kind }) =>
+    ['latency', 'concurrency'].includes(kind?.$case ?? ''),
+  );
+  const service = new QueueingService(new SeededRandom(seed), isRouted && !scenario.lacksQueue);
   const written = new WrittenMemory();
   const seconds: Second[] = [];
   const records: ScaleRecord[] = [];
@@ -89,10 +96,14 @@ export function runScenario(scenario: Scenario, seed: number, blindness?: Blindn
       memory = written.resumed(replicas, nowMs);
       learner = new Learner(spec, request, model);
     }
-    const { sample, served, lost } = service.run(nowMs - 1000, scenario.at(second));
-    table.add('node', { windowMs: 1000, routes: [visiblePart(sample, blindness)] }, nowMs);
+    const { samples, ...visits } = service.run(nowMs - 1000, scenario.at(second));
+    for (const [node, sample] of samples.entries())
+      table.add(`n${node}`, { windowMs: 1000, routes: [visiblePart(sample, blindness)] }, nowMs);
     if (isMetered) meter.sample(nowMs, request.cores);
-    const traffic: TrafficReader = { recent: (id, ms) => table.recent(id, ms, {}, nowMs) };
+    const traffic: TrafficReader = {
+      recent: (id, ms) => table.recent(id, ms, {}, nowMs),
+      queue: (id) => table.queue(id, {}, nowMs),
+    };
     const input: DecisionInput = {
       replicas,
       setReplicas: replicas,
@@ -125,22 +136,18 @@ export function runScenario(scenario: Scenario, seed: number, blindness?: Blindn
     if (learner.shouldSave) model = learner.save();
     ({ memory, replicas } = decision);
     service.scale(replicas, (index) => (index < room ? nowMs + startMs : Infinity));
-    const total = (counts: readonly number[]) => counts.reduce((sum, count) => sum + count, 0);
-    const weight = sample.requests / Math.max(1, total(sample.latencyCounts));
-    const slow = weight * total(sample.latencyCounts.slice(FIRST_SLOW_BUCKET));
     seconds.push({
       replicas,
-      responses: sample.requests,
-      slow,
-      served,
-      lost,
+      ...visits,
       reason: record.reason,
       message: record.message,
       overload: memory.overload?.reason,
       wantsNode: replicas > room && !memory.isOneClient,
     });
   }
-  return { seconds, records, writes: written.writes };
+  const servedOf = (from: number, to: number) =>
+    service.servedOf(EPOCH_MS / 1000 + from, EPOCH_MS / 1000 + to);
+  return { seconds, records, writes: written.writes, servedOf };
 }
 
 function visiblePart(sample: RouteSample, blindness: Blindness | undefined): RouteSample {
@@ -164,7 +171,7 @@ export function summarize({ seconds }: Run, from = 0, to = seconds.length) {
       sum(({ slow }) => slow) /
       Math.max(
         1,
-        sum(({ responses }) => responses),
+        sum(({ served }) => served),
       ),
     servedShare:
       1 -
@@ -173,7 +180,7 @@ export function summarize({ seconds }: Run, from = 0, to = seconds.length) {
           1,
           sum(({ served, lost }) => served + lost),
         ),
-    throughput: sum(({ responses }) => responses) / part.length,
+    throughput: sum(({ served }) => served) / part.length,
     bottleneckShare: sum(({ reason }) => Number(reason === 'bottleneck')) / part.length,
   };
 }

@@ -1,7 +1,7 @@
 import type { Settings } from '../../../../shared/model/autoscale/settings.ts';
 import { SeededRandom } from '../../random.ts';
 import type { Scenario } from './closed-loop.ts';
-import type { Conditions } from './service.ts';
+import type { Conditions } from './conditions.ts';
 
 /** The load lasts from `LOAD.from` to `LOAD.to`, in seconds. Before, the service is idle or lightly loaded. */
 export const LOAD = { from: 90, to: 690 } as const;
@@ -24,7 +24,7 @@ export type Drawn = Readonly<{
 }>;
 
 /** Draws an application, its settings and the behavior of its clients. */
-export function draw(seed: number): Drawn {
+export function draw(seed: number, lacksQueue = false): Drawn {
   const random = new SeededRandom(seed * 7919 + 1);
   const chance = (share: number) => random.next() < share;
   const pick = <T>(...options: T[]) => options[Math.floor(random.next() * options.length)] as T;
@@ -97,6 +97,7 @@ export function draw(seed: number): Drawn {
   const scenario: Scenario = {
     settings: { min: String(min), max: String(max), [metric]: target[metric] as string },
     seconds: LOAD.to + QUIET_SECONDS,
+    lacksQueue,
     replicas: Math.max(min, before.rate > 0 ? 1 : 0),
     startMs: between(1_000, 20_000),
     at: (second) => ({

@@ -3,18 +3,27 @@ import { type Drawn, LOAD } from './draw.ts';
 
 /** The load is served if this share of the visitors gets a response. */
 const SERVED = 0.9;
+const NOBODY = 0.02;
 /** The time in which the autoscaler must have served the load or reported why not, apart from the start of tasks. */
 const REACTION_SECONDS = 120;
 const WINDOW_SECONDS = 60;
 
 export type Violation = Readonly<{
-  rule: 'unexplained' | 'untrue' | 'steady' | 'surplus' | 'rented' | 'remains';
+  rule:
+    | 'unexplained'
+    | 'untrue'
+    | 'nobody'
+    | 'shrinks'
+    | 'steady'
+    | 'surplus'
+    | 'rented'
+    | 'remains';
   detail: string;
 }>;
 
 /** Compares a run with what really happened to the visitors, and with the facts that the autoscaler cannot see. */
 export function violationsOf(drawn: Drawn, run: Run): Violation[] {
-  const checks = [unserved, falselySteady, surplus, rentedForOneClient, remaining];
+  const checks = [unserved, nobody, shrinks, falselySteady, surplus, rentedForOneClient, remaining];
   return checks.flatMap((check) => check(drawn, run) ?? []);
 }
 
@@ -40,6 +49,28 @@ function unserved(drawn: Drawn, run: Run): Violation | undefined {
   return undefined;
 }
 
+/** With a queue, an overload still serves someone in each minute. */
+function nobody({ scenario, metric, load }: Drawn, run: Run): Violation | undefined {
+  if (scenario.lacksQueue || load.isInMaintenance || !isRouted(metric)) return undefined;
+  for (let from = LOAD.from + REACTION_SECONDS; from < LOAD.to; from += WINDOW_SECONDS) {
+    const { servedShare } = summarize(run, from, from + WINDOW_SECONDS);
+    if (servedShare < NOBODY) return { rule: 'nobody', detail: `from second ${from}` };
+  }
+  return undefined;
+}
+
+/** The count does not fall while visitors arrive and none gets a response. */
+function shrinks({ metric, load }: Drawn, { seconds }: Run): Violation | undefined {
+  if (load.isInMaintenance || !isRouted(metric)) return undefined;
+  const at = seconds.findIndex(({ replicas }, second) => {
+    if (second < LOAD.from || replicas >= (seconds[second - 1]?.replicas ?? 0)) return false;
+    return seconds.slice(second - 20, second).every(({ served, lost }) => served === 0 && lost > 0);
+  });
+  return at < 0 ? undefined : { rule: 'shrinks', detail: `in second ${at}` };
+}
+
+const isRouted = (metric: Drawn['metric']) => metric === 'latency' || metric === 'concurrency';
+
 function isTrue({ scenario, max, isLimited }: Drawn, { overload, replicas }: Second): boolean {
   if (overload === 'no-help') return isLimited;
   if (overload === 'no-room') return replicas > (scenario.room ?? Infinity);
@@ -48,7 +79,7 @@ function isTrue({ scenario, max, isLimited }: Drawn, { overload, replicas }: Sec
 
 /** A service that scales on its route is never called steady while most of its visitors fail. */
 function falselySteady({ metric }: Drawn, run: Run): Violation | undefined {
-  if (metric !== 'latency' && metric !== 'concurrency') return undefined;
+  if (!isRouted(metric)) return undefined;
   const at = run.seconds.findIndex(({ message }, second) => {
     if (second < 20 || !message.startsWith('steady')) return false;
     return run.seconds.slice(second - 20, second).every(({ served, lost }) => lost > served);

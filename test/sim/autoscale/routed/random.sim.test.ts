@@ -15,6 +15,12 @@ for (const seed of seeds(25)) {
   });
 }
 
+// With this seed, version 0.6.0 scaled from 8 tasks to 1 while nobody was served.
+test('a service without a queue keeps its tasks in a collapse', (t) => {
+  const drawn = draw(90097, true);
+  t.deepEqual(violationsOf(drawn, runScenario(drawn.scenario, 90097)), []);
+});
+
 const isBurst = ({ metric, saturated }: Drawn) => metric === 'latency' && saturated > 2;
 const FAULTS: readonly [Blindness, Violation['rule'], (drawn: Drawn) => boolean][] = [
   [
@@ -29,7 +35,8 @@ const FAULTS: readonly [Blindness, Violation['rule'], (drawn: Drawn) => boolean]
 for (const [blindness, rule, isAffected] of plantedBugs(FAULTS)) {
   test(`the simulation notices an autoscaler that lacks the measurement "${blindness}"`, (t) => {
     const found = seeds(500).find((seed) => {
-      const drawn = draw(seed);
+      // A queue would show the overload in another way.
+      const drawn = draw(seed, true);
       if (!isAffected(drawn)) return false;
       const run = runScenario(drawn.scenario, seed, blindness);
       return violationsOf(drawn, run).some((violation) => violation.rule === rule);

@@ -1,4 +1,4 @@
-// Runs randomly drawn scenarios: npm run sim:overload -- [--seeds N] [--from SEED] [--trace]
+// Runs randomly drawn scenarios: npm run sim:overload -- [--seeds N] [--from SEED] [--no-queue] [--trace]
 import { parseArgs } from 'node:util';
 import { EPOCH_MS, runScenario } from './closed-loop.ts';
 import { draw } from './draw.ts';
@@ -8,6 +8,7 @@ const { values } = parseArgs({
   options: {
     seeds: { type: 'string', default: '100' },
     from: { type: 'string', default: '1' },
+    'no-queue': { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
   },
 });
@@ -17,7 +18,7 @@ if (!(seeds >= 1) || !Number.isInteger(from))
 
 let failed = 0;
 for (let seed = from; seed < from + seeds; seed++) {
-  const drawn = draw(seed);
+  const drawn = draw(seed, values['no-queue']);
   const run = runScenario(drawn.scenario, seed);
   const violations = violationsOf(drawn, run);
   if (values.trace) {

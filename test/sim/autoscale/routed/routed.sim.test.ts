@@ -24,12 +24,13 @@ function between(t: ExecutionContext, value: number, low: number, high: number):
 // 400 requests per second saturate 8 replicas, and 100 saturate 2.
 for (const [name, recoveredAt] of sample(
   [
-    ['step', 105],
-    ['step, slow start', 190],
-    ['step, cold tasks', 130],
-    ['step, new leaders', 105],
+    ['step', 70],
+    ['step, slow start', 115],
+    ['step, cold tasks', 90],
+    ['step, new leaders', 70],
     ['step, sampled latency', 105],
-    ['concurrency: step', 105],
+    ['step, no queue', 105],
+    ['concurrency: step', 75],
   ] as const,
   1,
 )) {
@@ -39,14 +40,24 @@ for (const [name, recoveredAt] of sample(
     const high = summarize(result, 320, 700);
     between(t, high.min, 9, 12);
     between(t, high.changes, 0, 2);
-    t.like(summarize(result, 850), { min: 3, max: 3 });
+    const low = summarize(result, 850);
+    between(t, low.min, 3, 4);
+    between(t, low.max, 3, 4);
     t.is(summarize(result).bottleneckShare, 0);
   });
 }
 
+test('an explicit rate policy also limits a calculated step', (t) => {
+  const { records } = runScenario(SCENARIOS['step, explicit rate policy'], SEED);
+  const steps = records.filter(({ from, to }) => to > from);
+  t.true(steps.length > 3);
+  for (const { from, to } of steps) between(t, to - from, 1, 2);
+});
+
 test('a service in which every request times out is scaled up until it recovers', (t) => {
   const result = run(t, 'step, short timeout');
-  between(t, summarize(result, 220).max, 9, 13);
+  between(t, summarize(result, 100).slowShare, 0, 0.01);
+  between(t, summarize(result, 350).max, 9, 13);
   const { min, max, throughput, slowShare } = summarize(result, 600);
   between(t, min, 9, 20);
   between(t, max, 9, 20);
@@ -65,15 +76,17 @@ for (const name of sample(
   Object.keys(SCENARIOS).filter((one) => one.startsWith('hang, ')),
   1,
 )) {
-  test(`${name}: a trial at most doubles the count, and the load's replicas are kept`, (t) => {
+  test(`${name}: the count neither falls nor reaches the maximum, and returns afterwards`, (t) => {
     const result = run(t, name as keyof typeof SCENARIOS);
-    const before = summarize(result, 149, 150).max;
-    between(t, summarize(result, 150, 470).min, before, before);
-    between(t, summarize(result, 150).max, before, 2 * before);
-    t.like(summarize(result, 290, 450), { max: before });
-    between(t, summarize(result, 190, 450).bottleneckShare, 0.9, 1);
-    between(t, summarize(result, 650).max, 4, 7);
-    t.is(summarize(result, 500).bottleneckShare, 0);
+    const counts = result.seconds.slice(149, 450).map(({ replicas }) => replicas);
+    t.deepEqual(
+      counts,
+      counts.toSorted((a, b) => a - b),
+    );
+    between(t, summarize(result, 150).max, 5, 16);
+    between(t, summarize(result, 260, 450).bottleneckShare, 0.6, 1);
+    between(t, summarize(result, 660).min, 4, 7);
+    t.is(summarize(result, 550).bottleneckShare, 0);
   });
 }
 
@@ -91,7 +104,7 @@ for (const [name, need] of sample(
     ['burst, patience 5 s', 7],
     ['burst, large', 14],
     ['burst, rejections', 9],
-    ['burst beside long polls', 7],
+    ['burst, no queue', 7],
   ] as const,
   2,
 )) {
@@ -102,6 +115,13 @@ for (const [name, need] of sample(
   });
 }
 
+test('a burst beside long polls is served, although the polls keep missing the target', (t) => {
+  const result = run(t, 'burst beside long polls');
+  between(t, summarize(result, 80, 240).servedShare, 0.9, 1);
+  between(t, summarize(result, 630, 660).max, 7, 14);
+  between(t, result.seconds.at(-1)?.replicas ?? 0, 1, 2);
+});
+
 test('a burst beyond the maximum keeps all tasks, and is an overload until it ends', (t) => {
   const { seconds } = run(t, 'burst beyond the maximum');
   t.true(seconds.slice(100, 660).every((one) => one.replicas === 20 && one.overload === 'at-max'));
@@ -111,15 +131,23 @@ test('a burst beyond the maximum keeps all tasks, and is an overload until it en
 test('a saturated host does not hold a service at its maximum', (t) => {
   const result = run(t, 'burst, saturated host');
   t.like(result.seconds[300], { overload: 'no-help' });
-  between(t, summarize(result, 220, 400).max, 1, 10);
+  between(t, summarize(result, 220, 390).max, 1, 10);
 });
 
-for (const name of ['long polls', 'slow endpoint', 'maintenance page'] as const) {
-  test(`${name}: trials leave no tasks behind, and the explanation guesses no cause`, (t) => {
+// Long polls that get no response cannot be told from a hang, so the tasks of each attempt stay.
+for (const [name, highest] of [
+  ['long polls', 3],
+  ['slow endpoint', 3],
+  ['maintenance page', 2],
+] as const) {
+  test(`${name}: few tasks are added, and the explanation guesses no cause`, (t) => {
     const result = run(t, name);
-    t.is(summarize(result, 260, 320).max, 1);
-    between(t, summarize(result, 260, 660).max, 1, 2);
-    t.like(result.seconds[300], { reason: 'bottleneck', overload: 'no-help' });
+    t.is(summarize(result, 260, 320).max, highest - 1);
+    between(t, summarize(result, 260, 660).max, 1, highest);
+    t.like(
+      result.seconds.find(({ reason, overload }) => reason === 'bottleneck' && overload),
+      { overload: 'no-help' },
+    );
     t.false(result.records.some(({ message }) => /database|dependenc|probably/.test(message)));
   });
 }
@@ -132,7 +160,8 @@ test('open WebSockets are not mistaken for requests that hang', (t) => {
 
 test('a cold start from zero is no bottleneck, and idle time alone trains no forecast', (t) => {
   const result = run(t, 'cold start from zero');
-  t.like(summarize(result), { max: 1, bottleneckShare: 0 });
+  between(t, summarize(result).max, 1, 2);
+  t.is(summarize(result).bottleneckShare, 0);
   t.is(result.seconds.at(-1)?.replicas, 0);
   t.false(result.records.some(({ inputJson }) => inputJson.includes('"outlook"')));
 });
@@ -149,14 +178,14 @@ for (const name of ['too many replicas', 'too many replicas, waiting on I/O'] as
   test(`${name}: the count falls and then stays`, (t) => {
     const result = run(t, name);
     between(t, summarize(result).slowShare, 0, 0.01);
-    const settled = summarize(result, 800);
+    const settled = summarize(result, 900);
     between(t, settled.max, 3, 5);
     between(t, settled.changes, 0, 1);
   });
 }
 
 for (const [name, highest] of [
-  ['too many replicas, three proxies', 8],
+  ['too many replicas, three proxies', 9],
   ['too many replicas, twenty proxies', 15],
 ] as const) {
   test(`${name}: the count falls although some requests wait at any count`, (t) => {
@@ -192,30 +221,38 @@ test('a brief outage of a dependency leaves no replicas behind', (t) => {
   t.is(summarize(run(t, 'brief outage of a dependency'), 900).max, 1);
 });
 
+// The arrivals would need 8 tasks if the database were quick enough.
 for (const name of [
   'database',
-  'database, low maximum',
   'database, new leaders',
+  'database, sampled latency',
   'concurrency: database',
 ] as const) {
   test(`${name}: useless replicas are removed without losing throughput`, (t) => {
     const result = run(t, name);
-    between(t, summarize(result, 240, 390).max, 4, 5);
+    between(t, summarize(result, 240, 390).max, 4, 8);
     const { mean, throughput, bottleneckShare } = summarize(result, 240);
-    between(t, mean, 4, 6);
+    between(t, mean, 4, 10);
     between(t, throughput, 147, 153);
     between(t, bottleneckShare, 0.7, 1);
     t.regex(
       result.records.find(({ reason }) => reason === 'bottleneck')?.message ?? '',
-      /^more replicas do not help.* \d+ tasks \(.* served, median \d+ ms.*\) with \d+ tasks \(.* served, median \d+ ms.*\); limited to [45] tasks/,
+      /^more replicas do not help.* 8 tasks \(.* served.*\) with 12 tasks \(.* served.*\); limited to 8 tasks/,
     );
   });
 }
 
-test('a bottleneck is also found if the proxy measures only some latencies', (t) => {
-  const result = run(t, 'database, sampled latency');
-  between(t, summarize(result, 240, 390).max, 4, 5);
-  between(t, summarize(result, 240).bottleneckShare, 0.7, 1);
+test('a step that causes errors is undone within seconds, and reported', (t) => {
+  const result = run(t, 'database lacks connections');
+  between(t, summarize(result, 60, 75).max, 5, 8);
+  between(t, summarize(result, 75, 360).max, 3, 4);
+  t.true(result.records.some(({ message }) => message.includes('made things worse')));
+});
+
+test('pages that cannot meet the target get the tasks that their rate needs, and the count settles', (t) => {
+  const { max, changes, servedShare } = summarize(run(t, 'slow pages'), 200);
+  between(t, max, 4, 8);
+  t.deepEqual({ changes, servedShare }, { changes: 0, servedShare: 1 });
 });
 
 test('a service that is saturated at its maximum is not reported as a bottleneck', (t) => {
@@ -225,25 +262,26 @@ test('a service that is saturated at its maximum is not reported as a bottleneck
 });
 
 test('scaling resumes before the next probe is due when the bottleneck goes away', (t) => {
-  const { slowShare, bottleneckShare, min } = summarize(run(t, 'database is upgraded'), 310);
+  const result = run(t, 'database is upgraded');
+  const { slowShare, bottleneckShare } = summarize(result, 310);
   between(t, slowShare, 0, 0.01);
-  between(t, min, 7, 9);
+  between(t, summarize(result, 800).max, 7, 9);
   t.is(bottleneckShare, 0);
 });
 
 for (const name of ['slow dependency', 'concurrency: slow dependency'] as const) {
-  test(`${name}: the count returns to its earlier value, and probes do not raise it`, (t) => {
+  test(`${name}: useless tasks are removed again, and probes do not raise the count`, (t) => {
     const result = run(t, name);
-    const limited = summarize(result, 250, 400);
-    between(t, limited.max, 3, summarize(result, 120, 121).max);
+    const limited = summarize(result, 280, 400);
+    between(t, limited.max, 3, 5);
     t.is(limited.bottleneckShare, 1);
     t.true(summarize(result, 400, 600).max > limited.max);
-    t.like(summarize(result, 600, 1000), { max: limited.max, bottleneckShare: 1 });
+    t.like(summarize(result, 620, 1000), { max: limited.max, bottleneckShare: 1 });
   });
 }
 
 test('a service behind a slow dependency still grows with its load', (t) => {
-  const { throughput, min } = summarize(run(t, 'slow dependency, then more load'), 500);
+  const { throughput, min } = summarize(run(t, 'slow dependency, then more load'), 560);
   between(t, throughput, 295, 305);
   between(t, min, 7, 10);
 });

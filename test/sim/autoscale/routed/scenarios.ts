@@ -1,5 +1,5 @@
 import type { Scenario } from './closed-loop.ts';
-import type { Conditions } from './service.ts';
+import type { Conditions } from './conditions.ts';
 
 const LATENCY = { latency: '200ms' };
 const CONCURRENCY = { concurrency: '4' };
@@ -190,7 +190,6 @@ export const SCENARIOS = {
     }),
   },
   database,
-  'database, low maximum': { ...database, settings: { ...LATENCY, max: '8' } },
   'step, low maximum': { ...step, settings: { ...LATENCY, max: '6' } },
   'database, sampled latency': {
     ...database,
@@ -200,6 +199,24 @@ export const SCENARIOS = {
   'database is upgraded': {
     ...database,
     at: (second) => ({ ...database.at(second), databaseRate: second < 250 ? 150 : 1000 }),
+  },
+  'database lacks connections': {
+    settings: LATENCY,
+    seconds: 600,
+    replicas: 3,
+    at: (second) => ({ cpuMs, databaseClients: 4, rate: second < 60 ? 100 : 210 }),
+  },
+  'slow pages': {
+    settings: LATENCY,
+    seconds: 900,
+    at: (second) => ({ cpuMs: 500, isUniform: true, proxies: 3, rate: second < 60 ? 0.5 : 6 }),
+  },
+  'step, no queue': { ...step, lacksQueue: true },
+  'burst, no queue': { ...burst(5, 50, { patienceMs: 2_000 }), lacksQueue: true },
+  'step, explicit rate policy': {
+    ...step,
+    settings: { ...LATENCY, 'up.policies': '2/10s' },
+    seconds: 120,
   },
   'slow dependency': slowDependency,
   'slow dependency, then more load': {

@@ -1,373 +1,286 @@
+import { TICK_MS } from '../../../../agent/network/proxy/queue/types.ts';
 import type { RouteSample } from '../../../../shared/gen/shoal/v1/ingress.ts';
-import { CLIENT_GROUPS, LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
 import type { Random } from '../../../../shared/random.ts';
+import type { Conditions } from './conditions.ts';
+import { isLongPoll, ModelProxy, type Outcome, type Request } from './proxy.ts';
+import { Replica } from './replica.ts';
+import { Timeline } from './timeline.ts';
 
-/** The load and the service's properties during one second. */
-export type Conditions = Readonly<{
-  /** Mean arrivals of visitors per second. */
-  rate: number;
-  /** Mean time for which a request occupies a worker. */
-  cpuMs: number;
-  /** Whether each request takes exactly `cpuMs`. */
-  isUniform?: boolean;
-  /** Number of proxies, each of which balances only its own requests. The default is 1. */
-  proxies?: number;
-  /** Workers per replica. The default is 1. */
-  workers?: number;
-  /** A replica responds with 503 if this many requests wait for a worker. */
-  queueLimit?: number;
-  /** Requests per second that the shared database handles. By default, there is no database. */
-  databaseRate?: number;
-  /** Number of workers that the shared host can run at full speed. */
-  hostCores?: number;
-  /** Time spent waiting for a dependency with unlimited capacity. */
-  dependencyMs?: number;
-  /** The fraction of the requests that get status 500. */
-  errorShare?: number;
-  /** Whether the application responds to everything with 503. */
-  isInMaintenance?: boolean;
-  /** Maximum number of requests in progress. Further clients give up. */
-  clients?: number;
-  /** A visitor leaves after this long. The replica does not notice, and still processes the request. */
-  patienceMs?: number;
-  /** How often a visitor repeats a request that was abandoned or rejected. */
-  retries?: number;
-  /** Further requests that wait for `waitMs` without a worker, such as long polls. Their clients can also give up. */
-  waiting?: Readonly<{ rate: number; waitMs: number; patienceMs?: number }>;
-  /** Further requests of a single client, which abandons each of them. They get no response, and need no worker. */
-  flood?: Readonly<{ rate: number; patienceMs: number }>;
-  webSockets?: number;
-  /** After this long, the proxy responds with 504 and records no latency. The replica still processes the request. */
-  timeoutMs?: number;
-  /** The proxy measures the latency of one in this many responses. */
-  sampling?: number;
-  /** For this long after it becomes ready, a replica needs five times the CPU time. */
-  coldMs?: number;
-}>;
+/** The proxies' reports for one second, and the visits that ended in it. `slow` ones were served after more than 200 ms. */
+export type Observed = Readonly<{ samples: RouteSample[] } & Visits>;
+type Visits = { served: number; lost: number; slow: number; failed: number };
 
-export type Replica = {
-  readonly readyAtMs: number;
-  /** For each worker, when it has finished the requests that it has received. */
-  readonly freeAtMs: number[];
-  /** The times at which the queued requests get a worker, in ascending order. */
-  readonly queue: number[];
-  /** The requests whose client is still connected. */
-  inProgress: number;
-  /** The same for each proxy. */
-  readonly byProxy: number[];
-  /** The requests that arrived in the last second. */
-  arrived: number;
-  /** The mean number of busy workers in the last second. */
-  busy: number;
-};
+type Client = Pick<Request, 'kind' | 'patienceMs'> & Partial<Request>;
 
-/** The proxy's report for one second, and the outcomes of the visits. */
-export type Observed = Readonly<{ sample: RouteSample; served: number; lost: number }>;
-
-type Request = Readonly<{
-  /** The index of the client's group, or -1 for a random one. */
-  client: number;
-  sentAtMs: number;
-  patienceMs: number;
-  /** Undefined for a visitor's request, which needs a worker. */
-  waitMs: number | undefined;
-  retries: number;
-}>;
-type Outcome = 'answered' | 'failed' | 'rejected' | 'timed-out' | 'abandoned';
-type Ending = Readonly<{
-  request: Request;
-  replica: Replica | undefined;
-  proxy?: number;
-  outcome: Outcome;
-  latencyMs: number;
-  atMs: number;
-}>;
-
-const TICK_MS = 50;
 const DEFAULT_CLIENTS = 500;
 const RETRY_DELAY_MS = 1_000;
-/** The time for which the proxy holds a request while no replica is ready. */
-const HOLD_MS = 60_000;
-const MAX_BACKLOG_MS = 120_000;
+const POLL_MS = 30_000;
+const FILE_MS = 2;
+/** A task that has used up its CPU limit is suspended until the end of this period, including its file server. */
+const CPU_PERIOD_MS = 100;
+/** The mean time for which a WebSocket stays open. */
+const SOCKET_SECONDS = 60;
+/** The bound of the first latency bucket above 200 ms. */
+const SLOW_MS = 216;
+const SCARCE_CONNECTIONS_ERROR_SHARE = 0.7;
 
 /**
- * Simulates each request of a service behind least-connections proxies. A request queues for the database, then for a
- * worker of its replica, and then waits for the dependency. Arrivals and service times are exponentially distributed.
+ * Simulates each request of a service behind its proxies. A request queues for the database, then for a worker of its
+ * replica, and then waits for the dependency. Arrivals and service times are exponentially distributed.
  */
 export class QueueingService {
   readonly replicas: Replica[] = [];
+  /** The visitors who arrived in each second, and those of them who were served. */
+  readonly #visitors = new Map<number, { arrived: number; served: number }>();
   readonly #random: Random;
-  readonly #endingsByTick = new Map<number, Ending[]>();
-  #held: Request[] = [];
-  #retries: Request[] = [];
+  readonly #hasQueue: boolean;
+  readonly #timeline = new Timeline();
+  readonly #proxies: ModelProxy[] = [];
+  #conditions: Conditions = { rate: 0, cpuMs: 0 };
+  #visits: Visits = { served: 0, lost: 0, slow: 0, failed: 0 };
+  /** WebSockets that are open or being opened. */
+  readonly #sockets = new Set<Request>();
+  #pollers = 0;
   #databaseFreeAtMs = 0;
-  #inProgress = 0;
-  #responses = 0;
-  /** The replica that each proxy has chosen last. */
-  readonly #turns: number[] = [];
+  #started = 0;
 
-  constructor(random: Random) {
+  constructor(random: Random, hasQueue: boolean) {
     this.#random = random;
+    this.#hasQueue = hasQueue;
   }
 
   get heldRequests(): number {
-    return this.#held.length;
+    return this.#proxies.reduce((sum, { held }) => sum + held, 0);
   }
 
   /** A removed replica finishes its requests. A replica for which `readyAtMs` returns infinity has no node. */
   scale(count: number, readyAtMs: (index: number) => number): void {
     const { replicas } = this;
-    replicas.length = Math.min(replicas.length, count);
+    if (count < replicas.length) {
+      for (const replica of replicas.splice(count)) replica.isRemoved = true;
+      for (const proxy of this.#proxies) proxy.dropRemoved();
+    }
     while (replicas.length < count) {
-      const counters = { inProgress: 0, arrived: 0, busy: 0 };
-      replicas.push({
-        readyAtMs: readyAtMs(replicas.length),
-        freeAtMs: [],
-        queue: [],
-        byProxy: [],
-        ...counters,
+      const replica = new Replica(
+        `t${this.#started++}`,
+        readyAtMs(replicas.length),
+        this.#timeline,
+      );
+      replicas.push(replica);
+      this.#timeline.at(replica.readyAtMs, () => {
+        if (!replica.isRemoved) for (const proxy of this.#proxies) proxy.add(replica);
       });
     }
   }
 
   run(startMs: number, conditions: Conditions): Observed {
-    const tally = new Tally();
-    const arrivals = this.#arrivals(startMs, conditions);
-    for (const replica of this.replicas) Object.assign(replica, { arrived: 0, busy: 0 });
-    let next = 0;
-    let busyMs = 0;
-    for (let nowMs = startMs; nowMs < startMs + 1000; nowMs += TICK_MS) {
-      if (this.#held.length > 0) this.#release(nowMs, conditions);
-      // Requests that end early in the tick free their replicas before the later ones arrive.
-      for (
-        let request = arrivals[next];
-        request && request.sentAtMs < nowMs + TICK_MS;
-        request = arrivals[++next]
-      ) {
-        this.#endUntil(nowMs, request.sentAtMs, tally, conditions);
-        this.#arrive(request, request.sentAtMs, conditions);
-      }
-      this.#endUntil(nowMs, Infinity, tally, conditions);
-      this.#endingsByTick.delete(nowMs / TICK_MS);
-      busyMs += (this.#inProgress + this.#held.length) * TICK_MS;
-      for (const replica of this.replicas) {
-        for (const freeAtMs of replica.freeAtMs)
-          if (freeAtMs > nowMs + TICK_MS) replica.busy += TICK_MS / 1000;
-      }
+    const timeline = this.#timeline;
+    this.#conditions = conditions;
+    this.#visits = { served: 0, lost: 0, slow: 0, failed: 0 };
+    if (this.#proxies.length === 0) this.#createProxies(conditions);
+    timeline.advanceTo(startMs);
+    for (const replica of this.replicas) [replica.arrived, replica.busy] = [0, 0];
+    this.#scheduleArrivals(startMs);
+    this.#keepStreams(startMs);
+    for (let atMs = startMs + TICK_MS; atMs <= startMs + 1000; atMs += TICK_MS) {
+      timeline.advanceTo(atMs);
+      for (const proxy of this.#proxies) proxy.tick();
+      for (const replica of this.replicas) replica.busy += (replica.busyWorkers * TICK_MS) / 1000;
     }
-    return tally.observed(busyMs / 1000 + (conditions.webSockets ?? 0));
+    return { samples: this.#proxies.map((proxy) => proxy.takeSample()), ...this.#visits };
   }
 
-  #arrivals(startMs: number, conditions: Conditions): Request[] {
-    const { rate, patienceMs = Infinity, retries = 0, waiting, flood } = conditions;
-    const requests = this.#retries.filter(({ sentAtMs }) => sentAtMs < startMs + 1000);
-    this.#retries = this.#retries.filter(({ sentAtMs }) => sentAtMs >= startMs + 1000);
-    const add = (perSecond: number, client: number, patience: number, waitMs?: number) => {
-      if (perSecond === 0) return;
-      const left = waitMs === undefined ? retries : 0;
-      let sentAtMs = startMs + this.#exponential(1000 / perSecond);
-      for (; sentAtMs < startMs + 1000; sentAtMs += this.#exponential(1000 / perSecond))
-        requests.push({ client, sentAtMs, patienceMs: patience, waitMs, retries: left });
-    };
-    add(rate, -1, patienceMs);
-    if (waiting) add(waiting.rate, -1, waiting.patienceMs ?? Infinity, waiting.waitMs);
-    if (flood) add(flood.rate, 0, flood.patienceMs, Infinity);
-    return requests.sort((a, b) => a.sentAtMs - b.sentAtMs);
-  }
-
-  /** Forwards the held requests if a replica is ready, and otherwise ends those whose clients have left. */
-  #release(nowMs: number, conditions: Conditions): void {
-    const held = this.#held;
-    this.#held = [];
-    const isReady = this.replicas.some(({ readyAtMs }) => readyAtMs <= nowMs);
-    for (const request of held) {
-      const latencyMs = nowMs - request.sentAtMs;
-      if (latencyMs >= Math.min(request.patienceMs, HOLD_MS)) {
-        const outcome = latencyMs >= request.patienceMs ? 'abandoned' : 'timed-out';
-        this.#schedule({ request, replica: undefined, outcome, latencyMs, atMs: nowMs });
-      } else if (isReady) this.#arrive(request, nowMs, conditions);
-      else this.#held.push(request);
+  /** Returns the share of the visitors who arrived in these seconds and were served. */
+  servedOf(from: number, to: number): number {
+    let [arrived, served] = [0, 0];
+    for (let second = from; second < to; second++) {
+      arrived += this.#visitors.get(second)?.arrived ?? 0;
+      served += this.#visitors.get(second)?.served ?? 0;
     }
+    return served / arrived;
   }
 
-  #arrive(request: Request, nowMs: number, conditions: Conditions): void {
-    const { timeoutMs = Infinity, clients = DEFAULT_CLIENTS, errorShare = 0 } = conditions;
-    if (this.#inProgress + this.#held.length >= clients) return;
-    const proxy = conditions.proxies ? Math.floor(this.#random.next() * conditions.proxies) : 0;
-    const replica = this.#leastBusy(nowMs, proxy);
-    if (replica === undefined) return void this.#held.push(request);
-    replica.arrived += 1;
-    const tookMs = conditions.isInMaintenance
-      ? undefined
-      : (request.waitMs ?? this.#work(replica, nowMs, conditions));
-    const leavesAfterMs = request.sentAtMs + request.patienceMs - nowMs;
-    const afterMs = Math.min(tookMs ?? 1, timeoutMs, leavesAfterMs);
-    const outcome: Outcome =
-      tookMs === undefined
-        ? 'rejected'
-        : afterMs === tookMs
-          ? errorShare > 0 && this.#random.next() < errorShare
-            ? 'failed'
-            : 'answered'
-          : afterMs === timeoutMs
-            ? 'timed-out'
-            : 'abandoned';
-    const latencyMs = outcome === 'abandoned' ? request.patienceMs : afterMs;
-    this.#schedule({ request, replica, proxy, outcome, latencyMs, atMs: nowMs + afterMs });
-  }
-
-  /** Returns the time until the response, or undefined if the replica rejects the request. */
-  #work(replica: Replica, nowMs: number, conditions: Conditions): number | undefined {
-    const { cpuMs, workers = 1, queueLimit, databaseRate, hostCores, coldMs = 0 } = conditions;
-    const { freeAtMs, queue } = replica;
-    while (freeAtMs.length < workers) freeAtMs.push(0);
-    const firstFreeMs = Math.min(...freeAtMs);
-    if (queueLimit !== undefined) {
-      while ((queue[0] ?? Infinity) <= nowMs) queue.shift();
-      if (firstFreeMs > nowMs && queue.length >= queueLimit) return undefined;
-      queue.push(firstFreeMs);
-    }
-    // The listen queue is full, so the request is never accepted.
-    if (firstFreeMs - nowMs > MAX_BACKLOG_MS) return MAX_BACKLOG_MS;
-    let atMs = nowMs;
-    if (databaseRate !== undefined) {
-      atMs = Math.max(atMs, this.#databaseFreeAtMs) + this.#exponential(1000 / databaseRate);
-      this.#databaseFreeAtMs = atMs;
-    }
-    const cold = nowMs - replica.readyAtMs < coldMs ? 5 : 1;
-    const meanMs =
-      cpuMs * cold * (hostCores ? Math.max(1, this.#busyWorkers(nowMs) / hostCores) : 1);
-    const endMs =
-      Math.max(atMs, firstFreeMs) + (conditions.isUniform ? meanMs : this.#exponential(meanMs));
-    freeAtMs[freeAtMs.indexOf(firstFreeMs)] = endMs;
-    return endMs + (conditions.dependencyMs ?? 0) - nowMs;
-  }
-
-  #busyWorkers(nowMs: number): number {
-    let busy = 0;
-    for (const { freeAtMs } of this.replicas)
-      for (const atMs of freeAtMs) if (atMs > nowMs) busy += 1;
-    return busy;
-  }
-
-  /** Replicas with the same number of connections take turns. */
-  #leastBusy(nowMs: number, proxy: number): Replica | undefined {
-    const { replicas } = this;
-    let best: Replica | undefined;
-    let bestIndex = 0;
-    const load = ({ byProxy }: Replica) => byProxy[proxy] ?? 0;
-    for (let offset = 1; offset <= replicas.length; offset++) {
-      const index = ((this.#turns[proxy] ?? 0) + offset) % replicas.length;
-      const each = replicas[index] as Replica;
-      if (each.readyAtMs > nowMs || (best && load(each) >= load(best))) continue;
-      best = each;
-      bestIndex = index;
-    }
-    this.#turns[proxy] = bestIndex;
-    return best;
-  }
-
-  #count({ replica, proxy = 0 }: Ending, change: 1 | -1): void {
-    this.#inProgress += change;
-    if (replica === undefined) return;
-    replica.inProgress += change;
-    replica.byProxy[proxy] = (replica.byProxy[proxy] ?? 0) + change;
-  }
-
-  #schedule(ending: Ending): void {
-    this.#count(ending, 1);
-    const tick = Math.floor(ending.atMs / TICK_MS);
-    const endings = this.#endingsByTick.get(tick) ?? [];
-    endings.push(ending);
-    this.#endingsByTick.set(tick, endings);
-  }
-
-  #endUntil(tickMs: number, untilMs: number, tally: Tally, conditions: Conditions): void {
-    const endings = this.#endingsByTick.get(tickMs / TICK_MS);
-    if (endings === undefined) return;
-    let kept = 0;
-    for (const ending of endings) {
-      if (ending.atMs > untilMs) endings[kept++] = ending;
-      else this.#end(ending, tally, conditions);
-    }
-    endings.length = kept;
-  }
-
-  #end(ending: Ending, tally: Tally, conditions: Conditions): void {
-    const { request, outcome, latencyMs, atMs } = ending;
-    this.#count(ending, -1);
-    if (outcome === 'abandoned') {
-      const client =
-        request.client < 0 ? Math.floor(this.#random.next() * CLIENT_GROUPS) : request.client;
-      tally.abandon(latencyMs, client);
-    } else {
-      const isTimed =
-        outcome !== 'timed-out' && this.#responses++ % (conditions.sampling ?? 1) === 0;
-      tally.respond(outcome, isTimed ? latencyMs : undefined);
-    }
-    if (request.waitMs !== undefined) return;
-    // An error of the application is a response that more replicas cannot improve.
-    if (outcome === 'answered' || outcome === 'failed') tally.served += 1;
-    else if (request.retries === 0) tally.lost += 1;
-    else
-      this.#retries.push({
-        ...request,
-        sentAtMs: atMs + RETRY_DELAY_MS,
-        retries: request.retries - 1,
+  #createProxies({ proxies = 1, sampling = 1 }: Conditions): void {
+    while (this.#proxies.length < proxies) {
+      const proxy = new ModelProxy({
+        timeline: this.#timeline,
+        random: this.#random,
+        hasQueue: this.#hasQueue,
+        send: (request, replica) => this.#process(request, replica),
+        onEnded: (request, outcome) => this.#ended(request, outcome),
       });
+      proxy.sampling = sampling;
+      this.#proxies.push(proxy);
+    }
+  }
+
+  #scheduleArrivals(startMs: number): void {
+    const { rate, clump = 1, filesPerPage = 0, waiting, flood } = this.#conditions;
+    const { patienceMs = Infinity, retries = 0 } = this.#conditions;
+    const add = (perSecond: number, size: number, client: Client) => {
+      if (perSecond === 0) return;
+      const gapMs = () => this.#exponential((1000 * size) / perSecond);
+      const send = () => {
+        for (let index = 0; index < size; index++) this.#send(client);
+      };
+      for (let atMs = startMs + gapMs(); atMs < startMs + 1000; atMs += gapMs())
+        this.#timeline.at(atMs, send);
+    };
+    add(rate, clump, { kind: 'page', patienceMs, retries });
+    add(rate * filesPerPage, clump, { kind: 'file', patienceMs });
+    if (waiting) add(waiting.rate, 1, { kind: 'other', patienceMs: Infinity, ...waiting });
+    if (flood) add(flood.rate, 1, { kind: 'other', client: 0, waitMs: Infinity, ...flood });
+  }
+
+  /** Opens and closes WebSockets and pollers until their numbers match the conditions. */
+  #keepStreams(startMs: number): void {
+    const { webSockets = 0, pollers = 0 } = this.#conditions;
+    for (const socket of this.#sockets) {
+      const isOver = socket.isEnded && this.#random.next() < 1 / SOCKET_SECONDS;
+      if (this.#sockets.size <= webSockets && !isOver && !socket.server?.replica.isRemoved)
+        continue;
+      this.#sockets.delete(socket);
+      if (socket.isEnded) socket.proxy.release(socket);
+      else socket.proxy.end(socket, 'abandoned');
+    }
+    const soon = (client: Client) =>
+      this.#timeline.at(startMs + 999 * this.#random.next(), () => this.#send(client));
+    for (let count = this.#sockets.size; count < webSockets; count++)
+      soon({ kind: 'socket', patienceMs: 2 * POLL_MS, waitMs: FILE_MS });
+    for (; this.#pollers < pollers; this.#pollers++)
+      soon({ kind: 'poll', patienceMs: 2 * POLL_MS, waitMs: POLL_MS * this.#random.next() });
+  }
+
+  #send(client: Client): void {
+    const { nowMs } = this.#timeline;
+    const { kind, patienceMs, firstAtMs } = client;
+    if (kind === 'page' || kind === 'other') {
+      const current = this.#proxies.reduce((sum, proxy) => sum + proxy.current, 0);
+      if (current - this.#sockets.size >= (this.#conditions.clients ?? DEFAULT_CLIENTS)) return;
+    }
+    const request: Request = {
+      kind,
+      client: client.client ?? -1,
+      patienceMs,
+      waitMs: client.waitMs ?? 0,
+      retries: client.retries ?? 0,
+      firstAtMs: firstAtMs ?? nowMs,
+      isRenewal: client.isRenewal ?? false,
+      proxy: client.proxy ?? this.#anyProxy(),
+      arrivedAtMs: nowMs,
+      queuedAtMs: nowMs,
+      sentAtMs: 0,
+      server: undefined,
+      isEnded: false,
+    };
+    if (kind === 'socket') this.#sockets.add(request);
+    if (kind === 'page' && firstAtMs === undefined) this.#visitorsAt(nowMs).arrived += 1;
+    request.proxy.arrive(request);
+  }
+
+  #anyProxy(): ModelProxy {
+    const proxies = this.#proxies;
+    const { firstShare = 1 / proxies.length } = this.#conditions;
+    const draw = proxies.length === 1 ? 0 : this.#random.next();
+    const other = Math.floor(((draw - firstShare) / (1 - firstShare)) * (proxies.length - 1));
+    return proxies[draw < firstShare ? 0 : 1 + other] as ModelProxy;
+  }
+
+  /** Schedules the end of a request that has reached a replica. */
+  #process(request: Request, replica: Replica): void {
+    const conditions = this.#conditions;
+    const timeline = this.#timeline;
+    const { nowMs } = timeline;
+    const { timeoutMs = Infinity, hasFileServer, sharesCpu, workers = 1 } = conditions;
+    const { kind, proxy } = request;
+    const leavesAtMs = request.arrivedAtMs + request.patienceMs;
+    const endAt = (atMs: number, outcome: Outcome) => {
+      const limitMs = Math.min(leavesAtMs, nowMs + timeoutMs);
+      const result = atMs <= limitMs ? outcome : limitMs === leavesAtMs ? 'abandoned' : 'timed-out';
+      timeline.at(Math.min(atMs, limitMs), () => proxy.end(request, result));
+    };
+    replica.arrived += 1;
+    const needsWorker = kind === 'page' || (kind === 'file' && !hasFileServer);
+    if (conditions.isInMaintenance || (needsWorker && replica.isFull(conditions))) {
+      endAt(nowMs + 1, 'rejected');
+      return;
+    }
+    if (!needsWorker) {
+      const isThrottled = kind === 'file' && sharesCpu && replica.busyWorkers > 0;
+      const fileMs = FILE_MS + (isThrottled ? CPU_PERIOD_MS * this.#random.next() : 0);
+      endAt(nowMs + (kind === 'file' ? fileMs : request.waitMs), 'answered');
+      return;
+    }
+    const isPage = kind === 'page';
+    const workMs = isPage ? this.#workOf(replica) : FILE_MS;
+    const outcome = isPage && this.#fails() ? 'failed' : 'answered';
+    if (sharesCpu) {
+      endAt(Infinity, outcome);
+      replica.share(workMs, workers, () => proxy.end(request, outcome));
+      return;
+    }
+    const doneAtMs = replica.reserve(workMs, isPage ? this.#query() : nowMs, conditions);
+    endAt(doneAtMs + (isPage ? (conditions.dependencyMs ?? 0) : 0), outcome);
+  }
+
+  #workOf({ readyAtMs }: Replica): number {
+    const { cpuMs, isUniform, hostCores, coldMs = 0 } = this.#conditions;
+    const cold = this.#timeline.nowMs - readyAtMs < coldMs ? 5 : 1;
+    const busy = hostCores ? this.replicas.reduce((sum, each) => sum + each.busyWorkers, 0) : 0;
+    const meanMs = cpuMs * cold * (hostCores ? Math.max(1, busy / hostCores) : 1);
+    return isUniform ? meanMs : this.#exponential(meanMs);
+  }
+
+  /** Returns the time at which the database has answered. */
+  #query(): number {
+    const { databaseRate } = this.#conditions;
+    const { nowMs } = this.#timeline;
+    if (databaseRate === undefined) return nowMs;
+    this.#databaseFreeAtMs =
+      Math.max(nowMs, this.#databaseFreeAtMs) + this.#exponential(1000 / databaseRate);
+    return this.#databaseFreeAtMs;
+  }
+
+  #fails(): boolean {
+    const { errorShare = 0, databaseClients } = this.#conditions;
+    const { nowMs } = this.#timeline;
+    const isScarce =
+      databaseClients !== undefined &&
+      this.replicas.filter(({ readyAtMs }) => readyAtMs <= nowMs).length > databaseClients;
+    const share = isScarce ? SCARCE_CONNECTIONS_ERROR_SHARE : errorShare;
+    return share > 0 && this.#random.next() < share;
+  }
+
+  #ended(request: Request, outcome: Outcome): void {
+    const { nowMs } = this.#timeline;
+    const { kind, retries, firstAtMs } = request;
+    const again = (delayMs: number, changes: Partial<Request>) =>
+      this.#timeline.at(nowMs + delayMs, () => this.#send({ ...request, ...changes }));
+    if (kind === 'socket' && outcome !== 'answered') this.#sockets.delete(request);
+    if (kind === 'poll') {
+      const isRenewal = outcome === 'answered' && isLongPoll(request, nowMs);
+      if (this.#pollers > (this.#conditions.pollers ?? 0)) this.#pollers -= 1;
+      else again(outcome === 'answered' ? 10 : RETRY_DELAY_MS, { isRenewal, waitMs: POLL_MS });
+    }
+    if (kind !== 'page') return;
+    // An error of the application is a response that more replicas cannot improve.
+    if (outcome === 'answered' || outcome === 'failed') {
+      this.#visits.served += 1;
+      if (outcome === 'failed') this.#visits.failed += 1;
+      if (nowMs - request.arrivedAtMs > SLOW_MS) this.#visits.slow += 1;
+      this.#visitorsAt(firstAtMs).served += 1;
+    } else if (retries === 0) this.#visits.lost += 1;
+    else again(RETRY_DELAY_MS, { retries: retries - 1, proxy: this.#anyProxy() });
+  }
+
+  #visitorsAt(atMs: number): { arrived: number; served: number } {
+    const second = Math.floor(atMs / 1000);
+    const known = this.#visitors.get(second) ?? { arrived: 0, served: 0 };
+    this.#visitors.set(second, known);
+    return known;
   }
 
   #exponential(mean: number): number {
     return -Math.log(1 - this.#random.next()) * mean;
   }
-}
-
-/** Counts the outcomes of one second as the proxy does. */
-class Tally {
-  served = 0;
-  lost = 0;
-  #requests = 0;
-  #errors = 0;
-  #rejected = 0;
-  readonly #latencyCounts: number[] = [];
-  readonly #waitCounts: number[] = [];
-  readonly #clientCounts: number[] = [];
-
-  respond(outcome: Outcome, latencyMs: number | undefined): void {
-    this.#requests += 1;
-    if (outcome !== 'answered') this.#errors += 1;
-    if (outcome === 'rejected') this.#rejected += 1;
-    if (latencyMs !== undefined) increment(this.#latencyCounts, bucketOf(latencyMs));
-  }
-
-  abandon(waitedMs: number, client: number): void {
-    increment(this.#waitCounts, bucketOf(waitedMs));
-    increment(this.#clientCounts, client);
-  }
-
-  observed(concurrent: number): Observed {
-    const abandoned = { waitCounts: this.#waitCounts, clientCounts: this.#clientCounts };
-    const sample = {
-      serviceId: 'web',
-      route: 'default',
-      canary: false,
-      requests: this.#requests,
-      errors: this.#errors,
-      rejected: this.#rejected,
-      concurrent,
-      latencyCounts: this.#latencyCounts,
-      abandoned: this.#waitCounts.length > 0 ? abandoned : undefined,
-    };
-    return { sample, served: this.served, lost: this.lost };
-  }
-}
-
-function bucketOf(latencyMs: number): number {
-  const found = LATENCY_BOUNDS_MS.findIndex((boundMs) => latencyMs <= boundMs);
-  return found < 0 ? LATENCY_BOUNDS_MS.length - 1 : found;
-}
-
-function increment(counts: number[], index: number): void {
-  while (counts.length <= index) counts.push(0);
-  counts[index] = (counts[index] ?? 0) + 1;
 }

@@ -1,7 +1,7 @@
 import { SampleRing, type Windows } from '../../../../manager/autoscaler/signals.ts';
 import type { Activity, Windowed } from '../../../../manager/autoscaler/types.ts';
 import type { Signal } from '../../../../manager/model/services/scaling.ts';
-import type { Replica } from './service.ts';
+import type { Replica } from './replica.ts';
 
 /** The resources that a task uses apart from its requests. */
 export type Footprint = Readonly<{

@@ -1,0 +1,78 @@
+// The count while the target is met, and what is learned from that traffic.
+import type { CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { ceil, type Proposal, proposeByTotal, toleranceOf } from '../ratio.ts';
+import { busyOf, isUnreachable, type Situation, UTILIZATION } from './misses.ts';
+import { countIn, currentWindow, ENOUGH, noiseOf, windowsSince } from './windows.ts';
+
+/** The fraction of the tasks that one step keeps while their capacity is unknown. */
+const EXPLORATION_STEP = 0.8;
+/** At these utilizations, queueing adds about a tenth to the latency, and requests begin to wait for each other. */
+const [NEGLIGIBLE, UNQUEUED] = [0.1, 0.5];
+/** The factor by which the usual latency can rise in one decision. It can double in about 20 minutes. */
+const DRIFT = 1.0006;
+
+/** A metric's proposal. `demand` is the fractional count that the load needs, if it is known. */
+export type Sizing = Readonly<{ replicas: number; fast?: Proposal; demand?: number }>;
+
+export function steadyCount(state: State, s: Situation): Sizing {
+  const { rules, windows, replicas, target } = s;
+  const { fast, short, stable } = windows;
+  if (s.isLatency && (state.limitRate === 0 || isUnreachable(s)))
+    return { replicas: Math.min(replicas, reduced(state, s)) };
+  // The backlog and the retries of a burst stay in the longer windows for a while.
+  const isSettled = windowsSince(windows, state.endedAtMs, s.nowMs).includes(stable);
+  const byRate = (rate: number) => rate / (UTILIZATION * state.limitRate || Infinity);
+  const byCount = (count: number) => (s.isLatency ? 0 : count / target);
+  const concurrent = Math.min(stable.concurrent, isSettled ? Infinity : short.concurrent);
+  const demand = Math.max(byRate(currentWindow(windows).arrivals), byCount(concurrent));
+  // Requests pile up behind a stalled dependency, so a sudden rise counts only as far as more responses explain it.
+  const explained =
+    state.usualMs > 0 && stable.timed >= ENOUGH ? fast.rate / stable.rate : Infinity;
+  const burst = s.isLatency
+    ? byRate(fast.arrivals * (1 - noiseOf(countIn(fast.arrivals, fast))))
+    : byCount(Math.min(fast.concurrent, concurrent * explained || 0));
+  const propose = (tasks: number) => proposeByTotal(tasks, 1, replicas, toleranceOf(rules));
+  return {
+    replicas: propose(isSettled ? demand : Math.min(demand, replicas)).replicas,
+    ...(isSettled && !rules.fast.disabled && { fast: propose(Math.max(0, burst)) }),
+    ...(stable.medianMs <= s.slowMs && { demand }),
+  };
+}
+
+/** Returns the lowest count that is justified while the capacity of a task is unknown. */
+function reduced(state: State, s: Situation): number {
+  const window = currentWindow(s.windows);
+  if (window.lost > s.missBudget / 2) return s.ready;
+  // A queue with one server has a latency that is proportional to 1 / (1 - utilization).
+  const busy = busyOf(window);
+  const affordable = 1 - ((1 - busy / s.ready) * window.latencyMs) / s.target;
+  const utilization = isUnreachable(s) ? UNQUEUED : Math.max(NEGLIGIBLE, affordable);
+  return Math.min(
+    ceil(busy / Math.min(UNQUEUED, utilization)),
+    window.missed <= s.missBudget ? ceil(window.arrivals / state.provenRate || 0) : Infinity,
+    // A task that handles many requests at once gives no sign of its capacity, so that is approached in steps.
+    hasMargin(state, s) ? Math.min(s.ready - 1, ceil(s.ready * EXPLORATION_STEP)) : Infinity,
+  );
+}
+
+export function learn(state: State, s: Situation): State {
+  const window = currentWindow(s.windows);
+  const isUsual = !s.isLatency && window.timed >= ENOUGH && window.lost <= s.missBudget;
+  const usualMs = isUsual ? Math.min(window.medianMs, state.usualMs * DRIFT || Infinity) : 0;
+  const known = isUsual ? { ...state, usualMs } : state;
+  if (!hasMargin(state, s)) return known;
+  const rate = window.answered / s.ready;
+  // Requests have become cheaper if the tasks would be idle for much of the time at their supposed capacity.
+  const isLight = !state.rejectsAtLimit && (!s.isLatency || window.latencyMs <= s.target / 2);
+  const safeRate = isLight ? Math.max(rate, (UTILIZATION * window.answered) / busyOf(window)) : 0;
+  const limitRate = state.limitRate && Math.max(state.limitRate, safeRate);
+  return { ...known, provenRate: Math.max(state.provenRate, rate), limitRate };
+}
+
+/** Reports whether the same tasks have met the target with a margin for a while. */
+function hasMargin({ changedAtMs }: State, { windows, missBudget, nowMs }: Situation): boolean {
+  const window = currentWindow(windows);
+  const isSettled = windowsSince(windows, changedAtMs, nowMs).includes(window);
+  const missed = Math.max(window.missed, windows.long.missed);
+  return isSettled && window.timed >= ENOUGH && missed <= UTILIZATION * missBudget;
+}

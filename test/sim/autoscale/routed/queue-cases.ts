@@ -1,0 +1,147 @@
+// Bursts, overloads and harmless loads for each kind of server, with the figures that the queue should reach.
+import { SeededRandom } from '../../random.ts';
+import { runScenario, summarize } from './closed-loop.ts';
+import type { Conditions } from './conditions.ts';
+import { ASYNCHRONOUS, capacityOf, SERVERS, type Server } from './servers.ts';
+import { QueueingService } from './service.ts';
+
+/** Each figure passes if it is at least its bound. */
+export type Figures = Record<string, Readonly<{ value: number; bound: number }>>;
+type Case = (server: Server, seed: number) => Figures;
+type Load = (second: number) => Conditions;
+
+/** The time in which the last visitors are served or leave. */
+const TAIL_S = 12;
+const CHANGE_AT = 60;
+
+const randomOf = (seed: number) => new SeededRandom(seed * 7919);
+
+/** Odd seeds send 90% of the requests to one of the three proxies. */
+const proxiesOf = (seed: number) => ({
+  proxies: 3,
+  clients: Infinity,
+  timeoutMs: 60_000,
+  ...(seed % 2 === 1 && { firstShare: 0.9 }),
+});
+
+function runFixed(seed: number, tasks: number, seconds: number, at: Load, hasQueue = true) {
+  const service = new QueueingService(new SeededRandom(seed), hasQueue);
+  service.scale(tasks, () => 0);
+  const observed = Array.from({ length: seconds + TAIL_S }, (_, second) => {
+    const end = second >= seconds && { rate: 0 };
+    return service.run(second * 1000, { ...proxiesOf(seed), ...at(second), ...end });
+  });
+  return { observed, servedOf: (from: number, to: number) => service.servedOf(from, to) };
+}
+
+/** 1.5 to 5 times the capacity for a minute, with 2 to 10 s of patience. With `rampS`, the load rises gradually. */
+const overload =
+  (beside: Partial<Conditions>, rampS = 0): Case =>
+  (server, seed) => {
+    const random = randomOf(seed);
+    const tasks = 1 + Math.floor(3 * random.next());
+    const capacity = capacityOf(server) * tasks;
+    const low = 0.3 + 0.45 * random.next();
+    const high = rampS > 0 ? 1.5 : 1.5 + 3.5 * random.next();
+    const patienceMs = [2000, 2000, 3000, 5000, 10_000][Math.floor(5 * random.next())] ?? 0;
+    const [from, to] = [40 + rampS, 100 + rampS];
+    const loadAt = (second: number) =>
+      second < 40 ? low : second < to ? Math.min(high, low + (high * (second - 39)) / rampS) : 0.5;
+    const { observed, servedOf } = runFixed(seed, tasks, to + 20, (second) => ({
+      ...server,
+      ...beside,
+      patienceMs,
+      rate: capacity * loadAt(second),
+    }));
+    const served = observed.slice(from + 10, to).reduce((sum, each) => sum + each.served, 0);
+    const bound = beside.pollers && server.sharesCpu ? 0.7 : 0.85;
+    return {
+      'of the capacity': { value: served / (to - from - 10) / capacity, bound },
+      afterwards: { value: servedOf(to + 5, to + 20), bound: 0.99 },
+    };
+  };
+
+/** Compares the visitors who are served after `CHANGE_AT` with those of a route without a queue. */
+const harmless =
+  (change: (rate: number) => Partial<Conditions>, bound: number, always = {}, quietS = 0): Case =>
+  (server, seed) => {
+    const draw = randomOf(seed).next();
+    const rate = server === ASYNCHRONOUS ? 3 * 40 ** draw : capacityOf(server) * (0.6 + 0.9 * draw);
+    const at: Load = (second) => ({
+      ...server,
+      ...always,
+      patienceMs: 5000,
+      rate: second < quietS ? rate / 20 : rate,
+      ...(second >= CHANGE_AT && change(rate)),
+    });
+    const [queued = 0, plain = 1] = [true, false].map((hasQueue) =>
+      runFixed(seed, 2, 2 * CHANGE_AT, at, hasQueue).servedOf(CHANGE_AT, 2 * CHANGE_AT),
+    );
+    return { 'of those without a queue': { value: queued / plain, bound } };
+  };
+
+/** Ten times the load for a minute, with 5 s of patience. Visitors count from second `from`. */
+const burst =
+  (replicas: 0 | 1, startMs: number, from: number): Case =>
+  (server, seed) => {
+    const draw = randomOf(seed).next();
+    const capacity = capacityOf(server);
+    const rate = server === ASYNCHRONOUS ? 50 + 200 * draw : capacity * (2 + 3 * draw);
+    const latency = `${Math.round(5 * (server.cpuMs + (server.dependencyMs ?? 0)))}ms`;
+    const at: Load = (second) => ({
+      ...server,
+      ...proxiesOf(seed),
+      patienceMs: 5000,
+      rate: second < 30 ? (replicas * rate) / 10 : rate,
+    });
+    const settings = { min: '0', latency };
+    const run = runScenario({ settings, seconds: 96, replicas, startMs, at }, seed);
+    const need = Math.ceil(rate / capacity / 0.75);
+    return {
+      served: { value: run.servedOf(30 + from, 90), bound: replicas ? 0.99 : 0.95 },
+      'need to highest count': { value: need / summarize(run).max, bound: 1 / (3 - replicas) },
+    };
+  };
+
+const forAll = (run: Case) => ({ run, servers: SERVERS as Record<string, Server> });
+const forAsynchronous = (run: Case) => ({ run, servers: { asynchronous: ASYNCHRONOUS } });
+const SLOW = { dependencyMs: 3000 };
+
+export const QUEUE_CASES: Record<string, ReturnType<typeof forAll>> = {
+  burst: forAll(burst(1, 1000, 0)),
+  'burst, slow start': forAll(burst(1, 12_000, 22)),
+  'burst from zero': forAll(burst(0, 1000, 0)),
+  'burst from zero, slow start': forAll(burst(0, 12_000, 28)),
+  overload: forAll(overload({})),
+  'overload beside WebSockets': forAll(overload({ webSockets: 100 })),
+  'overload beside long polls': forAll(overload({ pollers: 100 })),
+  'gradual overload': forAll(overload({}, 200)),
+  'normal load': forAll(harmless(() => ({}), 1)),
+  'clients reconnect at once': forAll(harmless(() => ({ webSockets: 100, pollers: 100 }), 0.95)),
+  'one client abandons requests': forAll(
+    harmless(() => ({ flood: { rate: 20, patienceMs: 3000 } }), 0.95),
+  ),
+  'burst that one task serves': forAsynchronous(harmless((rate) => ({ rate: 10 * rate }), 1)),
+  'burst of slow pages': forAsynchronous(harmless((rate) => ({ rate: 10 * rate }), 0.99, SLOW)),
+  'slow dependency': forAsynchronous(harmless(() => SLOW, 0.95)),
+  'slow dependency, visitors in groups': forAsynchronous(harmless(() => SLOW, 0.95, { clump: 10 })),
+  'slow dependency after a quiet time': forAsynchronous(harmless(() => SLOW, 0.95, {}, 45)),
+  'slow dependency after a quiet time, in groups': forAsynchronous(
+    harmless(() => SLOW, 0.95, { clump: 15 }, 40),
+  ),
+  'slow dependency in a burst': forAsynchronous(
+    harmless((rate) => ({ ...SLOW, rate: 10 * rate }), 0.95),
+  ),
+  'one endpoint hangs': forAsynchronous(
+    harmless((rate) => ({ waiting: { rate: 2 * rate, waitMs: Infinity, patienceMs: 5000 } }), 0.95),
+  ),
+};
+
+/** Returns each figure's values for the seeds, in ascending order, and its bound. */
+export function figuresOf(run: Case, server: Server, seeds: readonly number[]) {
+  const runs = seeds.map((seed) => run(server, seed));
+  return Object.entries(runs[0] ?? {}).map(([name, { bound }]) => {
+    const values = runs.map((figures) => figures[name]?.value ?? 0).sort((a, b) => a - b);
+    return { name, bound, values, median: values[(values.length - 1) >> 1] ?? 0 };
+  });
+}
