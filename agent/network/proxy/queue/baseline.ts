@@ -90,8 +90,7 @@ export class Baseline {
     this.#clock += seconds;
     this.#proven *= Math.exp(-seconds / MEMORY_S.peak);
     this.#unproven.push({ arrived: arrivedLately, atS: this.#clock });
-    if (isLimited || now.abandoned > 1 || now.latency > BUDGET_FACTOR * this.latency)
-      this.#unproven = [];
+    if (isLimited || now.abandoned > 1 || now.latency > this.budget) this.#unproven = [];
     while ((this.#unproven[0]?.atS ?? Infinity) < this.#clock - PROOF_S)
       this.#proven = Math.max(this.#proven, this.#unproven.shift()?.arrived ?? 0);
     return this.#proven;
