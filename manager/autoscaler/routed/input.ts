@@ -43,7 +43,10 @@ export function routedInput(
 function summarize(window: TrafficWindow, { targetMs, percentile }: MissRule): RouteWindow {
   const { counts, windowMs } = window;
   const { arrived, requests, errors, rejected, shed, timed } = counts;
-  const waits = histogram.withAbandoned(counts, targetMs ?? histogram.EARLY_LEAVE_MS);
+  // A client that leaves before the target time is no miss, unless that is how most requests end.
+  const { EARLY_LEAVE_MS, withAbandoned } = histogram;
+  const all = withAbandoned(counts, Math.min(targetMs ?? Infinity, EARLY_LEAVE_MS));
+  const waits = all.abandoned > requests || !targetMs ? all : withAbandoned(counts, targetMs);
   // A request that times out has no latency. Neither have most responses of a busy proxy, but those succeed.
   const untimed = timed < requests - errors ? 0 : Math.min(errors, requests - timed);
   const unserved = rejected + Math.max(shed, untimed);

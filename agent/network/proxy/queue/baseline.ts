@@ -3,8 +3,8 @@ import type { Tick, Traffic } from './traffic.ts';
 
 /** A task is allowed this multiple of its usual latency. */
 export const BUDGET_FACTOR = 1.5;
-/** The times over which the usual rates and the usual latency are averaged, and in which a peak fades. */
-const MEMORY_S = { rates: 30, latency: 4, peak: 120 } as const;
+/** The times over which the usual rates and the usual latency are averaged. */
+const MEMORY_S = { rates: 30, latency: 4 } as const;
 /** Arrivals are a surge if they exceed `factor` times the usual rate by `excess` requests. Clustered arrivals need more. */
 const SURGE = { factor: 1.25, excess: 10 } as const;
 /** Arrivals are no surge if the tasks have had as many before, and have kept their latency for this long afterwards. */
@@ -88,7 +88,7 @@ export class Baseline {
   /** Returns the arrivals that the tasks have recently shown that they can serve. */
   #prove(seconds: number, { arrivedLately, now }: Traffic, isLimited: boolean): number {
     this.#clock += seconds;
-    this.#proven *= Math.exp(-seconds / MEMORY_S.peak);
+    this.#proven *= Math.exp(-seconds / MEMORY_S.rates);
     this.#unproven.push({ arrived: arrivedLately, atS: this.#clock });
     if (isLimited || now.abandoned > 1 || now.latency > this.budget) this.#unproven = [];
     while ((this.#unproven[0]?.atS ?? Infinity) < this.#clock - PROOF_S)

@@ -151,9 +151,10 @@ export function runScenario(scenario: Scenario, seed: number, blindness?: Blindn
 }
 
 function visiblePart(sample: RouteSample, blindness: Blindness | undefined): RouteSample {
-  return blindness === 'abandoned' || blindness === 'rejected'
-    ? { ...sample, [blindness]: undefined }
-    : sample;
+  if (blindness === 'rejected') return { ...sample, rejected: undefined };
+  // The arrivals would reveal the abandoned requests too.
+  const blind = { ...sample, abandoned: undefined, arrived: sample.requests };
+  return blindness === 'abandoned' ? blind : sample;
 }
 
 /** Summarizes the seconds from `from` up to `to`. */

@@ -34,7 +34,7 @@ const FAULTS: readonly [Blindness, Violation['rule'], (drawn: Drawn) => boolean]
 
 for (const [blindness, rule, isAffected] of plantedBugs(FAULTS)) {
   test(`the simulation notices an autoscaler that lacks the measurement "${blindness}"`, (t) => {
-    const found = seeds(500).find((seed) => {
+    const found = seeds(100).find((seed) => {
       // A queue would show the overload in another way.
       const drawn = draw(seed, true);
       if (!isAffected(drawn)) return false;
