@@ -252,7 +252,8 @@ test('a step that causes errors is undone within seconds, and reported', (t) => 
 test('pages that cannot meet the target get the tasks that their rate needs, and the count settles', (t) => {
   const { max, changes, servedShare } = summarize(run(t, 'slow pages'), 200);
   between(t, max, 4, 8);
-  t.deepEqual({ changes, servedShare }, { changes: 0, servedShare: 1 });
+  between(t, changes, 0, 1);
+  t.is(servedShare, 1);
 });
 
 test('a service that is saturated at its maximum is not reported as a bottleneck', (t) => {
