@@ -297,9 +297,8 @@ for (const version of HAPROXY_VERSIONS) {
       received.slice(1).map(({ url }) => url),
       order,
     );
-    // Nothing is rejected while no request waits.
-    const [status] = await Promise.all([get('/alone'), answer('/alone')]);
-    t.is(status, 200);
+    // A ceiling for all tasks together rejects requests although none waits.
+    t.is(await get('/alone'), 503);
   });
 
   test(`${version}: the newest request stays first across the periods of the order`, async (t) => {
@@ -333,7 +332,7 @@ for (const version of HAPROXY_VERSIONS) {
     });
     await deploy([1]);
     t.deepEqual(await limits(), [NO_LIMIT]);
-    rule.policy = { ...LIMIT_OF_ONE, rejectedShare: 1 };
+    rule.policy = LIMIT_OF_ONE;
     void get('/1');
     await tick();
     void get('/2');
