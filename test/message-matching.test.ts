@@ -11,6 +11,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'agent/containers/runtime/start-errors.ts': 9,
   // These parse the output of one outside program or server.
   'agent/network/kernel/io/linux-kernel.ts': 1,
+  'agent/network/proxy/haproxy/controller.ts': 1,
   'agent/network/proxy/haproxy/master.ts': 1,
   'agent/network/proxy/haproxy/runtime-api.ts': 1,
   'shared/backups/restic-output.ts': 1,

@@ -47,8 +47,12 @@ function skippingClock() {
   return { clock, skip };
 }
 
-/** The traffic of every autoscaled service. */
-const BUSY = { requestsPerSecond: 35, errorsPerSecond: 0, concurrent: 1, counts: emptyCounts() };
+/** Returns the traffic of every autoscaled service. */
+function busy(windowMs: number) {
+  const requests = (35 * windowMs) / 1000;
+  const counts = { ...emptyCounts(), arrived: requests, requests };
+  return { requestsPerSecond: 35, errorsPerSecond: 0, concurrent: 1, counts, windowMs };
+}
 
 export async function remedyHost() {
   const host = await EngineHost.start();
@@ -73,7 +77,7 @@ export async function remedyHost() {
     ...deps,
     clock,
     decide,
-    traffic: { recent: (_id, windowMs) => ({ ...BUSY, windowMs }), queue: () => undefined },
+    traffic: { recent: (_id, windowMs) => busy(windowMs), queue: () => undefined },
     openOutside: () => new Outside(),
   });
   host.autoscaling = async (request) => autoscaler.describe(request);
