@@ -7,7 +7,7 @@ import { type End, idleConnection } from './support/idle-connection.ts';
 
 const cluster = new TestCluster('e2e-conn');
 test.before(async () => {
-  await cluster.up(3, 3);
+  await cluster.up(4, 3);
   await cluster.ok(cluster.host(1), 'network create -d overlay inner');
 });
 test.after.always(() => cluster.down());
@@ -19,10 +19,14 @@ const setHeartbeat = (period: string) =>
   cluster.ok(cluster.host(1), `swarm update --dispatcher-heartbeat ${period}`);
 const fault = (name: string, host: Host) => cluster.local(name, '--host', host.name);
 
-/** Connects a new task on h1 and one on h2 in both directions. Returns a function that lists which of the ends on h1 are open. */
-async function connect(name: string, partition = 'keep'): Promise<() => Promise<boolean[]>> {
+/** Connects a new task on h1 and one on `peer` in both directions. Returns a function that lists which of the ends on h1 are open. */
+async function connect(
+  name: string,
+  partition = 'keep',
+  peer = cluster.host(2),
+): Promise<() => Promise<boolean[]>> {
   const h1 = cluster.host(1);
-  await cluster.ready(h1, 3);
+  await cluster.ready(h1, 4);
   const start = async (service: string, host: Host): Promise<End> => {
     const placement = `--network inner --constraint node.hostname==${host.name}`;
     const create = `service create -d --name ${service} ${placement} --label`;
@@ -32,7 +36,7 @@ async function connect(name: string, partition = 'keep'): Promise<() => Promise<
   };
   const pair = async (role: 'client' | 'server') => {
     const [own, other] = [`${name}-${role}`, `${name}-${role}-peer`];
-    const [local, remote] = await Promise.all([start(own, h1), start(other, cluster.host(2))]);
+    const [local, remote] = await Promise.all([start(own, h1), start(other, peer)]);
     const isOpen = await idleConnection(
       cluster,
       role === 'client'
@@ -60,9 +64,24 @@ const untilDown = (host: Host) =>
 const untilEnded = (open: () => Promise<boolean[]>) =>
   until('the connections to end', async () => !(await open()).includes(true));
 
+test.serial(
+  'connections survive a restart of shoald that outlasts the heartbeat timeout',
+  async (t) => {
+    for (const host of [cluster.host(4), cluster.host(2)]) {
+      const open = await connect(`restarted-${host.name}`, 'keep', host);
+      // The host's init process would restart shoald at once.
+      await signal(host, 'init', 'SIGSTOP');
+      await cluster.local('kill', '--host', host.name, '--only', 'agent');
+      await sleep(10_000);
+      await signal(host, 'init', 'SIGCONT');
+      await sleep(2 * SETTLE_MS);
+      t.deepEqual(await open(), [true, true], host.name);
+    }
+  },
+);
+
 test.serial('connections survive the faults that leave their tasks running', async (t) => {
   const [h2, h3] = [cluster.host(2), cluster.host(3)];
-  await setHeartbeat('3s');
   const open = await connect('steady');
   const loss =
     'add table inet loss; add chain inet loss in { type filter hook prerouting priority -400; }; add rule inet loss in iifname != lo numgen random mod 100 < 20 drop';
@@ -71,6 +90,7 @@ test.serial('connections survive the faults that leave their tasks running', asy
       for (const host of cluster.hosts) await fault('restart', host);
     },
     'a cut of 2 s': async () => {
+      await setHeartbeat('3s');
       await fault('partition', h2);
       await sleep(2_000);
       await fault('heal', h2);
@@ -86,7 +106,7 @@ test.serial('connections survive the faults that leave their tasks running', asy
       for (const host of [h2, h3]) await signal(host, 'shoal-manager', 'SIGCONT');
     },
     'busy cores': async () => {
-      await cluster.ready(cluster.host(1), 3);
+      await cluster.ready(cluster.host(1), 4);
       await setHeartbeat('1s');
       await occupyCores(20_000);
     },

@@ -227,6 +227,7 @@ export class OpenSession {
       case 'ack':
         this.#onAcknowledgement(message.value.leaderSilentMs ?? 0);
         this.#reports.acknowledge(message.value.sequence);
+        handler.missing?.(message.value.missing?.nodeIds ?? []);
         this.wake();
         return;
       case 'update':
@@ -316,7 +317,12 @@ export class OpenSession {
     this.#adaptiveTimeout.heard(this.#lastMessageMs, this.#periodMs);
   }
 
-  #sendHeartbeat(): void {
+  /** Reports the hosts that have answered the probes that the manager asked for. */
+  responding(nodeIds: string[]): void {
+    if (this.wasWelcome && !this.#isOver) this.#sendHeartbeat({ nodeIds });
+  }
+
+  #sendHeartbeat(responding?: Heartbeat['responding']): void {
     this.#unansweredSinceMs ??= this.#ownTime.monotonicMs();
     this.#beatMs ??= this.#deps.clock.monotonicMs();
     const roundTripMs = this.#roundTrip.slowMs;
@@ -325,7 +331,11 @@ export class OpenSession {
     this.send({
       message: {
         $case: 'heartbeat',
-        value: { ...progress, ...(roundTripMs && { roundTripMs }) },
+        value: {
+          ...progress,
+          ...(roundTripMs && { roundTripMs }),
+          ...(responding && { responding }),
+        },
       },
     });
   }

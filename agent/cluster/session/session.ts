@@ -103,6 +103,10 @@ export class AgentSession implements Session {
     this.#current?.beatSoon();
   }
 
+  responding(nodeIds: string[]): void {
+    this.#current?.responding(nodeIds);
+  }
+
   sample(samples: TaskSamples): void {
     this.#current?.sample(samples);
   }

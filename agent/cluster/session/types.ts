@@ -26,6 +26,8 @@ export interface SessionHandler {
    * Reports the latest time, on the host's monotonic clock, at which the leader is known to have seen this node alive.
    */
   seen?(atMs: number): void;
+  /** Called with the nodes whose hosts the manager wants to have probed. `AgentSession.responding` takes the results. */
+  missing?(nodeIds: readonly string[]): void;
   /** Called with true after the manager's welcome, and with false when the stream is lost. */
   connected(isConnected: boolean): void;
   /** Called on each connection attempt for which a manager reports that this node was removed from the cluster. */

@@ -67,6 +67,11 @@ export class PathProber {
   readonly #monitor = new PathMonitor<string>(MISSES_TO_FAIL);
   readonly #listeners = new Set<() => void>();
   #onReport: () => void = () => undefined;
+  #onResponding: (nodeIds: string[]) => void = () => undefined;
+  #followed: Readonly<{ view: ViewIndex; hostAddress: string }> | undefined;
+  /** The nodes that the manager has asked about, and those that it had asked about before the previous round. */
+  #watched: readonly string[] = [];
+  #asked: readonly string[] = [];
   #paths = new Map<string, Path>();
   readonly #down = new Map<string, Path>();
   #basis: readonly unknown[] = [];
@@ -120,6 +125,21 @@ export class PathProber {
     this.#onReport = listener;
   }
 
+  /** Probes these hosts in the next round, whether or not they have endpoints. */
+  watch(nodeIds: readonly string[]): void {
+    if (nodeIds.length + this.#watched.length === 0) return;
+    const hasChanged = !sameValue(nodeIds, this.#watched);
+    this.#watched = nodeIds;
+    if (hasChanged) this.#retarget();
+    for (const [id, { target }] of this.#paths)
+      if (nodeIds.includes(target.host.nodeId)) this.#monitor.prioritize(id);
+  }
+
+  /** Calls `listener` with the watched nodes whose responder has answered. */
+  onResponding(listener: (nodeIds: string[]) => void): void {
+    this.#onResponding = listener;
+  }
+
   /** Calls `listener` when `silent` changes. */
   onChange(listener: () => void): void {
     this.#listeners.add(listener);
@@ -138,8 +158,16 @@ export class PathProber {
       diff.hosts.size > 0 || diff.slices.values().some(({ nodes }) => nodes.size > 0);
     if (!hasNewPeers && sameValue(basis, this.#basis)) return;
     this.#basis = basis;
+    this.#followed = { view, hostAddress };
+    this.#retarget();
+  }
+
+  #retarget(): void {
+    if (this.#followed === undefined) return;
+    const { view, hostAddress } = this.#followed;
     const silent = this.#down.values().map(({ target }) => target);
-    this.#setTargets(targetsOf(view, { ...this.#deps, hostAddress }, silent), hostAddress);
+    const targets = targetsOf(view, { ...this.#deps, hostAddress }, silent, this.#watched);
+    this.#setTargets(targets, hostAddress);
   }
 
   /** Stops probing, and calls no listener any more. */
@@ -147,6 +175,7 @@ export class PathProber {
     this.#listeners.clear();
     this.#onReport = () => undefined;
     this.#basis = [];
+    this.#followed = undefined;
     this.#setTargets(new Map(), '');
   }
 
@@ -186,6 +215,7 @@ export class PathProber {
     if (isRoutine) this.#routineAtMs = clock.monotonicMs() + alignedMs(clock, ROUTINE_MS);
     const urgent = this.#monitor.urgent();
     this.#probed = (isRoutine ? this.#monitor.nextRound() : urgent).filter((id) => this.#send(id));
+    this.#asked = this.#watched;
     const isUrgent = urgent.length > 0 && this.#fault === undefined;
     const delayMs = isUrgent ? URGENT_MS : this.#routineAtMs - clock.monotonicMs();
     this.#timer = clock.after(delayMs, () => this.#round());
@@ -216,12 +246,17 @@ export class PathProber {
         if (answer !== undefined) answers.add(`${networkId} ${answer.mac} ${answer.from}`);
       }
     }
+    const responding = new Set<string>();
     for (const id of this.#probed) {
       const path = this.#paths.get(id);
       const has = (from: Answer['from']) =>
         path?.target.networkIds.some((each) => answers.has(`${each} ${path.mac} ${from}`)) ?? false;
-      if (path !== undefined) this.#record(id, path, has('kernel'), has('process'));
+      if (path === undefined) continue;
+      this.#record(id, path, has('kernel'), has('process'));
+      const { nodeId } = path.target.host;
+      if (has('process') && this.#asked.includes(nodeId)) responding.add(nodeId);
     }
+    if (responding.size > 0) this.#onResponding([...responding]);
   }
 
   #record(id: string, path: Path, hasKernel: boolean, hasProcess: boolean): void {

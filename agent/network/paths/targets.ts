@@ -23,11 +23,13 @@ export function pathId(nodeId: string, isEncrypted: boolean): string {
 /**
  * Returns the paths to probe, by `pathId`. They lead to the hosts that have endpoints or are down. `silent` has the paths
  * that have failed. They stay, because the endpoints of lost tasks leave the view until their host answers again.
+ * `watched` has further nodes.
  */
 export function targetsOf(
   { hosts, slices, isServing }: ViewIndex,
   own: Readonly<{ nodeId: string; hostAddress: string }>,
   silent: Iterable<Target>,
+  watched: Iterable<string>,
 ): Map<string, Target> {
   const targets = new Map<string, Target & { networkIds: string[] }>();
   if (!isServing) return targets;
@@ -60,6 +62,7 @@ export function targetsOf(
     const isWitness = peers.size > 0 && peers.size < WITNESSES && !mesh?.isJoining;
     if (isDown || isWitness) addOnIngress(nodeId);
   }
+  for (const nodeId of watched) addOnIngress(nodeId);
   for (const { host, isEncrypted } of silent) {
     addOnIngress(host.nodeId);
     add(host.nodeId, isEncrypted);

@@ -126,7 +126,7 @@ export class Dispatcher {
       admission: this.#admission,
       sessions: () => this.#sessions.values(),
       heartbeatPeriodMs: () => this.#facts.heartbeatPeriodMs,
-      hasSession: (nodeId) => this.#sessions.has(nodeId),
+      sessionOf: (nodeId) => this.#sessions.get(nodeId),
     });
     this.#facts = agentClusterInfo(store);
     this.#relay = new StatusRelay({
@@ -260,6 +260,7 @@ export class Dispatcher {
       clock,
       update: () => updateFor(store.get('node', nodeId) ?? node, this.#facts),
       leaderSilentMs: () => this.#liveness.leaderSilentMs(),
+      toProbe: () => this.#liveness.toProbe(nodeId),
       nextImages: this.#images.reader(),
     });
     const replaced = this.#sessions.get(nodeId);
@@ -341,6 +342,7 @@ export class Dispatcher {
         session.requestTopics(message.value.topics);
         session.receiveHello(message.value.address, message.value.description);
         this.#notifySessionListeners(session.nodeId, true);
+        this.#liveness.opened(session.nodeId);
         this.#liveness.reportSoon(session);
         return;
       }
@@ -350,6 +352,8 @@ export class Dispatcher {
         if (session.beat(message.value) && this.#drains.isAnyDraining) {
           this.#liveness.reportSoon(session);
         }
+        if (message.value.responding)
+          this.#liveness.responded(session, message.value.responding.nodeIds);
         this.#liveness.beat();
         return;
       case 'report':

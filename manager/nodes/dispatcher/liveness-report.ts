@@ -15,6 +15,7 @@ import type { ReadView } from '../../store/types.ts';
 import { BusyAgents, type Connections, isFrozen } from './busy-agents.ts';
 import { SeriesWriter } from './digest-series.ts';
 import { LocalAgent } from './local-agent.ts';
+import { MissingAgents } from './missing-agents.ts';
 import type { DispatcherSession } from './session.ts';
 import { ThreadLag } from './thread-lag.ts';
 
@@ -44,7 +45,7 @@ export type LivenessReportDeps = Readonly<{
   }>;
   admission: Readonly<{ isSurging: boolean }>;
   sessions: () => Iterable<DispatcherSession>;
-  hasSession: (nodeId: string) => boolean;
+  sessionOf: (nodeId: string) => DispatcherSession | undefined;
   connections?: Connections;
   agentProcess?: () => string | undefined;
   heartbeatPeriodMs: () => number;
@@ -69,6 +70,7 @@ export class LivenessReport {
   readonly #series = new SeriesWriter();
   readonly #lag: ThreadLag;
   readonly #localAgent: LocalAgent;
+  readonly #missing = new MissingAgents();
   #allAtMs = 0;
   /** Send time of the last periodic digest that the leader accepted. */
   #reportedAtMs = 0;
@@ -119,9 +121,32 @@ export class LivenessReport {
 
   /** Handles the end of a session that no newer session of the same node has replaced. */
   ended(session: DispatcherSession): void {
-    const { nodeId, clock } = this.#deps;
-    if (session.nodeId !== nodeId || !session.hello) return;
-    this.#localAgent.disconnected(clock.monotonicMs(), session.isDeparting);
+    const { nodeId, sessionOf, clock } = this.#deps;
+    if (!session.hello) return;
+    if (session.nodeId === nodeId) {
+      this.#localAgent.disconnected(clock.monotonicMs(), session.isDeparting);
+    } else if (!session.isDeparting) {
+      this.#missing.disconnected(session.nodeId, clock.monotonicMs());
+      sessionOf(nodeId)?.ask();
+    }
+  }
+
+  opened(nodeId: string): void {
+    this.#missing.connected(nodeId);
+  }
+
+  /** Returns the nodes whose hosts the agent of `nodeId` should probe. */
+  toProbe(nodeId: string): string[] {
+    return nodeId === this.#deps.nodeId
+      ? this.#missing.toProbe(this.#deps.clock.monotonicMs())
+      : [];
+  }
+
+  /** Records the hosts that have answered the probes of a session's agent. */
+  responded(session: DispatcherSession, nodeIds: readonly string[]): void {
+    if (session.nodeId !== this.#deps.nodeId) return;
+    for (const nodeId of nodeIds) this.#missing.answered(nodeId, this.#deps.clock.monotonicMs());
+    this.#wakeup.notify();
   }
 
   /** Sends digests to the leader until the signal aborts. */
@@ -234,8 +259,7 @@ export class LivenessReport {
         roundTripMs: Math.max(session.roundTripMs ?? 0, toLeaderMs) || undefined,
       });
     }
-    const restarting = this.#restartingAgent();
-    if (restarting !== undefined) sessions.push(restarting);
+    sessions.push(...this.#restartingAgents());
     const told = () => {
       for (const id of departed) this.#departed.delete(id);
       for (const [session, to] of descriptions) this.#described.set(session, to);
@@ -247,14 +271,17 @@ export class LivenessReport {
     return { digest, told };
   }
 
-  /** Returns the report that keeps this manager's own node up while its agent restarts. */
-  #restartingAgent(): NodeSession | undefined {
-    const { nodeId, hasSession, store, clock } = this.#deps;
-    if (hasSession(nodeId) || !this.#localAgent.isRestarting(clock.monotonicMs())) return undefined;
-    const status = store.get('node', nodeId)?.status;
-    if (status?.state !== NodeState.READY) return undefined;
-    const { address } = status;
-    const vouched = { silentMs: 0, appliedRevision: 0, vouched: true };
-    return { nodeId, address, description: undefined, ...vouched };
+  /** Returns the reports that keep nodes up while their agents restart. */
+  #restartingAgents(): NodeSession[] {
+    const { nodeId: own, sessionOf, store, clock } = this.#deps;
+    const silences = this.#missing.silences(clock.monotonicMs());
+    if (!sessionOf(own) && this.#localAgent.isRestarting(clock.monotonicMs()))
+      silences.push([own, 0]);
+    return silences.flatMap(([nodeId, silentMs]) => {
+      const status = store.get('node', nodeId)?.status;
+      if (status?.state !== NodeState.READY) return [];
+      const vouched = { silentMs, appliedRevision: 0, vouched: true };
+      return { nodeId, address: status.address, description: undefined, ...vouched };
+    });
   }
 }

@@ -262,7 +262,7 @@ export class Liveness {
     const known = seen.heard;
     // After a node switches managers, both list it until the old stream is detected as dead.
     if (known !== undefined && known.manager !== manager) {
-      // A manager reports its own node as alive (`vouched`) while the local agent restarts. A real session on another
+      // A manager reports a node as alive (`vouched`) while its agent restarts. A real session on another
       // manager takes precedence for as long as it is reported, even if the vouched report is newer.
       if (session.vouched && nowMs - known.reportedAtMs <= MANAGER_SILENT_MS) return false;
       if (!known.session.vouched && atMs <= known.atMs) return false;

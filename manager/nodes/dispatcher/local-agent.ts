@@ -1,5 +1,5 @@
-/** How long the agent on a manager's host counts as restarting after it has disconnected or exited. */
-const RESTART_MS = 15_000;
+/** How long an agent counts as restarting after it has disconnected or exited. */
+export const RESTART_MS = 15_000;
 /** Replaces `RESTART_MS` while an agent process exists, because startup takes longer on a slow or busy host. */
 const START_MS = 120_000;
 

@@ -31,6 +31,8 @@ export type SessionDeps = Readonly<{
   update: () => SessionUpdate;
   /** Returns the time since this manager last reached the leader. */
   leaderSilentMs?: () => number;
+  /** Returns the nodes whose hosts the agent should probe. */
+  toProbe?: () => string[];
   /** Returns the next encoded message about the images that services need, if there is one. */
   nextImages?: () => Uint8Array | undefined;
 }>;
@@ -54,6 +56,7 @@ export class DispatcherSession {
   readonly #clock: Clock;
   readonly #update: () => SessionUpdate;
   readonly #leaderSilentMs: () => number;
+  readonly #toProbe: SessionDeps['toProbe'];
   readonly #nextImages: SessionDeps['nextImages'];
   readonly #wakeup = new WakeSignal();
   readonly #up = Promise.withResolvers<void>();
@@ -81,6 +84,7 @@ export class DispatcherSession {
     this.#clock = deps.clock;
     this.#update = deps.update;
     this.#leaderSilentMs = deps.leaderSilentMs ?? (() => 0);
+    this.#toProbe = deps.toProbe;
     this.#nextImages = deps.nextImages;
     this.lastHeardMs = stallAwareClock(deps.clock).monotonicMs();
   }
@@ -124,7 +128,7 @@ export class DispatcherSession {
     return hasChanged;
   }
 
-  /** Sends a redundant ack as a probe, which the agent's kernel must acknowledge at the TCP level. */
+  /** Sends an ack now. It also serves as a probe, because the agent's kernel must acknowledge it at the TCP level. */
   ask(): void {
     this.#isAckPending = true;
     this.#wakeup.notify();
@@ -246,9 +250,11 @@ export class DispatcherSession {
     if (this.#isAckPending) {
       this.#isAckPending = false;
       const leaderSilentMs = this.#leaderSilentMs();
+      const nodeIds = this.#toProbe?.() ?? [];
+      const missing = nodeIds.length > 0 ? { nodeIds } : undefined;
       return encodeMessage({
         $case: 'ack',
-        value: { sequence: this.#acknowledged, leaderSilentMs },
+        value: { sequence: this.#acknowledged, leaderSilentMs, missing },
       });
     }
     if (this.#isUpdatePending) {

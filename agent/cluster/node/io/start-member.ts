@@ -489,6 +489,7 @@ export async function startMember(
     managers: directory,
     handler: {
       ...handler,
+      missing: (nodeIds) => dataPlane.paths.watch(nodeIds),
       connected(isConnected) {
         handler.connected(isConnected);
         dataPlane.paths.setConnected(isConnected);
@@ -529,6 +530,7 @@ export async function startMember(
     frozenNodes = now;
     session.describe(description());
   });
+  dataPlane.paths.onResponding((nodeIds) => session.responding(nodeIds));
   dataPlane.paths.onReport(() => {
     session.describe(description());
     inbound.pathsChanged();

@@ -309,7 +309,15 @@ export interface Heartbeat {
     | NodeLoad
     | undefined;
   /** Round trip to the manager. Set only on a slow link. */
-  roundTripMs?: number | undefined;
+  roundTripMs?:
+    | number
+    | undefined;
+  /** The nodes of `ReportAck.missing` whose responder has answered a probe since the last heartbeat. */
+  responding?: NodeIds | undefined;
+}
+
+export interface NodeIds {
+  nodeIds: string[];
 }
 
 /** Resource usage of the whole host, including processes outside containers, as fractions from 0 to 1. */
@@ -438,7 +446,11 @@ export interface ReportAck {
    * Time since this manager last delivered a liveness digest to the leader. If the manager is partitioned, the leader
    * does not see this agent's heartbeats either.
    */
-  leaderSilentMs?: number | undefined;
+  leaderSilentMs?:
+    | number
+    | undefined;
+  /** Nodes whose session has just ended. Only the agent on the manager's host receives them, and probes their hosts. */
+  missing?: NodeIds | undefined;
 }
 
 /** The items that a node needs, by key. The manager sends the complete set first, and then incremental changes. */
@@ -3228,7 +3240,13 @@ export const TopicsHello: MessageFns<TopicsHello> = {
 };
 
 function createBaseHeartbeat(): Heartbeat {
-  return { appliedRevision: 0, networkFault: undefined, load: undefined, roundTripMs: undefined };
+  return {
+    appliedRevision: 0,
+    networkFault: undefined,
+    load: undefined,
+    roundTripMs: undefined,
+    responding: undefined,
+  };
 }
 
 export const Heartbeat: MessageFns<Heartbeat> = {
@@ -3244,6 +3262,9 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     if (message.roundTripMs !== undefined) {
       writer.uint32(32).uint32(message.roundTripMs);
+    }
+    if (message.responding !== undefined) {
+      NodeIds.encode(message.responding, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -3293,6 +3314,14 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             message.roundTripMs = reader.uint32();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.responding = NodeIds.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3314,6 +3343,64 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     message.networkFault = object.networkFault ?? undefined;
     message.load = (object.load !== undefined && object.load !== null) ? NodeLoad.fromPartial(object.load) : undefined;
     message.roundTripMs = object.roundTripMs ?? undefined;
+    message.responding = (object.responding !== undefined && object.responding !== null)
+      ? NodeIds.fromPartial(object.responding)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseNodeIds(): NodeIds {
+  return { nodeIds: [] };
+}
+
+export const NodeIds: MessageFns<NodeIds> = {
+  encode(message: NodeIds, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.nodeIds) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeIds {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeIds();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeIds.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<NodeIds>): NodeIds {
+    return NodeIds.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodeIds>): NodeIds {
+    const message = createBaseNodeIds();
+    message.nodeIds = object.nodeIds?.map((e) => e) || [];
     return message;
   },
 };
@@ -4246,7 +4333,7 @@ export const HostUser: MessageFns<HostUser> = {
 };
 
 function createBaseReportAck(): ReportAck {
-  return { sequence: 0, leaderSilentMs: undefined };
+  return { sequence: 0, leaderSilentMs: undefined, missing: undefined };
 }
 
 export const ReportAck: MessageFns<ReportAck> = {
@@ -4256,6 +4343,9 @@ export const ReportAck: MessageFns<ReportAck> = {
     }
     if (message.leaderSilentMs !== undefined) {
       writer.uint32(16).int64(message.leaderSilentMs);
+    }
+    if (message.missing !== undefined) {
+      NodeIds.encode(message.missing, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -4289,6 +4379,14 @@ export const ReportAck: MessageFns<ReportAck> = {
             message.leaderSilentMs = longToNumber(reader.int64());
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.missing = NodeIds.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4308,6 +4406,9 @@ export const ReportAck: MessageFns<ReportAck> = {
     const message = createBaseReportAck();
     message.sequence = object.sequence ?? 0;
     message.leaderSilentMs = object.leaderSilentMs ?? undefined;
+    message.missing = (object.missing !== undefined && object.missing !== null)
+      ? NodeIds.fromPartial(object.missing)
+      : undefined;
     return message;
   },
 };

@@ -70,10 +70,7 @@ export interface NodeSession {
   /** Milliseconds since the agent's last message. */
   silentMs: number;
   appliedRevision: number;
-  /**
-   * True if there is no session, but the manager vouches for its own node because the local agent appears to be
-   * restarting.
-   */
+  /** True if there is no session, but the manager vouches for the node because its agent appears to be restarting. */
   vouched: boolean;
   networkFault?: string | undefined;
   load?:

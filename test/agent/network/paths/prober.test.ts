@@ -92,6 +92,21 @@ test('a node probes nobody while no other host has a task', async (t) => {
   t.is(net.sent, 0);
 });
 
+test('a watched host is reported while its responder answers, also without endpoints', async (t) => {
+  const { prober, net, clock } = cluster(4, { tasks: [1] });
+  const reported: string[] = [];
+  prober.onResponding((nodeIds) => reported.push(...nodeIds));
+  await clock.advance(5_001);
+  // The answer of n1 to the last round is still unread, and says nothing about the time since.
+  net.peers.set(1, 'frozen');
+  prober.watch(['n1', 'n3']);
+  await clock.advance(1_200);
+  t.deepEqual(reported.splice(0), ['n3']);
+  prober.watch([]);
+  await clock.advance(3_000);
+  t.deepEqual(reported, []);
+});
+
 test('a host is silent within 3.2 s, and returns within 2.3 s', async (t) => {
   const { net, clock, silent } = cluster(3, { tasks: [1, 2] });
   await clock.advance(5_001);

@@ -559,6 +559,34 @@ test('a manager reports its host as alive while the local agent restarts', async
   t.false(await isVouched(10_000), 'it does not get anywhere');
 });
 
+test('a manager reports another host as alive while its agent restarts and its responder answers', async (t) => {
+  const { connect, clock, digests, writer } = await setUp();
+  await writer.write([createAction('node', nodeFixture({ id: 'm1' }))]);
+  const [local, other, restarting] = [await connect('m1'), await connect('n2'), await connect()];
+  const asked = (agent: typeof local) => {
+    const ack = agent.heard.findLast(({ $case }) => $case === 'ack');
+    return ack?.$case === 'ack' ? ack.value.missing?.nodeIds : undefined;
+  };
+  const silenceAfter = async (agent: typeof local, ms: number) => {
+    agent.say({
+      $case: 'heartbeat',
+      value: { appliedRevision: 0, responding: { nodeIds: ['n1'] } },
+    });
+    await clock.advance(ms);
+    return digests.at(-1)?.sessions.find(({ vouched }) => vouched)?.silentMs;
+  };
+  restarting.hangUp();
+  await clock.advance(1);
+  t.deepEqual(asked(local), ['n1']);
+  t.is(await silenceAfter(other, 600), undefined, 'only the local agent is trusted');
+  t.is(asked(other), undefined);
+  t.true(((await silenceAfter(local, 600)) ?? Infinity) <= 600);
+  t.true(((await silenceAfter(local, 5_000)) ?? 0) > 4_000, 'the silence grows without answers');
+  for (let second = 0; second < 9; second++) await silenceAfter(local, 1_000);
+  t.is(await silenceAfter(local, 600), undefined, 'the time for a restart is limited');
+  t.false(asked(local)?.includes('n1') ?? false);
+});
+
 test('a manager notices the restart of a local agent that is connected to another manager', async (t) => {
   const { clock, digests, writer, host } = await setUp();
   await writer.write([createAction('node', nodeFixture({ id: 'm1' }))]);
