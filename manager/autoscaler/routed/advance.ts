@@ -1,12 +1,17 @@
 // The rule for a missed target: take a step, check it, and either keep it, take another one or undo it.
 import { nsToMs } from '../../../shared/docker/units.ts';
-import type { Bottleneck, CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type {
+  Bottleneck,
+  OperatingPoint,
+  CapacityState as State,
+} from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { ceil } from '../ratio.ts';
-import { bottleneckAfter, isStarting } from '../trial/machine.ts';
+import { bottleneckAfter, isStarting, PROBE_INTERVAL_MS } from '../trial/machine.ts';
 import type { Trial, Useless } from '../trial/objective.ts';
 import {
   demandOf,
   failsMore,
+  falls,
   gains,
   hasMoreDemand,
   isFaster,
@@ -25,7 +30,15 @@ import {
 import { learn } from './steady.ts';
 import type { Measurement } from './step.ts';
 import { GROWTH, measure, measureQueue, needOf, stepFor, UNDERUSED } from './step.ts';
-import { currentWindow, ENOUGH, FEW, RARE, type RouteWindow, windowsSince } from './windows.ts';
+import {
+  countIn,
+  currentWindow,
+  ENOUGH,
+  LONG_WINDOW_MS,
+  RARE,
+  type RouteWindow,
+  windowsSince,
+} from './windows.ts';
 
 /** For this long after a change of the count, new tasks can be cold, and a miss is the result of a scale-down. */
 const RECENT_MS = 30_000;
@@ -53,8 +66,9 @@ export function advance(state: State, s: Situation): State {
   // A burst that has ended stays in the longer windows.
   const over = windows.findIndex((each) => each.timed >= ENOUGH && isMet(each, s));
   const candidates = windows.slice(0, over < 0 ? undefined : over).filter((each) => {
-    const hasEnded = hasMoreDemand(pointOf(s.windows.short, 1), pointOf(each, 1));
-    return isMissed(each, s) && !hasEnded && (each.lost > s.missBudget || warm.includes(each));
+    const [now, then] = [pointOf(s.windows.short, 1), pointOf(each, 1)];
+    const isOutdated = hasMoreDemand(now, then) || hasMoreDemand(then, now);
+    return isMissed(each, s) && !isOutdated && (each.lost > s.missBudget || warm.includes(each));
   });
   // A step that questions a bottleneck needs the most precise baseline.
   const missed = candidates.at(bottleneck ? -1 : 0);
@@ -104,9 +118,7 @@ function check(state: State, known: Trial, s: Situation): State {
       { after: now.point, replicas: before.replicas, isHarmful: true },
       s,
     );
-  // Rare misses need a larger sample, or a window could lack them by chance.
-  const size = Math.max(ENOUGH, FEW / (before.missed || 1));
-  const sample = fresh.find((each) => each.timed >= size || each === windows.long);
+  const sample = fresh.find((each) => isConclusive(each, before, s));
   const needed = gains(before, now.point) ? ready : before.replicas;
   const isOver = (hasAdded || window === longest || before.missed === undefined) && !windows.queue;
   if (sample && isOver && isMet(sample, s, needed))
@@ -115,6 +127,15 @@ function check(state: State, known: Trial, s: Situation): State {
   return (window ? isTelling(window, s) : now.showsCapacity)
     ? withStep(state, trial, now, s)
     : { ...state, trial };
+}
+
+/** Reports whether a window that meets the target shows that the misses at `before` have ended. Rare ones can pause by chance. */
+function isConclusive(window: RouteWindow, before: OperatingPoint, s: Situation): boolean {
+  const { missed = 1 } = before;
+  const isLarge =
+    countIn(window.rate, window) >= ENOUGH / (missed || 1) || window.lengthMs >= LONG_WINDOW_MS;
+  const isClear = window.missed <= s.missBudget / 2 || falls('missed', before, pointOf(window, 1));
+  return isLarge && (isClear || missed > RARE || missed <= s.missBudget);
 }
 
 /** Decides between another step and undoing this one, which has added its tasks and has not met the target yet. */
@@ -149,10 +170,13 @@ function evaluate(state: State, trial: Trial, now: Measurement, window: Window, 
   if (!warm.includes(basis) || !since(trial.startedAtMs, s).includes(basis))
     return { ...state, trial };
   const after = pointOf(basis, ready, now.point.waiting);
-  if (!after.waiting && (isMet(basis, s) || isUnreachable(s)))
-    return succeeded(state, trial, after, s);
   // A wrong verdict costs minutes of overload, and one more step costs little, so a likely gain is enough.
   const hasHelped = gains(before, after, isFlood(s) ? 2 : 1 / 2) || isFaster(before, after);
+  const isBest = isUnreachable(s, basis) && (hasHelped || trial.isConfirmed);
+  const isLate = s.nowMs - state.changedAtMs > PROBE_INTERVAL_MS.first;
+  if (!after.waiting && (isBest || (isMet(basis, s) && (isLate || isConclusive(basis, before, s)))))
+    return succeeded(state, trial, after, s);
+  if (!after.waiting && isMet(basis, s)) return { ...state, trial };
   const isUnderused = after.rate < enough && (basis.isSaturated || !areTooFew);
   if (canGrow ? hasHelped : !isUnderused && (hasHelped || (areTooFew && (isSwamped || isSlow))))
     return withStep(
@@ -208,7 +232,9 @@ function reviewOf(bottleneck: Bottleneck, s: Situation): 'holds' | 'doubted' | '
   if (isHarmful && s.ready <= replicas && window.failed > (after.failed || 1) / 2) return 'gone';
   // Requests that hang reach the route's timeout. Without one for so long, they are WebSockets or streams.
   if (isMet(window, s, replicas) || isSilent(window))
-    return isDue || !(isHarmful || isSilent(window)) ? 'gone' : 'holds';
+    return isDue || (!isHarmful && !isSilent(window) && isConclusive(window, after, s))
+      ? 'gone'
+      : 'holds';
   const now = pointOf(window, s.ready);
   const servesLess = s.ready <= replicas && servesMore(now, after) && !hasMoreDemand(now, after);
   return isDue || (servesLess && !isHarmful) ? 'doubted' : 'holds';

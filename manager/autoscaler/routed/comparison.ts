@@ -1,6 +1,6 @@
 // Compares a service's results at two points.
 import type { OperatingPoint as Point } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { countIn, noiseOf, RARE, type RouteWindow } from './windows.ts';
+import { countIn, FEW, noiseOf, RARE, type RouteWindow } from './windows.ts';
 
 /** A result has changed if it differs by this factor, and by more than chance explains. */
 const CHANGE = 1.15;
@@ -15,17 +15,20 @@ export function pointOf(window: RouteWindow, replicas: number, waiting = 0): Poi
 export const demandOf = ({ demand, rate }: Point) => demand ?? rate;
 
 export const servesMore = (a: Point, b: Point, doubt = 1) => rises(a.rate, b.rate, [a, b], doubt);
-/** Reports whether more tasks serve more. If the earlier ones kept up, that would only show a higher load. */
+/** Reports whether more tasks serve more. If the earlier ones kept up and were as quick, that only shows a higher load. */
 export const gains = (a: Point, b: Point, doubt = 1) =>
-  ((a.missed ?? 1) > RARE || CHANGE * a.rate < demandOf(a)) && servesMore(a, b, doubt);
+  (CHANGE * a.rate < demandOf(a) || !a.timed || isQuicker(a, b)) &&
+  b.responses >= FEW &&
+  servesMore(a, b, doubt);
 export const hasMoreDemand = (a: Point, b: Point) =>
   rises(CHANGE * demandOf(a), demandOf(b), [a, b], 1);
 
 /** Reports whether responses are quicker at `b`, fewer miss the target, or the queue has gone. In a queue, the first two depend on its order. */
 export function isFaster(a: Point, b: Point): boolean {
-  const isQuicker = b.latencyMs * (CHANGE + noiseIn(a, b) / 2) < a.latencyMs;
   if (a.waiting && !a.timed && !b.waiting) return CHANGE * b.rate > demandOf(b);
-  return !b.waiting && ((isQuicker && CHANGE * b.rate > demandOf(b)) || falls('missed', a, b));
+  return (
+    !b.waiting && ((isQuicker(a, b) && CHANGE * b.rate > demandOf(b)) || falls('missed', a, b))
+  );
 }
 
 /** Reports whether more responses are errors at `b`, and a smaller share of the visitors is served. */
@@ -34,7 +37,11 @@ export function failsMore(a: Point, b: Point): boolean {
   return falls('failed', b, a) && CHANGE * served(b) < Math.min(1, served(a));
 }
 
-function falls(share: 'missed' | 'failed', a: Point, b: Point): boolean {
+/** The median says nothing about rare misses. */
+const isQuicker = (a: Point, b: Point) =>
+  (!a.missed || a.missed > RARE) && b.latencyMs * (CHANGE + noiseIn(a, b) / 2) < a.latencyMs;
+
+export function falls(share: 'missed' | 'failed', a: Point, b: Point): boolean {
   const [high, low] = [a[share] ?? 0, b[share] ?? 0];
   const pooled = (high * sizeOf(a) + low * sizeOf(b)) / (sizeOf(a) + sizeOf(b));
   return high > CHANGE * low + Math.sqrt(pooled * (1 - pooled)) * noiseIn(a, b);

@@ -43,10 +43,12 @@ export function routedInput(
 function summarize(window: TrafficWindow, { targetMs, percentile }: MissRule): RouteWindow {
   const { counts, windowMs } = window;
   const { arrived, requests, errors, rejected, shed, timed } = counts;
-  // A client that leaves before the target time is no miss, unless that is how most requests end.
+  // A client that leaves before the target time is no miss, unless most requests of many clients end that way.
   const { EARLY_LEAVE_MS, withAbandoned } = histogram;
   const all = withAbandoned(counts, Math.min(targetMs ?? Infinity, EARLY_LEAVE_MS));
-  const waits = all.abandoned > requests || !targetMs ? all : withAbandoned(counts, targetMs);
+  const isCommon =
+    all.abandoned > requests && histogram.largestClientShare(counts) < ONE_CLIENT_SHARE;
+  const waits = isCommon || !targetMs ? all : withAbandoned(counts, targetMs);
   // A request that times out has no latency. Neither have most responses of a busy proxy, but those succeed.
   const untimed = timed < requests - errors ? 0 : Math.min(errors, requests - timed);
   const unserved = rejected + Math.max(shed, untimed);

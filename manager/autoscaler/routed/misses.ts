@@ -47,7 +47,9 @@ export function isMissed(window: RouteWindow, s: Situation): boolean {
   const tolerated = target * (isShort ? rules.fast.threshold : 1 + rules.toleranceUp);
   if (!s.isLatency) return window.medianMs > s.slowMs && busyOf(window) > tolerated * s.ready;
   const isSlow = (isShort ? window.medianMs : window.latencyMs) > tolerated;
-  return isSlow && window.missed > missBudget + chance && !isUnreachable(s);
+  return (
+    isSlow && window.missed > missBudget + chance && !isUnreachable(s, isShort ? undefined : window)
+  );
 }
 
 /** Reports whether a window has enough misses to measure their share. Rare misses need the long window. */
@@ -73,14 +75,8 @@ export const isSilent = ({ timed, rate, concurrent }: RouteWindow) =>
   timed + rate === 0 && concurrent >= FEW / 2;
 
 /** Reports whether the latency would be above the target even without any queueing. */
-export function isUnreachable({
-  isLatency,
-  target,
-  windows,
-  ready,
-  missBudget,
-}: Situation): boolean {
-  const window = currentWindow(windows);
+export function isUnreachable(s: Situation, window = currentWindow(s.windows)): boolean {
+  const { isLatency, target, windows, ready, missBudget } = s;
   const busy = busyOf(window) / ready;
   const isQuiet = busy < UTILIZATION && window.lost <= missBudget && !windows.queue;
   return isLatency && isQuiet && window.latencyMs * (1 - busy) > target;

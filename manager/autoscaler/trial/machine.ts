@@ -23,7 +23,7 @@ const CONCLUSIVE_GROWTH = 1.5;
 const START_TIMEOUT_MS = 60_000;
 const DECAY = 0.8;
 /** The interval between probes doubles from `first` to `max`. */
-const PROBE_INTERVAL_MS = { first: 300_000, max: 1_800_000 } as const;
+export const PROBE_INTERVAL_MS = { first: 300_000, max: 1_800_000 } as const;
 
 /** Returns the state after one decision. */
 export function advance(known: CapacityState, objective: Objective, fleet: Fleet): CapacityState {

@@ -23,6 +23,8 @@ export class Baseline {
   isSurge = false;
   /** The number of pages that the usual traffic would have had since pages stopped. */
   missingPages = 0;
+  /** The recent pages per second, also during a limit. */
+  #served = 0;
   #seconds = 0;
   readonly #latest = new Outcomes();
   #variance = 0;
@@ -62,7 +64,10 @@ export class Baseline {
     const excess = this.#excess + arrived - SURGE.factor * expected;
     this.#excess = Math.max(0, Math.min(2 * threshold, excess));
     this.isSurge = this.#excess > threshold && isUnproven;
-    this.missingPages = outcomes.pages > 0 ? 0 : this.missingPages + this.pages * seconds;
+    this.#served +=
+      Math.min(1, seconds / MEMORY_S.rates) * (outcomes.pages / seconds - this.#served);
+    const missing = Math.max(this.pages, this.#served) * seconds;
+    this.missingPages = outcomes.pages > 0 ? 0 : this.missingPages + missing;
     if (
       this.#latest.weight < MIN_PAGES / 2 ||
       (!isLimited && (this.#excess < threshold / 2 || !isUnproven))

@@ -1,12 +1,14 @@
 import { type Baseline, BUDGET_FACTOR } from './baseline.ts';
+import { Outcomes } from './outcomes.ts';
 import { LATELY_S, type Tick, type Traffic } from './traffic.ts';
 
 /** The limit ends after this time without a queue. */
 const RELEASE_S = 5;
 /** The limit ends if no page and no abandoned request has confirmed the overload within this time. */
 const UNCONFIRMED_S = { afterSurge: 2, inSurge: 6 } as const;
-/** The limit ends if most requests are still abandoned after this time. A task's backlog can last longer, so the time doubles. */
+/** The limit ends if most requests are still abandoned after this time, although others get a quick response. */
 const FUTILE_S = 20;
+const PROBE_SLOTS = 4;
 /** Pages have stopped if this many are missing, which hardly ever happens by chance. */
 const MISSING_PAGES = 7;
 /** Fewer requests than this are no sign of anything. */
@@ -39,12 +41,13 @@ type Correction = Readonly<{ budget: number; slots?: number }>;
 
 /** Watches a period with limits. It ends them when they are not needed, and corrects a budget that lowers what is served. */
 export class Episode {
-  readonly #futileAfter: number;
   #isConfirmed: boolean;
   #age = 0;
   #withoutQueue = 0;
   /** The time for which more requests have been abandoned than answered. */
   #failing = 0;
+  /** The outcomes since then. */
+  readonly #sinceFailing = new Outcomes();
   #peakPages: number;
   #peakUsed = 0;
   /** The time for which the tasks have had far fewer requests than at the peak, and for which they have been slow anyway. */
@@ -55,8 +58,7 @@ export class Episode {
   #first: Readonly<{ budget: number; latency: number }> | undefined;
   #isLatencyConstant = false;
 
-  constructor(traffic: Traffic, usual: Baseline, failures: number) {
-    this.#futileAfter = FUTILE_S * 2 ** Math.min(failures, 4);
+  constructor(traffic: Traffic, usual: Baseline) {
     this.#peakPages = usual.pages * LATELY_S;
     this.#isConfirmed = isCollapsing(traffic, usual);
   }
@@ -69,9 +71,11 @@ export class Episode {
     this.#withoutQueue = isHolding ? 0 : this.#withoutQueue + seconds;
     const isFailing = lately.abandoned > lately.pages;
     this.#failing = Math.max(0, this.#failing + (isFailing ? seconds : -2 * seconds));
+    this.#sinceFailing.add(outcomes, this.#failing < LATELY_S ? 0 : 1);
     this.#peakPages = Math.max(this.#peakPages, lately.pages);
     this.#peakUsed = Math.max(this.#peakUsed, used);
-    this.#relieved = used < this.#peakUsed / 2 ? this.#relieved + seconds : 0;
+    const isTimely = lately.timely > lately.slow && outcomes.margin > 0;
+    this.#relieved = used < this.#peakUsed / 2 && !isTimely ? this.#relieved + seconds : 0;
     const isSlow = this.#relieved > 0 && lately.margin < 0 && lately.givenUp < lately.slow / 2;
     this.#stillSlow = isSlow ? this.#stillSlow + seconds : 0;
     this.#givenUp += outcomes.givenUp;
@@ -83,7 +87,9 @@ export class Episode {
     const wait = UNCONFIRMED_S[traffic.arrived > 2 * usual.rate + FEW ? 'inSurge' : 'afterSurge'];
     if (!this.#isConfirmed && this.#age > Math.max(usual.budget, wait)) return { pause: RELEASE_S };
     // The abandoned requests wait for something else than the tasks' capacity, and only block the others.
-    const isFutile = isHolding && this.#failing > this.#futileAfter;
+    const { weight, latency, patience } = this.#sinceFailing;
+    const isQuick = weight > 0 && (patience === 0 || latency < patience / 2);
+    const isFutile = isHolding && this.#failing > FUTILE_S && isQuick;
     return isFutile ? { isFutile, pause: RELEASE_S } : undefined;
   }
 
@@ -93,6 +99,11 @@ export class Episode {
     budget: number,
   ): Correction | undefined {
     const { lately, arrived, exceededPatience: patience = 0 } = traffic;
+    // Tasks that answer nothing quickly probably work off a backlog, which a flood would prolong. A few requests test that.
+    if (this.#failing > FUTILE_S) {
+      this.#failing = LATELY_S;
+      return { budget, slots: PROBE_SLOTS };
+    }
     // The usual latency can be beyond the clients' patience, if it has risen gradually.
     if (patience > 0.8 * lately.latency && patience / 2 < budget && !this.#isLatencyConstant)
       return { budget: patience / 2 };
@@ -100,6 +111,11 @@ export class Episode {
     // has a standard deviation of 0.5.
     const latency = outcomes.slowLatency;
     const servesLess = Math.sqrt(lately.pages) < Math.sqrt(0.6 * this.#peakPages) - 1 / 2;
+    // A latency that rises with the slots depends on the load after all.
+    if (this.#isLatencyConstant && latency > 2 * budget) {
+      this.#isLatencyConstant = false;
+      return { budget: this.#first?.budget ?? budget, slots: 0 };
+    }
     const isTested =
       waiting > 0 &&
       latency > 0 &&
@@ -117,7 +133,10 @@ export class Episode {
     if (raised <= Math.max(budget, latency)) return undefined;
     this.#relieved = 0;
     this.#isLatencyConstant = isFar && isConstant;
-    const slots = this.#isLatencyConstant ? waiting + 2 * arrived * latency : this.#peakUsed;
+    const inProgress = 2 * arrived * latency;
+    const slots = this.#isLatencyConstant
+      ? inProgress + Math.min(waiting, inProgress)
+      : this.#peakUsed;
     return { budget: raised, slots };
   }
 }

@@ -96,7 +96,7 @@ export class RequestQueue {
     this.#pause -= tick.seconds;
     const isOverloaded = () => isPilingUp(tick, traffic, usual) || isCollapsing(traffic, usual);
     if (this.#tasks.size === 0 || (!this.#episode && this.#pause <= 0 && isOverloaded())) {
-      this.#episode = new Episode(traffic, usual, this.#failures);
+      this.#episode = new Episode(traffic, usual);
       return;
     }
     if (this.#episode === undefined) return;
@@ -111,7 +111,7 @@ export class RequestQueue {
     this.#admission = new Admission();
     this.#failures = ending.isFutile ? this.#failures + 1 : 0;
     if (ending.isFutile) usual.acceptRate(traffic.arrived);
-    this.#pause = ending.pause ?? 0;
+    this.#pause = (ending.pause ?? 0) * 2 ** Math.min(this.#failures, 4);
     for (const task of this.#tasks.values()) task.restart(undefined);
   }
 

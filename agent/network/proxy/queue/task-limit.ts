@@ -6,6 +6,9 @@ const GAIN = { first: 2, later: 0.5 } as const;
 /** A request's claim on its slot fades with this time constant, so that long polls and uploads block nobody. */
 const FADE_S = 4;
 
+/** A quick page excuses this many abandoned requests beyond those that the task has. */
+const CREDIT = 8;
+
 const fade = (seconds: number) => Math.exp(-seconds / FADE_S);
 
 /** The limit of one task in one proxy. */
@@ -20,10 +23,14 @@ export class TaskLimit {
   /** The requests in progress that use no slot, and their growth in the last tick. */
   #others = 0;
   #newOthers = 0;
-  /** The time since the last page was sent, if it was timely. */
-  #sinceTimely = Infinity;
+  /** The wait of the last abandoned request. */
+  #patience = 0;
+  /** The time since the last page was sent, if it was timely or much quicker than that. */
+  #sinceQuick = Infinity;
   /** The time for which abandoned requests are known not to have waited for the task's capacity. */
   #excused = 0;
+  /** The slots that such requests can add until the next quick page. The task can have stopped answering since. */
+  #credit = 0;
 
   /** Without `slots`, the first limit admits one request more than the task has. */
   constructor(slots: number | undefined) {
@@ -47,20 +54,24 @@ export class TaskLimit {
     this.#others = others;
 
     const { pages, margin, latency, patience } = outcomes;
-    this.#sinceTimely = pages === 0 ? this.#sinceTimely + seconds : margin > 0 ? latency : Infinity;
+    this.#patience = patience || this.#patience;
     // A request that a later page has overtaken has waited for something else, such as a dependency that hangs.
-    if (this.#sinceTimely < (this.#slots === undefined ? 1 : 2) * patience)
+    const isQuick = pages > 0 && (margin > 0 || latency < this.#patience / 2);
+    this.#sinceQuick = pages === 0 ? this.#sinceQuick + seconds : isQuick ? latency : Infinity;
+    if (isQuick) this.#credit = reading.active + CREDIT;
+    if (this.#sinceQuick < (this.#slots === undefined ? 1 : 2) * patience)
       this.#excused = 3 * patience;
-    else this.#excused = margin < 0 ? 0 : this.#excused - seconds;
+    else this.#excused = pages > 0 && !isQuick ? 0 : this.#excused - seconds;
   }
 
   /** Raises the limit while requests wait and pages are timely, and lowers it while they are slow or abandoned. */
   adjust({ margin, givenUp, latency }: Outcomes, floor: number, isWaiting: boolean): void {
-    const lost = this.#excused > 0 ? -givenUp : givenUp;
+    const lost = this.#excused > 0 && this.#credit > 0 ? -givenUp : givenUp;
+    this.#credit -= givenUp;
     this.isSaturated ||= margin < 0 || lost > 0;
     const gain = this.isSaturated ? GAIN.later : GAIN.first * Math.max(1, latency);
     const change = gain * margin - lost;
-    if (this.#slots === undefined) this.#sinceTimely = Infinity;
+    if (this.#slots === undefined) this.#sinceQuick = Infinity;
     const slots = this.#slots ?? this.used + 1;
     this.#slots = Math.max(floor, slots + (isWaiting ? change : Math.min(0, change)));
     this.isLowest = this.#slots < floor + 0.5;
