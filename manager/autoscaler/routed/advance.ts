@@ -34,6 +34,7 @@ import {
   countIn,
   currentWindow,
   ENOUGH,
+  FEW,
   LONG_WINDOW_MS,
   RARE,
   type RouteWindow,
@@ -53,10 +54,20 @@ const since = (sinceMs: number, s: Situation) => windowsSince(s.windows, sinceMs
 const queued = ({ changedAtMs }: State, s: Situation) =>
   s.nowMs - changedAtMs < SAMPLE_AGE_MS ? undefined : measureQueue(s);
 
+/** Reports whether the load has just risen beyond that of `point`, and overloads the tasks. */
+function isBurst(point: OperatingPoint, s: Situation): boolean {
+  const { short, queue } = s.windows;
+  const isOverloaded =
+    queue !== undefined || short.medianMs > s.slowMs || short.abandoned + short.rejected > RARE;
+  return isOverloaded && hasMoreDemand(point, measureQueue(s)?.point ?? pointOf(short, 1));
+}
+
 /** Returns the state after one decision. */
 export function advance(state: State, s: Situation): State {
   const { trial, bottleneck, reducedAtMs, changedAtMs, wokenAtMs, endedAtMs } = state;
-  if (trial?.before) return check(state, { ...trial, before: trial.before }, s);
+  // A step for rare misses takes minutes to check, which must not delay the reaction to a burst.
+  if (trial?.before && !((trial.before.missed ?? 1) <= RARE && isBurst(trial.before, s)))
+    return check(state, { ...trial, before: trial.before }, s);
   const review = bottleneck && reviewOf(bottleneck, s);
   if (review === 'holds') return state;
   if (review === 'gone') return { ...state, bottleneck: undefined, endedAtMs: s.nowMs };
@@ -133,7 +144,8 @@ function check(state: State, known: Trial, s: Situation): State {
 function isConclusive(window: RouteWindow, before: OperatingPoint, s: Situation): boolean {
   const { missed = 1 } = before;
   const isLarge =
-    countIn(window.rate, window) >= ENOUGH / (missed || 1) || window.lengthMs >= LONG_WINDOW_MS;
+    countIn(window.rate, window) >= Math.max(ENOUGH, FEW / (missed || 1)) ||
+    window.lengthMs >= LONG_WINDOW_MS;
   const isClear = window.missed <= s.missBudget / 2 || falls('missed', before, pointOf(window, 1));
   return isLarge && (isClear || missed > RARE || missed <= s.missBudget);
 }
@@ -172,11 +184,12 @@ function evaluate(state: State, trial: Trial, now: Measurement, window: Window, 
   const after = pointOf(basis, ready, now.point.waiting);
   // A wrong verdict costs minutes of overload, and one more step costs little, so a likely gain is enough.
   const hasHelped = gains(before, after, isFlood(s) ? 2 : 1 / 2) || isFaster(before, after);
-  const isBest = isUnreachable(s, basis) && (hasHelped || trial.isConfirmed);
+  const isBest =
+    isUnreachable(s, basis) && (hasHelped || trial.isConfirmed || isFaster(before, after, 0));
   const isLate = s.nowMs - state.changedAtMs > PROBE_INTERVAL_MS.first;
-  if (!after.waiting && (isBest || (isMet(basis, s) && (isLate || isConclusive(basis, before, s)))))
-    return succeeded(state, trial, after, s);
-  if (!after.waiting && isMet(basis, s)) return { ...state, trial };
+  const isDone = isBest || isLate || isConclusive(basis, before, s);
+  if (!after.waiting && (isBest || isMet(basis, s)))
+    return isDone ? succeeded(state, trial, after, s) : { ...state, trial };
   const isUnderused = after.rate < enough && (basis.isSaturated || !areTooFew);
   if (canGrow ? hasHelped : !isUnderused && (hasHelped || (areTooFew && (isSwamped || isSlow))))
     return withStep(
@@ -188,7 +201,7 @@ function evaluate(state: State, trial: Trial, now: Measurement, window: Window, 
   // The effect of a small step can be lost in the noise.
   const replicas = ceil(GROWTH.min * before.replicas);
   if (canGrow && ready < replicas)
-    return { ...state, trial: { ...trial, replicas, capacity: undefined } };
+    return { ...state, trial: { ...trial, replicas, capacity: undefined, startedAtMs: s.nowMs } };
   const isComparable = after.timed >= ENOUGH && !before.waiting && !after.waiting;
   const isHarmful = isComparable && servesMore(after, before) && !hasMoreDemand(after, before);
   return undone(
@@ -223,10 +236,7 @@ function reviewOf(bottleneck: Bottleneck, s: Situation): 'holds' | 'doubted' | '
   const window = (after?.missed ?? 1) > RARE ? currentWindow(s.windows) : s.windows.long;
   const isDue = s.nowMs >= probeAtMs;
   if (after === undefined) return 'gone';
-  const isBurst =
-    windows.includes(s.windows.short) && hasMoreDemand(after, pointOf(s.windows.short, s.ready));
-  if (isBurst && !isHarmful && (s.windows.queue || s.windows.short.medianMs > s.slowMs))
-    return 'doubted';
+  if (!isHarmful && windows.includes(s.windows.short) && isBurst(after, s)) return 'doubted';
   if (!windows.includes(window)) return 'holds';
   // Errors that remain without the added tasks have another cause.
   if (isHarmful && s.ready <= replicas && window.failed > (after.failed || 1) / 2) return 'gone';

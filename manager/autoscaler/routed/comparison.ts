@@ -24,10 +24,11 @@ export const hasMoreDemand = (a: Point, b: Point) =>
   rises(CHANGE * demandOf(a), demandOf(b), [a, b], 1);
 
 /** Reports whether responses are quicker at `b`, fewer miss the target, or the queue has gone. In a queue, the first two depend on its order. */
-export function isFaster(a: Point, b: Point): boolean {
+export function isFaster(a: Point, b: Point, doubt = 1): boolean {
   if (a.waiting && !a.timed && !b.waiting) return CHANGE * b.rate > demandOf(b);
   return (
-    !b.waiting && ((isQuicker(a, b) && CHANGE * b.rate > demandOf(b)) || falls('missed', a, b))
+    !b.waiting &&
+    ((isQuicker(a, b, doubt) && CHANGE * b.rate > demandOf(b)) || falls('missed', a, b))
   );
 }
 
@@ -38,8 +39,9 @@ export function failsMore(a: Point, b: Point): boolean {
 }
 
 /** The median says nothing about rare misses. */
-const isQuicker = (a: Point, b: Point) =>
-  (!a.missed || a.missed > RARE) && b.latencyMs * (CHANGE + noiseIn(a, b) / 2) < a.latencyMs;
+const isQuicker = (a: Point, b: Point, doubt = 1) =>
+  (!a.missed || a.missed > RARE) &&
+  b.latencyMs * (CHANGE + (doubt * noiseIn(a, b)) / 2) < a.latencyMs;
 
 export function falls(share: 'missed' | 'failed', a: Point, b: Point): boolean {
   const [high, low] = [a[share] ?? 0, b[share] ?? 0];

@@ -21,6 +21,14 @@ test('a service without a queue keeps its tasks in a collapse', (t) => {
   t.deepEqual(violationsOf(drawn, runScenario(drawn.scenario, 90097)), []);
 });
 
+// A single task is overloaded for ten minutes, with and without patient clients. Lifting its limit would bury it.
+for (const seed of [4589, 4620]) {
+  test(`a task that stays overloaded keeps serving, seed ${seed}`, (t) => {
+    const drawn = draw(seed);
+    t.deepEqual(violationsOf(drawn, runScenario(drawn.scenario, seed)), []);
+  });
+}
+
 const isBurst = ({ metric, saturated }: Drawn) => metric === 'latency' && saturated > 2;
 const FAULTS: readonly [Blindness, Violation['rule'], (drawn: Drawn) => boolean][] = [
   [

@@ -137,7 +137,7 @@ test('a saturated host does not hold a service at its maximum', (t) => {
 // Long polls that get no response cannot be told from a hang, so the tasks of each attempt stay.
 for (const [name, highest] of [
   ['long polls', 3],
-  ['slow endpoint', 3],
+  ['slow endpoint', 2],
   ['maintenance page', 2],
 ] as const) {
   test(`${name}: few tasks are added, and the explanation guesses no cause`, (t) => {
