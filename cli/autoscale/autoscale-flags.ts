@@ -30,7 +30,16 @@ export const SETTING_FLAGS = {
 /**
  * Flags for external metric sources. Each takes several settings, such as `address=redis:6379,key=jobs,per-replica=5`.
  */
-export const SOURCE_FLAGS = ['redis-list', 'redis-stream', 'nats', 'prometheus', 'http'] as const;
+export const SOURCE_FLAGS = [
+  'bullmq',
+  'celery',
+  'sidekiq',
+  'redis-list',
+  'redis-stream',
+  'nats',
+  'prometheus',
+  'http',
+] as const;
 
 export type AutoscaleFlags = Readonly<
   Partial<Record<keyof typeof SETTING_FLAGS, string>> &

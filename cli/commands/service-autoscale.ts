@@ -48,6 +48,24 @@ export const autoscale = command({
       value: 'PERCENTILE',
       about: 'Percentile of the response time that --latency applies to (default: p95)',
     },
+    bullmq: {
+      value: 'SETTINGS',
+      many: true,
+      about:
+        'Scale on the jobs of BullMQ, for example address=redis:6379,queues=mail,per-replica=5',
+    },
+    celery: {
+      value: 'SETTINGS',
+      many: true,
+      about:
+        'Scale on the jobs of Celery, for example address=redis:6379,queues=celery,per-replica=5',
+    },
+    sidekiq: {
+      value: 'SETTINGS',
+      many: true,
+      about:
+        'Scale on the jobs of Sidekiq, for example address=redis:6379,queues=default,per-replica=5',
+    },
     'redis-list': {
       value: 'SETTINGS',
       many: true,

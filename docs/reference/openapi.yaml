@@ -1231,6 +1231,12 @@ paths:
           required: false
           schema:
             type: boolean
+        - name: sources
+          in: query
+          description: Read each external source now, and include the results.
+          required: false
+          schema:
+            type: boolean
       responses:
         '200':
           description: The autoscaling state.
@@ -6700,6 +6706,9 @@ components:
                   Key:
                     description: Key of the list.
                     type: string
+                  Keys:
+                    description: Comma-separated keys, whose lengths are added to that of `Key`.
+                    type: string
                   Database:
                     description: Number of the database.
                     type: integer
@@ -6887,6 +6896,168 @@ components:
                     type: string
                   Path:
                     description: Path to the value, such as `queue.depth` or `items[0].count`.
+                    type: string
+                  Auth:
+                    description: Credentials for the source. Fields that end in `Secret` are names of cluster secrets.
+                    type: object
+                    properties:
+                      Username:
+                        description: User name.
+                        type: string
+                      PasswordSecret:
+                        description: Password.
+                        type: string
+                      TokenSecret:
+                        description: Bearer token for HTTP, or authentication token for NATS.
+                        type: string
+                      CASecret:
+                        description: PEM root certificates. The default is the system's roots.
+                        type: string
+                      CredentialsSecret:
+                        description: NATS credentials file or nkey seed.
+                        type: string
+                      CertificateSecret:
+                        description: TLS client certificate, its chain and its private key, in PEM format.
+                        type: string
+                    additionalProperties: false
+                  PerReplica:
+                    description: The amount that one replica handles.
+                    type: number
+                  Activation:
+                    description: A service with zero replicas starts one when the value exceeds this threshold.
+                    type: number
+                additionalProperties: false
+              BullMQ:
+                description: Jobs of BullMQ on Redis that wait, are due or are running.
+                type: object
+                properties:
+                  Address:
+                    description: Comma-separated `host:port` or `rediss://host:port`. The host can be a service name.
+                    type: string
+                  Queues:
+                    description: Comma-separated names of the queues.
+                    type: string
+                  Prefix:
+                    description: Prefix of the keys, as it is configured in the library.
+                    type: string
+                  Database:
+                    description: Number of the database.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  TLS:
+                    description: Whether to connect with TLS.
+                    type: boolean
+                  Sentinel:
+                    description: Name of a Sentinel master. If set, `Address` lists the Sentinels.
+                    type: string
+                  Auth:
+                    description: Credentials for the source. Fields that end in `Secret` are names of cluster secrets.
+                    type: object
+                    properties:
+                      Username:
+                        description: User name.
+                        type: string
+                      PasswordSecret:
+                        description: Password.
+                        type: string
+                      TokenSecret:
+                        description: Bearer token for HTTP, or authentication token for NATS.
+                        type: string
+                      CASecret:
+                        description: PEM root certificates. The default is the system's roots.
+                        type: string
+                      CredentialsSecret:
+                        description: NATS credentials file or nkey seed.
+                        type: string
+                      CertificateSecret:
+                        description: TLS client certificate, its chain and its private key, in PEM format.
+                        type: string
+                    additionalProperties: false
+                  PerReplica:
+                    description: The amount that one replica handles.
+                    type: number
+                  Activation:
+                    description: A service with zero replicas starts one when the value exceeds this threshold.
+                    type: number
+                additionalProperties: false
+              Celery:
+                description: Jobs of Celery on Redis that wait, are due or are running.
+                type: object
+                properties:
+                  Address:
+                    description: Comma-separated `host:port` or `rediss://host:port`. The host can be a service name.
+                    type: string
+                  Queues:
+                    description: Comma-separated names of the queues.
+                    type: string
+                  Prefix:
+                    description: Prefix of the keys, as it is configured in the library.
+                    type: string
+                  Database:
+                    description: Number of the database.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  TLS:
+                    description: Whether to connect with TLS.
+                    type: boolean
+                  Sentinel:
+                    description: Name of a Sentinel master. If set, `Address` lists the Sentinels.
+                    type: string
+                  Auth:
+                    description: Credentials for the source. Fields that end in `Secret` are names of cluster secrets.
+                    type: object
+                    properties:
+                      Username:
+                        description: User name.
+                        type: string
+                      PasswordSecret:
+                        description: Password.
+                        type: string
+                      TokenSecret:
+                        description: Bearer token for HTTP, or authentication token for NATS.
+                        type: string
+                      CASecret:
+                        description: PEM root certificates. The default is the system's roots.
+                        type: string
+                      CredentialsSecret:
+                        description: NATS credentials file or nkey seed.
+                        type: string
+                      CertificateSecret:
+                        description: TLS client certificate, its chain and its private key, in PEM format.
+                        type: string
+                    additionalProperties: false
+                  PerReplica:
+                    description: The amount that one replica handles.
+                    type: number
+                  Activation:
+                    description: A service with zero replicas starts one when the value exceeds this threshold.
+                    type: number
+                additionalProperties: false
+              Sidekiq:
+                description: Jobs of Sidekiq on Redis that wait, are due or are running.
+                type: object
+                properties:
+                  Address:
+                    description: Comma-separated `host:port` or `rediss://host:port`. The host can be a service name.
+                    type: string
+                  Queues:
+                    description: Comma-separated names of the queues.
+                    type: string
+                  Prefix:
+                    description: Prefix of the keys, as it is configured in the library.
+                    type: string
+                  Database:
+                    description: Number of the database.
+                    type: integer
+                    format: int64
+                    minimum: 0
+                  TLS:
+                    description: Whether to connect with TLS.
+                    type: boolean
+                  Sentinel:
+                    description: Name of a Sentinel master. If set, `Address` lists the Sentinels.
                     type: string
                   Auth:
                     description: Credentials for the source. Fields that end in `Secret` are names of cluster secrets.
@@ -7107,6 +7278,20 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ScaleRecord'
+        Sources:
+          description: The value or the error of each external source. Present only with `sources`.
+          type: array
+          items:
+            type: object
+            properties:
+              Name:
+                type: string
+              Value:
+                type: number
+              Error:
+                type: string
+            required:
+              - Name
         History:
           description: The current leader's readings of up to 30 minutes, oldest first. Null marks a gap. Present only with `history`.
           type: object

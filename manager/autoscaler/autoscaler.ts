@@ -5,9 +5,11 @@ import type {
   GetAutoscalingResponse,
   ScaleReplay,
   ServiceAutoscaling,
+  SourceReadings,
 } from '../../shared/gen/shoal/v1/control.ts';
 import type { Autoscaling, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import type { SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';
+import { metricName } from '../../shared/model/autoscale/autoscale.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import type { TrafficReader } from '../integrations/traffic/types.ts';
 import { find } from '../model/find.ts';
@@ -36,6 +38,7 @@ export class Autoscaler {
   readonly #deps: AutoscalerDeps;
   #loop: AutoscaleLoop | undefined;
   #sizes: SizeLoop | undefined;
+  #outside: ExternalReader | undefined;
 
   constructor(deps: AutoscalerDeps) {
     this.#deps = deps;
@@ -48,11 +51,13 @@ export class Autoscaler {
     const sizes = new SizeLoop(this.#deps);
     this.#loop = loop;
     this.#sizes = sizes;
+    this.#outside = outside;
     try {
       await Promise.all([loop, sizes].map((body) => runLeaderLoop(this.#deps, body, signal)));
     } finally {
       this.#loop = undefined;
       this.#sizes = undefined;
+      this.#outside = undefined;
       await outside.close();
     }
   }
@@ -94,6 +99,19 @@ export class Autoscaler {
         };
       }),
     };
+  }
+
+  /** Reads each external source of a service now. Throws NotLeaderError if the loop is not running on this manager. */
+  async readSources(serviceId: string): Promise<SourceReadings> {
+    const wanted = [...(this.#leading().service(serviceId)?.outside() ?? [])];
+    const readings = wanted.map(async ({ key, metric }) => {
+      const reading = await this.#outside?.refresh(key);
+      const name = metricName(metric);
+      return reading?.kind === 'value'
+        ? { name, value: reading.value.fast ?? 0, error: '' }
+        : { name, error: reading?.error ?? 'the leader has not read the source yet' };
+    });
+    return { readings: await Promise.all(readings) };
   }
 
   /** Returns the activity of a ready task of an autoscaled service, or undefined if it has no recent samples. */

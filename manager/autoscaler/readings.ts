@@ -9,6 +9,7 @@ import {
   metricName,
   needsRoute,
 } from '../../shared/model/autoscale/autoscale.ts';
+import { isJobQueue } from '../../shared/model/autoscale/job-queues.ts';
 import { tasks, type Unit } from './format.ts';
 import {
   floor,
@@ -37,7 +38,7 @@ type Rule =
       warmsUp: boolean;
       indicatesActivity: boolean;
     }>
-  | Readonly<{ kind: 'value'; target: number; activation: number }>
+  | Readonly<{ kind: 'value'; target: number; activation: number; isJobQueue: boolean }>
   | Readonly<{ kind: 'broken'; target: number; error: string }>;
 
 export function readMetrics(
@@ -133,7 +134,7 @@ function ruleOf(metric: AutoscaleMetric, { request }: DecisionInput): Rule {
       return { kind: 'broken', target: 0, error: 'no samples from the proxies' };
     default: {
       const { perReplica = 0, activation = 0 } = kind.value.target ?? {};
-      return { kind: 'value', target: perReplica, activation };
+      return { kind: 'value', target: perReplica, activation, isJobQueue: isJobQueue(metric) };
     }
   }
 }
@@ -172,6 +173,7 @@ function readValue(
     stable,
     fast,
     isMissed: replicas > 0 && stable.ratio > 1 + tolerance.up,
+    ...(rule.isJobQueue && { isCalculated: true }),
     // Also check the fast window, because a message that just arrived barely affects the stable mean.
     active: value.stable > rule.activation || (value.fast ?? 0) > rule.activation,
     indicatesActivity: true,

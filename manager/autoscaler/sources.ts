@@ -27,6 +27,11 @@ export interface ExternalReader {
    * failed or is stale, the result is an error with the number of consecutive failures.
    */
   latest(key: string): ExternalReading | undefined;
+  /**
+   * Reads a followed metric without waiting for the polling interval or the backoff, and then returns `latest`. The
+   * result reflects a read that began after the call.
+   */
+  refresh(key: string): Promise<ExternalReading | undefined>;
   /** Stops polling and aborts reads in progress. */
   close(): Promise<void>;
 }

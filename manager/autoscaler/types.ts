@@ -108,7 +108,7 @@ export type Read = Readonly<{
   isMissed?: boolean;
   /** For a routed metric, true if more requests fail than the target allows. */
   isFailing?: boolean;
-  /** True if the proposal follows from a task's measured capacity, so that the default rate policies do not limit it. */
+  /** True if the proposal follows from a task's measured capacity or a count of jobs, so that the default rate policies do not limit it. */
   isCalculated?: boolean;
   /** For CPU, the tasks' loads without the cost of their start-up, and the number of tasks that have such a cost. */
   startup?: Readonly<{ loads: readonly Windowed[]; tasks: number }> | undefined;

@@ -16,6 +16,9 @@ const CHECKS: Readonly<Record<string, string>> = {
   redisList: WORKERS,
   redisStream: WORKERS,
   nats: WORKERS,
+  bullmq: WORKERS,
+  celery: WORKERS,
+  sidekiq: WORKERS,
 };
 
 /** Reports the overload or the shortage that the autoscaler has recorded, with the remedy for its reason. */

@@ -69,8 +69,13 @@ export const AUTOSCALE_LABELS: readonly Row[] = [
     '',
   ],
   [
+    '`autoscale.bullmq`, `autoscale.celery`, `autoscale.sidekiq`',
+    'Requires `.address`, as for `autoscale.redis-list`, and `.queues`, which are separated by commas. Optional: `.prefix`, `.database`, `.tls`, `.sentinel`.',
+    "the library's default prefix",
+  ],
+  [
     '`autoscale.redis-list`',
-    'Requires `.address` and `.key`. Optional: `.database`, `.tls`, `.sentinel`. The address is host:port, or `rediss://` for TLS. Separate several addresses with commas.',
+    'Requires `.address`, and `.key` or `.keys`. The lengths of `.keys`, which are separated by commas, are added up. Optional: `.database`, `.tls`, `.sentinel`. The address is host:port, or `rediss://` for TLS. Separate several addresses with commas.',
     'database 0, no TLS',
   ],
   [
@@ -106,7 +111,7 @@ export const AUTOSCALE_LABELS: readonly Row[] = [
   [
     '`autoscale.tolerance`',
     'The replica count does not change while the load is within this percentage of the target. `.tolerance.up` and `.tolerance.down` set separate tolerances for scaling up and down.',
-    '10%',
+    '10%, but 0% upward if all metrics are `bullmq`, `celery` or `sidekiq`',
   ],
   [
     '`autoscale.up.stabilize`',

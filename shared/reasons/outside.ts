@@ -51,6 +51,7 @@ const ERRORS = {
   'untrusted-certificate': /self.signed certificate|unable to (get|verify) /,
   'registry-denied': /^denied/,
   'redis-needs-password': /^NOAUTH/,
+  'redis-no-permission': /^NOPERM/,
   'redis-connection-lost': /^Connection is closed\.|^Stream isn't writeable/,
   'acme-account-limit': /too many new (orders|registrations)/i,
   'acme-unreachable': /cannot reach the ACME server/,

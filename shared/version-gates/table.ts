@@ -35,6 +35,7 @@ import {
   VOLUME_REPLICATE_LABEL,
 } from '../labels/names.ts';
 import { needsRoute } from '../model/autoscale/autoscale.ts';
+import { isJobQueue } from '../model/autoscale/job-queues.ts';
 import { specInLabels } from '../model/autoscale/labels.ts';
 import { hasAlertFilter, isAlertSink, isHeartbeat } from '../model/cluster/alert-sink.ts';
 import { usesContainerOptions } from '../model/container/container-options.ts';
@@ -782,6 +783,14 @@ const TABLE = {
     // An older node would find no routes in the task's labels.
     restrictsTask: ({ serviceLabels }) => routeGates(serviceLabels).includes('route-queues'),
   },
+  'job-queues': {
+    title: 'autoscaling on a job queue or on several keys',
+    usage:
+      'A service with `autoscale.bullmq`, `autoscale.celery`, `autoscale.sidekiq` or `autoscale.redis-list.keys`',
+    since: '0.7.0',
+    detect: { service: usesJobQueues },
+    requiredInLog: true,
+  },
 } satisfies Record<string, VersionGate>;
 
 export type Feature = keyof typeof TABLE;
@@ -810,6 +819,16 @@ function optionsOfGate(gate: RouteGate): string {
 
 function usesRouteMetrics({ autoscale, labels }: ServiceSpec): boolean {
   return [autoscale, specInLabels(labels)].some((spec) => spec?.metrics.some(needsRoute));
+}
+
+function usesJobQueues({ autoscale, labels }: ServiceSpec): boolean {
+  return [autoscale, specInLabels(labels)]
+    .flatMap((spec) => spec?.metrics ?? [])
+    .some(
+      (metric) =>
+        isJobQueue(metric) ||
+        (metric.kind?.$case === 'redisList' && metric.kind.value.keys !== undefined),
+    );
 }
 
 function isEnforced(policy: ImagePolicy | undefined): boolean {

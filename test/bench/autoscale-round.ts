@@ -49,7 +49,12 @@ const tasks = objects.flatMap((service, i) =>
 const fixture = await storeFixture({ service: objects, task: tasks });
 const { store, writer, clock } = fixture;
 const random = new SeededRandom(5);
-const outside = { follow: () => undefined, latest: () => undefined, close: async () => undefined };
+const outside = {
+  follow: () => undefined,
+  latest: () => undefined,
+  refresh: async () => undefined,
+  close: async () => undefined,
+};
 const loop = new AutoscaleLoop({
   ...fixture,
   decide,

@@ -19,6 +19,8 @@ export const NIGHTLY = [
   'test/e2e/containerd.test.ts',
   // autoscale.test.ts, relay.test.ts and test/manager/autoscaler.
   'test/e2e/autoscale-source.test.ts',
+  // job-queue.real.test.ts, which writes the libraries' keys itself.
+  'test/manager/autoscaler/sources/job-libraries.real.test.ts',
   // The OOM order in relay.test.ts, and the simulations of the autoscaler's room.
   'test/e2e/capacity.test.ts',
   // test/cli/migrate.

@@ -42,11 +42,26 @@ const kind: fc.Arbitrary<Kind> = fc.oneof(
     fc.record({
       address: text,
       key: text,
+      keys: maybe(text),
       database: size,
       tls: fc.boolean(),
       sentinel: text,
       ...external,
     }),
+  ),
+  ...(['bullmq', 'celery', 'sidekiq'] as const).map((library) =>
+    ofKind(
+      library,
+      fc.record({
+        address: text,
+        queues: text,
+        prefix: text,
+        database: size,
+        tls: fc.boolean(),
+        sentinel: text,
+        ...external,
+      }),
+    ),
   ),
   ofKind(
     'redisStream',
@@ -147,6 +162,10 @@ const redis = {
 const sourceKind: fc.Arbitrary<Kind> = fc.oneof(
   ofKind('redisList', fc.record({ key: words, ...redis })),
   ofKind('redisStream', fc.record({ stream: words, group: maybeEmpty(words), ...redis })),
+  ofKind('redisList', fc.record({ key: maybeEmpty(words), keys: words, ...redis })),
+  ...(['bullmq', 'celery', 'sidekiq'] as const).map((library) =>
+    ofKind(library, fc.record({ queues: words, prefix: maybeEmpty(words), ...redis })),
+  ),
   ofKind('nats', fc.record({ url: words, stream: words, consumer: words, ...someExternal })),
   ofKind('prometheus', fc.record({ url: words, query: words, ...someExternal })),
   ofKind('http', fc.record({ url: words, path: maybeEmpty(words), ...someExternal })),

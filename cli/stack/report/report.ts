@@ -1,4 +1,4 @@
-// Step 7 of a deployment or a rollback prints its result, and visits the URLs of the stack.
+// Step 7 of a deployment or a rollback prints its result, visits the URLs of the stack and reads its metric sources.
 
 import type { ReleaseJson } from '../../../shared/docker/api/release.ts';
 import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
@@ -9,6 +9,7 @@ import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { readHttpsPort, readServerLoss } from '../../engine/io/problems.ts';
 import { printLine, warn } from '../../output/io/output.ts';
+import { printSources } from './io/print-sources.ts';
 import { printVisits } from './io/print-visits.ts';
 import { concludeAdvice, type Reporting } from './reporting.ts';
 import { readyAddress } from './urls.ts';
@@ -84,6 +85,7 @@ async function printUrls(engine: Engine, stack: string, reporting: Reporting): P
     advice.load(services);
     const base = { httpsPort, nodeAddress: readyAddress(managers) };
     const warnings = await printVisits(engine, services, base, advice);
+    warnings.push(...(await printSources(engine, services)));
     concludeAdvice(advice, losses);
     for (const warning of warnings) warn(warning);
   } catch (error) {

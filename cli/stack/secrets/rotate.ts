@@ -1,6 +1,6 @@
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
-import { routeSecrets, routesOf, withRouteSecrets } from '../../../shared/model/http/routes.ts';
+import { labelSecrets, withLabelSecrets } from '../../../shared/model/secret/versions.ts';
 import { fileVersion, originalName } from '../../../shared/project/resolve/file-version.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { createOnce, repeat } from '../../follow/io/repeat.ts';
@@ -77,7 +77,7 @@ export async function rotate(
     const target = { id, name: own };
     const rotated = ({ Spec: spec }: ServiceJson) =>
       withFile(
-        kind === 'secret' ? withRoutesUsing(spec, earlier, own) : spec,
+        kind === 'secret' ? withLabelsUsing(spec, earlier, own) : spec,
         kind,
         replaced,
         target,
@@ -155,7 +155,7 @@ async function updateBackupSchedule(
   return true;
 }
 
-/** Returns the IDs of the secrets or configs that a service mounts, or that its HTTP routes use. */
+/** Returns the IDs of the secrets or configs that a service mounts, or that its HTTP routes and metric sources use. */
 export function idsIn(
   { Labels, TaskTemplate }: ServiceSpecJson,
   kind: FileKind,
@@ -163,22 +163,22 @@ export function idsIn(
 ): readonly string[] {
   const { Secrets, Configs } = TaskTemplate.ContainerSpec ?? {};
   const references = kind === 'secret' ? Secrets : Configs;
-  const ofRoutes = kind === 'secret' ? routeSecrets(routesOf(Labels ?? {})) : [];
+  const ofLabels = kind === 'secret' ? labelSecrets(Labels ?? {}) : [];
   return [
     ...(references ?? []).map((each) => each.SecretID ?? each.ConfigID ?? ''),
-    ...ofRoutes.flatMap((name) => objects.find(({ Spec }) => Spec.Name === name)?.ID ?? []),
+    ...ofLabels.flatMap((name) => objects.find(({ Spec }) => Spec.Name === name)?.ID ?? []),
   ];
 }
 
-/** Returns a spec whose HTTP routes use the secret `name` instead of the replaced ones. */
-function withRoutesUsing(
+/** Returns a spec whose HTTP routes and metric sources use the secret `name` instead of the replaced ones. */
+function withLabelsUsing(
   spec: ServiceSpecJson,
   replaced: readonly FileJson[],
   name: string,
 ): ServiceSpecJson {
   const rename = (secret: string) =>
     replaced.some(({ Spec }) => Spec.Name === secret) ? name : secret;
-  return { ...spec, Labels: withRouteSecrets(spec.Labels ?? {}, rename) };
+  return { ...spec, Labels: withLabelSecrets(spec.Labels ?? {}, rename) };
 }
 
 /**

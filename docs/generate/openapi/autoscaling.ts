@@ -42,6 +42,12 @@ const SPEC = fromCodec(autoscaleSpec, {
   RedisStream: 'Backlog of a Redis stream.',
   Address: 'Comma-separated `host:port` or `rediss://host:port`. The host can be a service name.',
   Key: 'Key of the list.',
+  Keys: 'Comma-separated keys, whose lengths are added to that of `Key`.',
+  BullMQ: 'Jobs of BullMQ on Redis that wait, are due or are running.',
+  Celery: 'Jobs of Celery on Redis that wait, are due or are running.',
+  Sidekiq: 'Jobs of Sidekiq on Redis that wait, are due or are running.',
+  Queues: 'Comma-separated names of the queues.',
+  Prefix: 'Prefix of the keys, as it is configured in the library.',
   Stream: 'Name of the stream.',
   Group:
     "Consumer group, whose lag and pending entries are counted. Without it, the stream's length is used.",
@@ -119,6 +125,10 @@ export const AUTOSCALING: Section = {
         'Present once requests have waited in the queue of a route for a few seconds.',
       ),
       Records: array(ref('ScaleRecord'), 'Recorded decisions, oldest first.'),
+      'Sources?': array(
+        object({ Name: string(), 'Value?': number(), 'Error?': string() }),
+        'The value or the error of each external source. Present only with `sources`.',
+      ),
       'History?': object(
         {
           Start: time('The time of the first sample.'),
@@ -197,6 +207,7 @@ export const AUTOSCALING: Section = {
         'records?': boolean('Include the recorded decisions. The default is true.'),
         'replay?': boolean('Compute each recorded decision again from its stored inputs.'),
         'history?': boolean('Include the recent readings.'),
+        'sources?': boolean('Read each external source now, and include the results.'),
       },
       responses: returns('The autoscaling state.', ref('Autoscaling')),
     },

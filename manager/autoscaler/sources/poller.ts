@@ -1,4 +1,4 @@
-import { type Clock, sleep, type Timer } from '../../../shared/clock.ts';
+import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { AutoscaleMetric } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -33,9 +33,51 @@ type PolledSource = {
   metric: AutoscaleMetric;
   identity: string;
   readonly readings: Readings;
+  readonly refreshes: Refreshes;
   readonly stop: AbortController;
   readonly ended: Promise<void>;
 };
+
+/** Minimum pause between two reads of a source, even if they are requested. */
+const MIN_PAUSE_MS = POLL_INTERVAL_MS / 4;
+
+/** The requests for an early read of one source. All requests during a pause share the next read. */
+class Refreshes {
+  #next: PromiseWithResolvers<void> | undefined;
+  #hurry: (() => void) | undefined;
+
+  request(): Promise<void> {
+    if (this.#next === undefined) {
+      this.#next = Promise.withResolvers<void>();
+      this.#hurry?.();
+    }
+    return this.#next.promise;
+  }
+
+  /** Returns the function that answers the requests so far. */
+  take(): () => void {
+    const taken = this.#next;
+    this.#next = undefined;
+    return () => taken?.resolve();
+  }
+
+  /** Waits for `pauseMs`, or only until a requested read is allowed. Returns early if the signal aborts. */
+  async pause(clock: Clock, pauseMs: number, signal: AbortSignal): Promise<void> {
+    if (signal.aborted) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const end = () => resolve();
+    const earliestMs = clock.monotonicMs() + MIN_PAUSE_MS;
+    const timers = [clock.after(pauseMs, end)];
+    this.#hurry = () =>
+      timers.push(clock.after(Math.max(0, earliestMs - clock.monotonicMs()), end));
+    if (this.#next !== undefined) this.#hurry();
+    signal.addEventListener('abort', end, { once: true });
+    await promise;
+    signal.removeEventListener('abort', end);
+    this.#hurry = undefined;
+    for (const timer of timers) timer.cancel();
+  }
+}
 
 /** Polls each metric in its own loop, so that a failing source cannot delay other sources or decisions. */
 export class SourcePoller implements ExternalReader {
@@ -72,6 +114,11 @@ export class SourcePoller implements ExternalReader {
     return this.#polled.get(key)?.readings.latest(this.#deps.clock.monotonicMs());
   }
 
+  async refresh(key: string): Promise<ExternalReading | undefined> {
+    await this.#polled.get(key)?.refreshes.request();
+    return this.latest(key);
+  }
+
   async close(): Promise<void> {
     this.#closed = true;
     for (const [key, known] of this.#polled) this.#stopPolling(key, known);
@@ -82,8 +129,9 @@ export class SourcePoller implements ExternalReader {
     const source = this.#deps.open(wanted);
     const readings = new Readings(source.kind);
     const stop = new AbortController();
-    const ended = this.#run(wanted.key, source, readings, stop.signal);
-    return { metric: wanted.metric, identity, readings, stop, ended };
+    const refreshes = new Refreshes();
+    const ended = this.#run(wanted.key, source, { readings, refreshes }, stop.signal);
+    return { metric: wanted.metric, identity, readings, refreshes, stop, ended };
   }
 
   #stopPolling(key: string, { stop, ended }: PolledSource): void {
@@ -94,14 +142,20 @@ export class SourcePoller implements ExternalReader {
   }
 
   /** Polls one metric's source until the signal aborts. Never rejects. */
-  async #run(key: string, source: Source, readings: Readings, signal: AbortSignal): Promise<void> {
+  async #run(
+    key: string,
+    source: Source,
+    { readings, refreshes }: Pick<PolledSource, 'readings' | 'refreshes'>,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { clock, random } = this.#deps;
     const log = this.#deps.log.with({ metric: key });
     try {
-      await sleep(clock, firstPause(random), signal);
+      await refreshes.pause(clock, firstPause(random), signal);
       while (!signal.aborted) {
         const startMs = clock.monotonicMs();
         const failed = readings.failures;
+        const answer = refreshes.take();
         try {
           readings.add(await this.#read(source, signal), clock.monotonicMs());
           if (failed > 0) log.info('metric source recovered', { failures: failed });
@@ -109,12 +163,14 @@ export class SourcePoller implements ExternalReader {
           if (signal.aborted) return;
           readings.fail(messageOf(error));
           if (failed === 0) log.warn('failed to read metric source', { error: messageOf(error) });
+        } finally {
+          answer();
         }
         const { failures } = readings;
         const elapsedMs = failures > 0 ? 0 : clock.monotonicMs() - startMs;
-        await sleep(
+        await refreshes.pause(
           clock,
-          Math.max(POLL_INTERVAL_MS / 4, pauseAfter(failures, random) - elapsedMs),
+          Math.max(MIN_PAUSE_MS, pauseAfter(failures, random) - elapsedMs),
           signal,
         );
       }
@@ -124,6 +180,7 @@ export class SourcePoller implements ExternalReader {
           error: messageOf(error),
         });
     } finally {
+      refreshes.take()();
       source.close();
     }
   }

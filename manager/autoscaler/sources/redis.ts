@@ -1,5 +1,5 @@
-import { ShoalError } from '../../../shared/errors.ts';
-import { redisRedirect } from '../../../shared/reasons/outside.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { isOutsideError, redisRedirect } from '../../../shared/reasons/outside.ts';
 import type { RedisCall } from '../../integrations/outbound/io/redis.ts';
 
 /** The location of a key or master. An empty host means the host that was queried. */
@@ -62,7 +62,26 @@ export async function backlogOf(call: RedisCall, stream: string, group: string):
   if (group === '') return count(await call('XLEN', stream), 'XLEN');
   const found = groupOf(await call('XINFO', 'GROUPS', stream), group);
   if (found === undefined) return count(await call('XLEN', stream), 'XLEN');
-  return found.pending + (found.lag ?? (await countBehind(call, stream, found.lastDelivered)));
+  return found.pending + (await undeliveredOf(call, stream, found));
+}
+
+/** Verifies the lag, because Redis 7.0 keeps counting entries that were trimmed before their delivery. */
+async function undeliveredOf(
+  call: RedisCall,
+  stream: string,
+  { lag, lastDelivered }: Group,
+): Promise<number> {
+  if (lag === undefined) return await countBehind(call, stream, lastDelivered);
+  if (lag === 0) return 0;
+  try {
+    const behind = await countBehind(call, stream, lastDelivered);
+    if (behind < MAX_COUNT) return behind;
+    return Math.min(lag, count(await call('XLEN', stream), 'XLEN'));
+  } catch (error) {
+    // A user that is not allowed to read entries still gets the reported lag.
+    if (isOutsideError('redis-no-permission', messageOf(error))) return lag;
+    throw error;
+  }
 }
 
 type Group = Readonly<{ pending: number; lag: number | undefined; lastDelivered: string }>;
@@ -111,13 +130,13 @@ function fieldsOf(flat: unknown, command: string): Map<unknown, unknown> {
   return fields;
 }
 
-function count(value: unknown, command: string): number {
+export function count(value: unknown, command: string): number {
   const number = typeof value === 'string' && value !== '' ? Number(value) : value;
   if (typeof number !== 'number' || !Number.isFinite(number)) throw unexpected(command);
   return number;
 }
 
-function unexpected(command: string): ShoalError {
+export function unexpected(command: string): ShoalError {
   return refused(`unexpected response to Redis command ${command}`);
 }
 

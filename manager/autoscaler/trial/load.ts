@@ -29,6 +29,9 @@ export function trialKindOf({ kind }: AutoscaleMetric): 'footprint' | 'queue' | 
     case 'redisList':
     case 'redisStream':
     case 'nats':
+    case 'bullmq':
+    case 'celery':
+    case 'sidekiq':
       return 'queue';
     default:
       return undefined;

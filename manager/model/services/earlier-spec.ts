@@ -6,8 +6,11 @@ import type {
   ServiceSpec,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { SUPERSEDED_LABEL, VERSION_LABEL, VERSION_OF_LABEL } from '../../../shared/labels/names.ts';
-import { withRouteSecrets } from '../../../shared/model/http/routes.ts';
-import { secretNamesOf, withoutVersion } from '../../../shared/model/secret/versions.ts';
+import {
+  secretNamesOf,
+  withLabelSecrets,
+  withoutVersion,
+} from '../../../shared/model/secret/versions.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /** Returns the spec that a rollback applies. */
@@ -33,7 +36,7 @@ export function withPresentFiles(
     return next?.spec ? { ...reference, secretId: next.id, secretName: next.spec.name } : reference;
   });
   const configs = task.container.configs.map((reference) => keptConfig(view, reference));
-  const labels = withRouteSecrets(
+  const labels = withLabelSecrets(
     earlier.labels,
     (name) => (view.byName('secret', name) ?? successorOf(name))?.spec?.name ?? name,
   );

@@ -19,8 +19,11 @@ import {
   VERSION_OF_LABEL,
 } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { withRouteSecrets } from '../../../shared/model/http/routes.ts';
-import { secretNamesOf, withoutVersion } from '../../../shared/model/secret/versions.ts';
+import {
+  secretNamesOf,
+  withLabelSecrets,
+  withoutVersion,
+} from '../../../shared/model/secret/versions.ts';
 import { withStoredTask } from '../../../shared/model/service/task-defaults.ts';
 import { createFile } from '../../api/control/files.ts';
 import { createNetwork } from '../../api/control/networks/networks.ts';
@@ -77,7 +80,7 @@ export async function restoredSpec(
     const next = versionOf(reference.secretName, store.get('secret', reference.secretId));
     return next?.spec ? { ...reference, secretId: next.id, secretName: next.spec.name } : reference;
   });
-  const labels = withRouteSecrets(
+  const labels = withLabelSecrets(
     recorded.labels,
     (name) => versionOf(name, store.byName('secret', name))?.spec?.name ?? name,
   );

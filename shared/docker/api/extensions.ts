@@ -16,6 +16,8 @@ export type AutoscalingJson = Readonly<{
   Settings?: StringMap;
   Effective?: StringMap;
   Last?: ScaleRecordJson;
+  /** A new reading of each external source, if `sources` was requested. */
+  Sources?: readonly Readonly<{ Name: string; Value?: number; Error?: string }>[];
   /** Absent if the forecast is disabled. */
   Forecast?: Readonly<{ Messages: readonly string[] }>;
   Capacity?: Readonly<{ TaskRate: number; PeakRate: number; PeakAt: string }>;

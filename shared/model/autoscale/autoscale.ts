@@ -7,6 +7,7 @@ import type {
   ScalingPolicy,
   ScalingRules,
 } from '../../gen/shoal/v1/autoscale.ts';
+import { isJobQueue, listKeys } from './job-queues.ts';
 
 /**
  * Autoscaling defaults, and the intervals on which the agents, the leader's sample buffers and the decision logic must
@@ -102,7 +103,7 @@ export function withAutoscaleDefaults(spec: AutoscaleSpec): FilledAutoscaleSpec 
     min: spec.min ?? DEFAULT_MIN,
     max: spec.max,
     metrics: spec.metrics.length === 0 ? [DEFAULT_METRIC] : spec.metrics.map(withMetricDefaults),
-    toleranceUp: spec.toleranceUp ?? DEFAULT_TOLERANCE,
+    toleranceUp: spec.toleranceUp ?? defaultToleranceUp(spec),
     toleranceDown: spec.toleranceDown ?? DEFAULT_TOLERANCE,
     up: withRuleDefaults(spec.up, DEFAULT_UP_STABILIZE_MS, DEFAULT_UP_POLICIES),
     down: withRuleDefaults(spec.down, DEFAULT_DOWN_STABILIZE_MS, DEFAULT_DOWN_POLICIES),
@@ -117,6 +118,11 @@ export function withAutoscaleDefaults(spec: AutoscaleSpec): FilledAutoscaleSpec 
     schedules: spec.schedules,
     forecast: spec.forecast ?? true,
   };
+}
+
+/** A job queue is counted exactly. With a tolerance, the eleventh job would wait for ten long jobs on ten workers. */
+function defaultToleranceUp({ metrics }: AutoscaleSpec): number {
+  return metrics.length > 0 && metrics.every(isJobQueue) ? 0 : DEFAULT_TOLERANCE;
 }
 
 /** Reports whether the user has left the rate of scaling up as it is by default. */
@@ -157,7 +163,11 @@ export function metricName(metric: AutoscaleMetric): string {
   if (kind === undefined) return 'metric';
   switch (kind.$case) {
     case 'redisList':
-      return `redis-list ${kind.value.key}`;
+      return `redis-list ${listKeys(kind.value).join(',')}`;
+    case 'bullmq':
+    case 'celery':
+    case 'sidekiq':
+      return `${kind.$case} ${kind.value.queues}`;
     case 'redisStream':
       return `redis-stream ${kind.value.stream}`;
     case 'nats':

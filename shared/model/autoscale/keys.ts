@@ -76,9 +76,24 @@ export const COMMON_LEAVES = {
   'credentials-secret': secret,
   'certificate-secret': secret,
 } as const;
+const JOB_QUEUE = {
+  address,
+  queues: anyText('the names of queues, like mail,reports'),
+  prefix: anyText('a key prefix'),
+  database: count,
+  tls: flag,
+  sentinel,
+} as const;
 /** The external metric sources with their specific keys. Required keys are listed first. */
 export const SOURCES = {
-  'redis-list': { address, key: anyText('a key'), database: count, tls: flag, sentinel },
+  'redis-list': {
+    address,
+    key: anyText('a key'),
+    keys: anyText('keys, like jobs,jobs:running'),
+    database: count,
+    tls: flag,
+    sentinel,
+  },
   'redis-stream': {
     address,
     stream: anyText('a stream'),
@@ -90,6 +105,9 @@ export const SOURCES = {
   nats: { url, stream: anyText('a stream'), consumer: anyText('a consumer') },
   prometheus: { url, query: anyText('a query') },
   http: { url, path: anyText('a path into the JSON response, like queue.depth') },
+  bullmq: JOB_QUEUE,
+  celery: JOB_QUEUE,
+  sidekiq: JOB_QUEUE,
 } as const;
 export type SourceKey = keyof typeof SOURCES;
 export const SOURCE_KEYS = Object.keys(SOURCES) as SourceKey[];
@@ -99,6 +117,9 @@ export const OPTIONAL_LEAVES: ReadonlySet<string> = new Set([
   'sentinel',
   'group',
   'path',
+  'key',
+  'keys',
+  'prefix',
 ]);
 
 /** A valid name for a schedule or source within a setting key. */

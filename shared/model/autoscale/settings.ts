@@ -189,13 +189,25 @@ class Reader {
     });
     switch (kind) {
       case 'redis-list': {
-        const value = { ...redis(), key: text('key', SOURCES[kind].key) };
+        const server = redis();
+        const keys = this.#one(at('keys'), SOURCES[kind].keys);
+        const value =
+          keys === undefined
+            ? { ...server, key: text('key', SOURCES[kind].key) }
+            : { ...server, key: this.#one(at('key'), SOURCES[kind].key) ?? '', keys };
         return [{ name, kind: { $case: 'redisList', value } }];
       }
       case 'redis-stream': {
         const stream = text('stream', SOURCES[kind].stream);
         const group = this.#one(at('group'), SOURCES[kind].group) ?? '';
         return [{ name, kind: { $case: 'redisStream', value: { ...redis(), stream, group } } }];
+      }
+      case 'bullmq':
+      case 'celery':
+      case 'sidekiq': {
+        const queues = text('queues', SOURCES[kind].queues);
+        const prefix = this.#one(at('prefix'), SOURCES[kind].prefix) ?? '';
+        return [{ name, kind: { $case: kind, value: { ...redis(), queues, prefix } } }];
       }
       case 'nats': {
         const stream = text('stream', SOURCES[kind].stream);

@@ -14,7 +14,9 @@ import {
   STACK_IMAGE_LABEL,
   STACK_LABEL,
 } from '../../labels/names.ts';
+import { withSourceHosts } from '../../model/autoscale/source-references.ts';
 import { INTERFACE_OPTION } from '../../model/network/endpoint-options.ts';
+import { withSourceSecrets } from '../../model/secret/versions.ts';
 import { hasHealthcheck, isServer } from '../../model/service/lifecycle.ts';
 import { capabilities } from './capabilities.ts';
 import { readOptionLabels } from './container-options.ts';
@@ -39,7 +41,12 @@ export function readService(name: string, service: Entry, around: StackContext):
   const deploy = service.at('deploy');
   const image = service.at('image');
   if (!image.isGiven) throw invalidValue(image.path, 'an image name');
-  const own = ownLabels(service);
+  const serviceName = (key: string) =>
+    stack !== '' && around.hasService(key) ? `${stack}_${key}` : key;
+  const own = withSourceHosts(
+    withSourceSecrets(ownLabels(service), around.secretName),
+    serviceName,
+  );
   const waits = around.waitsFor(name);
   const isAwaited = waits.includes('completed');
   const mode = modeOf(service, isAwaited || CRON_SCHEDULE_LABEL in own);
@@ -69,7 +76,7 @@ export function readService(name: string, service: Entry, around: StackContext):
       ...readSharedMounts(service, around.volumes),
       ...httpLabels(service, {
         secret: (key) => around.nameOf('secrets', key),
-        service: (key) => (stack !== '' && around.hasService(key) ? `${stack}_${key}` : key),
+        service: serviceName,
       }),
       ...ofStack,
       ...(stack !== '' && { [STACK_IMAGE_LABEL]: image.text }),

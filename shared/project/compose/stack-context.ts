@@ -26,4 +26,6 @@ export type StackContext = Readonly<{
   volumes: Entry;
   /** Reports whether the file declares the volume with `x-cluster-spec` and a CSI driver. */
   isCsiVolume: (name: string) => boolean;
+  /** Returns the name of the secret that the file declares as `key`. Any other key names a secret of the cluster. */
+  secretName: (key: string) => string;
 }>;

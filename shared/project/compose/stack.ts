@@ -219,6 +219,7 @@ function stackContext(
     stack,
     hasSeveralAddresses: portsWithSeveralAddresses(file.at('services')),
     hasService: (key) => file.at('services').entries.some(([name]) => name === key),
+    secretName: (key) => secretName(file, key, stack),
     waitsFor: (name) =>
       awaited.get(stack === '' ? name : `${stack}_${name}`)?.map(({ until }) => until) ?? [],
     extraNames: (name) =>
@@ -255,6 +256,11 @@ function nameOf(options: Entry, key: string, stack: string): string {
   return isTree(external.value) && external.at('name').isGiven ? external.at('name').text : key;
 }
 
+function secretName(file: Entry, key: string, stack: string): string {
+  const secret = file.at('secrets').at(key);
+  return stack !== '' && secret.isGiven ? nameOf(secret, key, stack) : key;
+}
+
 const labelsOf = (options: Entry, stack: string): StringMap => ({
   ...(options.at('labels').isGiven && options.at('labels').words),
   [STACK_LABEL]: stack,
@@ -280,10 +286,6 @@ function ownClusterVolumes(
   services: readonly ServiceSpecJson[],
 ): ClusterVolumeBody[] {
   const mounts = services.flatMap(({ TaskTemplate }) => TaskTemplate.ContainerSpec?.Mounts ?? []);
-  const secretName = (key: string) => {
-    const secret = file.at('secrets').at(key);
-    return secret.isGiven ? nameOf(secret, key, stack) : key;
-  };
   const declared = file.at('volumes').isGiven ? file.at('volumes').entries : [];
   return declared.flatMap(([key, options]) => {
     const Name = nameOf(options, key, stack);
@@ -293,7 +295,7 @@ function ownClusterVolumes(
     const isCluster =
       clusterKindOf(options) !== undefined || (hasClusterMount && options.at('driver').isGiven);
     if (!isCluster || isExternal(options)) return [];
-    const ClusterVolumeSpec = readClusterSpec(options, secretName);
+    const ClusterVolumeSpec = readClusterSpec(options, (secret) => secretName(file, secret, stack));
     const sources = [Name, sourceOfGroup(ClusterVolumeSpec.Group ?? '')];
     if (!mounts.some(({ Source = '' }) => sources.includes(Source))) return [];
     return {

@@ -1,4 +1,5 @@
 import { AUTOSCALE_PREFIX } from '../../labels/names.ts';
+import { isSource } from '../../model/autoscale/keys.ts';
 import { isTree, type Tree } from './reader.ts';
 
 /** The extension key of a Compose service or its `deploy` section. It holds the `autoscale.*` settings as a tree. */
@@ -67,8 +68,8 @@ export function labelsOfCompose(file: unknown): Record<string, Record<string, st
 
 type Put = (key: string, value: string, path: string) => void;
 
-/** External metric sources, which have several settings. Other metrics have a single value. */
-const SOURCES = ['redis-list', 'redis-stream', 'nats', 'prometheus', 'http'];
+/** The settings of a source that accept a list. */
+const LISTS = ['queues', 'keys'];
 const TARGETS = ['target', 'cores', 'per-replica', 'average'];
 
 function putMetric(put: Put, metric: unknown, index: number, path: string): void {
@@ -87,7 +88,7 @@ function putTarget(put: Put, kind: string, value: Tree, named: unknown, path: st
   const { name = named, auth, ...own } = value;
   const leaves = { ...own, ...(isTree(auth) ? auth : {}) };
   const [first, ...rest] = Object.entries(leaves);
-  if (!SOURCES.includes(kind) && first && rest.length === 0 && TARGETS.includes(kebab(first[0]))) {
+  if (!isSource(kind) && first && rest.length === 0 && TARGETS.includes(kebab(first[0]))) {
     put(kind, leaf(first[1], path), path);
     return;
   }
@@ -108,7 +109,15 @@ function putSchedule(put: Put, schedule: unknown, index: number, path: string): 
 }
 
 function putLeaves(put: Put, key: string, value: unknown, path: string): void {
-  if (kebab(key.split('.').at(-1) ?? '') === 'policies' && Array.isArray(value)) {
+  const setting = kebab(key.split('.').at(-1) ?? '');
+  if (LISTS.includes(setting) && Array.isArray(value)) {
+    const names = value.map((name) => leaf(name, path));
+    if (names.some((name) => name.includes(',')))
+      throw new Error(`${path}: a name cannot contain a comma`);
+    put(key, names.join(','), path);
+    return;
+  }
+  if (setting === 'policies' && Array.isArray(value)) {
     put(key, value.map((policy) => policyText(policy, path)).join(','), path);
     return;
   }

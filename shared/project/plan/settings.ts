@@ -1,9 +1,9 @@
 // Finds the surprising changes of ports, host names and variables, and the secrets that return.
 
-import { routeSecrets, routesOf } from '../../model/http/routes.ts';
+import { routesOf } from '../../model/http/routes.ts';
 import { WEB_PORTS } from '../../model/http/web-ports.ts';
 import { isLoopbackAddress } from '../../model/network/port-address.ts';
-import { withoutVersion } from '../../model/secret/versions.ts';
+import { labelSecrets, withoutVersion } from '../../model/secret/versions.ts';
 import { databaseKindOf } from './database-kinds.ts';
 import { type Facts, type Transition, updatesOf } from './facts.ts';
 import type { Finding } from './findings.ts';
@@ -24,7 +24,7 @@ export function settingFindings(transition: Transition, facts: Facts): Finding[]
 function returningSecrets({ before, after }: Transition, { rotatedSecrets }: Facts): Finding[] {
   const namesOf = ({ secrets, labels }: ServiceView) => [
     ...secrets.map(({ name }) => name),
-    ...routeSecrets(routesOf(labels)),
+    ...labelSecrets(labels),
   ];
   return after.flatMap((service) => {
     const used = before.filter(({ name }) => name === service.name).flatMap(namesOf);

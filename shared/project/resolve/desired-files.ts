@@ -1,7 +1,7 @@
 import type { ClusterVolumeBody } from '../../docker/api/cluster-volume.ts';
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { isShoalError } from '../../errors.ts';
-import { routeSecrets, routesOf, withRouteSecrets } from '../../model/http/routes.ts';
+import { labelSecrets, withLabelSecrets } from '../../model/secret/versions.ts';
 import { PlaceError } from '../compose/reader.ts';
 import type { Stack, StackFile } from '../compose/stack.ts';
 import type { Project } from './client.ts';
@@ -55,7 +55,7 @@ export function namesOfFiles({ Labels, TaskTemplate }: ServiceSpecJson): readonl
   const { Secrets = [], Configs = [] } = TaskTemplate.ContainerSpec ?? {};
   return [
     ...(Secrets ?? []).map(({ SecretName }) => `secret ${SecretName}`),
-    ...routeSecrets(routesOf(Labels ?? {})).map((name) => `secret ${name}`),
+    ...labelSecrets(Labels ?? {}).map((name) => `secret ${name}`),
     ...(Configs ?? []).map(({ ConfigName }) => `config ${ConfigName}`),
   ];
 }
@@ -81,7 +81,7 @@ function withFiles(spec: ServiceSpecJson, names: ReadonlyMap<string, string>): S
     ConfigName: names.get(`config ${each.ConfigName}`) ?? each.ConfigName ?? '',
   }));
   const next = { ...ContainerSpec, ...(Secrets && { Secrets }), ...(Configs && { Configs }) };
-  const Labels = withRouteSecrets(spec.Labels ?? {}, (name) => names.get(`secret ${name}`) ?? name);
+  const Labels = withLabelSecrets(spec.Labels ?? {}, (name) => names.get(`secret ${name}`) ?? name);
   return { ...spec, Labels, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: next } };
 }
 

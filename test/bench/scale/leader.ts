@@ -32,6 +32,7 @@ export function leaderPorts(
   const openOutside = () => ({
     follow: () => undefined,
     latest: () => undefined,
+    refresh: async () => undefined,
     close: async () => undefined,
   });
   return {

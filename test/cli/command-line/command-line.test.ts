@@ -50,6 +50,7 @@ service autoscale --min=1 --max=2 --mode=M --cpu=1 --memory=1 --pids=1 --request
 service autoscale --warmup=1 --up-stabilize=1 --up-policies=1 --up-select=1 --down-stabilize=1 --down-policies=1 | web
 service autoscale --down-select=1 --fast-window=1 --fast-threshold=1 --cooldown-to-zero=1 --network=N --file=F | web
 service autoscale --redis-list=a=b --redis-stream=a=b --nats=a=b --prometheus=a=b --http=a=b --set=a=b --unset=a | web
+service autoscale --bullmq=a=b --celery=a=b --sidekiq=a=b | web
 service autoscale --off --replay | web
 network ls --stale
 network create | net
@@ -144,7 +145,7 @@ const MANY = [
     'profile',
     'service',
   ],
-  ...['redis-list', 'redis-stream', 'nats', 'prometheus', 'http'],
+  ...['bullmq', 'celery', 'sidekiq', 'redis-list', 'redis-stream', 'nats', 'prometheus', 'http'],
 ];
 
 for (const line of LINES.trim().split('\n')) {

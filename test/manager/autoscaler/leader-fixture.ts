@@ -74,6 +74,9 @@ export class Outside {
   latest(key: string): ExternalReading | undefined {
     return this.readings.get(key);
   }
+  async refresh(key: string): Promise<ExternalReading | undefined> {
+    return this.latest(key);
+  }
   async close(): Promise<void> {
     this.closed += 1;
   }

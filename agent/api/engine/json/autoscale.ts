@@ -81,6 +81,17 @@ type KindName = Kind['$case'];
 type ValueOf<K extends KindName> = Extract<Kind, { $case: K }>['value'];
 type WireMetric = { name: string } & { [K in KindName]: ValueOf<K> | undefined };
 
+const jobQueue = maybe(
+  source<ValueOf<'bullmq'>>({
+    address: ['Address', text],
+    queues: ['Queues', text],
+    prefix: ['Prefix', sparse(text)],
+    database: ['Database', sparse(uint64)],
+    tls: ['TLS', sparse(flag)],
+    sentinel: ['Sentinel', sparse(text)],
+  }),
+);
+
 const kinds: { readonly [K in KindName]: readonly [string, Codec<ValueOf<K> | undefined>] } = {
   cpu: ['CPU', maybe(resourceTarget)],
   memory: ['Memory', maybe(resourceTarget)],
@@ -96,6 +107,7 @@ const kinds: { readonly [K in KindName]: readonly [string, Codec<ValueOf<K> | un
       source<ValueOf<'redisList'>>({
         address: ['Address', text],
         key: ['Key', text],
+        keys: ['Keys', maybe(text)],
         database: ['Database', sparse(uint64)],
         tls: ['TLS', sparse(flag)],
         sentinel: ['Sentinel', sparse(text)],
@@ -130,6 +142,9 @@ const kinds: { readonly [K in KindName]: readonly [string, Codec<ValueOf<K> | un
     maybe(source<ValueOf<'prometheus'>>({ url: ['URL', text], query: ['Query', text] })),
   ],
   http: ['HTTP', maybe(source<ValueOf<'http'>>({ url: ['URL', text], path: ['Path', text] }))],
+  bullmq: ['BullMQ', jobQueue],
+  celery: ['Celery', jobQueue],
+  sidekiq: ['Sidekiq', jobQueue],
 };
 const KIND_NAMES = Object.keys(kinds) as KindName[];
 

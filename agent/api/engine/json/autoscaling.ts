@@ -35,6 +35,12 @@ export function autoscalingJson(shown: ServiceAutoscaling): Record<string, unkno
       },
     }),
     ...(shown.history && { History: loadHistoryJson(shown.history) }),
+    ...(shown.sources && {
+      Sources: shown.sources.readings.map(({ name, value, error }) => ({
+        Name: name,
+        ...(value === undefined ? { Error: error } : { Value: value }),
+      })),
+    }),
     Records: shown.records.map((record, index) => {
       const replay = shown.replayed[index];
       return {

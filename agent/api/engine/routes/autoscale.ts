@@ -37,7 +37,8 @@ async function inspect(deps: Deps, call: Call): Promise<Reply> {
   const replay = isTrue(call.query.get('replay'));
   const records = replay || call.query.get('records') === null || isTrue(call.query.get('records'));
   const history = isTrue(call.query.get('history')) || undefined;
-  const request = { services: [call.params.id ?? ''], records, replay, history };
+  const sources = isTrue(call.query.get('sources')) || undefined;
+  const request = { services: [call.params.id ?? ''], records, replay, history, sources };
   const { services } = await deps.access.control(call.caller).autoscaling(request, call.signal);
   const [only] = services;
   if (only === undefined) throw new HttpError(404, `service ${call.params.id} not found`);

@@ -426,6 +426,7 @@ const TARGET: OfService<ExternalTarget> = { perReplica: own, activation: own };
  */
 const SOURCE = { auth: SOURCE_AUTH, target: TARGET };
 const REDIS = { ...SOURCE, address: metricSource, sentinel: metricSource, database: own, tls: own };
+const JOB_QUEUE = { ...REDIS, queues: own, prefix: own };
 const SCALING: OfService<ScalingRules> = {
   stabilizeNs: own,
   select: own,
@@ -447,7 +448,10 @@ const AUTOSCALE: OfService<AutoscaleSpec> = {
       connections: { perReplica: own },
       concurrency: { perReplica: own },
       latency: { targetNs: own, percentile: own },
-      redisList: { ...REDIS, key: own },
+      redisList: { ...REDIS, key: own, keys: own },
+      bullmq: JOB_QUEUE,
+      celery: JOB_QUEUE,
+      sidekiq: JOB_QUEUE,
       redisStream: { ...REDIS, stream: own, group: own },
       nats: { ...SOURCE, url: metricSource, stream: own, consumer: own },
       prometheus: { ...SOURCE, url: metricSource, query: own },

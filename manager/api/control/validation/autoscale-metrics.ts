@@ -7,6 +7,11 @@ import type {
 } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Resources, ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { metricName, withAutoscaleDefaults } from '../../../../shared/model/autoscale/autoscale.ts';
+import {
+  type LibraryName,
+  listKeys,
+  namesIn,
+} from '../../../../shared/model/autoscale/job-queues.ts';
 import { metricKey } from '../../../../shared/model/autoscale/settings-of.ts';
 import { routeErrors, routesOf } from '../../../../shared/model/http/routes.ts';
 import {
@@ -201,6 +206,9 @@ function isOnNetwork(service: ServiceSpec, name: string): boolean {
   return service.task?.networks.some(({ target }) => target === name) ?? false;
 }
 
+/** Maximum number of queues or keys of one source, which the leader reads every two seconds. */
+const MAX_NAMES = 50;
+
 function checkSource(errors: AutoscaleErrors, kind: SourceKind, path: string, key: string): void {
   const at = (field: string, leaf: string): SettingPath => [
     `${path}.${SOURCE_FIELDS[kind.$case]}.${field}`,
@@ -224,8 +232,14 @@ function checkSource(errors: AutoscaleErrors, kind: SourceKind, path: string, ke
     case 'redisList':
     case 'redisStream':
       parsed('Address', 'address', kind.value.address, parseRedisAddresses);
-      if (kind.$case === 'redisList') needed('Key', 'key', kind.value.key);
+      if (kind.$case === 'redisList') needed('Key', 'key', listKeys(kind.value).join());
       else needed('Stream', 'stream', kind.value.stream);
+      break;
+    case 'bullmq':
+    case 'celery':
+    case 'sidekiq':
+      parsed('Address', 'address', kind.value.address, parseRedisAddresses);
+      needed('Queues', 'queues', namesIn(kind.value.queues).join());
       break;
     case 'nats':
       parsed('URL', 'url', kind.value.url, parseNatsUrls);
@@ -241,6 +255,10 @@ function checkSource(errors: AutoscaleErrors, kind: SourceKind, path: string, ke
       if (kind.value.path !== '') parsed('Path', 'path', kind.value.path, parseJsonPath);
       break;
   }
+  if ('queues' in kind.value && namesIn(kind.value.queues).length > MAX_NAMES)
+    errors.add(at('Queues', 'queues'), `cannot have more than ${MAX_NAMES} names`);
+  if (kind.$case === 'redisList' && listKeys(kind.value).length > MAX_NAMES)
+    errors.add(at('Keys', 'keys'), `cannot have more than ${MAX_NAMES} names`);
   if (kind.$case !== 'nats' && kind.value.auth?.credentialsSecret) {
     errors.add(
       at('Auth.CredentialsSecret', 'credentials-secret'),
@@ -256,7 +274,7 @@ function checkSource(errors: AutoscaleErrors, kind: SourceKind, path: string, ke
 
 type SourceKind = Extract<
   NonNullable<AutoscaleMetric['kind']>,
-  { $case: 'redisList' | 'redisStream' | 'nats' | 'prometheus' | 'http' }
+  { $case: 'redisList' | 'redisStream' | 'nats' | 'prometheus' | 'http' | LibraryName }
 >;
 
 const SOURCE_FIELDS: Readonly<Record<SourceKind['$case'], string>> = {
@@ -265,6 +283,9 @@ const SOURCE_FIELDS: Readonly<Record<SourceKind['$case'], string>> = {
   nats: 'Nats',
   prometheus: 'Prometheus',
   http: 'HTTP',
+  bullmq: 'BullMQ',
+  celery: 'Celery',
+  sidekiq: 'Sidekiq',
 };
 
 /** Reports whether a metric can measure load while the service has no running tasks. */

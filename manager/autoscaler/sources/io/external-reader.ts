@@ -1,6 +1,7 @@
 import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
+import { LIBRARIES } from '../../../../shared/model/autoscale/job-queues.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { dialerDeps } from '../../../integrations/outbound/io/dialer.ts';
 import type { HttpConnection } from '../../../integrations/outbound/io/http.ts';
@@ -13,10 +14,11 @@ import type { TaskPortClient } from '../../../integrations/outbound/io/task-port
 import type { ReadView } from '../../../store/types.ts';
 import type { ExternalMetric, ExternalReader } from '../../sources.ts';
 import { Connections } from '../connections.ts';
+import { jobsOf } from '../job-queue.ts';
 import { type Source, SourcePoller } from '../poller.ts';
 import { httpSource, prometheusSource } from './http.ts';
 import { type NatsConnection, natsSource } from './nats.ts';
-import { redisSource } from './redis.ts';
+import { redisSource, redisSourceOf } from './redis.ts';
 
 export type ExternalReaderDeps = Readonly<{
   /** Used to look up the secrets, services and tasks that metrics refer to. */
@@ -41,7 +43,10 @@ export function createExternalReader({
     nats: new Connections(),
     http: new Connections(),
   };
-  return new SourcePoller({ ...deps, open: (metric) => sourceOf(metric, dialer, connections) });
+  return new SourcePoller({
+    ...deps,
+    open: (metric) => sourceOf(metric, dialer, connections, deps.clock),
+  });
 }
 
 type AllConnections = Readonly<{
@@ -54,6 +59,7 @@ function sourceOf(
   { key, metric: { kind } }: ExternalMetric,
   deps: SourceDialerDeps,
   connections: AllConnections,
+  clock: Clock,
 ): Source {
   const [serviceId = ''] = key.split('/');
   const dialer = new SourceDialer(deps, serviceId);
@@ -61,6 +67,14 @@ function sourceOf(
     case 'redisList':
     case 'redisStream':
       return redisSource(kind.value, dialer, connections.redis);
+    case 'bullmq':
+    case 'celery':
+    case 'sidekiq': {
+      const { $case, value } = kind;
+      return redisSourceOf(value, dialer, connections.redis, (call) =>
+        jobsOf(call, LIBRARIES[$case], value, clock.now()),
+      );
+    }
     case 'nats':
       return natsSource(kind.value, dialer, connections.nats);
     case 'prometheus':

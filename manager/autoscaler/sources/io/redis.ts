@@ -3,6 +3,7 @@ import type {
   RedisListMetric,
   RedisStreamMetric,
 } from '../../../../shared/gen/shoal/v1/autoscale.ts';
+import { listKeys } from '../../../../shared/model/autoscale/job-queues.ts';
 import {
   isStackServiceName,
   parseRedisAddresses,
@@ -24,13 +25,24 @@ import type { Source } from '../poller.ts';
 import { backlogOf, elementsOf, masterOf, movedTo, type Redirect } from '../redis.ts';
 import { poolKey } from './pool-key.ts';
 
-type RedisMetric = RedisListMetric | RedisStreamMetric;
+/** The settings that determine the connection. */
+type RedisMetric = Pick<RedisListMetric, 'address' | 'database' | 'tls' | 'auth' | 'sentinel'>;
 
 /** Returns a source for a Redis list or stream. */
 export function redisSource(
+  metric: RedisListMetric | RedisStreamMetric,
+  dialer: Dialer,
+  connections: Connections<RedisConnection>,
+): Source {
+  return redisSourceOf(metric, dialer, connections, (call) => readLength(metric, call));
+}
+
+/** Returns a source whose value `measure` reads from a Redis server. */
+export function redisSourceOf(
   metric: RedisMetric,
   dialer: Dialer,
   connections: Connections<RedisConnection>,
+  measure: (call: RedisCall) => Promise<number>,
 ): Source {
   const lease = connections.lease();
   let attempt = 0;
@@ -47,7 +59,7 @@ export function redisSource(
     const options = { database: metric.database, tls: usesTls(metric, server, known) };
     const id = poolKey(dial, ...Object.values(options), ...Object.values(known));
     const connection = await lease.use(id, () => openRedis(options, dial, known));
-    return await connection.whileOpen(signal, (call) => readLength(metric, call));
+    return await connection.whileOpen(signal, measure);
   }
 
   return {
@@ -130,7 +142,11 @@ async function querySentinel(
   }
 }
 
-function readLength(metric: RedisMetric, call: RedisCall): Promise<number> {
-  if ('stream' in metric) return backlogOf(call, metric.stream, metric.group);
-  return elementsOf(call, metric.key);
+async function readLength(
+  metric: RedisListMetric | RedisStreamMetric,
+  call: RedisCall,
+): Promise<number> {
+  if ('stream' in metric) return await backlogOf(call, metric.stream, metric.group);
+  const lengths = await Promise.all(listKeys(metric).map((key) => elementsOf(call, key)));
+  return lengths.reduce((sum, length) => sum + length, 0);
 }

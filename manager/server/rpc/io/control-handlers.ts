@@ -229,7 +229,13 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
     getAutoscaling: handleUnary(
       methods.onLeader(ControlService.getAutoscaling, async (request, signal, caller) => {
         await deps.consensus.readBarrier(signal);
-        return controlFor(caller).autoscaling(autoscaler.describe(request));
+        const shown = controlFor(caller).autoscaling(autoscaler.describe(request));
+        if (!request.sources || request.services.length === 0) return shown;
+        const services = shown.services.map(async (service) => ({
+          ...service,
+          sources: await autoscaler.readSources(service.serviceId),
+        }));
+        return { services: await Promise.all(services) };
       }),
     ),
     listRoutes: handleUnary(

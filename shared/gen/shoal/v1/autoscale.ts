@@ -75,6 +75,9 @@ export interface AutoscaleMetric {
     /** Requests in progress at the HTTP proxies. */
     { $case: "concurrency"; value: TaskTarget }
     | { $case: "latency"; value: LatencyTarget }
+    | { $case: "bullmq"; value: JobQueueMetric }
+    | { $case: "celery"; value: JobQueueMetric }
+    | { $case: "sidekiq"; value: JobQueueMetric }
     | undefined;
 }
 
@@ -137,6 +140,22 @@ export interface RedisListMetric {
     | ExternalTarget
     | undefined;
   /** Name of a Sentinel master. If set, `address` lists the Sentinels. */
+  sentinel: string;
+  /** A comma-separated list of keys. The value is the sum of their lengths and that of `key`. */
+  keys?: string | undefined;
+}
+
+/** The jobs of a library on Redis that wait, are due or are running. */
+export interface JobQueueMetric {
+  address: string;
+  /** A comma-separated list of the queues' names. */
+  queues: string;
+  /** The prefix of the keys, as it is configured in the library. Defaults to the library's default. */
+  prefix: string;
+  database: number;
+  tls: boolean;
+  auth?: SourceAuth | undefined;
+  target: ExternalTarget | undefined;
   sentinel: string;
 }
 
@@ -886,6 +905,15 @@ export const AutoscaleMetric: MessageFns<AutoscaleMetric> = {
       case "latency":
         LatencyTarget.encode(message.kind.value, writer.uint32(170).fork()).join();
         break;
+      case "bullmq":
+        JobQueueMetric.encode(message.kind.value, writer.uint32(178).fork()).join();
+        break;
+      case "celery":
+        JobQueueMetric.encode(message.kind.value, writer.uint32(186).fork()).join();
+        break;
+      case "sidekiq":
+        JobQueueMetric.encode(message.kind.value, writer.uint32(194).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1015,6 +1043,30 @@ export const AutoscaleMetric: MessageFns<AutoscaleMetric> = {
             message.kind = { $case: "latency", value: LatencyTarget.decode(reader, reader.uint32()) };
             continue;
           }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.kind = { $case: "bullmq", value: JobQueueMetric.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.kind = { $case: "celery", value: JobQueueMetric.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.kind = { $case: "sidekiq", value: JobQueueMetric.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1109,6 +1161,24 @@ export const AutoscaleMetric: MessageFns<AutoscaleMetric> = {
       case "latency": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "latency", value: LatencyTarget.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "bullmq": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "bullmq", value: JobQueueMetric.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "celery": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "celery", value: JobQueueMetric.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "sidekiq": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "sidekiq", value: JobQueueMetric.fromPartial(object.kind.value) };
         }
         break;
       }
@@ -1496,7 +1566,16 @@ export const SourceAuth: MessageFns<SourceAuth> = {
 };
 
 function createBaseRedisListMetric(): RedisListMetric {
-  return { address: "", key: "", database: 0, tls: false, auth: undefined, target: undefined, sentinel: "" };
+  return {
+    address: "",
+    key: "",
+    database: 0,
+    tls: false,
+    auth: undefined,
+    target: undefined,
+    sentinel: "",
+    keys: undefined,
+  };
 }
 
 export const RedisListMetric: MessageFns<RedisListMetric> = {
@@ -1521,6 +1600,9 @@ export const RedisListMetric: MessageFns<RedisListMetric> = {
     }
     if (message.sentinel !== "") {
       writer.uint32(58).string(message.sentinel);
+    }
+    if (message.keys !== undefined) {
+      writer.uint32(66).string(message.keys);
     }
     return writer;
   },
@@ -1594,6 +1676,14 @@ export const RedisListMetric: MessageFns<RedisListMetric> = {
             message.sentinel = reader.string();
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.keys = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1613,6 +1703,159 @@ export const RedisListMetric: MessageFns<RedisListMetric> = {
     const message = createBaseRedisListMetric();
     message.address = object.address ?? "";
     message.key = object.key ?? "";
+    message.database = object.database ?? 0;
+    message.tls = object.tls ?? false;
+    message.auth = (object.auth !== undefined && object.auth !== null)
+      ? SourceAuth.fromPartial(object.auth)
+      : undefined;
+    message.target = (object.target !== undefined && object.target !== null)
+      ? ExternalTarget.fromPartial(object.target)
+      : undefined;
+    message.sentinel = object.sentinel ?? "";
+    message.keys = object.keys ?? undefined;
+    return message;
+  },
+};
+
+function createBaseJobQueueMetric(): JobQueueMetric {
+  return {
+    address: "",
+    queues: "",
+    prefix: "",
+    database: 0,
+    tls: false,
+    auth: undefined,
+    target: undefined,
+    sentinel: "",
+  };
+}
+
+export const JobQueueMetric: MessageFns<JobQueueMetric> = {
+  encode(message: JobQueueMetric, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.queues !== "") {
+      writer.uint32(18).string(message.queues);
+    }
+    if (message.prefix !== "") {
+      writer.uint32(26).string(message.prefix);
+    }
+    if (message.database !== 0) {
+      writer.uint32(32).int64(message.database);
+    }
+    if (message.tls !== false) {
+      writer.uint32(40).bool(message.tls);
+    }
+    if (message.auth !== undefined) {
+      SourceAuth.encode(message.auth, writer.uint32(50).fork()).join();
+    }
+    if (message.target !== undefined) {
+      ExternalTarget.encode(message.target, writer.uint32(58).fork()).join();
+    }
+    if (message.sentinel !== "") {
+      writer.uint32(66).string(message.sentinel);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): JobQueueMetric {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseJobQueueMetric();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.queues = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.prefix = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.database = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.tls = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.auth = SourceAuth.decode(reader, reader.uint32());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.target = ExternalTarget.decode(reader, reader.uint32());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.sentinel = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<JobQueueMetric>): JobQueueMetric {
+    return JobQueueMetric.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<JobQueueMetric>): JobQueueMetric {
+    const message = createBaseJobQueueMetric();
+    message.address = object.address ?? "";
+    message.queues = object.queues ?? "";
+    message.prefix = object.prefix ?? "";
     message.database = object.database ?? 0;
     message.tls = object.tls ?? false;
     message.auth = (object.auth !== undefined && object.auth !== null)

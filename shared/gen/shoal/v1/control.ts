@@ -342,7 +342,11 @@ export interface GetAutoscalingRequest {
   /** Replays each record's inputs through the current algorithm, and includes the results. */
   replay: boolean;
   /** Includes the recent readings. It applies only if `services` is not empty. */
-  history?: boolean | undefined;
+  history?:
+    | boolean
+    | undefined;
+  /** Reads each external source now, and includes the results. It applies only if `services` is not empty. */
+  sources?: boolean | undefined;
 }
 
 export interface GetAutoscalingResponse {
@@ -375,7 +379,23 @@ export interface ServiceAutoscaling {
     | LoadSamples
     | undefined;
   /** Set once the proxies have measured what a task can serve. */
-  capacity?: RouteCapacity | undefined;
+  capacity?:
+    | RouteCapacity
+    | undefined;
+  /** Set if `sources` was requested. */
+  sources?: SourceReadings | undefined;
+}
+
+export interface SourceReadings {
+  readings: SourceReading[];
+}
+
+export interface SourceReading {
+  /** The name of the metric. */
+  name: string;
+  /** Absent if the source cannot be read. */
+  value?: number | undefined;
+  error: string;
 }
 
 /** Rates are requests per second. */
@@ -3276,7 +3296,7 @@ export const MetricSample_LabelsEntry: MessageFns<MetricSample_LabelsEntry> = {
 };
 
 function createBaseGetAutoscalingRequest(): GetAutoscalingRequest {
-  return { services: [], records: false, replay: false, history: undefined };
+  return { services: [], records: false, replay: false, history: undefined, sources: undefined };
 }
 
 export const GetAutoscalingRequest: MessageFns<GetAutoscalingRequest> = {
@@ -3292,6 +3312,9 @@ export const GetAutoscalingRequest: MessageFns<GetAutoscalingRequest> = {
     }
     if (message.history !== undefined) {
       writer.uint32(32).bool(message.history);
+    }
+    if (message.sources !== undefined) {
+      writer.uint32(40).bool(message.sources);
     }
     return writer;
   },
@@ -3341,6 +3364,14 @@ export const GetAutoscalingRequest: MessageFns<GetAutoscalingRequest> = {
             message.history = reader.bool();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.sources = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3362,6 +3393,7 @@ export const GetAutoscalingRequest: MessageFns<GetAutoscalingRequest> = {
     message.records = object.records ?? false;
     message.replay = object.replay ?? false;
     message.history = object.history ?? undefined;
+    message.sources = object.sources ?? undefined;
     return message;
   },
 };
@@ -3435,6 +3467,7 @@ function createBaseServiceAutoscaling(): ServiceAutoscaling {
     forecast: undefined,
     history: undefined,
     capacity: undefined,
+    sources: undefined,
   };
 }
 
@@ -3475,6 +3508,9 @@ export const ServiceAutoscaling: MessageFns<ServiceAutoscaling> = {
     }
     if (message.capacity !== undefined) {
       RouteCapacity.encode(message.capacity, writer.uint32(250).fork()).join();
+    }
+    if (message.sources !== undefined) {
+      SourceReadings.encode(message.sources, writer.uint32(170).fork()).join();
     }
     return writer;
   },
@@ -3588,6 +3624,14 @@ export const ServiceAutoscaling: MessageFns<ServiceAutoscaling> = {
             message.capacity = RouteCapacity.decode(reader, reader.uint32());
             continue;
           }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.sources = SourceReadings.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3627,6 +3671,143 @@ export const ServiceAutoscaling: MessageFns<ServiceAutoscaling> = {
     message.capacity = (object.capacity !== undefined && object.capacity !== null)
       ? RouteCapacity.fromPartial(object.capacity)
       : undefined;
+    message.sources = (object.sources !== undefined && object.sources !== null)
+      ? SourceReadings.fromPartial(object.sources)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseSourceReadings(): SourceReadings {
+  return { readings: [] };
+}
+
+export const SourceReadings: MessageFns<SourceReadings> = {
+  encode(message: SourceReadings, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.readings) {
+      SourceReading.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SourceReadings {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSourceReadings();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.readings.push(SourceReading.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SourceReadings>): SourceReadings {
+    return SourceReadings.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SourceReadings>): SourceReadings {
+    const message = createBaseSourceReadings();
+    message.readings = object.readings?.map((e) => SourceReading.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseSourceReading(): SourceReading {
+  return { name: "", value: undefined, error: "" };
+}
+
+export const SourceReading: MessageFns<SourceReading> = {
+  encode(message: SourceReading, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.value !== undefined) {
+      writer.uint32(17).double(message.value);
+    }
+    if (message.error !== "") {
+      writer.uint32(26).string(message.error);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SourceReading {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSourceReading();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.value = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.error = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SourceReading>): SourceReading {
+    return SourceReading.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SourceReading>): SourceReading {
+    const message = createBaseSourceReading();
+    message.name = object.name ?? "";
+    message.value = object.value ?? undefined;
+    message.error = object.error ?? "";
     return message;
   },
 };

@@ -81,6 +81,25 @@ test('a new metric is read promptly and then at a regular interval', async (t) =
   await follower.close();
 });
 
+test('refresh() ends the backoff, and concurrent calls share one read', async (t) => {
+  const { clock, follower, follow } = setUp();
+  const [source] = follow(list('s/a'));
+  if (source === undefined) return t.fail();
+  source.answer = down;
+  await clock.advance(5 * 60_000);
+  source.answer = async () => 7;
+  const before = source.askedAtMs.length;
+  const refreshed = Promise.all([follower.refresh('s/a'), follower.refresh('s/a')]);
+  await clock.advance(POLL_INTERVAL_MS / 4);
+  const seven = { kind: 'value', value: { stable: 7, fast: 7 } };
+  t.deepEqual(await refreshed, [seven, seven]);
+  t.is(source.askedAtMs.length, before + 1);
+  t.is(await follower.refresh('s/unknown'), undefined);
+  const interrupted = follower.refresh('s/a');
+  await follower.close();
+  t.is(await interrupted, undefined);
+});
+
 test('the backoff grows while a source fails and resets on the first success', async (t) => {
   for (let seed = 1; seed <= 20; seed++) {
     const { clock, follower, follow } = setUp(seed);

@@ -227,6 +227,47 @@ test('entries are counted when Redis can no longer report the lag', async (t) =>
   t.is(await read(bench.stream('events', 'workers')), 2 + 5);
 });
 
+test('entries that were trimmed before their delivery are no backlog', async (t) => {
+  const bench = await Bench.start();
+  t.teardown(() => bench.stop());
+  const { client } = bench;
+  const add = (count: number) =>
+    Promise.all(Array.from({ length: count }, () => client.xadd('events', '*', 'n', 1)));
+  const take = (count: number) =>
+    client.xreadgroup('GROUP', 'workers', 'c', 'COUNT', count, 'NOACK', 'STREAMS', 'events', '>');
+  const source = bench.stream('events', 'workers');
+  await add(2_000);
+  await client.xgroup('CREATE', 'events', 'workers', '0');
+  await take(1);
+  t.is(await read(source), 1_999);
+
+  await client.call('ACL', 'SETUSER', 'metrics', 'on', '>pass', '~*', '+type', '+xinfo');
+  bench.store.secrets.set('db', 'pass');
+  const restricted = RedisStreamMetric.fromPartial({
+    address: `127.0.0.1:${bench.server.port}`,
+    stream: 'events',
+    group: 'workers',
+    auth: { username: 'metrics', passwordSecret: 'db' },
+  });
+  t.is(await read(redisSource(restricted, bench.store.dialer(), bench.connections)), 1_999);
+
+  await client.xtrim('events', 'MAXLEN', 600);
+  t.is(await read(source), 600);
+  await take(597);
+  t.is(await read(source), 3);
+  await take(3);
+  t.is(await read(source), 0);
+});
+
+test('the lengths of several keys are added up', async (t) => {
+  const bench = await Bench.start();
+  t.teardown(() => bench.stop());
+  await bench.client.rpush('jobs', 'a', 'b');
+  await bench.client.sadd('running', 'c');
+  t.is(await read(bench.list({ key: '', keys: 'jobs, running,missing' })), 3);
+  t.is(await read(bench.list({ key: 'jobs', keys: 'jobs' })), 2);
+});
+
 test('TLS verifies the host name in the certificate, regardless of the dialed address', async (t) => {
   const files = testCertificate('redis');
   const tls = ['--tls-cert-file', files.cert, '--tls-key-file', files.key];

@@ -69,6 +69,7 @@ test('the backlog of a group is its lag plus its unacknowledged entries', async 
       group('other', { pending: 100, 'last-delivered-id': '1-0', 'entries-read': 1, lag: 100 }),
       group('g', { pending: 3, 'last-delivered-id': '5-0', 'entries-read': 5, lag: 4 }),
     ],
+    XRANGE: [6, 7, 8, 9],
   });
   t.is(await backlogOf(call, 's', 'g'), 7);
 });

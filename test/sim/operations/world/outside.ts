@@ -57,6 +57,7 @@ export class Outside {
   }
 
   readonly metrics: ExternalReader = {
+    refresh: async (key) => this.metrics.latest(key),
     follow: () => undefined,
     latest: () => ({ kind: 'value', value: { stable: this.queueLength, fast: this.queueLength } }),
     close: async () => undefined,

@@ -252,7 +252,9 @@ test.serial(
       return Promise.resolve({ services: [state] });
     };
     const { json } = await httpJson(host.socketPath, 'GET', '/services/state/autoscale?replay=1');
-    t.deepEqual(asked, [{ services: ['state'], records: true, replay: true, history: undefined }]);
+    t.deepEqual(asked, [
+      { services: ['state'], records: true, replay: true, history: undefined, sources: undefined },
+    ]);
     t.like(json, {
       ServiceName: 'state',
       Replicas: 4,
