@@ -59,10 +59,12 @@ find_build() {
   ! is_checkout || build=$root/node_modules/.cache/shoal/build
 }
 # Reports whether no source file or npm package has changed since the build. It uses ctime, because copied files can keep an old mtime.
+# The arguments limit the check to these source directories.
 is_build_current() {
   is_checkout || return 0
+  [ $# -gt 0 ] || set -- agent cli manager shared web deploy
   [ -e "$build/.fresh" ] && ! [ "$root/node_modules/.package-lock.json" -nt "$build/.fresh" ] &&
-    [ -z "$(find "$root"/{agent,cli,manager,shared,web,deploy} \( -name '*.ts' -o -name common.sh \) -cnewer "$build/.fresh" -print -quit)" ]
+    [ -z "$(find "${@/#/"$root"/}" \( -name '*.ts' -o -name common.sh \) -cnewer "$build/.fresh" -print -quit)" ]
 }
 # Rebuilds a checkout that has changed. The lock ensures that hosts that start at the same time build it only once.
 update_build() {

@@ -5,22 +5,16 @@ import { bundlePrograms } from './bundle/bundle.ts';
 import { writeOutput } from './output.ts';
 import { stripSources } from './strip.ts';
 
-type Options = Readonly<{
-  withServerSource: boolean;
-  /** The command lines whose functions are compiled ahead, by program. */
-  warmUps?: Readonly<Record<string, readonly (readonly string[])[]>>;
-}>;
-
 /** Builds `programs` and the dashboard into `directory`. A package also needs the server's sources, which a checkout has. */
 export async function buildDist(
   programs: readonly string[],
   directory: string,
-  { withServerSource, warmUps = {} }: Options,
+  { withServerSource }: Readonly<{ withServerSource: boolean }>,
 ): Promise<void> {
   // The browser loads the dashboard's modules individually.
   stripSources(['shared', 'web'], directory);
   const root = fileURLToPath(new URL('..', import.meta.url));
-  for (const program of programs) await bundlePrograms(root, program, directory, warmUps[program]);
+  for (const program of programs) await bundlePrograms(root, program, directory);
   if (withServerSource) {
     writeOutput(join(directory, SERVER_SOURCE_FILE), await packServerSource(root));
   }

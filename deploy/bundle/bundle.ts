@@ -1,36 +1,24 @@
-import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
 import { SourceMap } from 'node:module';
-import { dirname, join, relative } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { setFlagsFromString } from 'node:v8';
 import { Script } from 'node:vm';
-import { Worker } from 'node:worker_threads';
-import { type BuildOptions, build, type Plugin } from 'esbuild';
+import { build, type Plugin } from 'esbuild';
 import { writeOutput } from '../output.ts';
-import { type BundleIndex, OWN_TARGET, packOrigin, WORD_BYTES } from './format.ts';
-import type { WarmUp } from './warm-up.ts';
-
-/** Packages that only optional features load. They stay in `node_modules`, so that they cost nothing until then. */
-const EXTERNAL = ['@grpc/proto-loader', '@nats-io/*', 'ioredis', 'nodemailer', 'openid-client'];
+import { COMMON, type Compiled, moduleUrls, scriptOptions, toAscii } from './compile.ts';
+import { type BundleIndex, type Extent, OWN_TARGET, packOrigin, WORD_BYTES } from './format.ts';
+import { compileModules } from './modules.ts';
 
 /** A cache with all functions lets the first task compile nothing. The manager would hold more memory without a measurable gain. */
 const COMPILED_AHEAD = 'agent/main.ts';
 
-const WARM_UP_TIMEOUT_MS = 600_000;
+/** A command runs few functions of the generated code, so loading all of them would take longer than compiling those. */
+const GENERATED = 'shared/gen/';
 
-const COMMON = {
-  bundle: true,
-  platform: 'node',
-  target: 'node24',
-  // Node loads CommonJS faster. Importing a built-in module also evaluates all its lazy exports, and `require` does not.
-  format: 'cjs',
-  logLevel: 'error',
-  write: false,
-} satisfies BuildOptions;
+/** Matches the indentation, and the text with which esbuild starts the call of an imported function. */
+const UNMAPPED_START = /^\s*(\(0, )?/;
 
-/** Matches the reference to a worker's or a child process's entry file. */
-const PROGRAM_URL = /'([^'\n]+)\.ts', import\.meta\.url/g;
+type Part = Compiled & Readonly<{ name: string; codeCache: Uint8Array }>;
 
 /** The generated code imports gRPC for its clients. A program that uses only the messages does not need that package. */
 const OMIT_UNUSED_GRPC: Plugin = {
@@ -46,14 +34,11 @@ const OMIT_UNUSED_GRPC: Plugin = {
 /**
  * Bundles a program and every program that it starts. For `agent/main.ts`, it writes `agent/main.bundle` and the
  * launcher `agent/main.js` to `directory`. The code caches are valid only for the V8 flags of the calling process.
- *
- * The build runs `first` with each of the command lines in `warmUp`, and adds the functions that have run to its code cache.
  */
 export async function bundlePrograms(
   root: string,
   first: string,
   directory: string,
-  warmUp: WarmUp['commandLines'] = [],
 ): Promise<void> {
   const { outputFiles } = await build({
     ...COMMON,
@@ -61,99 +46,86 @@ export async function bundlePrograms(
   });
   const programs = new Set([first]);
   for (const program of programs) {
-    const { source, sourceMap } = await bundleProgram(root, program, (other) =>
-      programs.add(other),
-    );
-    const programUrl = pathToFileURL(join(root, program)).href;
-    const codeCache =
-      program === first && warmUp.length > 0
-        ? await warmCodeCacheOf({ source, programUrl, commandLines: warmUp })
-        : codeCacheOf(source, program === COMPILED_AHEAD);
+    const urls = moduleUrls(root, program, (other) => programs.add(other));
+    // A daemon uses most of its code, and a command only a small part.
+    const parts = await (program.startsWith('cli/') ? partPerModule : onePart)(root, program, urls);
     const target = join(directory, program.replace(/\.ts$/, ''));
     writeOutput(join(dirname(target), 'package.json'), '{"type":"commonjs"}\n');
-    writeOutput(`${target}.bundle`, bundleFile(source, sourceMap, codeCache));
+    writeOutput(`${target}.bundle`, bundleFile(parts));
     writeOutput(`${target}.js`, outputFiles[0]?.text ?? '');
   }
 }
 
-async function bundleProgram(
-  root: string,
-  program: string,
-  onProgram: (program: string) => void,
-): Promise<{ source: string; sourceMap: string }> {
+async function onePart(root: string, program: string, urls: Plugin): Promise<Part[]> {
   const { outputFiles } = await build({
-    ...COMMON,
-    absWorkingDir: root,
-    // The client package runs on the user's Node.
-    ...(program.startsWith('cli/') && { target: 'node22' }),
+    ...scriptOptions(root, 'require, __programUrl'),
     entryPoints: [program],
     outfile: 'bundle.js',
-    external: EXTERNAL,
-    supported: { 'dynamic-import': false },
-    sourcemap: 'external',
-    sourcesContent: false,
-    legalComments: 'none',
-    banner: { js: "(function (require, __programUrl) {'use strict';" },
-    footer: { js: '})' },
-    plugins: [moduleUrls(root, program, onProgram), OMIT_UNUSED_GRPC],
+    plugins: [urls, OMIT_UNUSED_GRPC],
   });
   const output = (suffix: string) =>
     outputFiles.find(({ path }) => path.endsWith(suffix))?.text ?? '';
-  return { source: toAscii(output('.js')), sourceMap: output('.map') };
+  const source = toAscii(output('.js'));
+  const codeCache = codeCacheOf(source, program === COMPILED_AHEAD);
+  return [{ name: program, source, sourceMap: output('.map'), codeCache }];
 }
 
-/** Keeps `import.meta` pointing to where each module would be in the output directory if it were not bundled. */
-function moduleUrls(root: string, program: string, onProgram: (program: string) => void): Plugin {
-  return {
-    name: 'module-urls',
-    setup(bundler) {
-      bundler.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
-        const fromProgram = JSON.stringify(relative(join(root, dirname(program)), path));
-        const contents = (await readFile(path, 'utf8'))
-          .replace(PROGRAM_URL, (_, name: string) => {
-            onProgram(relative(root, join(dirname(path), `${name}.ts`)));
-            return `'${name}.js', import.meta.url`;
-          })
-          .replaceAll('import.meta.url', `new URL(${fromProgram}, __programUrl).href`);
-        if (contents.includes('import.meta'))
-          throw new Error(`${path}: only import.meta.url can be bundled`);
-        return { contents, loader: 'ts' };
-      });
-    },
-  };
+async function partPerModule(root: string, program: string, urls: Plugin): Promise<Part[]> {
+  return [...(await compileModules(root, program, urls))].map(([name, compiled]) => ({
+    ...compiled,
+    name,
+    codeCache: codeCacheOf(compiled.source, !name.startsWith(GENERATED)),
+  }));
 }
 
-/** Escapes the characters that esbuild leaves in comments and regular expressions. */
-function toAscii(source: string): string {
-  return source.replace(
-    /[\u0080-\uffff]/g,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
-}
-
-function bundleFile(source: string, sourceMap: string, codeCache: Uint8Array): Buffer {
-  const map = new SourceMap(JSON.parse(sourceMap));
-  const files = map.payload.sources;
-  const fileIndexes = new Map(files.map((file, index) => [file, index]));
-  const lines = source.split('\n');
-  const lineTable = Buffer.alloc(lines.length * WORD_BYTES);
-  for (const [number, line] of lines.entries()) {
-    const entry = map.findEntry(number, line.length - line.trimStart().length);
-    if (!('originalSource' in entry) || entry.generatedLine !== number) continue;
-    const fileIndex = fileIndexes.get(entry.originalSource) ?? -1;
-    lineTable.writeUInt32LE(packOrigin(fileIndex, entry.originalLine + 1), number * WORD_BYTES);
+function bundleFile(parts: readonly Part[]): Buffer {
+  const files = new Map<string, number>();
+  const extents: Record<string, Extent> = {};
+  const lineTables: Buffer[] = [];
+  let [sourceBytes, lines, codeCacheBytes] = [0, 0, 0];
+  for (const part of parts) {
+    const { name, source, codeCache } = part;
+    const lineTable = lineTableOf(part, files);
+    lineTables.push(lineTable);
+    extents[name] = [sourceBytes, source.length, lines, codeCacheBytes, codeCache.length];
+    sourceBytes += source.length;
+    lines += lineTable.length / WORD_BYTES;
+    codeCacheBytes += codeCache.length;
   }
   const index: BundleIndex = {
-    sourceBytes: source.length,
-    lineTableBytes: lineTable.length,
-    codeCacheBytes: codeCache.length,
+    sourceBytes,
+    lineTableBytes: lines * WORD_BYTES,
     target: OWN_TARGET,
-    files,
+    files: [...files.keys()],
+    main: parts[0]?.name ?? '',
+    parts: extents,
   };
   const indexBytes = Buffer.from(JSON.stringify(index));
   const indexLength = Buffer.alloc(WORD_BYTES);
   indexLength.writeUInt32LE(indexBytes.length);
-  return Buffer.concat([Buffer.from(source), lineTable, codeCache, indexBytes, indexLength]);
+  return Buffer.concat([
+    ...parts.map(({ source }) => Buffer.from(source)),
+    ...lineTables,
+    ...parts.map(({ codeCache }) => codeCache),
+    indexBytes,
+    indexLength,
+  ]);
+}
+
+/** Returns the line table of a script, and adds its original files to `fileIndexes`. */
+function lineTableOf({ source, sourceMap }: Compiled, fileIndexes: Map<string, number>): Buffer {
+  const map = new SourceMap(JSON.parse(sourceMap));
+  for (const file of map.payload.sources)
+    if (!fileIndexes.has(file)) fileIndexes.set(file, fileIndexes.size);
+  const lines = source.split('\n');
+  const lineTable = Buffer.alloc(lines.length * WORD_BYTES);
+  for (const [number, line] of lines.entries()) {
+    const entry = map.findEntry(number, UNMAPPED_START.exec(line)?.[0].length ?? 0);
+    if (!('originalSource' in entry) || entry.generatedLine !== number) continue;
+    const fileIndex = fileIndexes.get(entry.originalSource) ?? -1;
+    lineTable.writeUInt32LE(packOrigin(fileIndex, entry.originalLine + 1), number * WORD_BYTES);
+  }
+  return lineTable;
 }
 
 function codeCacheOf(source: string, isComplete: boolean): Buffer {
@@ -162,22 +134,4 @@ function codeCacheOf(source: string, isComplete: boolean): Buffer {
   // The cache records the flags, which have to be those of the daemon.
   setFlagsFromString('--lazy');
   return script.createCachedData();
-}
-
-async function warmCodeCacheOf(workerData: WarmUp): Promise<Uint8Array> {
-  const worker = new Worker(new URL('warm-up.ts', import.meta.url), {
-    workerData,
-    // The commands must not depend on the builder's settings, and their output is discarded.
-    env: { DOCKER_CONFIG: '/nonexistent' },
-    stdout: true,
-    stderr: true,
-  });
-  worker.stdout.resume();
-  worker.stderr.resume();
-  try {
-    const signal = AbortSignal.timeout(WARM_UP_TIMEOUT_MS);
-    return (await once(worker, 'message', { signal }))[0];
-  } finally {
-    await worker.terminate();
-  }
 }

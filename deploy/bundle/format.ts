@@ -1,8 +1,11 @@
 /**
- * The layout of a bundle file. One file holds all parts, so that replacing it is atomic and V8 never gets a code cache
+ * The layout of a bundle file. One file holds all sections, so that replacing it is atomic and V8 never gets a code cache
  * that belongs to another source.
  *
- *     source (ASCII) | line table | code cache | index (JSON) | length of the index (uint32)
+ *     source (ASCII) | line table | code caches | index (JSON) | length of the index (uint32)
+ *
+ * The source consists of parts, which are separate scripts with their own code caches. A daemon has one part, and the CLI has
+ * one for each module.
  *
  * The line table has one uint32 per line of the source. It holds the number of the original file, counted from 1, in
  * the upper bits and the original line in the lower bits. It is 0 for a generated line.
@@ -10,12 +13,26 @@
 export type BundleIndex = Readonly<{
   sourceBytes: number;
   lineTableBytes: number;
-  codeCacheBytes: number;
   /** The system and architecture for which the code cache was created. */
   target: string;
   /** The original files, relative to the repository's root. */
   files: readonly string[];
+  /** The name of the part that runs first. */
+  main: string;
+  parts: Readonly<Record<string, Extent>>;
 }>;
+
+/** The position of a part in each section. It is a tuple, because every start parses the whole index. */
+export type Extent = readonly [
+  sourceStart: number,
+  sourceBytes: number,
+  lineOffset: number,
+  codeCacheStart: number,
+  codeCacheBytes: number,
+];
+
+/** The prefix of the specifier with which one part requires another. */
+export const PART_PREFIX = 'part:';
 
 export const OWN_TARGET = `${process.platform}-${process.arch}`;
 export const WORD_BYTES = 4;

@@ -4,9 +4,12 @@ import { fstatSync, openSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Script } from 'node:vm';
-import { isMainThread } from 'node:worker_threads';
-import { type BundleIndex, OWN_TARGET, unpackOrigin, WORD_BYTES } from './format.ts';
+import { type BundleIndex, OWN_TARGET, PART_PREFIX, unpackOrigin, WORD_BYTES } from './format.ts';
 
+type Exports = Readonly<Record<string, unknown>>;
+
+const programUrl = pathToFileURL(__filename).href;
+const modules = new Map<string, { exports: Exports }>();
 const path = __filename.replace(/js$/, 'bundle');
 // The file stays open, so that stack traces remain correct after an upgrade has replaced it.
 const fd = openSync(path, 'r');
@@ -29,7 +32,8 @@ function readIndex(): BundleIndex {
  */
 function mapSource(length: number): string | undefined {
   const lib = process.env.SHOAL_LIB;
-  if (lib === undefined || !isMainThread) return undefined;
+  if (lib === undefined || !process.getBuiltinModule('node:worker_threads').isMainThread)
+    return undefined;
   const addon: { exports: { mapSource?(fd: number, length: number): string | undefined } } = {
     exports: {},
   };
@@ -53,11 +57,50 @@ function describeFrame(frame: NodeJS.CallSite, { sourceBytes, files }: BundleInd
   return text.replace(`${path}:${line}:${frame.getColumnNumber()}`, () => `${file}:${origin.line}`);
 }
 
-function compile({ sourceBytes, lineTableBytes, codeCacheBytes, target }: BundleIndex): Script {
-  const source = mapSource(sourceBytes) ?? read(0, sourceBytes).toString('latin1');
+function compile(
+  name: string,
+  { sourceBytes, lineTableBytes, target, parts }: BundleIndex,
+): Script {
+  const extent = parts[name];
+  if (extent === undefined) throw new Error(`${path} does not contain ${name}`);
+  const [start, length, lineOffset, cacheStart, cacheBytes] = extent;
+  const mapped = length === sourceBytes ? mapSource(length) : undefined;
+  const source = mapped ?? read(start, length).toString('latin1');
   // V8 ignores a code cache from another version or for other flags.
-  const cache = target === OWN_TARGET && read(sourceBytes + lineTableBytes, codeCacheBytes);
-  return new Script(source, { filename: path, ...(cache && { cachedData: cache }) });
+  const cache =
+    target === OWN_TARGET && read(sourceBytes + lineTableBytes + cacheStart, cacheBytes);
+  return new Script(source, { filename: path, lineOffset, ...(cache && { cachedData: cache }) });
+}
+
+/** Returns a placeholder for a module's exports, which loads the module when one of them is first read. */
+function lazily(load: () => Exports): Exports {
+  let loaded: Exports | undefined;
+  const get = (_: unknown, name: string) => {
+    loaded ??= load();
+    return loaded[name];
+  };
+  return new Proxy<Exports>({}, { get });
+}
+
+/** Runs a part once, and returns its exports. */
+function loadPart(name: string): Exports {
+  const known = modules.get(name);
+  if (known !== undefined) return known.exports;
+  const module = { exports: {} };
+  modules.set(name, module);
+  try {
+    compile(name, index).runInThisContext()(requireAny, programUrl, lazily, module, module.exports);
+  } catch (error) {
+    // A later import must fail too, instead of getting incomplete exports.
+    modules.delete(name);
+    throw error;
+  }
+  return module.exports;
+}
+
+function requireAny(specifier: string): Exports {
+  const isPart = specifier.startsWith(PART_PREFIX);
+  return isPart ? loadPart(specifier.slice(PART_PREFIX.length)) : require(specifier);
 }
 
 const index = readIndex();
@@ -65,4 +108,4 @@ const index = readIndex();
 const formatStack = Error.prepareStackTrace;
 Error.prepareStackTrace = (error, frames) =>
   [formatStack(error, []), ...frames.map((frame) => describeFrame(frame, index))].join('\n');
-compile(index).runInThisContext()(require, pathToFileURL(__filename).href);
+loadPart(index.main);

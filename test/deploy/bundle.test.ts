@@ -5,13 +5,14 @@ import { dirname, join } from 'node:path';
 import { Script } from 'node:vm';
 import test, { type ExecutionContext } from 'ava';
 import { bundlePrograms } from '../../deploy/bundle/bundle.ts';
+import type { BundleIndex } from '../../deploy/bundle/format.ts';
 import { sanitized, sanitizedAddonEnv } from '../support/c-programs.ts';
 
-/** Bundles `agent/main.ts` from these sources, and returns a function that runs the result. */
+/** Bundles a program from these sources, and returns a function that runs the result. */
 async function bundled(
   t: ExecutionContext,
   sources: Readonly<Record<string, string>>,
-  warmUp?: string[][],
+  program = 'agent/main',
 ) {
   const root = mkdtempSync(join(tmpdir(), 'shoal-bundle-'));
   t.teardown(() => rmSync(root, { recursive: true, force: true }));
@@ -20,9 +21,9 @@ async function bundled(
     writeFileSync(join(root, name), text);
   }
   const out = join(root, 'dist');
-  await bundlePrograms(root, 'agent/main.ts', out, warmUp);
+  await bundlePrograms(root, `${program}.ts`, out);
   const run = (env: NodeJS.ProcessEnv = {}) =>
-    spawnSync(process.execPath, ['--expose-gc', join(out, 'agent/main.js')], {
+    spawnSync(process.execPath, ['--expose-gc', join(out, `${program}.js`)], {
       encoding: 'utf8',
       env,
     });
@@ -43,22 +44,32 @@ import('./io/start.ts').then(({ start }) => start());`,
   t.is(stdout, `main ${out}/\nworker ${out}/\n`, stderr);
 });
 
-test('a stack trace names the original files and lines', async (t) => {
-  const { run } = await bundled(t, {
-    'shared/fail.ts': `type Unused = Readonly<{
+for (const program of ['agent/main', 'cli/main']) {
+  test(`a stack trace of ${program} names the original files and lines`, async (t) => {
+    const sources = {
+      'shared/fail.ts': `type Unused = Readonly<{
   a: number;
 }>;
 export function fail(): void {
   new URL('no url');
 }`,
-    'agent/main.ts': `import { fail } from '../shared/fail.ts';\n\n// A comment.\nfail();\n`,
+      [`${program}.ts`]: `import { fail } from '../shared/fail.ts';\n\n// A comment.\nfail();\n`,
+    };
+    const { stderr } = (await bundled(t, sources, program)).run();
+    t.regex(stderr, /Invalid URL\n.*node:internal\/url.*\n +at fail \(shared\/fail\.ts:5\)\n/);
+    t.true(stderr.includes(`:5)\n    at ${program}.ts:4\n`), stderr);
   });
-  const { stderr } = run();
-  t.regex(
-    stderr,
-    /Invalid URL\n.*node:internal\/url.*\n +at fail \(shared\/fail\.ts:5\)\n +at agent\/main\.ts:4\n/,
-  );
-});
+
+  test(`V8 accepts the code caches of ${program}`, async (t) => {
+    const sources = {
+      'shared/one.ts': 'export const one = () => 1;',
+      [`${program}.ts`]: `import { one } from '../shared/one.ts';\nconsole.log(one());`,
+    };
+    const { out } = await bundled(t, sources, program);
+    const rejections = rejectedCaches(readFileSync(join(out, `${program}.bundle`)));
+    t.deepEqual(new Set(rejections), new Set([false]));
+  });
+}
 
 test('non-ASCII text survives, with and without the addon that maps the source', async (t) => {
   const { run } = await bundled(t, {
@@ -109,28 +120,86 @@ test('a program that uses only the messages of a generated service is bundled wi
   t.false(readFileSync(join(out, 'agent/main.bundle'), 'latin1').includes('@grpc/grpc-js'));
 });
 
-function codeCacheIn(out: string) {
-  const file = readFileSync(join(out, 'agent/main.bundle'));
-  const index = JSON.parse(file.subarray(-4 - file.readUInt32LE(file.length - 4), -4).toString());
-  const start = index.sourceBytes + index.lineTableBytes;
-  const cachedData = file.subarray(start, start + index.codeCacheBytes);
-  const source = file.toString('latin1', 0, index.sourceBytes);
-  const { cachedDataRejected } = new Script(source, { cachedData, filename: 'other.js' });
-  return { cachedData, cachedDataRejected };
+test('the CLI runs a module once, when one of its exports is first read', async (t) => {
+  const sources = {
+    'shared/count.ts': `console.log('count');
+export let count = 0;
+export const increment = () => ++count;`,
+    'shared/index.ts': `export { increment as next } from './count.ts';`,
+    'shared/unread.ts': `console.log('unread');\nexport const unread = 1;`,
+    'cli/main.ts': `import { count } from '../shared/count.ts';
+import { next } from '../shared/index.ts';
+import { unread } from '../shared/unread.ts';
+console.log('main');
+console.log(next(), count, process.argv.length > 9 ? unread : 'µ');
+import('../shared/count.ts').then(({ increment }) => console.log(increment(), count));`,
+  };
+  const { run } = await bundled(t, sources, 'cli/main');
+  t.like(run(), { stdout: 'main\ncount\n1 1 µ\n2 2\n', stderr: '' });
+});
+
+test('the CLI supports every form of import, also from npm packages', async (t) => {
+  const sources = {
+    'node_modules/common/package.json': '{}',
+    'node_modules/common/index.js': `exports.named = 'named';`,
+    'node_modules/modern/package.json': '{"type":"module"}',
+    'node_modules/modern/index.js': `export default 'modern';`,
+    'package.json': '{"type":"module"}',
+    'shared/default.ts': `export default 'default';`,
+    'shared/all.ts': `export * from './star.ts';`,
+    'shared/star.ts': `export const $star = 'star';`,
+    'shared/space.ts': `export const a = 1;\nexport const b = 2;`,
+    'cli/main.ts': `import path from 'node:path';
+import common, { named } from 'common';
+import modern from 'modern';
+import { $star } from '../shared/all.ts';
+import own from '../shared/default.ts';
+import * as space from '../shared/space.ts';
+console.log(path.sep, common.named, named, modern, $star, own, Object.values(space).join());
+import('../shared/default.ts').then((module) => console.log(module.default));`,
+  };
+  const { run } = await bundled(t, sources, 'cli/main');
+  t.like(run(), { stdout: '/ named named modern star default 1,2\ndefault\n', stderr: '' });
+});
+
+test('the CLI omits unused exports, and keeps those that only an indirect import uses', async (t) => {
+  const sources = {
+    'shared/words.ts': `export const [first, second] = ['first', 'second'];
+export const late = () => 'late';
+export const unused = () => 'never imported';`,
+    'shared/outer.ts': `export { inner } from './inner.ts';`,
+    'shared/inner.ts': `import { late } from './words.ts';\nexport const inner = () => late();`,
+    'cli/main.ts': `import { inner } from '../shared/outer.ts';
+import { first } from '../shared/words.ts';
+console.log(first, inner());`,
+  };
+  const { out, run } = await bundled(t, sources, 'cli/main');
+  t.is(run().stdout, 'first late\n');
+  t.false(readFileSync(join(out, 'cli/main.bundle'), 'latin1').includes('never imported'));
+});
+
+test('the build of the CLI rejects an import for side effects', async (t) => {
+  const sources = { 'cli/effect.ts': 'console.log(1);', 'cli/main.ts': `import './effect.ts';` };
+  await t.throwsAsync(bundled(t, sources, 'cli/main'), { message: /import for side effects/ });
+});
+
+test('a module of the CLI that fails to load fails for every import', async (t) => {
+  const sources = {
+    'shared/broken.ts': `export const value = JSON.parse('{');`,
+    'cli/main.ts': `const load = () => import('../shared/broken.ts').catch((error) => error.name);
+Promise.all([load(), load()]).then((results) => console.log(...results));`,
+  };
+  t.is((await bundled(t, sources, 'cli/main')).run().stdout, 'SyntaxError SyntaxError\n');
+});
+
+/** Reports for each part of a bundle whether V8 rejects its code cache. */
+function rejectedCaches(file: Buffer) {
+  const indexStart = -4 - file.readUInt32LE(file.length - 4);
+  const index: BundleIndex = JSON.parse(file.subarray(indexStart, -4).toString());
+  const caches = file.subarray(index.sourceBytes + index.lineTableBytes);
+  return Object.values(index.parts).map(([start, length, lineOffset, cacheStart, cacheBytes]) => {
+    const source = file.toString('latin1', start, start + length);
+    const cachedData = caches.subarray(cacheStart, cacheStart + cacheBytes);
+    return new Script(source, { cachedData, lineOffset, filename: 'other.js' }).cachedDataRejected;
+  });
 }
-
-test('V8 accepts the code cache in a bundle', async (t) => {
-  const { out } = await bundled(t, { 'agent/main.ts': 'console.log(1);' });
-  t.false(codeCacheIn(out).cachedDataRejected);
-});
-
-test('a warm-up adds only the functions that have run to the code cache', async (t) => {
-  const source = `function late() { console.log('has run late'); process.exitCode = 1; }
-function never() { console.log('has never run'); }
-setImmediate(process.argv[2] === 'late' ? late : never);`;
-  const { out } = await bundled(t, { 'agent/main.ts': source }, [['late']]);
-  const { cachedData, cachedDataRejected } = codeCacheIn(out);
-  t.false(cachedDataRejected);
-  t.true(cachedData.includes('has run late'));
-  t.false(cachedData.includes('has never run'));
-});
