@@ -97,7 +97,7 @@ set_nice() { echo "$1" >"/proc/$2/autogroup"; renice --priority "$1" --pgrp "$2"
 # signals immediately instead of after the command exits.
 supervise() {
   local status prefix=()
-  [ -z "$niceness" ] || [ -e "$out/foreground-done" ] ||
+  [ -z "$niceness" ] || [ -e "$out/restored-$niceness" ] ||
     prefix=(setsid bash -c "$(declare -f set_nice); set_nice $niceness"' $$; echo $$ >"$0"; exec "$@"' "$out/nice-$niceness")
   "${prefix[@]}" perl test/support/with-descendants.pl "$@" &
   running=$!
@@ -105,6 +105,12 @@ supervise() {
   running=''
   rm -f "$out/nice-$niceness"
   return "$status"
+}
+# Gives the current and later commands with this nice value the normal priority.
+restore_priority() { # restore_priority VALUE
+  local pid
+  touch "$out/restored-$1"
+  { read -r pid <"$out/nice-$1"; } 2>/dev/null && set_nice 0 "$pid"
 }
 count() { echo "$1 $2" >>"$out/counts"; } # count PASSED FAILED
 
@@ -196,13 +202,15 @@ suite alone 'clusters, one at a time' --config test/e2e/ava.config.js
 suite pairs 'clusters, two at a time' --config test/e2e/ava.config.js --concurrency 2
 # Many tests wait for sockets and timers, so the concurrency exceeds the number of cores.
 suite integration 'integration tests' --concurrency $(($(nproc) + 2))
-finish in-process "$in_process"
-in_process=''
+# The slowest batch can still be running, and would leave a core idle if the clusters waited for it. Four clusters would starve it
+# at its lower priority.
+[ ! -s "$out/selected/clusters" ] || restore_priority 5
 # A cluster test waits for about half of its time. This suite includes the comparison with dockerd.
 suite clusters 'clusters, four at a time' --config test/e2e/ava.config.js --concurrency 4
+finish in-process "$in_process"
+in_process=''
 # Restore the normal priority, so that other programs on this machine cannot starve the remaining work.
-touch "$out/foreground-done"
-{ read -r pid <"$out/nice-19"; } 2>/dev/null && set_nice 0 "$pid"
+restore_priority 19
 finish background "$background"
 background=''
 
