@@ -49,7 +49,7 @@ async function connect(
   return () => Promise.all(ends.map((isOpen) => isOpen()));
 }
 
-async function signal(host: Host, kind: string, name: 'SIGSTOP' | 'SIGCONT'): Promise<void> {
+async function signal(host: Host, kind: string, name: NodeJS.Signals): Promise<void> {
   const pids = await cluster.local('pids', '--host', host.name);
   for (const [, pid] of pids.matchAll(new RegExp(`^${kind} (\\d+)$`, 'gm')))
     process.kill(Number(pid), name);
@@ -67,11 +67,15 @@ const untilEnded = (open: () => Promise<boolean[]>) =>
 test.serial(
   'connections survive a restart of shoald that outlasts the heartbeat timeout',
   async (t) => {
-    for (const host of [cluster.host(4), cluster.host(2)]) {
-      const open = await connect(`restarted-${host.name}`, 'keep', host);
+    for (const host of [cluster.host(4), cluster.host(2), cluster.host(1)]) {
+      const open = await connect(
+        `restarted-${host.name}`,
+        'keep',
+        host === cluster.host(1) ? cluster.host(2) : host,
+      );
       // The host's init process would restart shoald at once.
       await signal(host, 'init', 'SIGSTOP');
-      await cluster.local('kill', '--host', host.name, '--only', 'agent');
+      await signal(host, 'shoald', 'SIGTERM');
       await sleep(10_000);
       await signal(host, 'init', 'SIGCONT');
       await sleep(2 * SETTLE_MS);

@@ -125,10 +125,18 @@ export class PathProber {
     this.#onReport = listener;
   }
 
-  /** Probes these hosts in the next round, whether or not they have endpoints. */
+  /** Probes these hosts, whether or not they have endpoints. */
   watch(nodeIds: readonly string[]): void {
     if (nodeIds.length + this.#watched.length === 0) return;
     const hasChanged = !sameValue(nodeIds, this.#watched);
+    // The leader marks a new one as down within two seconds, so its probe cannot wait for the routine round.
+    if (
+      nodeIds.some((nodeId) => !this.#watched.includes(nodeId)) &&
+      this.#monitor.urgent().length === 0
+    ) {
+      this.#timer?.cancel();
+      this.#timer = undefined;
+    }
     this.#watched = nodeIds;
     if (hasChanged) this.#retarget();
     for (const [id, { target }] of this.#paths)

@@ -75,7 +75,9 @@ export class LeaderLiveness implements Presence {
     for (const { nodeId } of digest.sessions) reached(nodeId);
     if (digest.series?.steady !== undefined)
       for (const nodeId of this.#waits.pending()) reached(nodeId);
-    return { continuesSeries: liveness.continuesSeries(digest.managerId) };
+    const nodeIds = liveness.missingManagers(this.#stallAwareClock.monotonicMs());
+    const missing = nodeIds.length > 0 && { missing: { nodeIds } };
+    return { continuesSeries: liveness.continuesSeries(digest.managerId), ...missing };
   }
 
   /**

@@ -184,7 +184,7 @@ export class LivenessReport {
 
   /** Sends one digest. It must wait for nothing but the leader, which treats a manager without digests as lost. */
   async #send(isAll: boolean, signal: AbortSignal): Promise<void> {
-    const { clock, leader, sessions } = this.#deps;
+    const { clock, leader, sessions, sessionOf, nodeId } = this.#deps;
     if (isAll) {
       this.#lag.sample();
       void this.#checkSilentAgents();
@@ -193,7 +193,8 @@ export class LivenessReport {
     this.#changedSessions.clear();
     const sent = isAll ? this.#shortened(digest) : this.#series.partial(digest);
     const sentAtMs = clock.monotonicMs();
-    const { continuesSeries = false } = await leader.reportLiveness(sent, signal);
+    const { continuesSeries = false, missing } = await leader.reportLiveness(sent, signal);
+    if (this.#missing.setManagers(missing?.nodeIds ?? [])) sessionOf(nodeId)?.ask();
     this.#toLeader.add(clock.monotonicMs() - sentAtMs);
     this.#series.answered(continuesSeries);
     told();

@@ -20,6 +20,7 @@ import type { ReadView } from '../../store/types.ts';
 import { isFrozen } from './busy-agents.ts';
 import { type Contact, confirms, heardAt } from './contact.ts';
 import { SeriesReader } from './digest-series.ts';
+import { RESTART_MS } from './local-agent.ts';
 import {
   type ClusterConditions,
   type DeadlineRule,
@@ -132,6 +133,16 @@ export class Liveness {
   /** Reports whether the manager's next digest is allowed to omit its steady sessions. */
   continuesSeries(managerId: string): boolean {
     return this.#managers.get(managerId)?.series.isIntact ?? false;
+  }
+
+  /** Returns the nodes whose manager has recently stopped sending digests. */
+  missingManagers(nowMs: number): string[] {
+    return [...this.#managers.values()]
+      .filter(
+        ({ digestAtMs }) =>
+          nowMs - digestAtMs > MANAGER_SILENT_MS && nowMs - digestAtMs < RESTART_MS,
+      )
+      .map(({ id }) => id);
   }
 
   /** Records that a node was added to the store. Its timeout starts with the next decision. */

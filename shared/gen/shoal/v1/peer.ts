@@ -19,7 +19,7 @@ import {
 } from "@grpc/grpc-js";
 import { AuditLines, AuditQuery } from "./access.ts";
 import { TaskSamples } from "./autoscale.ts";
-import { NodeLoad } from "./dispatcher.ts";
+import { NodeIds, NodeLoad } from "./dispatcher.ts";
 import { LogMessage, LogSubscription } from "./logs.ts";
 import { NodeDescription } from "./objects.ts";
 import { TaskStatusChange } from "./store.ts";
@@ -133,7 +133,11 @@ export interface LivenessResponse {
    * True if the leader has received the whole series so far. Otherwise the next digest must start a new series. An
    * older leader never sets this field, and therefore always receives all sessions.
    */
-  continuesSeries?: boolean | undefined;
+  continuesSeries?:
+    | boolean
+    | undefined;
+  /** The nodes whose manager has just stopped reporting. Their shoald can be restarting, so the receiver probes them. */
+  missing?: NodeIds | undefined;
 }
 
 export interface NodeSamples {
@@ -1076,13 +1080,16 @@ export const SteadySessions: MessageFns<SteadySessions> = {
 };
 
 function createBaseLivenessResponse(): LivenessResponse {
-  return { continuesSeries: undefined };
+  return { continuesSeries: undefined, missing: undefined };
 }
 
 export const LivenessResponse: MessageFns<LivenessResponse> = {
   encode(message: LivenessResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.continuesSeries !== undefined) {
       writer.uint32(8).bool(message.continuesSeries);
+    }
+    if (message.missing !== undefined) {
+      NodeIds.encode(message.missing, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -1108,6 +1115,14 @@ export const LivenessResponse: MessageFns<LivenessResponse> = {
             message.continuesSeries = reader.bool();
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.missing = NodeIds.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1126,6 +1141,9 @@ export const LivenessResponse: MessageFns<LivenessResponse> = {
   fromPartial(object: DeepPartial<LivenessResponse>): LivenessResponse {
     const message = createBaseLivenessResponse();
     message.continuesSeries = object.continuesSeries ?? undefined;
+    message.missing = (object.missing !== undefined && object.missing !== null)
+      ? NodeIds.fromPartial(object.missing)
+      : undefined;
     return message;
   },
 };

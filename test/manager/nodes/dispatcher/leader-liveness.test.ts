@@ -37,6 +37,23 @@ async function setUp(ids: readonly string[], state: NodeState = NodeState.UNKNOW
   return { ...fixture, liveness, stop, end, states };
 }
 
+test('the leader asks for probes of a manager that has stopped reporting, and keeps it up while it answers', async (t) => {
+  const the = await setUp(['m1', 'm2'], NodeState.READY);
+  the.liveness.report({ ...digest({ m2: 0 }), managerId: 'm2' });
+  const asked: number[] = [];
+  for (let second = 1; second <= 19; second++) {
+    await the.clock.advance(1_000);
+    const own = digest({ m1: 0 });
+    if (!the.liveness.report(own).missing?.nodeIds.includes('m2')) continue;
+    asked.push(second);
+    const sessions = digest({ m2: 0 }).sessions.map((session) => ({ ...session, vouched: true }));
+    the.liveness.report({ ...own, sessions });
+    t.is(the.states()[1], NodeState.READY);
+  }
+  t.deepEqual([asked[0], asked.at(-1)], [2, 14]);
+  t.is(the.states()[1], NodeState.DOWN);
+});
+
 test('many nodes become ready in one write, and nothing is written while nothing changes', async (t) => {
   const the = await setUp(['n1', 'n2', 'n3']);
   const before = the.store.index;
