@@ -176,8 +176,11 @@ export function commandsFor(
 
 function policyValue({ policy, sinceMs }: Wanted): string | undefined {
   if (policy === undefined) return undefined;
-  const rejected = Math.min(Math.max(policy.rejectedShare || 0, 0), 1);
-  return `${Math.round((1 - rejected) * ADMITTED_SCALE)}|${policy.isNewestFirst ? Math.round(sinceMs) : ''}`;
+  const { rejectedShare, rejectedUploads, isNewestFirst } = policy;
+  const admitted = (rejected: number) =>
+    Math.round((1 - Math.min(Math.max(rejected || 0, 0), 1)) * ADMITTED_SCALE);
+  const uploads = rejectedUploads === undefined ? '' : `|${admitted(rejectedUploads)}`;
+  return `${admitted(rejectedShare)}|${isNewestFirst ? Math.round(sinceMs) : ''}${uploads}`;
 }
 
 function enabledServers({ servers }: QueueStats): [string, Row][] {

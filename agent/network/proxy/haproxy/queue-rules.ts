@@ -27,9 +27,9 @@ const MAX_EVENTS = 2000;
  * each period has a lower class than the previous one, and the offset reverses the order within a period.
  */
 export const ORDER_PERIOD_MS = 100_000;
-/** The lowest class is reserved for long polls. */
-const LONG_POLL_CLASS = -2047;
-export const ORDER_CLASSES = -LONG_POLL_CLASS - 1;
+/** The lowest class is reserved for long polls and large uploads. */
+const FIRST_CLASS = -2047;
+export const ORDER_CLASSES = -FIRST_CLASS - 1;
 
 export const HAS_QUEUE = found('var(txn.queue)');
 const IS_SENT = found('var(txn.sent)');
@@ -50,14 +50,22 @@ const IS_SHED = [
   `!${FOLLOWS_LONG_POLL} { rand(${ADMITTED_SCALE}),sub(txn.admitted) ge 0 }`,
 ].join(' ');
 
+/** A larger body does not fit into the buffer, and its unread part hides the end of the connection. */
+const MAX_BUFFERED_BODY = 24_000;
+const IS_SHED_UPLOAD = [
+  `${HAS_QUEUE} { req.hdr_val(content-length) gt ${MAX_BUFFERED_BODY} }`,
+  found('var(txn.policy),field(3,|),add(0),set-var(txn.uploads)'),
+  `{ rand(${ADMITTED_SCALE}),sub(txn.uploads) ge 0 }`,
+].join(' ');
+
 /** Rejects and orders the requests. No other rule of a backend uses `deny`, so HAProxy's counter has only these requests. */
 export const QUEUE_REQUEST_RULES = [
-  `http-request deny ${reply(503, 'The service is overloaded.')} hdr retry-after 1 if ${IS_SHED} || ${HAS_QUEUE} { queue ge ${MAX_WAITING} }`,
+  `http-request deny ${reply(503, 'The service is overloaded.')} hdr retry-after 1 if ${IS_SHED} || ${IS_SHED_UPLOAD} || ${HAS_QUEUE} { queue ge ${MAX_WAITING} }`,
   `http-request lua.announce if ${HAS_QUEUE} { be_sess_rate le 2 }`,
   `http-request set-var(txn.order) date(0,ms),sub(txn.since) if ${found('var(txn.policy),field(2,|),add(0),set-var(txn.since)')} !${FOLLOWS_LONG_POLL}`,
   `http-request set-priority-class var(txn.order),div(${ORDER_PERIOD_MS}),mod(${ORDER_CLASSES}),add(1),neg`,
   `http-request set-priority-offset var(txn.order),mod(${ORDER_PERIOD_MS}),mul(-2)`,
-  `http-request set-priority-class int(${LONG_POLL_CLASS}) if ${HAS_QUEUE} ${FOLLOWS_LONG_POLL}`,
+  `http-request set-priority-class int(${FIRST_CLASS}) if ${HAS_QUEUE} ${FOLLOWS_LONG_POLL} || ${found('var(txn.uploads)')}`,
 ];
 
 /**

@@ -24,7 +24,7 @@ export class Admission {
     tick: Tick,
     traffic: Traffic,
     lowestLimits: number,
-  ): Pick<QueuePolicy, 'isNewestFirst' | 'rejectedShare'> {
+  ): Pick<QueuePolicy, 'isNewestFirst' | 'rejectedShare' | 'rejectedUploads'> {
     const { waiting, used, outcomes } = tick;
     const { arrived, sent, now, lately } = traffic;
     // Once the oldest requests expire, each frees its slot for the next one and leaves its work behind. That must end at once.
@@ -44,6 +44,12 @@ export class Admission {
     return {
       isNewestFirst: this.#isLeaving,
       rejectedShare: used > this.#ceiling ? 1 : this.#isLeaving && waiting > 0 ? surplus : 0,
+      // The proxy cannot see the client of a large upload leave, so only those that need not wait are admitted.
+      rejectedUploads: this.#isLeaving
+        ? waiting > 0
+          ? Math.max(0, 1 - sent / (arrived + 1))
+          : 0
+        : undefined,
     };
   }
 }

@@ -3,8 +3,8 @@ import type { Tick, Traffic } from './traffic.ts';
 
 /** A task is allowed this multiple of its usual latency. */
 export const BUDGET_FACTOR = 1.5;
-/** The times over which the usual rates and the usual latency are averaged. */
-const MEMORY_S = { rates: 30, latency: 4 } as const;
+/** The times over which the usual rates and the usual latency are averaged, and for which a new backend counts as idle. */
+const MEMORY_S = { rates: 30, latency: 4, idle: 10 } as const;
 /** Arrivals are a surge if they exceed `factor` times the usual rate by `excess` requests. Clustered arrivals need more. */
 const SURGE = { factor: 1.25, excess: 10 } as const;
 /** Arrivals are no surge if the tasks have had as many before, and have kept their latency for this long afterwards. */
@@ -28,6 +28,7 @@ export class Baseline {
   #seconds = 0;
   readonly #latest = new Outcomes();
   #variance = 0;
+  #lastRate = 0;
   #excess = 0;
   /** The highest value of `Traffic.arrivedLately` that the tasks have kept up with, and the values that still await that proof. */
   #proven = 0;
@@ -54,7 +55,7 @@ export class Baseline {
   add(tick: Tick, traffic: Traffic, isLimited: boolean): void {
     const { seconds, arrived, used, earlier, outcomes } = tick;
     // Without earlier requests in progress, the backend has been idle, and its first traffic is a surge.
-    if (this.#seconds === 0 && earlier <= 0) this.#seconds = 1;
+    if (this.#seconds === 0 && earlier <= 0) this.#seconds = MEMORY_S.idle;
     const expected = this.#seconds >= 1 ? this.rate * seconds : arrived;
     const dispersion = Math.max(1, this.#variance / (this.rate || 1));
     const threshold = SURGE.excess * dispersion;
@@ -82,8 +83,10 @@ export class Baseline {
     this.#seconds = Math.min(MEMORY_S.rates, this.#seconds + seconds);
     const share = Math.min(1, seconds / this.#seconds);
     const averaged = (mean: number, value: number) => mean + share * (value - mean);
-    // The start of a surge must not count as noise.
-    const deviation = Math.min((arrived - expected) ** 2, 9 * dispersion * (expected + 1));
+    // The difference between two ticks measures the noise without a surge, apart from its start.
+    const difference = arrived - this.#lastRate * seconds;
+    this.#lastRate = arrived / seconds;
+    const deviation = Math.min(difference ** 2 / 2, 9 * dispersion * (expected + 1));
     this.#variance = averaged(this.#variance, deviation / seconds);
     this.rate = averaged(this.rate, arrived / seconds);
     this.pages = averaged(this.pages, outcomes.pages / seconds);

@@ -19,8 +19,6 @@ export class RequestQueue {
   #episode: Episode | undefined;
   #pause = 0;
   #admission = new Admission();
-  /** The number of consecutive episodes that have not helped. */
-  #failures = 0;
 
   /** Without `fixedLimit`, the limits are learned, and apply only in an overload. */
   constructor(fixedLimit?: number) {
@@ -53,6 +51,7 @@ export class RequestQueue {
       firstLimit: fixed ?? this.#firstSlots(),
       isNewestFirst: admission.isNewestFirst,
       rejectedShare: tasks.length > 0 ? admission.rejectedShare : 0,
+      rejectedUploads: tasks.length > 0 ? admission.rejectedUploads : undefined,
       isSaturated: isWaiting && this.#showsCapacity(tasks),
     };
   }
@@ -109,9 +108,8 @@ export class RequestQueue {
     if (ending === undefined) return;
     this.#episode = undefined;
     this.#admission = new Admission();
-    this.#failures = ending.isFutile ? this.#failures + 1 : 0;
     if (ending.isFutile) usual.acceptRate(traffic.arrived);
-    this.#pause = (ending.pause ?? 0) * 2 ** Math.min(this.#failures, 4);
+    this.#pause = ending.pause ?? 0;
     for (const task of this.#tasks.values()) task.restart(undefined);
   }
 

@@ -9,6 +9,9 @@ const FADE_S = 4;
 /** A quick page excuses this many abandoned requests beyond those that the task has. */
 const CREDIT = 8;
 
+/** A task with a backlog of abandoned requests has this much less, so that a single request keeps its slot for 7 s. */
+const BURIED_SLOTS = 0.35;
+
 const fade = (seconds: number) => Math.exp(-seconds / FADE_S);
 
 /** The limit of one task in one proxy. */
@@ -31,6 +34,8 @@ export class TaskLimit {
   #excused = 0;
   /** The slots that such requests can add until the next quick page. The task can have stopped answering since. */
   #credit = 0;
+  /** True if the task's last request was abandoned, so that the next one is probably useless work too. */
+  #isBuried = false;
 
   /** Without `slots`, the first limit admits one request more than the task has. */
   constructor(slots: number | undefined) {
@@ -39,7 +44,8 @@ export class TaskLimit {
 
   /** The maximum number of requests in progress. It leaves room for as many new streams as the last tick had. */
   get limit(): number {
-    return Math.max(1, Math.round((this.#slots ?? 0) + this.#others) + Math.floor(this.#newOthers));
+    const total = (this.#slots ?? 0) + this.#others - (this.#isBuried ? BURIED_SLOTS : 0);
+    return Math.max(1, Math.round(total) + Math.floor(this.#newOthers));
   }
 
   count(reading: TaskReading, outcomes: Outcomes, seconds: number, weight: number): void {
@@ -68,6 +74,7 @@ export class TaskLimit {
   adjust({ margin, givenUp, latency }: Outcomes, floor: number, isWaiting: boolean): void {
     const lost = this.#excused > 0 && this.#credit > 0 ? -givenUp : givenUp;
     this.#credit -= givenUp;
+    if (lost !== 0 || latency > 0) this.#isBuried = lost > 0 && margin <= 0;
     this.isSaturated ||= margin < 0 || lost > 0;
     const gain = this.isSaturated ? GAIN.later : GAIN.first * Math.max(1, latency);
     const change = gain * margin - lost;

@@ -42,6 +42,8 @@ export type QueuePolicy = Readonly<{
   isNewestFirst: boolean;
   /** The fraction of the new requests that get status 503. */
   rejectedShare: number;
+  /** If set, large uploads go before all other requests, and this fraction of them is rejected. */
+  rejectedUploads?: number | undefined;
   /** True if the tasks work at their capacity, so that their throughput measures it. */
   isSaturated: boolean;
 }>;

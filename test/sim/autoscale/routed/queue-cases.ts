@@ -61,6 +61,19 @@ const overload =
     };
   };
 
+/** 2.5 times the capacity of one task after an idle period. Each proxy sees only a few requests per second. */
+const afterIdle: Case = (server, seed) => {
+  const capacity = capacityOf(server);
+  const rates = [2.5, 0, 0, 0, 2.5].map((load) => load * capacity);
+  const { observed } = runFixed(2 * seed, 1, 225, (second) => ({
+    ...server,
+    patienceMs: 3000,
+    rate: rates[Math.floor(second / 45)] ?? 0,
+  }));
+  const served = observed.slice(190, 225).reduce((sum, each) => sum + each.served, 0);
+  return { 'of the capacity': { value: served / 35 / capacity, bound: 0.85 } };
+};
+
 /** Compares the visitors who are served after `CHANGE_AT` with those of a route without a queue. */
 const harmless =
   (change: (rate: number) => Partial<Conditions>, bound: number, always = {}, quietS = 0): Case =>
@@ -115,6 +128,10 @@ export const QUEUE_CASES: Record<string, ReturnType<typeof forAll>> = {
   overload: forAll(overload({})),
   'overload beside WebSockets': forAll(overload({ webSockets: 100 })),
   'overload beside long polls': forAll(overload({ pollers: 100 })),
+  'overload after an idle period': {
+    run: afterIdle,
+    servers: { small: { cpuMs: 200, isUniform: true } },
+  },
   'gradual overload': forAll(overload({}, 200)),
   'normal load': forAll(harmless(() => ({}), 1)),
   'clients reconnect at once': forAll(harmless(() => ({ webSockets: 100, pollers: 100 }), 0.95)),

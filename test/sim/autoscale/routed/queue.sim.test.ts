@@ -12,6 +12,7 @@ const CHECKED = [
   ['overload', 'shared CPU, quick pages'],
   ['overload beside WebSockets', 'one worker, no files'],
   ['overload beside long polls', 'shared CPU, few threads'],
+  ['overload after an idle period', 'small'],
   ['gradual overload', 'one worker'],
   ['burst', 'file server'],
   ['burst, slow start', 'one worker, no files'],

@@ -301,6 +301,40 @@ for (const version of HAPROXY_VERSIONS) {
     t.is(await get('/alone'), 503);
   });
 
+  test(`${version}: while visitors leave, a large upload goes first or is rejected`, async (t) => {
+    const { rule, received, deploy, get, answer, requestTo, waiting, tick } = await site(
+      t,
+      binary,
+      {
+        queue: 'true',
+      },
+    );
+    const upload = (url: string) => get(url, { method: 'POST', body: 'x'.repeat(50_000) });
+    const apply = (rejectedUploads: number | undefined) => {
+      rule.policy = { ...LIMIT_OF_ONE, isNewestFirst: true, rejectedUploads };
+      return tick();
+    };
+    await deploy([1]);
+    void get('/0');
+    await requestTo('/0');
+    await apply(undefined);
+    void upload('/ordinary');
+    await waiting(1);
+    await apply(0);
+    void upload('/first');
+    await waiting(2);
+    await apply(1);
+    t.is(await upload('/rejected'), 503);
+    void get('/small', { method: 'POST', body: 'x' });
+    await waiting(3);
+    const order = ['/0', '/first', '/small', '/ordinary'];
+    for (const url of order) await answer(url);
+    t.deepEqual(
+      received.map(({ url }) => url),
+      order,
+    );
+  });
+
   test(`${version}: the newest request stays first across the periods of the order`, async (t) => {
     const { real, received, deploy, get, answer, requestTo, waiting } = await site(t, binary, {
       queue: '1',
