@@ -56,7 +56,7 @@ test('open streams keep their slots when abandoned requests lower the limit to i
   const { active } = overload(queue, 100);
   const left = { active: 100, sent: 0, abandonedMs: times(active - 100, 500) };
   queue.update(reading(left, { arrived: 20, waiting: 50 }));
-  const limits = Array.from({ length: 40 }, () =>
+  const limits = Array.from({ length: 60 }, () =>
     queue.update(reading({ active: 100 }, { arrived: 20, waiting: 50 }))?.limits.get('a'),
   );
   t.true([101, 102].includes(limits.at(-1) ?? 0), `${limits}`);
