@@ -98,7 +98,7 @@ test('a watched host is reported while its responder answers, also without endpo
   prober.onResponding((nodeIds) => reported.push(...nodeIds));
   await clock.advance(5_001);
   // The answer of n1 to the last round is still unread, and says nothing about the time since.
-  net.peers.set(1, 'frozen');
+  net.peers.set(1, 'kernel');
   prober.watch(['n1', 'n3']);
   await clock.advance(1_200);
   t.deepEqual(reported.splice(0), ['n3']);
