@@ -70,7 +70,7 @@ export function evaluateNodes(view: ReadView, set: VolumeSet, nowMs: number): Ve
   const rankOf = ({ node, usage }: NodeInfo) => [
     -set.locations.filter(({ nodeId }) => nodeId === node.id).length,
     [...spreadIds].reduce((sum, id) => sum + (usage.tasksOfService.get(id) ?? 0), 0),
-    Number(!hasRoom({ node, usage }, bytes)),
+    Number(!hasRoom({ node, usage }, { bytes })),
     fullnessStepOf({ node, usage }),
     usage.tasks,
   ];

@@ -53,10 +53,7 @@ export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOpt
   const subjects = spreadSubjects(next.spec?.placement?.spreadOver ?? []);
   const overlay = new Overlay(cluster);
   const sizeOn = ({ usage }: NodeInfo) => expectedSizeOf(next, usage.sizes);
-  const fitsOn = (seen: NodeInfo) => {
-    const { bytes, usedBytes } = needOf(next, seen.usage.sizes);
-    return hasRoom(seen, bytes, usedBytes);
-  };
+  const fitsOn = (seen: NodeInfo) => hasRoom(seen, needOf(next, seen.usage.sizes));
   const moves: Move[] = [];
   // A refused move changes nothing, so it needs no further pass over the nodes.
   const planner = new Planner(overlay);

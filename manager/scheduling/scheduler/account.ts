@@ -1,15 +1,12 @@
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { hasRunFor, SETTLING_MS } from '../../../shared/model/service/settling.ts';
 import { placementDetails } from '../../../shared/reasons/text.ts';
-import { isActive } from '../../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../../store/types.ts';
 import { missingTasks } from '../orchestrator/next-task.ts';
 import { groupOf } from './group.ts';
 import type { Mirror } from './mirror.ts';
-import type { Decision, Planner } from './plan.ts';
+import type { Planner } from './plan.ts';
 import { queueKey } from './queue.ts';
-import { capacityOf } from './room.ts';
-import { expectedSizeOf } from './sizes.ts';
+import { settledTasksOf } from './room.ts';
 
 /** The running scheduler. */
 export interface AccountSource {
@@ -56,25 +53,21 @@ export class Account {
 
 type Simulation = Readonly<{ view: ReadView; mirror: Mirror; planner: Planner; nowMs: number }>;
 
-/** A size that grows after the start reaches the account within this time. */
-const REPORT_DELAY_MS = 15_000;
-
 function roomFor(simulation: Simulation, service: Service, replicas: number): Room | undefined {
-  const { view, mirror, planner } = simulation;
+  const { view, mirror, planner, nowMs } = simulation;
+  const settledTasks = settledTasksOf(view, mirror.sizes, service.id, nowMs);
   const missing = missingTasks(view, service, replicas);
   // Slots with their own volumes can each be bound to another node.
   const decisions = [...Map.groupBy(missing, queueKey).values()].flatMap((tasks) =>
-    planner.place({ ...groupOf(view, mirror, tasks as [Task, ...Task[]]), needsRoom: true }),
+    planner.place({
+      ...groupOf(view, mirror, tasks as [Task, ...Task[]]),
+      needsRoom: true,
+      settledTasks,
+    }),
   );
   // The orchestrator fills the lowest free slots, so it cannot skip one.
   const before = (task: Task) => replicas - missing.filter(({ slot }) => slot >= task.slot).length;
   const first = decisions.find((decision) => decision.kind === 'wait');
-  const early = firstWithoutRoomToStart(simulation, decisions);
-  if (early !== undefined && early.slot < (first?.task.slot ?? Infinity))
-    return {
-      replicas: before(early),
-      obstacle: 'the tasks that are starting need the free memory',
-    };
   if (first === undefined) return undefined;
   const { group, task, reason, err } = first;
   // Only a pending task preempts others, and an estimate keeps no task pending.
@@ -84,33 +77,4 @@ function roomFor(simulation: Simulation, service: Service, replicas: number): Ro
     planner.place({ ...group, tasks: [task], needsRoom: false })[0]?.kind === 'wait';
   if (canPreempt) return undefined;
   return { replicas: before(task), obstacle: placementDetails(reason) ?? err };
-}
-
-/** The account counts a task with its use after the start. Returns the first task that would start beside too many others. */
-function firstWithoutRoomToStart(
-  { view, mirror, planner, nowMs }: Simulation,
-  decisions: readonly Decision[],
-): Task | undefined {
-  const placed = decisions.filter((decision) => decision.kind === 'assign');
-  const sample = placed[0]?.task;
-  if (sample === undefined) return undefined;
-  const [bytes, startingBytes] = [
-    expectedSizeOf(sample, mirror.sizes),
-    expectedSizeOf(sample, mirror.sizes, true),
-  ];
-  if (startingBytes === bytes) return undefined;
-  const starting = Map.groupBy(
-    [...view.tasksOfService(sample.serviceId)].filter(
-      (task) => isActive(task) && !hasRunFor(task, SETTLING_MS + REPORT_DELAY_MS, nowMs),
-    ),
-    ({ nodeId }) => nodeId,
-  );
-  const refused = [...Map.groupBy(placed, ({ nodeId }) => nodeId)].flatMap(([nodeId, own]) => {
-    const seen = planner.seen(nodeId);
-    const freeBytes = seen ? capacityOf(seen.node) - seen.usage.expectedMemoryBytes : 0;
-    const surplusBytes = (starting.get(nodeId)?.length ?? 0) * (startingBytes - bytes);
-    const fitting = Math.floor((freeBytes + own.length * bytes - surplusBytes) / startingBytes);
-    return own[Math.max(0, fitting)]?.task ?? [];
-  });
-  return refused.sort((a, b) => a.slot - b.slot)[0];
 }

@@ -33,7 +33,7 @@ import { type AffinityRule, affinityFilter } from './affinity.ts';
 import { type Filter, type NodeInfo, unmet } from './filter.ts';
 import { reservedNames } from './generic.ts';
 import { inventoryFilters } from './inventory-filters.ts';
-import { roomFilter } from './room.ts';
+import { roomFilter, type SettledTasks } from './room.ts';
 import { type Claim, claimOf, genericUnits, isPortTaken, nameKey } from './usage.ts';
 import { volumeFilter } from './volume-filter.ts';
 import { VolumeLedger } from './volume-ledger.ts';
@@ -61,6 +61,8 @@ export type FilterOptions = Readonly<{
   ignoresPressureOn?: readonly string[];
   /** True if the task needs room for its expected size. Only hypothetical tasks do, because an estimate refuses no real one. */
   needsRoom?: boolean;
+  /** If set, the service's other tasks count with the peak of their start until they have finished it. */
+  settledTasks?: SettledTasks | undefined;
   /** Why a recovery keeps the task from starting on any node. */
   hold?: string | undefined;
   /** Returns the filters that follow from the task's local volumes and placement group. */
@@ -99,7 +101,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   if (maxReplicasPerNode > 0) filters.push(maxReplicasFilter(task.serviceId, maxReplicasPerNode));
   const ledger = options.storage && (options.ledger ?? new VolumeLedger(options.storage));
   if (ledger !== undefined) filters.push(volumeFilter(task, ledger));
-  if (options.needsRoom) filters.push(roomFilter(task));
+  if (options.needsRoom) filters.push(roomFilter(task, options.settledTasks));
   if (options.setFilters !== undefined) filters.push(...options.setFilters(options));
   return filters;
 }

@@ -1,8 +1,14 @@
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Mirror } from './mirror.ts';
-import { expectedSizeOf } from './sizes.ts';
+import { expectedSizeOf, type Sizes } from './sizes.ts';
 
 type Waiting = Readonly<{ serviceId: string; tasks: Readonly<{ values(): Iterator<Task> }> }>;
+
+/** How hard it is to find a node for a task. */
+export type Difficulty = Readonly<{ constraint: number; bytes: number }>;
+
+/** The `constraint` of a task that probably has only one possible node. */
+export const ONE_NODE = 2;
 
 /**
  * Sorts groups by priority. Within one priority, the most constrained tasks come first, and then the largest.
@@ -18,21 +24,28 @@ export function inPlacementOrder<T extends Waiting>(
     return {
       group,
       priority: mirror.priorityOf(group.serviceId),
-      constraint: task ? constraintOf(task) : 0,
-      bytes: task ? expectedSizeOf(task, mirror.sizes) : 0,
+      ...(task ? difficultyOf(task, mirror.sizes) : { constraint: 0, bytes: 0 }),
     };
   });
-  ranked.sort(
-    (a, b) => b.priority - a.priority || b.constraint - a.constraint || b.bytes - a.bytes,
-  );
+  ranked.sort((a, b) => b.priority - a.priority || compareDifficulty(a, b));
   return ranked.map(({ group }) => group);
 }
 
-/** Returns 2 if the task probably has only one possible node, 1 if some nodes can be unsuitable, and otherwise 0. */
+export function difficultyOf(task: Task, sizes: Sizes): Difficulty {
+  return { constraint: constraintOf(task), bytes: expectedSizeOf(task, sizes) };
+}
+
+/** Returns a negative number if `a` is harder to place than `b`. */
+export function compareDifficulty(a: Difficulty, b: Difficulty): number {
+  return b.constraint - a.constraint || b.bytes - a.bytes;
+}
+
+/** Returns ONE_NODE if the task probably has only one possible node, 1 if some nodes can be unsuitable, and otherwise 0. */
 function constraintOf({ nodeId, volumeNodeId, volumes, spec, ports }: Task): number {
   const { constraints = [], maxReplicasPerNode = 0 } = spec?.placement ?? {};
   const isPinned = constraints.some((text) => /^\s*node\.(id|hostname)\s*==/i.test(text));
-  if (nodeId !== '' || volumeNodeId !== undefined || volumes !== undefined || isPinned) return 2;
+  if (nodeId !== '' || volumeNodeId !== undefined || volumes !== undefined || isPinned)
+    return ONE_NODE;
   const hasHostPort = ports.some(({ publishMode }) => publishMode === 'host');
   const hasDevices = Boolean(spec?.resources?.reservations?.generic.length);
   return Number(constraints.length + maxReplicasPerNode > 0 || hasHostPort || hasDevices);

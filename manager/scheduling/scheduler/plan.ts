@@ -69,7 +69,13 @@ export type Group = Readonly<{
 }> &
   Pick<
     FilterOptions,
-    'ignoresDrain' | 'setFilters' | 'hold' | 'needsInbound' | 'homeNodeId' | 'needsRoom'
+    | 'ignoresDrain'
+    | 'setFilters'
+    | 'hold'
+    | 'needsInbound'
+    | 'homeNodeId'
+    | 'needsRoom'
+    | 'settledTasks'
   > &
   TaskContext;
 
@@ -93,12 +99,19 @@ export function candidateOf(
   cluster: ClusterView,
   node: Node,
   usage: NodeUsage,
-  group: Pick<Group, 'key' | 'serviceId' | 'memberIds' | 'outgoing' | 'tasks' | 'isElastic'>,
+  group: Pick<
+    Group,
+    'key' | 'serviceId' | 'memberIds' | 'outgoing' | 'tasks' | 'isElastic' | 'settledTasks'
+  >,
 ): Candidate {
   const failing = cluster.failures(node.id, group.key) >= FAILURES_TO_AVOID;
   const [task] = group.tasks;
-  const { bytes = 0, usedBytes } = task === undefined ? {} : needOf(task, usage.sizes);
-  const need = { bytes, usedBytes, isFirst: group.isElastic === true };
+  const {
+    bytes = 0,
+    usedBytes,
+    startup,
+  } = task === undefined ? {} : needOf(task, usage.sizes, group.settledTasks);
+  const need = { bytes, usedBytes, startup, isFirst: group.isElastic === true };
   return rankOf(node, usage, spreadCount(node.id, usage, group), failing, need);
 }
 

@@ -3,6 +3,10 @@
 import { MIB } from '../../../shared/docker/units.ts';
 import type { Node, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { memoryBytesOf } from '../../../shared/model/node/size.ts';
+import { hasRunFor, SETTLING_MS } from '../../../shared/model/service/settling.ts';
+import { other } from '../../../shared/reasons/codes.ts';
+import { isActive } from '../../model/volumes/locations/volume-set.ts';
+import type { ReadView } from '../../store/types.ts';
 import { type Filter, type NodeInfo, unmet } from './filter.ts';
 import { expectedSizeOf, type Sizes } from './sizes.ts';
 
@@ -23,54 +27,96 @@ export function fullnessStepOf(seen: NodeInfo): number {
   return Math.floor(10 * fullnessOf(seen));
 }
 
-/** A new task's expected size, including the peak of its start. `usedBytes` is its learned use, and is set only if its reservation covers that. */
-export type TaskNeed = Readonly<{ bytes: number; usedBytes?: number | undefined }>;
+/** By node, the number of a service's tasks that have finished their start. */
+export type SettledTasks = ReadonlyMap<string, number>;
 
-export function needOf(task: Task, sizes: Sizes): TaskNeed {
+/** The memory that a new task needs. */
+export type TaskNeed = Readonly<{
+  /** The expected size, including the peak of the start. */
+  bytes: number;
+  /** The learned use. It is set only if the task's reservation covers that use. */
+  usedBytes?: number | undefined;
+  /** Set if the service's other tasks count with `surplusBytes` more while they start. */
+  startup?:
+    | Readonly<{ serviceId: string; surplusBytes: number; settled: SettledTasks }>
+    | undefined;
+}>;
+
+/** A size that grows after the start reaches the account within this time. */
+const REPORT_DELAY_MS = 15_000;
+
+/** Returns undefined if the service's tasks have no peak during their start. */
+export function settledTasksOf(
+  view: Pick<ReadView, 'tasksOfService'>,
+  sizes: Sizes,
+  serviceId: string,
+  nowMs: number,
+): SettledTasks | undefined {
+  if (sizes.startupOf(serviceId) === 0) return undefined;
+  const settled = new Map<string, number>();
+  for (const task of view.tasksOfService(serviceId)) {
+    if (isActive(task) && hasRunFor(task, SETTLING_MS + REPORT_DELAY_MS, nowMs))
+      settled.set(task.nodeId, (settled.get(task.nodeId) ?? 0) + 1);
+  }
+  return settled;
+}
+
+/** Without `settled`, the service's other tasks count with their use after the start. */
+export function needOf(task: Task, sizes: Sizes, settled?: SettledTasks): TaskNeed {
+  const { serviceId } = task;
   const bytes = expectedSizeOf(task, sizes, true);
-  const learned = sizes.learnedOf(task.serviceId) + sizes.startupOf(task.serviceId);
+  const learned = sizes.learnedOf(serviceId) + sizes.startupOf(serviceId);
   const isReserved = bytes > 0 && bytes === task.spec?.resources?.reservations?.memoryBytes;
-  return { bytes, usedBytes: isReserved ? Math.min(bytes, learned) : undefined };
+  return {
+    bytes,
+    usedBytes: isReserved ? Math.min(bytes, learned) : undefined,
+    startup: settled && { serviceId, surplusBytes: bytes - expectedSizeOf(task, sizes), settled },
+  };
 }
 
 /** Reports whether a further task is expected to fit. A node that is low on memory has no room. */
-export function hasRoom(seen: NodeInfo, bytes: number, usedBytes?: number): boolean {
-  const { node, usage } = seen;
-  if (node.description?.memory?.isLow) return false;
-  if (bytes === 0 || usage.expectedMemoryBytes + bytes <= capacityOf(node)) return true;
-  return usedBytes !== undefined && fitsByUse(seen, bytes, usedBytes);
+export function hasRoom(seen: NodeInfo, need: TaskNeed): boolean {
+  return !seen.node.description?.memory?.isLow && (need.bytes === 0 || fits(seen, need));
 }
 
 /** Reports whether a node is low on memory, or its tasks are expected to need more than it has. */
 export function isOverfull(seen: NodeInfo): boolean {
-  const capacity = capacityOf(seen.node);
-  const isExceeded = capacity > 0 && seen.usage.expectedMemoryBytes > capacity;
-  return !hasRoom(seen, 0) || (isExceeded && !fitsByUse(seen, 0, 0));
+  if (seen.node.description?.memory?.isLow) return true;
+  return capacityOf(seen.node) > 0 && !fits(seen, { bytes: 0, usedBytes: 0 });
 }
 
-/** Reservations can fill a node's whole memory, as long as the learned use leaves the part that is set aside. */
-function fitsByUse({ node, usage }: NodeInfo, bytes: number, usedBytes: number): boolean {
-  const { expectedMemoryBytes, tasksOfService, sizes } = usage;
-  if (expectedMemoryBytes + bytes > memoryBytesOf(node.description)) return false;
+/** The only formula for whether the expected use of a node, with a further task, fits into its memory. */
+function fits({ node, usage }: NodeInfo, { bytes, usedBytes, startup }: TaskNeed): boolean {
+  const { tasksOfService, sizes } = usage;
+  let expected = usage.expectedMemoryBytes + bytes;
+  if (startup !== undefined) {
+    const { serviceId, surplusBytes, settled } = startup;
+    const starting = (tasksOfService.get(serviceId) ?? 0) - (settled.get(node.id) ?? 0);
+    expected += Math.max(0, starting) * surplusBytes;
+  }
+  if (expected <= capacityOf(node)) return true;
+  // Reservations can fill a node's whole memory, as long as the learned use leaves the part that is set aside.
+  if (usedBytes === undefined || expected > memoryBytesOf(node.description)) return false;
   let used = usedBytes;
   for (const id of tasksOfService.keys())
     used += (tasksOfService.get(id) ?? 0) * sizes.learnedOf(id);
   return used <= capacityOf(node);
 }
 
-export function roomFilter(task: Task): Filter {
-  const sizeFor = ({ usage }: NodeInfo) => expectedSizeOf(task, usage.sizes, true);
+export function roomFilter(task: Task, settled?: SettledTasks): Filter {
   return {
     key: `room ${task.serviceId}`,
     isStatic: false,
     // The result changes with the learned size, also on nodes that have no task of the service.
     isVolatile: true,
     changes: true,
-    passes(seen) {
-      const { bytes, usedBytes } = needOf(task, seen.usage.sizes);
-      return hasRoom(seen, bytes, usedBytes);
-    },
+    passes: (seen) => hasRoom(seen, needOf(task, seen.usage.sizes, settled)),
     explain: unmet('resources'),
-    detail: (seen) => ({ code: 'insufficient-memory', mebibytes: Math.ceil(sizeFor(seen) / MIB) }),
+    detail(seen) {
+      const need = needOf(task, seen.usage.sizes);
+      return hasRoom(seen, need)
+        ? other('the tasks that are starting need the free memory')
+        : { code: 'insufficient-memory', mebibytes: Math.ceil(need.bytes / MIB) };
+    },
   };
 }

@@ -24,7 +24,9 @@ import { type Expected, preempt, type Victim, victimsOfOverbooking } from './pre
 import { Queue, type WaitingGroup } from './queue.ts';
 import type { Refusal } from './refusal.ts';
 import { Reservations } from './reservations.ts';
+import { settledTasksOf } from './room.ts';
 import { isOverbooked } from './shortfall.ts';
+import { UpcomingTasks } from './upcoming.ts';
 import { Vacancies } from './vacancies.ts';
 
 /** Maximum number of tasks to evaluate, and of status updates, per round. The limit keeps the event loop responsive. */
@@ -261,6 +263,15 @@ class Scheduler implements LoopBody, AccountSource {
     return undefined;
   }
 
+  /** Returns a group. The autoscaler's tasks are ranked by the same room that it has checked before it added them. */
+  #groupOf(tasks: readonly [Task, ...Task[]]): Group {
+    const { store, clock } = this.#deps;
+    const group = groupOf(store, this.#mirror, tasks);
+    if (!group.isElastic) return group;
+    const settledTasks = settledTasksOf(store, this.#mirror.sizes, group.serviceId, clock.now());
+    return { ...group, settledTasks };
+  }
+
   /** Places queued groups until the round has reached one of its limits. `more` is true if groups are left. */
   #placeBatch(): { taken: Map<Group, WaitingGroup>; decisions: Decision[]; more: boolean } {
     const [mirror, planner] = [this.#mirror, this.#planner];
@@ -270,6 +281,7 @@ class Scheduler implements LoopBody, AccountSource {
     const reservations = new Reservations(planner, this.#expected.values(), vacated, (id) =>
       mirror.priorityOf(id),
     );
+    const upcoming = new UpcomingTasks(this.#deps.store, mirror, planner);
     const evaluationsBefore = planner.evaluations;
     const assignedSets = new Set<string>();
     let placements = 0;
@@ -283,7 +295,7 @@ class Scheduler implements LoopBody, AccountSource {
         }
         const [first, ...others] = [...waiting.tasks.values()].sort(bySlot).slice(0, left);
         if (first === undefined) continue;
-        const whole = groupOf(this.#deps.store, mirror, [first, ...others]);
+        const whole = this.#groupOf([first, ...others]);
         // An assignment changes the records of its volume set, so a round assigns only one task of each set.
         const keys = setKeys(whole);
         const group = keys.length === 0 ? whole : { ...whole, tasks: [first] };
@@ -292,7 +304,7 @@ class Scheduler implements LoopBody, AccountSource {
           continue;
         }
         taken.set(group, waiting);
-        for (const decision of reservations.place(group)) {
+        for (const decision of upcoming.place(group, (one) => reservations.place(one))) {
           decisions.push(decision);
           if (decision.kind !== 'assign') continue;
           placements += 1;

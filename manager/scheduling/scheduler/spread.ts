@@ -42,7 +42,7 @@ export function rankOf(
     node,
     failing,
     need,
-    lacksRoom: need !== undefined && !hasRoom({ node, usage }, need.bytes, need.usedBytes),
+    lacksRoom: need !== undefined && !hasRoom({ node, usage }, need),
     tasksOfService,
     fullness: fullnessStepOf({ node, usage }),
     tasks: usage.tasks,

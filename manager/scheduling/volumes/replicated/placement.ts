@@ -77,7 +77,7 @@ export function bestNode(
       preference === -1 ? preferred.length : preference,
       Number(!hasWireguard(node)),
       -siblingsOn(view, needs.spec, node, other),
-      Number(isOverfull({ node, usage }) || !hasRoom({ node, usage }, bytes)),
+      Number(isOverfull({ node, usage }) || !hasRoom({ node, usage }, { bytes })),
       view.countByKey('volume', 'copy', node.id),
       fullnessStepOf({ node, usage }),
       -freeBytes(view, node),

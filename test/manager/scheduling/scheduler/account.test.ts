@@ -6,6 +6,8 @@ import { MIB } from '../../../../shared/docker/units.ts';
 import { TaskSize } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import {
   type Node,
+  Release,
+  ReleaseSpec,
   type Service,
   type Task,
   TaskState,
@@ -159,6 +161,49 @@ test('a constrained task is placed before one that fits anywhere', async (t) => 
   const nodes = [sizedNode('a', 1000, { labels: { disk: 'ssd' } }), sizedNode('b', 1000)];
   const it = await cluster(t, nodes, [any, ssd], []);
   t.deepEqual(await it.place(pending(any), pending(ssd)), ['b', 'a']);
+});
+
+/** Starts a release of the stack `app` that has yet to create `db`, and returns the node of a task of `api`. */
+async function nodeBeside(t: ExecutionContext, nodeIds: string, db: Service, fields: object = {}) {
+  const labels = { 'com.docker.stack.namespace': 'app' };
+  const api = service('api', reserving(600), { labels });
+  const it = await cluster(
+    t,
+    [...nodeIds].map((id) => sizedNode(id, 1000, { labels: { disk: id } })),
+    [api],
+    [],
+  );
+  const services = [{ name: 'db', action: 'create', specId: 'spec' }];
+  await it.write(
+    createAction('releaseSpec', {
+      ...ReleaseSpec.fromPartial({ id: 'spec', stack: 'app' }),
+      service: db.spec,
+    }),
+    createAction(
+      'release',
+      Release.fromPartial({ id: 'app/1', stack: 'app', state: 'deploying', services }),
+    ),
+  );
+  const [nodeId] = await it.place(pending(api, 1, { serviceLabels: labels, ...fields }));
+  t.is(it.expectedOn(nodeId ?? ''), 600);
+  return nodeId;
+}
+const constrained = (constraint: string, spec: object = {}) =>
+  service('db', { ...reserving(600), placement: { constraints: [constraint] } }, spec);
+
+test('a task leaves the only node of a service that its release has yet to create', async (t) => {
+  t.is(await nodeBeside(t, 'ab', constrained('node.hostname==a')), 'b');
+  t.is(await nodeBeside(t, 'ab', constrained('node.hostname==b')), 'a');
+  const two = { mode: { $case: 'replicated', value: { replicas: 2 } } };
+  t.is(await nodeBeside(t, 'abc', constrained('node.labels.disk!=c', two)), 'c');
+  const global = { mode: { $case: 'global', value: {} } };
+  t.is(await nodeBeside(t, 'abc', constrained('node.labels.disk!=c', global)), 'c');
+});
+
+test('an upcoming task keeps no task pending, and separates none from its data', async (t) => {
+  t.is(await nodeBeside(t, 'a', constrained('node.hostname==a')), 'a');
+  const large = service('db', { ...reserving(700), placement: { constraints: ['node.id==a'] } });
+  t.is(await nodeBeside(t, 'ab', large, { volumeNodeId: 'a' }), 'a');
 });
 
 test('a large task is placed before a small one', async (t) => {
