@@ -6,6 +6,7 @@ import {
 } from '../../shared/model/autoscale/autoscale.ts';
 import { situationOf } from './forecast/situation.ts';
 import { formatTime, tasks } from './format.ts';
+import { imbalanceOf, withImbalance } from './imbalance.ts';
 import { limitsAt } from './limits.ts';
 import { EMPTY_MEMORY, recall, remember, rememberEvent } from './memory.ts';
 import { overloadMemory } from './overload.ts';
@@ -48,7 +49,8 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
     computeTarget({ rules, limits, known, reads, situation, input, replicas, nowMs }),
     reads,
   );
-  const wanted = withinRoom(unlimited, input, limits);
+  const imbalance = imbalanceOf(rules, reads, input, nowMs);
+  const wanted = withImbalance(withinRoom(unlimited, input, limits), imbalance, replicas);
   const manual = manualScale(rules.mode, known, input, nowMs);
   const hold = holdOf(rules.mode, wanted, manual, input, nowMs);
   const changes = hold === undefined && wanted.to !== replicas;
@@ -86,13 +88,23 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
       handReplicas: manual === undefined ? 0 : replicas,
       ...capacityMemory(reads),
       ...shortageMemory(rules.mode === 'active' ? memory : EMPTY_MEMORY, {
-        tasks: unlimited.to - wanted.to,
+        // A further host would only get more idle tasks.
+        tasks: imbalance === undefined ? unlimited.to - wanted.to : 0,
         input,
         reads,
         changes,
         nowMs,
       }),
-      ...overloadMemory(memory, { rules, limits, reads, input, wanted, hold: hold?.reason, nowMs }),
+      ...overloadMemory(memory, {
+        rules,
+        limits,
+        reads,
+        input,
+        wanted,
+        imbalance,
+        hold: hold?.reason,
+        nowMs,
+      }),
     },
   };
 };

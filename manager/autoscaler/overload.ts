@@ -2,6 +2,7 @@ import type { Overload, ScaleMemory } from '../../shared/gen/shoal/v1/autoscale.
 import type { FilledAutoscaleSpec } from '../../shared/model/autoscale/autoscale.ts';
 import type { OverloadReason } from '../model/services/scaling.ts';
 import { tasks } from './format.ts';
+import type { Imbalance } from './imbalance.ts';
 import type { Limits } from './limits.ts';
 import { targetPhrase } from './messages.ts';
 import type { ScaleReason } from './reasons.ts';
@@ -17,6 +18,7 @@ type Outcome = Readonly<{
   reads: readonly Read[];
   input: DecisionInput;
   wanted: ReplicaTarget;
+  imbalance: Imbalance | undefined;
   /** The reason why `wanted` is not applied. */
   hold: ScaleReason | undefined;
   nowMs: number;
@@ -52,8 +54,12 @@ function overloadOf(
   isOneClient: boolean,
   outcome: Outcome,
 ): Overload | undefined {
-  const { rules, reads, nowMs } = outcome;
+  const { rules, reads, imbalance, nowMs } = outcome;
   if (rules.mode !== 'active') return undefined;
+  if (imbalance !== undefined) {
+    const cause = `some of its tasks get no work, while another exceeds the target (${targetPhrase(imbalance.read)})`;
+    return { reason: 'unbalanced', cause, atMs: nowMs };
+  }
   const missed = reads.filter(({ isMissed }) => isMissed);
   for (const read of missed) {
     const found = obstacleOf(read, outcome);

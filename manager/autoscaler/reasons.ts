@@ -61,6 +61,8 @@ export const SCALE_REASONS = [
   'evaluating',
   /** A target is missed, but more replicas do not help. */
   'bottleneck',
+  /** Some tasks are overloaded while others get no work. */
+  'unbalanced',
 ] as const;
 
 export type ScaleReason = (typeof SCALE_REASONS)[number];

@@ -46,6 +46,14 @@ export type Activity = Readonly<{
   isCrashing?: true;
 }>;
 
+/** How the work is divided among the tasks that have been ready for a whole window, by their CPU use and network traffic. */
+export type Workload = Readonly<{
+  measured: number;
+  idle: number;
+  /** True if a task uses a considerable part of a core. */
+  isComputing: boolean;
+}>;
+
 /**
  * The inputs of a decision besides the spec and the scaling history. They are plain JSON so that they can be stored and
  * replayed.
@@ -68,6 +76,8 @@ export type DecisionInput = Readonly<{
   usage?: 'in-use' | 'unknown' | undefined;
   /** Set if a metric of the service needs it for its trials. */
   activity?: Activity | undefined;
+  /** Set if a metric does not show the work of each task, and many tasks are idle while one is busy. */
+  workload?: Workload | undefined;
   /** Set if the nodes lack room for the count that the metrics call for. */
   room?: Room | undefined;
   /** What the service's model predicts. Absent while there is no forecast. */

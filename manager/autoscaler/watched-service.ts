@@ -28,6 +28,7 @@ import { fallbackVersion, isPausedByFailure } from '../safety/working-version.ts
 import type { ReadView } from '../store/types.ts';
 import { Learner } from './forecast/learner.ts';
 import type { Outlook } from './forecast/outlook.ts';
+import { measuresWork, workloadOf } from './imbalance.ts';
 import { LoadHistory } from './load-history.ts';
 import { resumeMemory } from './memory.ts';
 import { type MissRule, missRuleOf, routedInput } from './routed/input.ts';
@@ -181,8 +182,17 @@ export class WatchedService {
       knocks: this.knocks,
       usage: this.#usage(traffic, monotonicMs),
       activity: this.#activity(monotonicMs),
+      workload: this.#workload(metrics, monotonicMs),
       outlook,
     };
+  }
+
+  #workload(inputs: readonly MetricInput[], monotonicMs: number): DecisionInput['workload'] {
+    const isShown = this.#rules.metrics.every((metric, index) =>
+      measuresWork(metric, inputs[index]),
+    );
+    if (isShown || this.tasks.ready < 2) return undefined;
+    return workloadOf(this.tasks.uses(this.#windows, monotonicMs));
   }
 
   #activity(monotonicMs: number): DecisionInput['activity'] {

@@ -127,6 +127,19 @@ export class WatchedTasks {
     return count === 0 ? undefined : Number((sum / count).toPrecision(4));
   }
 
+  /** Returns the CPU use and network traffic of the tasks that have been ready for the whole stable window. */
+  uses(windows: Windows, monotonicMs: number): { cpuCores: number; networkBytes: number }[] {
+    const uses = [];
+    for (const { ring, readyAtMs } of this.#tasks.values()) {
+      if (ring === undefined || monotonicMs - readyAtMs < windows.stableMs) continue;
+      const cpuCores = ring.windowed('cpu', monotonicMs, windows, readyAtMs).stable;
+      // A task in the host's network has no traffic of its own.
+      const networkBytes = ring.windowed('network', monotonicMs, windows, readyAtMs).stable ?? 0;
+      if (cpuCores !== undefined) uses.push({ cpuCores, networkBytes });
+    }
+    return uses;
+  }
+
   hasFailedRecently(monotonicMs: number): boolean {
     return monotonicMs - this.#failedAtMs < RECENT_FAILURE_MS;
   }

@@ -21,6 +21,23 @@ const CHECKS: Readonly<Record<string, string>> = {
   sidekiq: WORKERS,
 };
 
+/** The ways to divide work among all tasks, by the kind of client that keeps it on a few. */
+const BALANCING = {
+  'clients that keep a connection open': (name: string) => [
+    'send their requests through an HTTP route',
+    `let them balance over the addresses of "tasks.${name}" or of "endpoint_mode: dnsrr"`,
+    'set a maximum connection age in the server',
+  ],
+  'queue workers': () => ["lower the consumer's prefetch"],
+};
+
+function balancingRemedy(name: string): string {
+  const ways = Object.entries(BALANCING).map(
+    ([clients, of]) => `For ${clients}, ${of(name).join(', or ')}`,
+  );
+  return ['divide the work among all tasks', ...ways].join('. ');
+}
+
 /** Reports the overload or the shortage that the autoscaler has recorded, with the remedy for its reason. */
 export function overloaded(scaling: Autoscaling | undefined, service: Service): Finding {
   const overload = scaling?.memory?.overload ?? shortageOf(scaling);
@@ -33,6 +50,7 @@ export function overloaded(scaling: Autoscaling | undefined, service: Service): 
     'at-max': `run "shoal service autoscale ${name} --max ${2 * rules.max}"${isInStack ? ', and raise "max" in the Compose file too' : ''}`,
     'no-room': `add a node with "shoal node add ADDRESS", or read ${explain} for the reason on each node. If the tasks need less memory than expected, raise "min", which adds them regardless`,
     'no-help': `read "shoal service logs --tail 50 ${name}", and ${checksFor(rules.metrics)}`,
+    unbalanced: balancingRemedy(name),
     held: `add tasks with "shoal scale ${name}=${rules.max}", and read ${explain}`,
   };
   const remedy = remedies[overload.reason as OverloadReason] as string | undefined;

@@ -49,7 +49,11 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 2, reason: 'as-needed' },
   ],
   ['a single task below its target stays', up(0.7, 1, [0.3]), { to: 1, reason: 'as-needed' }],
-  ['uneven load is averaged', up(0.5, 4, [1, 1, 0, 0]), { to: 4, reason: 'within-tolerance' }],
+  [
+    'uneven load is averaged',
+    up(0.5, 4, [0.8, 0.8, 0.2, 0.2]),
+    { to: 4, reason: 'within-tolerance' },
+  ],
   [
     'precision is 0.1 %, so 70.09 % is 70 %',
     up(0.7, 10, fill(10, 0.7009), 0),

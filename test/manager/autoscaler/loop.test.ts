@@ -391,6 +391,7 @@ test('decision inputs come from the store, the samples and the external sources'
     activity: { cpuCores: 1, networkBytes: undefined },
     replicas: 3,
     usage: undefined,
+    workload: undefined,
     outlook: undefined,
     setReplicas: undefined,
     tasks: [

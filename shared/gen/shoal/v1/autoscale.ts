@@ -399,7 +399,7 @@ export interface Shortage {
 
 /** A target that is missed, and that the autoscaler cannot meet by adding tasks. */
 export interface Overload {
-  /** at-max, no-room, no-help or held. */
+  /** at-max, no-room, no-help, held or unbalanced. */
   reason: string;
   /** The observation. It has no figure that changes with each decision. */
   cause: string;

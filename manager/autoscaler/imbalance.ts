@@ -1,0 +1,130 @@
+// Detects that some tasks are overloaded while others get no work. The mean hides that, and more tasks do not resolve it.
+import {
+  type FilledAutoscaleSpec,
+  METRIC_WINDOW_MS,
+} from '../../shared/model/autoscale/autoscale.ts';
+import { signalOf } from '../model/services/scaling.ts';
+import { tasks } from './format.ts';
+import type { ScaleReason } from './reasons.ts';
+import type { ReplicaTarget } from './target.ts';
+import { IDLE_BYTES } from './trial/load-objective.ts';
+import type { DecisionInput, MetricInput, Read, Workload } from './types.ts';
+
+/** The metrics that measure a task's work itself, each with the lowest load that is not mostly chance. */
+const MIN_LOADS: Readonly<Record<string, number>> = {
+  cpu: 0.1,
+  network: 10 * IDLE_BYTES,
+  requests: 1,
+  connections: 1,
+};
+/** A task is overloaded above this multiple of its target. */
+const OVERLOADED = 1.2;
+/** A task is idle below this share of the busiest task's load, and below twice this share of its target. */
+const IDLE_SHARE = 0.1;
+/** A smaller share of idle tasks cannot explain an overload. */
+const MIN_IDLE_SHARE = 0.25;
+/** The CPU use of a task, in cores, up to which it is idle, and from which it is busy or computing. */
+const CORES = { idle: 0.02, busy: 0.1, computing: 0.25 } as const;
+const BUSY_BYTES = 5 * IDLE_BYTES;
+
+/** Reasons that call a count steady, or suggest that the count is the obstacle. */
+const REPLACEABLE: ReadonlySet<ScaleReason> = new Set([
+  'within-tolerance',
+  'as-needed',
+  'not-ready',
+  'at-max',
+  'at-min',
+  'no-room',
+  'bottleneck',
+  'stabilized-down',
+  'fast-window-holds',
+  'settling',
+  'forecast',
+]);
+
+export type Imbalance = Readonly<{ read: Read; idle: number; measured: number }>;
+
+/** Reports whether a metric shows the work of each task. For the others, `Workload` does. */
+export function measuresWork(
+  metric: FilledAutoscaleSpec['metrics'][number],
+  given: MetricInput | undefined,
+): boolean {
+  return given?.kind === 'tasks' && MIN_LOADS[signalOf(metric) ?? ''] !== undefined;
+}
+
+/** Classifies tasks by their CPU use and network traffic. Returns undefined unless enough are idle, and one is busy. */
+export function workloadOf(
+  uses: readonly Readonly<{ cpuCores: number; networkBytes: number }>[],
+): Workload | undefined {
+  const count = (test: (use: (typeof uses)[number]) => boolean) => uses.filter(test).length;
+  const idle = count((use) => use.cpuCores < CORES.idle && use.networkBytes < IDLE_BYTES);
+  const busy = count((use) => use.cpuCores >= CORES.busy || use.networkBytes >= BUSY_BYTES);
+  // A task that waits within a job also looks idle, so this evidence needs a larger share.
+  if (busy === 0 || idle < 2 * MIN_IDLE_SHARE * uses.length) return undefined;
+  return {
+    measured: uses.length,
+    idle,
+    isComputing: uses.some((use) => use.cpuCores >= CORES.computing),
+  };
+}
+
+/** Returns the first metric by which some tasks are overloaded while others are idle. */
+export function imbalanceOf(
+  rules: FilledAutoscaleSpec,
+  reads: readonly Read[],
+  input: DecisionInput,
+  nowMs: number,
+): Imbalance | undefined {
+  // One job can use a whole task. With a queue, only its length shows whether the idle tasks could have work.
+  const hasQueue = input.metrics.some(({ kind }) => kind === 'value');
+  for (const [index, metric] of rules.metrics.entries()) {
+    const [read, given] = [reads[index], input.metrics[index]];
+    if (read?.state !== 'ok' || given === undefined) continue;
+    const signal = signalOf(metric) ?? '';
+    if (given.kind === 'tasks' && measuresWork(metric, given)) {
+      if (signal === 'cpu' && hasQueue) continue;
+      const loads = input.tasks.flatMap(({ phase, readySinceMs }, task) => {
+        const isKnown = phase === 'ready' && nowMs - readySinceMs >= METRIC_WINDOW_MS;
+        return (isKnown ? (read.startup?.loads ?? given.loads)[task]?.stable : undefined) ?? [];
+      });
+      const target =
+        read.reading.target * (read.unit === 'percent' ? (input.request.cores ?? 1) : 1);
+      const idle = idleTasks(loads, target, MIN_LOADS[signal] ?? 0);
+      if (idle > 0) return { read, idle, measured: loads.length };
+    } else if (input.workload !== undefined && overloadsBusyTasks(read, given, input.workload)) {
+      return { read, idle: input.workload.idle, measured: input.workload.measured };
+    }
+  }
+  return undefined;
+}
+
+/** Returns the number of idle tasks, or 0 unless they are enough to explain that another task is overloaded. */
+function idleTasks(loads: readonly number[], target: number, minLoad: number): number {
+  const busiest = loads.reduce((max, load) => Math.max(max, load), 0);
+  if (busiest < Math.max(OVERLOADED * target, minLoad)) return 0;
+  const idle = loads.filter((load) => load <= IDLE_SHARE * Math.min(busiest, 2 * target)).length;
+  return idle >= MIN_IDLE_SHARE * loads.length ? idle : 0;
+}
+
+function overloadsBusyTasks(
+  { reading: { value = 0, target }, isMissed }: Read,
+  { kind }: MetricInput,
+  { measured, idle, isComputing }: Workload,
+): boolean {
+  if (kind === 'value') return value > 2 * target * (measured - idle);
+  // A few slow requests also miss a target, and leave most tasks idle.
+  return Boolean(isMissed) && isComputing;
+}
+
+/** Explains a count that stays by the imbalance. The replica count does not change. */
+export function withImbalance(
+  target: ReplicaTarget,
+  imbalance: Imbalance | undefined,
+  replicas: number,
+): ReplicaTarget {
+  if (imbalance === undefined || target.to !== replicas || !REPLACEABLE.has(target.reason))
+    return target;
+  const { read, idle, measured } = imbalance;
+  const message = `kept at ${replicas}: ${idle} of ${tasks(measured)} ${idle === 1 ? 'gets' : 'get'} no work while another is overloaded (${read.reading.name}), so more tasks would not help`;
+  return { ...target, reason: 'unbalanced', message };
+}

@@ -1,0 +1,77 @@
+import test from 'ava';
+import { workloadOf } from '../../../manager/autoscaler/imbalance.ts';
+import { overloaded } from '../../../manager/problems/overload.ts';
+import { lead, readyTasks, scaledService } from './leader-fixture.ts';
+import { type Ask, ask, cpu, list, requests, type TaskRow } from './support/decisions.ts';
+
+const byRequests = (tasks: readonly TaskRow[], max = 100): Ask => ({
+  spec: { metrics: [requests(15)], max },
+  replicas: tasks.length,
+  tasks,
+});
+/** Workers with the given CPU use and no traffic, which scale on a queue with a target of 5. */
+const byQueue = (jobs: number, cores: readonly number[]): Ask => ({
+  spec: { metrics: [list(5), cpu(0.7)], max: cores.length },
+  replicas: cores.length,
+  tasks: cores,
+  metrics: [jobs],
+  input: { workload: workloadOf(cores.map((cpuCores) => ({ cpuCores, networkBytes: 0 }))) },
+});
+const YOUNG = { young: 0 };
+
+for (const [title, row] of Object.entries<Ask>({
+  'one task gets all requests, and the mean meets the target': byRequests([60, 0, 0, 0]),
+  'the service is at its maximum': byRequests([60, 60, 60, 0], 4),
+  'no node has room': {
+    ...byRequests([90, 0]),
+    input: { room: { replicas: 2, obstacle: 'full' } },
+  },
+  'one task uses all CPU time': { replicas: 2, tasks: [1.3, 0.03] },
+  'one worker holds all jobs': byQueue(20, [0.5, 0, 0, 0]),
+  'one worker holds all jobs at the maximum': byQueue(200, [0.5, 0, 0, 0]),
+})) {
+  test(`tasks without work are reported if ${title}`, (t) => {
+    const { record, memory } = ask(row);
+    t.is(record.reason, 'unbalanced');
+    t.notRegex(record.message, /steady|maximum/);
+    t.deepEqual([memory.overload?.reason, memory.shortage], ['unbalanced', undefined]);
+  });
+}
+
+for (const [title, row] of Object.entries<Ask>({
+  'new tasks': byRequests([60, YOUNG, YOUNG, 'starting']),
+  'tasks without samples': byRequests([60, 'missing', 'missing', 'missing']),
+  'a load that one task can handle': byRequests([16, 0, 0, 0]),
+  'normal variation': byRequests([28, 16, 11, 5]),
+  'one idle task among many': byRequests([30, 30, 30, 30, 30, 0], 6),
+  'rare requests': { ...byRequests([0.2, 0]), spec: { metrics: [requests(0.1)] } },
+  'one job that uses a whole task': byQueue(1, [1, 0, 0, 0]),
+  'workers that all wait within their jobs': byQueue(200, [0, 0, 0, 0]),
+  'workers that are mostly busy': byQueue(200, [0.5, 0.5, 0.5, 0]),
+})) {
+  test(`no imbalance is reported for ${title}`, (t) => {
+    const { record, memory } = ask(row);
+    t.not(record.reason, 'unbalanced');
+    t.not(memory.overload?.reason, 'unbalanced');
+  });
+}
+
+test('the leader reports idle tasks for a metric that does not measure work, until they get some', async (t) => {
+  const metrics = [{ kind: { $case: 'pids', value: { perReplica: 10 } } }] as const;
+  const service = scaledService({ replicas: 2, autoscale: { max: 2, metrics: [...metrics] } });
+  const tasks = readyTasks(service, 2);
+  const it = await lead(t, [service], tasks);
+  const problemAfter = async (cpuCores: number) => {
+    for (let second = 0; second < 20; second++) {
+      it.sample(tasks.slice(0, 1), { pids: 50, cpuCores: 0.9, networkBytes: 0 });
+      it.sample(tasks.slice(1), { pids: 1, cpuCores, networkBytes: 0 });
+      await it.clock.advance(1_000);
+    }
+    return overloaded(it.stored(service.id), service);
+  };
+  const { cause = '', remedy = '' } = await problemAfter(0);
+  t.regex(cause, /^some of its tasks get no work/);
+  t.regex(remedy, /dnsrr.*prefetch/);
+  t.notRegex(remedy, /--max/);
+  t.regex((await problemAfter(0.5)).remedy ?? '', /--max 4/);
+});
