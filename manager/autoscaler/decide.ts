@@ -14,6 +14,14 @@ import { readMetrics } from './readings.ts';
 import type { ScaleReason } from './reasons.ts';
 import { plainRecord } from './records.ts';
 import { shortageMemory, withinRoom } from './room.ts';
+import {
+  afterRelief,
+  canGrow,
+  isRelieved,
+  starvedMetric,
+  withoutIdleNode,
+  withTaskOnIdleNode,
+} from './saturation.ts';
 import { computeTarget, type ReplicaTarget } from './target.ts';
 import { capacityMemory, withFinding } from './trial/outcome.ts';
 import type { Decide, Decision, DecisionInput } from './types.ts';
@@ -43,13 +51,20 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
     return answer('disabled-at-zero', message, known);
   }
 
-  const reads = readMetrics(rules, input, nowMs, memory.capacity);
+  const hasNewCpu = isRelieved(memory, input);
+  const learned = hasNewCpu ? afterRelief(memory) : memory;
+  const reads = readMetrics(rules, input, nowMs, learned.capacity);
   const situation = situationOf(rules, reads, input, nowMs);
-  const unlimited = withFinding(
+  const imbalance = imbalanceOf(rules, reads, input, nowMs);
+  const starved = imbalance === undefined ? starvedMetric(rules, reads, input) : undefined;
+  const lacksCpu = starved !== undefined && !input.saturation?.hasIdleNode;
+  const grows = starved !== undefined && canGrow(rules, limits, replicas);
+  let unlimited = withFinding(
     computeTarget({ rules, limits, known, reads, situation, input, replicas, nowMs }),
     reads,
   );
-  const imbalance = imbalanceOf(rules, reads, input, nowMs);
+  if (lacksCpu) unlimited = withoutIdleNode(unlimited);
+  else if (hasNewCpu && grows) unlimited = withTaskOnIdleNode(unlimited, replicas);
   const wanted = withImbalance(withinRoom(unlimited, input, limits), imbalance, replicas);
   const manual = manualScale(rules.mode, known, input, nowMs);
   const hold = holdOf(rules.mode, wanted, manual, input, nowMs);
@@ -90,18 +105,20 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
       ...shortageMemory(rules.mode === 'active' ? memory : EMPTY_MEMORY, {
         // A further host would only get more idle tasks.
         tasks: imbalance === undefined ? unlimited.to - wanted.to : 0,
+        needsIdleCpu: lacksCpu && (grows || input.saturation?.canMove === true),
         input,
         reads,
         changes,
         nowMs,
       }),
-      ...overloadMemory(memory, {
+      ...overloadMemory(learned, {
         rules,
         limits,
         reads,
         input,
         wanted,
         imbalance,
+        starved: lacksCpu ? starved : undefined,
         hold: hold?.reason,
         nowMs,
       }),

@@ -17,6 +17,7 @@ import { persistedMemory, shouldPersistMemory } from './persisted-memory.ts';
 import { reachOf } from './reach.ts';
 import { withInputs } from './recorded-inputs.ts';
 import { truncateRecord } from './records.ts';
+import { saturatedNodes, saturationOf } from './saturated-nodes.ts';
 import { shouldRecord } from './should-record.ts';
 import type { ExternalReader } from './sources.ts';
 import { isSwitchedOff, switchOff } from './switched-off.ts';
@@ -76,6 +77,8 @@ export class AutoscaleLoop implements LoopBody {
   #nextRoundMs = 0;
   #externalSourcesChanged = true;
   #canForecast: boolean | undefined;
+  /** The cores of the saturated nodes, until a node changes. */
+  #saturated: ReadonlyMap<string, number> | undefined;
   #modelsLeft = 0;
 
   constructor(deps: AutoscaleLoopDeps) {
@@ -174,7 +177,8 @@ export class AutoscaleLoop implements LoopBody {
         else this.#watch(change.object);
         isUrgent = this.#wakeIfHeld(change.object.id) || isUrgent;
       } else if (change.table === 'autoscaling') this.#recorded(change);
-      else if (change.table === 'node') this.#canForecast = undefined;
+      else if (change.table === 'node')
+        [this.#canForecast, this.#saturated] = [undefined, undefined];
     }
     return isUrgent || this.#leftOver.size > 0 || (wasEmpty && this.#services.size > 0);
   }
@@ -300,6 +304,8 @@ export class AutoscaleLoop implements LoopBody {
     const { monotonicMs } = moment;
     const outlook = this.canForecast ? service.learner?.outlook(moment.nowMs) : undefined;
     let input = service.input(this.#deps, monotonicMs, outlook);
+    const saturation = roomFor && this.#saturationOf(service, roomFor);
+    if (saturation !== undefined) input = { ...input, saturation };
     let decision = this.#tryDecide(service, input, moment);
     // Few decisions add tasks, so the room is checked only for those.
     if (decision !== undefined && roomFor !== undefined && decision.replicas > input.replicas) {
@@ -342,6 +348,13 @@ export class AutoscaleLoop implements LoopBody {
       nowMs: moment.nowMs,
     });
     return changes ? [scale(service.service, decision.replicas), kept] : [kept];
+  }
+
+  #saturationOf(service: WatchedService, roomFor: RoomCheck): DecisionInput['saturation'] {
+    const { store, account } = this.#deps;
+    if (account?.mirror === undefined) return undefined;
+    this.#saturated ??= saturatedNodes(store);
+    return saturationOf(store, this.#saturated, service, roomFor);
   }
 
   #modelToStore({ learner, stored }: WatchedService): LoadModel | undefined {

@@ -19,6 +19,8 @@ type Outcome = Readonly<{
   input: DecisionInput;
   wanted: ReplicaTarget;
   imbalance: Imbalance | undefined;
+  /** The metric that suffers because no node has idle CPU. */
+  starved: Read | undefined;
   /** The reason why `wanted` is not applied. */
   hold: ScaleReason | undefined;
   nowMs: number;
@@ -54,11 +56,19 @@ function overloadOf(
   isOneClient: boolean,
   outcome: Outcome,
 ): Overload | undefined {
-  const { rules, reads, imbalance, nowMs } = outcome;
+  const { rules, reads, imbalance, starved, nowMs } = outcome;
   if (rules.mode !== 'active') return undefined;
   if (imbalance !== undefined) {
     const cause = `some of its tasks get no work, while another exceeds the target (${targetPhrase(imbalance.read)})`;
     return { reason: 'unbalanced', cause, atMs: nowMs };
+  }
+  // A lack of room is the more direct obstacle, and has the same remedy.
+  if (starved !== undefined && outcome.wanted.reason !== 'no-room') {
+    const effect = starved.isMissed
+      ? `it misses its target (${targetPhrase(starved)})`
+      : 'its tasks cannot get more CPU time';
+    const cause = `${effect}, the CPUs of its nodes are saturated, and no other node with idle CPU can take a task`;
+    return { reason: 'no-cpu', cause, atMs: nowMs };
   }
   const missed = reads.filter(({ isMissed }) => isMissed);
   for (const read of missed) {

@@ -63,6 +63,10 @@ export const SCALE_REASONS = [
   'bottleneck',
   /** Some tasks are overloaded while others get no work. */
   'unbalanced',
+  /** The CPUs of the tasks' nodes are saturated, and no other node has idle CPU. */
+  'no-cpu',
+  /** Scaled up by one task, because a node with idle CPU has become available. */
+  'idle-cpu',
 ] as const;
 
 export type ScaleReason = (typeof SCALE_REASONS)[number];

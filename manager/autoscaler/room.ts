@@ -23,6 +23,8 @@ export function withinRoom(
 type Outcome = Readonly<{
   /** The number of tasks that were not added for lack of room. */
   tasks: number;
+  /** True if the service lacks CPU time, and a task would get to a new node. */
+  needsIdleCpu: boolean;
   input: DecisionInput;
   reads: readonly Read[];
   /** True if the decision changes the replica count. */
@@ -33,8 +35,9 @@ type Outcome = Readonly<{
 /** Returns the part of the scaling history that the problem `service-overloaded` and node autoscaling read. */
 export function shortageMemory(
   { shortage: known }: ScaleMemory,
-  { tasks, input, reads, changes, nowMs }: Outcome,
+  { tasks: withoutRoom, needsIdleCpu, input, reads, changes, nowMs }: Outcome,
 ): Pick<ScaleMemory, 'shortage'> | undefined {
+  const tasks = withoutRoom || Number(needsIdleCpu);
   if (known !== undefined && tasks < known.tasks && !changes) {
     // A new leader has no measurements at first.
     if (input.replicas > 0 && reads.every(({ state }) => state !== 'ok'))
@@ -43,6 +46,10 @@ export function shortageMemory(
   }
   if (tasks === 0) return undefined;
   const sinceMs = Math.min(nowMs, known?.sinceMs ?? nowMs);
+  if (withoutRoom === 0)
+    return {
+      shortage: { tasks, sinceMs, atMs: nowMs, obstacle: 'no node has idle CPU', needsIdleCpu },
+    };
   return { shortage: { tasks, sinceMs, atMs: nowMs, obstacle: input.room?.obstacle ?? '' } };
 }
 

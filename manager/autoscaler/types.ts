@@ -54,6 +54,16 @@ export type Workload = Readonly<{
   isComputing: boolean;
 }>;
 
+/** Describes the nodes of a service whose tasks mostly run on saturated CPUs. */
+export type Saturation = Readonly<{
+  /** The total size of those nodes. */
+  cores: number;
+  /** True if a node with idle CPU could take a further task. */
+  hasIdleNode: boolean;
+  /** True if the rebalancer would move a task to a new node. */
+  canMove: boolean;
+}>;
+
 /**
  * The inputs of a decision besides the spec and the scaling history. They are plain JSON so that they can be stored and
  * replayed.
@@ -78,6 +88,7 @@ export type DecisionInput = Readonly<{
   activity?: Activity | undefined;
   /** Set if a metric does not show the work of each task, and many tasks are idle while one is busy. */
   workload?: Workload | undefined;
+  saturation?: Saturation | undefined;
   /** Set if the nodes lack room for the count that the metrics call for. */
   room?: Room | undefined;
   /** What the service's model predicts. Absent while there is no forecast. */

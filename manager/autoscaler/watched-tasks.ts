@@ -95,6 +95,13 @@ export class WatchedTasks {
     return this.#ready;
   }
 
+  /** Returns the node of each ready task. */
+  readyNodeIds(): string[] {
+    return [...this.#tasks.values()].flatMap(({ view, nodeId }) =>
+      view.phase === 'ready' ? nodeId : [],
+    );
+  }
+
   /** Returns the tasks. The list is cached until a task changes. */
   views(): readonly TaskView[] {
     this.#views ??= Array.from(this.#tasks.values(), ({ view }) => view);

@@ -50,6 +50,7 @@ export function overloaded(scaling: Autoscaling | undefined, service: Service): 
     'at-max': `run "shoal service autoscale ${name} --max ${2 * rules.max}"${isInStack ? ', and raise "max" in the Compose file too' : ''}`,
     'no-room': `add a node with "shoal node add ADDRESS", or read ${explain} for the reason on each node. If the tasks need less memory than expected, raise "min", which adds them regardless`,
     'no-help': `read "shoal service logs --tail 50 ${name}", and ${checksFor(rules.metrics)}`,
+    'no-cpu': `add a node with "shoal node add ADDRESS", or read "shoal top" for the services that use the CPUs. If the service is at its maximum, move tasks to the new node with "shoal service rebalance ${name}"`,
     unbalanced: balancingRemedy(name),
     held: `add tasks with "shoal scale ${name}=${rules.max}", and read ${explain}`,
   };
@@ -75,7 +76,7 @@ function checksFor(metrics: readonly AutoscaleMetric[]): string {
 
 function shortageOf(scaling: Autoscaling | undefined): Omit<Overload, 'atMs'> | undefined {
   const shortage = scaling?.memory?.shortage;
-  if (shortage === undefined) return undefined;
+  if (shortage === undefined || shortage.needsIdleCpu) return undefined;
   const cause = `its load calls for more tasks, and no node has room for another task: ${shortage.obstacle}`;
   return { reason: 'no-room', cause };
 }

@@ -186,7 +186,7 @@ const TABLE = {
     subject: 'service',
     severity: 'warning',
     condition:
-      'An autoscaled service needs a task that no node has room for. Or it [misses its target](autoscaling.md#overload), and is at `max`, does not improve with more tasks, or is not allowed to grow. Or one of its tasks is overloaded while others get no work. It ends 15 s after the target is met.',
+      'An autoscaled service needs a task that no node has room for. Or it [misses its target](autoscaling.md#overload), and is at `max`, runs on saturated CPUs, does not improve with more tasks, or is not allowed to grow. Or one of its tasks is overloaded while others get no work. It ends 15 s after the target is met.',
     delayMs: MINUTE,
     remedy: `${EXPLAIN} for the measurements`,
   },

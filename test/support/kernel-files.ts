@@ -8,12 +8,14 @@ export class FakeKernel implements KernelFiles {
   total = 4000;
   available = 3900;
   oomKills = 0;
+  ticks = { busy: 0, idle: 0 };
 
   constructor(cgroupVersion: 1 | 2) {
     this.cgroupVersion = cgroupVersion;
   }
 
   proc(name: string): string {
+    if (name === 'stat') return `cpu  ${this.ticks.busy} 0 0 ${this.ticks.idle} 0 0 0 0\n`;
     if (name === 'vmstat') return `pgfault 7\noom_kill ${this.oomKills}\n`;
     return `MemTotal: ${this.total << 10} kB\nMemFree: 1 kB\nMemAvailable: ${this.available << 10} kB\n`;
   }

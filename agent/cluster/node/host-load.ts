@@ -1,4 +1,5 @@
 import type { NodeLoad } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { cpuTicksOf } from '../../host/cpu-ticks.ts';
 import { meminfoBytes } from '../../host/meminfo.ts';
 
 /** Contents of `/proc/stat` and `/proc/meminfo`. */
@@ -9,23 +10,12 @@ export type LoadTexts = Readonly<{ stat: string; memory: string }>;
  * unusable readings.
  */
 export function loadBetween(before: LoadTexts, now: LoadTexts): NodeLoad | undefined {
-  const [from, to] = [ticksOf(before.stat), ticksOf(now.stat)];
+  const [from, to] = [cpuTicksOf(before.stat), cpuTicksOf(now.stat)];
   const all = to.all - from.all;
   const total = meminfoBytes(now.memory, 'MemTotal');
   const free = meminfoBytes(now.memory, 'MemAvailable');
   if (!(all > 0) || !(total > 0) || Number.isNaN(free)) return undefined;
   return { cpu: share(1 - (to.idle - from.idle) / all), memory: share(1 - free / total) };
-}
-
-/**
- * Parses the first line, which sums all CPUs. Its fields are user, nice, system, idle, iowait, irq, softirq and steal.
- * Guest time is included in user.
- */
-function ticksOf(stat: string): { all: number; idle: number } {
-  const [line = ''] = stat.split('\n', 1);
-  const ticks = line.split(/\s+/).slice(1, 9).map(Number);
-  const [, , , idle = 0, waiting = 0] = ticks;
-  return { all: ticks.reduce((sum, each) => sum + each, 0), idle: idle + waiting };
 }
 
 const share = (value: number) => Math.min(1, Math.max(0, value));

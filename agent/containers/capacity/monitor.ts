@@ -1,10 +1,11 @@
 import { alignedMs, type Clock, sleepOrAbort } from '../../../shared/clock.ts';
-import { MIB } from '../../../shared/docker/units.ts';
+import { MIB, NANO_CPUS_PER_CPU } from '../../../shared/docker/units.ts';
 import type { MemoryUser, NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
 import { SERVICE_ID_LABEL } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { parseOomKills } from '../runtime/cgroups/cgroup.ts';
 import type { ContainerConfig, OomKill, Runtime } from '../runtime/types.ts';
+import { CpuMeter } from './cpu.ts';
 import { KillLog } from './kills.ts';
 import {
   type KernelFiles,
@@ -16,7 +17,7 @@ import {
 import { neededOutsideTasks, SetAside } from './set-aside.ts';
 import { type ContainerUse, differMuch, largestUsers, userName } from './users.ts';
 
-export type CapacityReport = Pick<NodeDescription, 'limits' | 'memory'>;
+export type CapacityReport = Pick<NodeDescription, 'limits' | 'memory' | 'isCpuSaturated'>;
 
 export type CapacityDeps = Readonly<{
   files: KernelFiles;
@@ -43,6 +44,7 @@ export class CapacityMonitor {
   readonly #deps: CapacityDeps;
   #report: CapacityReport = {};
   readonly #kills = new KillLog();
+  readonly #cpu = new CpuMeter();
   #reading: MemoryReading | undefined;
   /** The kernel's count of all OOM kills on the host at the last poll. */
   #hostKills: number | undefined;
@@ -67,6 +69,11 @@ export class CapacityMonitor {
   /** The result of the last poll. */
   get reading(): MemoryReading | undefined {
     return this.#reading;
+  }
+
+  /** The share of the node's CPUs that its containers have used since the previous poll. */
+  get containersCpu(): number | undefined {
+    return this.#cpu.containersShare;
   }
 
   /** Follows the host until the signal aborts, and calls `onChange` after each change of the report. */
@@ -98,6 +105,8 @@ export class CapacityMonitor {
       if (isResized) this.#setAside = new SetAside(totalBytes, needed);
       else this.#setAside?.add(needed);
     }
+    const cores = (this.#nanoCpus || hostNanoCpus) / NANO_CPUS_PER_CPU;
+    this.#cpu.read(files, parent, cores, clock.monotonicMs());
     const wasLow = this.#isLow;
     this.#followShortage(reading);
     if (!this.#isLow) this.#largestUsers = [];
@@ -108,6 +117,7 @@ export class CapacityMonitor {
     const limits = { memoryBytes: limited.length > 0 ? totalBytes : 0, nanoCpus: this.#nanoCpus };
     this.#report = {
       limits: limits.memoryBytes + limits.nanoCpus > 0 ? limits : undefined,
+      ...(this.#cpu.isSaturated && { isCpuSaturated: true }),
       memory: {
         setAsideBytes: this.#setAside?.bytes ?? 0,
         isLow: this.#isLow,

@@ -7,7 +7,7 @@ import { unreclaimableBytes } from '../usage/size.ts';
 /** The kernel's files. A missing file is read as an empty string. */
 export type KernelFiles = Readonly<{
   cgroupVersion: 1 | 2;
-  proc(name: 'meminfo' | 'vmstat'): string;
+  proc(name: 'meminfo' | 'vmstat' | 'stat'): string;
   cgroup(controller: string, path: string, file: string): string;
 }>;
 

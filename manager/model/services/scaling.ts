@@ -9,7 +9,7 @@ import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 export type Signal = 'cpu' | 'memory' | 'network' | 'pids' | 'requests' | 'connections';
 
 /** Why the autoscaler cannot meet a target. The values are stored in `Overload.reason`. */
-export type OverloadReason = 'at-max' | 'no-room' | 'no-help' | 'held' | 'unbalanced';
+export type OverloadReason = 'at-max' | 'no-room' | 'no-help' | 'held' | 'unbalanced' | 'no-cpu';
 
 // These functions derive autoscaling behavior from a service's spec. They give the same result on every manager, so
 // both the node assignments and the autoscaler use them.

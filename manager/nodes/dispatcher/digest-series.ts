@@ -101,14 +101,14 @@ function hasChanged(known: Listing, session: NodeSession, isCurrent: boolean): b
   const { listed } = known;
   if (isCurrent !== known.isCurrent) return true;
   if (!isCurrent && session.appliedRevision !== listed.appliedRevision) return true;
-  const loadChange = (key: 'cpu' | 'memory') =>
+  const loadChange = (key: 'cpu' | 'memory' | 'containersCpu') =>
     Math.abs((listed.load?.[key] ?? -1) - (session.load?.[key] ?? -1));
   return (
     session.description !== undefined ||
     session.address !== listed.address ||
     session.networkFault !== listed.networkFault ||
     (session.roundTripMs === undefined) !== (listed.roundTripMs === undefined) ||
-    Math.max(loadChange('cpu'), loadChange('memory')) >= LOAD_STEP
+    Math.max(loadChange('cpu'), loadChange('memory'), loadChange('containersCpu')) >= LOAD_STEP
   );
 }
 

@@ -31,6 +31,8 @@ export type WaitingTasks = Readonly<{
   storage?: StorageView | undefined;
   /** True if the tasks do not exist yet, because the autoscaler adds them only if they have room. */
   needsRoom?: boolean;
+  /** Set if no new host can run the tasks, because they are tied to existing nodes. */
+  obstacle?: string | undefined;
 }>;
 
 export type DemandView = Readonly<{
@@ -57,6 +59,19 @@ export type Demand = Readonly<{ hosts: number; reason: string; note: string }>;
  * unknown, so only one is requested at first.
  */
 export function demandOf(view: DemandView): Demand {
+  const demand = demandOfFree({
+    ...view,
+    waiting: view.waiting.filter(({ obstacle }) => obstacle === undefined),
+  });
+  const tied = view.waiting.flatMap(({ serviceName, obstacle }) =>
+    obstacle === undefined
+      ? []
+      : `a newly provisioned host could not run tasks of ${serviceName}: ${obstacle}`,
+  );
+  return { ...demand, note: [demand.note, ...tied.slice(0, MAX_NAMED)].filter(Boolean).join('; ') };
+}
+
+function demandOfFree(view: DemandView): Demand {
   const { sample, other, adding, most } = view;
   let left: Group[] = view.waiting.flatMap(({ tasks, plugins, storage, needsRoom = false }) => {
     const [first] = tasks;
@@ -143,6 +158,7 @@ function emptyHost(
       ...description,
       hostname: '',
       diskPressure: undefined,
+      isCpuSaturated: undefined,
       memory: description?.memory && { ...description.memory, isLow: false },
       overlayReach: undefined,
       joinProblem: undefined,

@@ -2,6 +2,7 @@ import { KeyedWorkers } from '../../../shared/async/keyed-workers.ts';
 import { ClockSteps } from '../../../shared/clock-steps.ts';
 import { nsToMs } from '../../../shared/docker/units.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import type { NodeLoad } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import {
   type Cluster,
   HostPool,
@@ -46,6 +47,8 @@ const PERIOD_MS = 1_000;
  * Maximum sleep time. Timers do not follow wall clock changes, so this limits how long a clock change goes unnoticed.
  */
 const MAX_SLEEP_MS = 3600_000;
+/** Interval at which packing reads the nodes' loads, whose changes cause no commit. */
+const LOAD_PERIOD_MS = 10_000;
 /** Time for the tasks of a drained host to become ready elsewhere. */
 const DRAIN_TIMEOUT_MS = 600_000;
 const NO_DEMAND: Demand = { hosts: 0, reason: '', note: '' };
@@ -60,6 +63,8 @@ export type HostPoolDeps = LeaderDeps &
     program: HostProgram | undefined;
     rootDigest: (certificatePem: string) => string;
     account: Account;
+    /** Returns the current loads by node id. Without it, every node counts as idle. */
+    loads?: () => Readonly<Record<string, NodeLoad>>;
   }>;
 
 /** Runs the leader loop for node autoscaling. Resolves after `signal` aborts and all program calls have finished. */
@@ -165,7 +170,9 @@ class PoolLoop implements LoopBody {
     });
     this.#reports = effects.filter(({ kind }) => kind === 'report');
     const callsAtMs = dueCalls(pool, nowMs, this.#steps.adjust).atMs;
-    const next = [atMs, pendingAtMs, callsAtMs].filter((each) => each !== undefined);
+    const loadsAtMs =
+      spec.pack && pool.hosts.length > spec.min ? nowMs + LOAD_PERIOD_MS : undefined;
+    const next = [atMs, pendingAtMs, callsAtMs, loadsAtMs].filter((each) => each !== undefined);
     const wakeInMs =
       next.length === 0
         ? undefined
@@ -343,6 +350,7 @@ class PoolLoop implements LoopBody {
     const { mirror } = this.#deps.account;
     if (candidateIds.length === 0 || mirror === undefined) return new Set();
     return spareNodes({
+      loads: this.#deps.loads?.() ?? {},
       mirror,
       isDispensable: dispensableCheck({ store, mirror }),
       tasksOfNode: (id) => store.tasksOfNode(id),

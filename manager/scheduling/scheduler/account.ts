@@ -19,8 +19,17 @@ export interface AccountSource {
 /** The highest replica count that has room, and why a further task has none. */
 export type Room = Readonly<{ replicas: number; obstacle: string }>;
 
-/** Returns undefined if a service has room for `replicas` tasks. The tasks that fit count as placed in later calls. */
-export type RoomCheck = (service: Service, replicas: number) => Room | undefined;
+/**
+ * Returns undefined if a service has room for `replicas` tasks. The tasks that fit count as placed in later calls, except
+ * with `needsIdleCpu`, which only asks whether nodes with idle CPU could take them.
+ */
+export type RoomCheck = (
+  service: Service,
+  replicas: number,
+  options?: RoomOptions,
+) => Room | undefined;
+
+type RoomOptions = Readonly<{ needsIdleCpu?: boolean | undefined }>;
 
 /** Gives the leader's other loops the scheduler's account of the nodes, so that none of them keeps its own. */
 export class Account {
@@ -53,7 +62,12 @@ export class Account {
 
 type Simulation = Readonly<{ view: ReadView; mirror: Mirror; planner: Planner; nowMs: number }>;
 
-function roomFor(simulation: Simulation, service: Service, replicas: number): Room | undefined {
+function roomFor(
+  simulation: Simulation,
+  service: Service,
+  replicas: number,
+  { needsIdleCpu = false }: RoomOptions = {},
+): Room | undefined {
   const { view, mirror, planner, nowMs } = simulation;
   const settledTasks = settledTasksOf(view, mirror.sizes, service.id, nowMs);
   const missing = missingTasks(view, service, replicas);
@@ -62,9 +76,12 @@ function roomFor(simulation: Simulation, service: Service, replicas: number): Ro
     planner.place({
       ...groupOf(view, mirror, tasks as [Task, ...Task[]]),
       needsRoom: true,
+      needsIdleCpu,
       settledTasks,
     }),
   );
+  for (const one of needsIdleCpu ? decisions : [])
+    if (one.kind === 'assign') planner.release({ ...one.task, nodeId: one.nodeId });
   // The orchestrator fills the lowest free slots, so it cannot skip one.
   const before = (task: Task) => replicas - missing.filter(({ slot }) => slot >= task.slot).length;
   const first = decisions.find((decision) => decision.kind === 'wait');
@@ -72,6 +89,7 @@ function roomFor(simulation: Simulation, service: Service, replicas: number): Ro
   const { group, task, reason, err } = first;
   // Only a pending task preempts others, and an estimate keeps no task pending.
   const canPreempt =
+    !needsIdleCpu &&
     group.rules?.displaces &&
     mirror.leastPriority < group.rules.priority &&
     planner.place({ ...group, tasks: [task], needsRoom: false })[0]?.kind === 'wait';

@@ -61,6 +61,8 @@ export type FilterOptions = Readonly<{
   ignoresPressureOn?: readonly string[];
   /** True if the task needs room for its expected size. Only hypothetical tasks do, because an estimate refuses no real one. */
   needsRoom?: boolean;
+  /** True if the task needs a node whose CPUs are not saturated. Only hypothetical tasks do. */
+  needsIdleCpu?: boolean;
   /** If set, the service's other tasks count with the peak of their start until they have finished it. */
   settledTasks?: SettledTasks | undefined;
   /** Why a recovery keeps the task from starting on any node. */
@@ -102,6 +104,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   const ledger = options.storage && (options.ledger ?? new VolumeLedger(options.storage));
   if (ledger !== undefined) filters.push(volumeFilter(task, ledger));
   if (options.needsRoom) filters.push(roomFilter(task, options.settledTasks));
+  if (options.needsIdleCpu) filters.push(idleCpuFilter);
   if (options.setFilters !== undefined) filters.push(...options.setFilters(options));
   return filters;
 }
@@ -141,6 +144,15 @@ const upFilter: Filter = {
   ...readyFilter,
   key: 'up',
   passes: ({ node }) => node.status?.state === NodeState.READY && !isJoining(node),
+};
+
+const idleCpuFilter: Filter = {
+  key: 'idle cpu',
+  isStatic: true,
+  changes: false,
+  passes: ({ node }) => !node.description?.isCpuSaturated,
+  explain: unmet('resources'),
+  detail: () => other('its CPUs are saturated'),
 };
 
 function diskFilter(exempt: readonly string[] = []): Filter {

@@ -62,7 +62,7 @@ export type Group = Readonly<{
   drillObstacle?: string | undefined;
   /** True if the service's tasks are being moved, so that they do not return to the nodes of their predecessors. */
   isMoving?: boolean;
-  /** True if the autoscaler has added tasks to the service. It did so for the room that it saw, so room ranks first. */
+  /** True if the autoscaler has added tasks to the service. It did so for the room that it saw, so room and idle CPU rank first. */
   isElastic?: boolean;
   /** The recorded local volumes and the placement group of the tasks, and where they allow the tasks to start. */
   local?: Readonly<{ set: VolumeSet; home: Home }>;
@@ -75,6 +75,7 @@ export type Group = Readonly<{
     | 'needsInbound'
     | 'homeNodeId'
     | 'needsRoom'
+    | 'needsIdleCpu'
     | 'settledTasks'
   > &
   TaskContext;

@@ -91,7 +91,12 @@ class Leaf implements Branch {
     if (entry === undefined) return;
     const candidate = this.#evaluate(entry.row);
     if (candidate !== undefined) this.#visited.push(candidate);
-    if (candidate?.tasksOfService === 0 && !candidate.failing && !candidate.lacksRoom) {
+    if (
+      candidate?.tasksOfService === 0 &&
+      !candidate.failing &&
+      !candidate.lacksRoom &&
+      !candidate.lacksCpu
+    ) {
       this.#frontier.set(candidate, position);
     } else {
       this.#visitChildren(position);
@@ -145,5 +150,6 @@ function levels(a: Branch, b: Branch, before: Before): boolean {
   // A branch in which every node has recently failed the service's tasks is also a last resort.
   if (bestA.failing !== bestB.failing) return bestB.failing;
   if (bestA.lacksRoom !== bestB.lacksRoom && bestA.need?.isFirst) return bestB.lacksRoom;
+  if (bestA.lacksCpu !== bestB.lacksCpu) return bestB.lacksCpu;
   return a.tasks === b.tasks ? before(bestA, bestB) : a.tasks < b.tasks;
 }

@@ -20,6 +20,8 @@ export type Candidate = {
   readonly need: Need | undefined;
   /** True if the node's expected free memory is less than the task needs. */
   lacksRoom: boolean;
+  /** True if the autoscaler has added the task, and the node's CPUs are saturated. */
+  readonly lacksCpu: boolean;
   tasksOfService: number;
   /** The expected use of the node's memory, in tenths. */
   fullness: number;
@@ -28,7 +30,7 @@ export type Candidate = {
   freeNanoCpus: number;
 };
 
-/** The expected size of a group's task. If `isFirst` is set, room matters more than the spread of the service. */
+/** The expected size of a group's task. If `isFirst` is set, room and idle CPU matter more than the spread of the service. */
 export type Need = TaskNeed & Readonly<{ isFirst: boolean }>;
 
 export function rankOf(
@@ -43,6 +45,7 @@ export function rankOf(
     failing,
     need,
     lacksRoom: need !== undefined && !hasRoom({ node, usage }, need),
+    lacksCpu: need?.isFirst === true && node.description?.isCpuSaturated === true,
     tasksOfService,
     fullness: fullnessStepOf({ node, usage }),
     tasks: usage.tasks,
@@ -87,6 +90,7 @@ const PREFERENCES = [
   'more tasks',
   'has room for the expected memory use',
   LESS_FULL,
+  'has idle CPU',
 ] as const;
 
 /**
@@ -100,6 +104,7 @@ function spread(a: Candidate, b: Candidate): number {
   if (a.failing !== b.failing) return b.failing ? -1 : 1;
   const byRoom = a.lacksRoom === b.lacksRoom ? 0 : b.lacksRoom ? -11 : 11;
   if (byRoom !== 0 && (a.need ?? b.need)?.isFirst) return byRoom;
+  if (a.lacksCpu !== b.lacksCpu) return b.lacksCpu ? -13 : 13;
   if (a.tasksOfService !== b.tasksOfService) return a.tasksOfService < b.tasksOfService ? -2 : 2;
   if (byRoom !== 0) return byRoom;
   if (a.fullness !== b.fullness) return a.fullness < b.fullness ? -12 : 12;
@@ -115,6 +120,7 @@ function spread(a: Candidate, b: Candidate): number {
 function pack(a: Candidate, b: Candidate): number {
   if (a.failing !== b.failing) return b.failing ? -1 : 1;
   if (a.lacksRoom !== b.lacksRoom) return b.lacksRoom ? -11 : 11;
+  if (a.lacksCpu !== b.lacksCpu) return b.lacksCpu ? -13 : 13;
   if (a.tasks > 0 !== b.tasks > 0) return a.tasks > 0 ? -7 : 7;
   if (a.freeMemoryBytes !== b.freeMemoryBytes) {
     return a.freeMemoryBytes < b.freeMemoryBytes ? -8 : 8;

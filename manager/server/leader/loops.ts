@@ -84,7 +84,7 @@ export function leaderLoops(ports: LeaderPorts): readonly LeaderLoop[] {
     'local-volumes': (signal) => runLocalVolumes(ports, signal),
     rebalancer: (signal) => runRebalancer({ ...ports, inspect: taskInspector(ports) }, signal),
     maintenance: (signal) => runMaintenance(ports, signal),
-    'host-pool': (signal) => runHostPool(ports, signal),
+    'host-pool': (signal) => runHostPool({ ...ports, loads: () => liveness.loads() }, signal),
     events: (signal) => runEvents(ports, signal),
     backups: (signal) => runBackups(ports, signal),
     'backup-verification': (signal) => runBackupVerification(ports, signal),

@@ -33,10 +33,15 @@ export const mountsOf = ({ TaskTemplate }: ServiceSpecJson): readonly MountJson[
  * if the service mounts it.
  */
 export function recordsOf(spec: ServiceSpecJson): readonly BindRecord[] {
-  const records = parseJson(spec.Labels?.[BINDS_LABEL] ?? '');
-  return (isRecords(records) ? (records as BindRecord[]) : []).filter(
+  return recordsInLabels(spec.Labels).filter(
     ({ kind, path }) =>
       kind !== 'host' ||
       mountsOf(spec).some(({ Type, Source }) => Type === 'bind' && Source === path),
   );
+}
+
+/** Returns the records as they are stored. Only `recordsOf` is suitable for a decision about access to a path. */
+export function recordsInLabels(labels: ServiceSpecJson['Labels']): readonly BindRecord[] {
+  const records = parseJson(labels?.[BINDS_LABEL] ?? '');
+  return isRecords(records) ? (records as BindRecord[]) : [];
 }

@@ -507,7 +507,7 @@ export async function startMember(
       const memoryBytes = memoryBytesOf({ ...host, ...parts.capacity.report });
       if (load)
         parts.usage.recordHost({ cores: load.cpu * cores, memoryBytes: load.memory * memoryBytes });
-      return load;
+      return load && { ...load, containersCpu: parts.capacity.containersCpu };
     },
   });
   const sizes: SizeReporter = new SizeReporter({

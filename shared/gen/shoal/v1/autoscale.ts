@@ -395,11 +395,13 @@ export interface Shortage {
   atMs: number;
   /** Why the nodes cannot take another task. */
   obstacle: string;
+  /** True if the nodes have room, but no idle CPU. `tasks` is then 1, because the gain of a host is unknown. */
+  needsIdleCpu?: boolean | undefined;
 }
 
 /** A target that is missed, and that the autoscaler cannot meet by adding tasks. */
 export interface Overload {
-  /** at-max, no-room, no-help, held or unbalanced. */
+  /** at-max, no-room, no-help, held, unbalanced or no-cpu. */
   reason: string;
   /** The observation. It has no figure that changes with each decision. */
   cause: string;
@@ -3916,7 +3918,7 @@ export const ScaleMemory: MessageFns<ScaleMemory> = {
 };
 
 function createBaseShortage(): Shortage {
-  return { tasks: 0, sinceMs: 0, atMs: 0, obstacle: "" };
+  return { tasks: 0, sinceMs: 0, atMs: 0, obstacle: "", needsIdleCpu: undefined };
 }
 
 export const Shortage: MessageFns<Shortage> = {
@@ -3932,6 +3934,9 @@ export const Shortage: MessageFns<Shortage> = {
     }
     if (message.obstacle !== "") {
       writer.uint32(34).string(message.obstacle);
+    }
+    if (message.needsIdleCpu !== undefined) {
+      writer.uint32(40).bool(message.needsIdleCpu);
     }
     return writer;
   },
@@ -3981,6 +3986,14 @@ export const Shortage: MessageFns<Shortage> = {
             message.obstacle = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.needsIdleCpu = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4002,6 +4015,7 @@ export const Shortage: MessageFns<Shortage> = {
     message.sinceMs = object.sinceMs ?? 0;
     message.atMs = object.atMs ?? 0;
     message.obstacle = object.obstacle ?? "";
+    message.needsIdleCpu = object.needsIdleCpu ?? undefined;
     return message;
   },
 };

@@ -325,6 +325,8 @@ export interface NodeLoad {
   /** Averaged over all CPUs and over a few seconds. */
   cpu: number;
   memory: number;
+  /** The share of the node's size that its containers use. Absent before version 0.7.0. */
+  containersCpu?: number | undefined;
 }
 
 export interface Goodbye {
@@ -3406,7 +3408,7 @@ export const NodeIds: MessageFns<NodeIds> = {
 };
 
 function createBaseNodeLoad(): NodeLoad {
-  return { cpu: 0, memory: 0 };
+  return { cpu: 0, memory: 0, containersCpu: undefined };
 }
 
 export const NodeLoad: MessageFns<NodeLoad> = {
@@ -3416,6 +3418,9 @@ export const NodeLoad: MessageFns<NodeLoad> = {
     }
     if (message.memory !== 0) {
       writer.uint32(21).float(message.memory);
+    }
+    if (message.containersCpu !== undefined) {
+      writer.uint32(29).float(message.containersCpu);
     }
     return writer;
   },
@@ -3449,6 +3454,14 @@ export const NodeLoad: MessageFns<NodeLoad> = {
             message.memory = reader.float();
             continue;
           }
+          case 3: {
+            if (tag !== 29) {
+              break;
+            }
+
+            message.containersCpu = reader.float();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3468,6 +3481,7 @@ export const NodeLoad: MessageFns<NodeLoad> = {
     const message = createBaseNodeLoad();
     message.cpu = object.cpu ?? 0;
     message.memory = object.memory ?? 0;
+    message.containersCpu = object.containersCpu ?? undefined;
     return message;
   },
 };

@@ -1124,7 +1124,11 @@ export interface NodeDescription {
     | BrokenPaths
     | undefined;
   /** Only a manager reports them. Absent if there is none, and before version 0.7.0. */
-  frozenNodes?: FrozenNodes | undefined;
+  frozenNodes?:
+    | FrozenNodes
+    | undefined;
+  /** True while the node's CPUs are fully used, mostly by containers. Absent otherwise, and before version 0.7.0. */
+  isCpuSaturated?: boolean | undefined;
 }
 
 export interface NodeDescription_EngineLabelsEntry {
@@ -10131,6 +10135,7 @@ function createBaseNodeDescription(): NodeDescription {
     failedLookups: [],
     brokenPaths: undefined,
     frozenNodes: undefined,
+    isCpuSaturated: undefined,
   };
 }
 
@@ -10249,6 +10254,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.frozenNodes !== undefined) {
       FrozenNodes.encode(message.frozenNodes, writer.uint32(1210).fork()).join();
+    }
+    if (message.isCpuSaturated !== undefined) {
+      writer.uint32(1280).bool(message.isCpuSaturated);
     }
     return writer;
   },
@@ -10573,6 +10581,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.frozenNodes = FrozenNodes.decode(reader, reader.uint32());
             continue;
           }
+          case 160: {
+            if (tag !== 1280) {
+              break;
+            }
+
+            message.isCpuSaturated = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -10664,6 +10680,7 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.frozenNodes = (object.frozenNodes !== undefined && object.frozenNodes !== null)
       ? FrozenNodes.fromPartial(object.frozenNodes)
       : undefined;
+    message.isCpuSaturated = object.isCpuSaturated ?? undefined;
     return message;
   },
 };

@@ -94,6 +94,31 @@ for (const version of [1, 2] as const) {
     t.deepEqual(monitor.report.limits, { memoryBytes: 1000 * MIB, nanoCpus: 0.5e9 });
   });
 
+  test(`CPUs are saturated while containers keep them busy, on cgroup v${version}`, async (t) => {
+    const { kernel, monitor, clock } = new Host(version);
+    let usedUs = 0;
+    const after = async (polls: number, cores: number, hostShare: number) => {
+      for (let poll = 0; poll < polls; poll++) {
+        usedUs += cores * POLL_MS * 1000;
+        kernel.texts.set(`${PARENT}/cpu.stat`, `usage_usec ${usedUs}\n`);
+        kernel.texts.set(`${PARENT}/cpuacct.usage`, `${usedUs * 1000}\n`);
+        kernel.ticks.busy += 100 * hostShare;
+        kernel.ticks.idle += 100 * (1 - hostShare);
+        await clock.advance(POLL_MS);
+        await monitor.refresh();
+      }
+      return monitor.report.isCpuSaturated ?? false;
+    };
+    t.false(await after(5, 1, 1), 'other processes use most of the host');
+    t.deepEqual([await after(2, 3, 1), await after(1, 3, 1)], [false, true]);
+    t.is(monitor.containersCpu, 0.75);
+    t.deepEqual([await after(5, 3, 0.8), await after(3, 2, 0.6)], [true, false]);
+    kernel.texts.set(`${PARENT}/cpu.max`, '50000 100000\n');
+    kernel.texts.set(`${PARENT}/cpu.cfs_quota_us`, '50000\n');
+    kernel.texts.set(`${PARENT}/cpu.cfs_period_us`, '100000\n');
+    t.true(await after(15, 0.5, 0.2), 'the containers use their whole quota');
+  });
+
   test(`a limit above the host's size is no limit, on cgroup v${version}`, async (t) => {
     const { kernel, monitor } = new Host(version);
     kernel.limit('/shoal.slice', 8000);

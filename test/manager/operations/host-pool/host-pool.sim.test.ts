@@ -3,6 +3,8 @@
 // loses or delays machines.
 
 import test, { type ExecutionContext } from 'ava';
+import { Autoscaler } from '../../../../manager/autoscaler/autoscaler.ts';
+import { decide } from '../../../../manager/autoscaler/decide.ts';
 import { EMPTY_MEMORY } from '../../../../manager/autoscaler/memory.ts';
 import { admitted, poolHostOf } from '../../../../manager/model/nodes/host-pool.ts';
 import type { HostProgram } from '../../../../manager/operations/host-pool/program.ts';
@@ -13,6 +15,7 @@ import {
   updateAction,
 } from '../../../../manager/store/tables.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
+import type { NodeLoad } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import {
   type Cluster,
   type ClusterSpec,
@@ -20,6 +23,7 @@ import {
   NodeAvailability,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
+import { nanoCpusOf } from '../../../../shared/model/node/size.ts';
 import { withReplicas } from '../../../../shared/model/service/replicas.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { SimulatedCluster } from '../../../support/leader.ts';
@@ -27,6 +31,7 @@ import { nodeFixture, serviceFixture, taskSpecFixture } from '../../../support/o
 import { seeds } from '../../../support/sample.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { sizeAction } from '../../../support/sizes.ts';
+import { NO_TRAFFIC, Outside } from '../../autoscaler/leader-fixture.ts';
 
 const SECOND = 1_000_000_000;
 const GIB = 1024 ** 3;
@@ -93,9 +98,50 @@ class Cloud implements HostProgram {
   }
 }
 
+/** The CPUs of all nodes. One service divides its demand evenly among its tasks, which share the cores of their node. */
+class Cpus {
+  readonly loads: Record<string, NodeLoad> = {};
+  #autoscaler: Autoscaler | undefined;
+
+  lead(autoscaler: Autoscaler, signal: AbortSignal): Promise<void> {
+    this.#autoscaler = autoscaler;
+    return autoscaler.run(signal);
+  }
+
+  /** Reports one second, and returns the load that was served. Both loads are in multiples of a node's size. */
+  async serve(cluster: SimulatedCluster, serviceId: string, demand: number): Promise<number> {
+    const tasks = cluster.serving(serviceId);
+    let served = 0;
+    for (const { id, description } of [...cluster.fixture.store.all('node')]) {
+      const own = tasks.filter(({ nodeId }) => nodeId === id);
+      const share = Math.min(1, (demand * own.length) / Math.max(1, tasks.length));
+      served += share;
+      this.loads[id] = { cpu: share, memory: 0, containersCpu: share };
+      const cpuCores = (share * nanoCpusOf(description)) / 1e9 / own.length;
+      const samples = own.map((task) => ({
+        taskId: task.id,
+        serviceId,
+        windowMs: 1_000,
+        cpuCores,
+        networkBytes: 1e6,
+      }));
+      this.#autoscaler?.report({
+        nodes: [{ nodeId: id, ageMs: 0, samples: { samples, knocks: [] } }],
+      });
+      const isCpuSaturated = share >= 0.9;
+      if (description && isCpuSaturated !== Boolean(description.isCpuSaturated))
+        await cluster.changeNode(id, (node) => ({
+          ...node,
+          description: { ...description, isCpuSaturated },
+        }));
+    }
+    return served;
+  }
+}
+
 async function start(
   t: ExecutionContext,
-  options: { settings?: Partial<HostPoolSpec>; seed?: number; faults?: Random } = {},
+  options: { settings?: Partial<HostPoolSpec>; seed?: number; faults?: Random; cpus?: Cpus } = {},
 ) {
   const cloud = new Cloud();
   const cluster = await SimulatedCluster.start({
@@ -103,7 +149,26 @@ async function start(
     seed: options.seed ?? 1,
     ...(options.faults && { faults: options.faults }),
     loop: (deps, signal) =>
-      runHostPool({ ...deps, program: cloud, rootDigest: () => 'd'.repeat(50) }, signal),
+      Promise.all([
+        runHostPool(
+          {
+            ...deps,
+            program: cloud,
+            rootDigest: () => 'd'.repeat(50),
+            loads: () => options.cpus?.loads ?? {},
+          },
+          signal,
+        ),
+        options.cpus?.lead(
+          new Autoscaler({
+            ...deps,
+            decide,
+            traffic: NO_TRAFFIC,
+            openOutside: () => new Outside(),
+          }),
+          signal,
+        ),
+      ]),
   });
   cloud.cluster = cluster;
   t.teardown(() => cluster.stopLeading());
@@ -269,22 +334,43 @@ test('consolidation keeps the hosts that the expected memory use needs', async (
   t.deepEqual([cloud.machines.size, cluster.serving(id).length], [1, 3]);
 });
 
-for (const [title, memory, mounts, hosts] of [
-  ["the autoscaler's shortage provisions hosts for the tasks' expected size", {}, [], 2],
-  ['a shortage that one client may have caused provisions no host', { isOneClient: true }, [], 0],
+const BINDS = {
+  'shoal.binds': JSON.stringify([{ source: '/srv', kind: 'host', path: '/srv', nodes: ['a'] }]),
+};
+
+for (const [title, memory, mounts, hosts, note, labels] of [
+  ["the autoscaler's shortage provisions hosts for the tasks' expected size", {}, [], 2, /^$/, {}],
+  [
+    'a shortage that one client may have caused provisions no host',
+    { isOneClient: true },
+    [],
+    0,
+    /^$/,
+    {},
+  ],
+  [
+    'a shortage of a service with a host path of some nodes names the path',
+    {},
+    [],
+    0,
+    /could not run tasks .* nodes that have \/srv/,
+    BINDS,
+  ],
   [
     'a shortage of slots whose volumes are on the full node provisions no host',
     {},
     [{ type: 'volume', source: 'data-{{.Task.Slot}}', target: '/data' }],
     0,
+    /could not run tasks .* volume data-\d is on/,
+    {},
   ],
 ] as const) {
   test(title, async (t) => {
-    const { cloud, cluster, run } = await start(t, { settings: { idleNs: 600 * SECOND } });
+    const { cloud, cluster, stored, run } = await start(t, { settings: { idleNs: 600 * SECOND } });
     const task = taskSpecFixture({ container: { image: 'app:1', mounts: [...mounts] } });
     const mode = { $case: 'replicated', value: { replicas: 5 } } as const;
     const serviceId = await cluster.create(
-      serviceFixture({ spec: { mode, task, autoscale: { max: 9 } } }),
+      serviceFixture({ spec: { mode, task, labels, autoscale: { max: 9 } } }),
     );
     await run(2);
     await cluster.update(serviceId, (spec) => withReplicas(spec, 1));
@@ -302,6 +388,71 @@ for (const [title, memory, mounts, hosts] of [
     ]);
     await run(15);
     t.is(cloud.made.size, hosts);
+    t.regex(stored().hostPool?.note ?? '', note);
+  });
+}
+
+/** Starts a service without reservations, whose CPU target is half a node. */
+async function cpuBound(
+  t: ExecutionContext,
+  settings: Partial<HostPoolSpec>,
+  autoscale: object = {},
+) {
+  const cpus = new Cpus();
+  const it = await start(t, { settings, cpus });
+  const average = nanoCpusOf(it.cluster.nodes[0]?.description) / 2e9;
+  const metrics = [{ kind: { $case: 'cpu', value: { average } } }] as const;
+  const id = await it.cluster.create(
+    serviceFixture({
+      spec: {
+        mode: { $case: 'replicated', value: { replicas: 2 } },
+        autoscale: {
+          max: 9,
+          metrics: [...metrics],
+          down: { stabilizeNs: 10 * SECOND },
+          ...autoscale,
+        },
+      },
+    }),
+  );
+  const load = async (demand: number, seconds: number) => {
+    let served = 0;
+    for (let second = 0; second < seconds; second++) {
+      await it.run(1);
+      served = await cpus.serve(it.cluster, id, demand);
+    }
+    return served;
+  };
+  return { ...it, load, scaling: () => it.cluster.fixture.store.get('autoscaling', id) };
+}
+
+test('a service on saturated CPUs gets a host, serves more, and gives the host back', async (t) => {
+  const { cloud, load } = await cpuBound(t, {});
+  t.true((await load(1.3, 40)) > 1.25);
+  t.is(cloud.made.size, 1);
+  await load(0.2, 70);
+  t.deepEqual([cloud.made.size, cloud.machines.size], [1, 0]);
+});
+
+test('packing keeps a host until the other nodes can carry its CPU load', async (t) => {
+  const { cloud, load } = await cpuBound(t, { pack: true }, { min: 2 });
+  await load(1.3, 20);
+  await load(0.8, 60);
+  t.deepEqual([cloud.made.size, cloud.machines.size], [1, 1]);
+  await load(0.5, 40);
+  t.deepEqual([cloud.made.size, cloud.machines.size], [1, 0]);
+});
+
+for (const [title, settings, autoscale] of [
+  ['the pool is at its maximum', { max: 0 }, {}],
+  ['no task could get to a new host', {}, { max: 2 }],
+] as const) {
+  test(`saturated CPUs are only reported if ${title}`, async (t) => {
+    const { cloud, load, scaling } = await cpuBound(t, settings, autoscale);
+    await load(1.3, 25);
+    t.is(cloud.made.size, 0);
+    t.is(scaling()?.memory?.overload?.reason, 'no-cpu');
+    t.notRegex(scaling()?.records.at(-1)?.message ?? 'steady', /steady/);
   });
 }
 

@@ -152,6 +152,31 @@ for (const [mode, nodeId] of [
   });
 }
 
+for (const [mode, nodeId] of [
+  ['active', 'b'],
+  ['recommend', 'a'],
+]) {
+  test(`in the mode ${mode}, an added task goes to node ${nodeId}, if only node b has idle CPU`, async (t) => {
+    const web = service(
+      'web',
+      {},
+      {
+        mode: { $case: 'replicated', value: { replicas: 2 } },
+        autoscale: { min: 1, max: 9, mode },
+      },
+    );
+    const busy = sizedNode('a', 1000);
+    const description = busy.description && { ...busy.description, isCpuSaturated: true };
+    const it = await cluster(
+      t,
+      [{ ...busy, description }, sizedNode('b', 1000)],
+      [web],
+      [running(web, 'b')],
+    );
+    t.deepEqual(await it.place(pending(web, 2)), [nodeId]);
+  });
+}
+
 test('a constrained task is placed before one that fits anywhere', async (t) => {
   const any = service('any', reserving(800));
   const ssd = service('ssd', {
