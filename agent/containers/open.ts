@@ -374,6 +374,7 @@ function registerRuntime({ flags, paths, log }: Context): void {
         files: kernelFiles(cgroupMounts()),
         cgroupParent: () => resolve(CONTAINERD_PROCESS).cgroupParent(),
         hostNanoCpus: cpus().length * NANO_CPUS_PER_CPU,
+        peakOf: (id) => resolve(USAGE).peakOf(id),
         runtime: resolve(RUNTIME),
         clock,
       }),

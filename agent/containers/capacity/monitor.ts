@@ -23,6 +23,8 @@ export type CapacityDeps = Readonly<{
   files: KernelFiles;
   cgroupParent(): string;
   hostNanoCpus: number;
+  /** Returns a container's peak without the page cache that the kernel has reclaimed since, if that is known. */
+  peakOf?(containerId: string): number | undefined;
   runtime: Pick<Runtime, 'list' | 'events'> &
     Readonly<{ cgroupOf(id: string): string | undefined; findOomKills(): void }>;
   clock: Clock;
@@ -148,12 +150,13 @@ export class CapacityMonitor {
     const isOwnLimit = cause === 'limit';
     // The limit of a standalone container concerns neither a service nor the node.
     if (isOwnLimit && config.standalone) return;
+    const ownPeakBytes = Math.min(peakBytes, this.#deps.peakOf?.(config.id) ?? peakBytes);
     // Read the containers before the total. Otherwise, the memory that the victim frees meanwhile would count for the host.
     const containers = isOwnLimit ? [] : await this.#readContainers();
     const reading = isOwnLimit ? undefined : readMemory(files, this.#deps.cgroupParent());
     // Before Linux 5.19, cgroup v2 records no peak.
     const bytes =
-      peakBytes || (this.#sample.find((use) => use.config.id === config.id)?.bytes ?? 0);
+      ownPeakBytes || (this.#sample.find((use) => use.config.id === config.id)?.bytes ?? 0);
     const kills = {
       serviceId: config.standalone ? '' : (config.labels[SERVICE_ID_LABEL] ?? ''),
       name: userName(config),

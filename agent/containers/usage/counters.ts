@@ -65,23 +65,26 @@ export function countersOf(
   };
 }
 
-/** Returns a container's usage between two readings. */
+/** Returns a container's usage between two readings. `cacheBytes` is the part of the peak that was page cache. */
 export function sampleBetween(
   before: Counters,
   after: Counters,
   durationMs: number,
   limits: Pick<ContainerResources, 'nanoCpus' | 'memoryBytes'>,
+  cacheBytes = after.inactiveFileBytes,
 ): UsageSample {
   const usedNs = (after.cpuNs ?? Number.NaN) - (before.cpuNs ?? Number.NaN);
   const hasCpu = usedNs >= 0 && durationMs >= MIN_CPU_WINDOW_MS;
   // If the kernel's peak has risen, a spike occurred between the readings. The peak includes page cache, which the
   // kernel would have reclaimed under a lower limit.
   const { peakBytes = 0, workingSetBytes = 0 } = after;
-  const spikeBytes = peakBytes > (before.peakBytes ?? 0) ? peakBytes - after.inactiveFileBytes : 0;
+  const spikeBytes = peakBytes > (before.peakBytes ?? 0) ? peakBytes - cacheBytes : 0;
   const oomKills = Math.max(0, after.oomKills - before.oomKills);
   const isAtLimit =
     limits.memoryBytes > 0 && (peakBytes === 0 || peakBytes >= NEAR_LIMIT * limits.memoryBytes);
-  const killedAtBytes = isAtLimit ? limits.memoryBytes : Math.max(peakBytes, workingSetBytes);
+  const killedAtBytes = isAtLimit
+    ? limits.memoryBytes
+    : Math.max(peakBytes - cacheBytes, workingSetBytes);
   const oomBytes = oomKills > 0 ? killedAtBytes : 0;
   return {
     durationMs,

@@ -66,6 +66,8 @@ type Tracked = {
   latest?: Readonly<{ counters: Counters; readAtMs: number; cores: number }>;
   /** The monotonic time of the start, or -Infinity if it was not observed. */
   readonly startedAtMs: number;
+  /** The kernel's peak, and the page cache at the first reading that showed this peak. */
+  peak?: Readonly<{ bytes: number; cacheBytes: number }>;
   /** The latest size. Undefined if the container does not count toward the size of its service. */
   size: { bytes: number; readAtMs: number } | undefined;
 };
@@ -120,6 +122,14 @@ export class UsageRecorder {
       for (const tracked of this.#containers.values()) this.#readIfDue(tracked);
       await this.#save();
     }
+  }
+
+  /** Returns a task's highest memory use without the page cache that it had then, or undefined if that is unknown. */
+  peakOf(containerId: string): number | undefined {
+    const tracked = this.#containers.get(containerId);
+    const counters = tracked && this.#deps.read(containerId);
+    if (tracked === undefined || !counters?.peakBytes) return undefined;
+    return Math.max(0, counters.peakBytes - cacheAtPeak(tracked, counters));
   }
 
   /** Returns the profiles of those services that have run on this host. */
@@ -306,7 +316,11 @@ export class UsageRecorder {
       for (const tracked of this.#containers.values()) {
         const ageMs = nowMs - tracked.startedAtMs;
         if (ageMs > SETTLING_MS + STARTUP_INTERVAL_MS) continue;
-        if (this.#readSize(tracked, ageMs < SETTLING_MS ? ageMs / 4 : 0)) hasRead = true;
+        if (this.#readSize(tracked, ageMs < SETTLING_MS ? ageMs / 4 : 0)) {
+          hasRead = true;
+          const counters = this.#deps.read(tracked.config.id);
+          if (counters !== undefined) cacheAtPeak(tracked, counters);
+        }
         if (ageMs < SETTLING_MS) this.#scheduleStartups();
       }
       if (hasRead) this.#notify();
@@ -377,7 +391,13 @@ export class UsageRecorder {
     const readAtMs = clock.monotonicMs();
     const durationMs = readAtMs - tracked.readAtMs;
     const profile = this.#updated(serviceId);
-    const sample = sampleBetween(tracked.counters, counters, durationMs, config.resources);
+    const sample = sampleBetween(
+      tracked.counters,
+      counters,
+      durationMs,
+      config.resources,
+      cacheAtPeak(tracked, counters),
+    );
     addSample(profile, sample, clock.now());
     // The memory of an exited container has been freed.
     const memoryBytes =
@@ -421,4 +441,14 @@ export class UsageRecorder {
 /** Returns the service of a task's container. A standalone container has none, whatever its labels are. */
 function serviceOf({ standalone, labels }: ContainerConfig): string | undefined {
   return standalone === undefined ? labels[SERVICE_ID_LABEL] : undefined;
+}
+
+/**
+ * Returns the part of a container's peak that was page cache, and remembers it for a new peak. The kernel reclaims the
+ * cache before it kills a process, so a reading after a kill no longer shows it.
+ */
+function cacheAtPeak(tracked: Tracked, { peakBytes = 0, inactiveFileBytes }: Counters): number {
+  if (tracked.peak?.bytes !== peakBytes)
+    tracked.peak = { bytes: peakBytes, cacheBytes: inactiveFileBytes };
+  return Math.max(tracked.peak.cacheBytes, inactiveFileBytes);
 }

@@ -1,5 +1,6 @@
 // Measures the size of a service's tasks for the scheduler, which adds up the sizes on each node.
 import type { ServiceMemory } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { parseKeyed, parseSingle } from '../runtime/cgroups/cgroup.ts';
 import { addValue, type Histogram, percentile } from './histogram.ts';
 import { DAY_MS, MEMORY_UNIT_BYTES, type SizeProfile } from './profile.ts';
 
@@ -17,6 +18,23 @@ export function unreclaimableBytes(version: 1 | 2, memoryStat: string): number |
   let bytes = 0;
   for (const [, value] of memoryStat.matchAll(UNRECLAIMABLE[version])) bytes += Number(value);
   return bytes > 0 && Number.isFinite(bytes) ? bytes : undefined;
+}
+
+/**
+ * Returns the memory that a container needs, which includes what the kernel has swapped out. `swapCurrent` is the content
+ * of `memory.swap.current`, which only cgroup v2 has.
+ */
+export function neededBytes(
+  version: 1 | 2,
+  memoryStat: string,
+  swapCurrent: string,
+): number | undefined {
+  const residentBytes = unreclaimableBytes(version, memoryStat);
+  const stat = parseKeyed(memoryStat);
+  const swapBytes = version === 1 ? (stat.get('total_swap') ?? 0) : parseSingle(swapCurrent);
+  // On cgroup v2, a page that was read back counts as both resident and swapped until its copy is dropped.
+  const swappedBytes = swapBytes - (version === 1 ? 0 : (stat.get('swapcached') ?? 0));
+  return swappedBytes > 0 ? (residentBytes ?? 0) + swappedBytes : residentBytes;
 }
 
 export function emptySize(isReset = false): SizeProfile {

@@ -6,7 +6,7 @@ import type { CgroupMounts } from '../../runtime/cgroups/cgroup.ts';
 import { cgroupFile } from '../../runtime/cgroups/io/cgroup-files.ts';
 import { type Counters, countersOf } from '../counters.ts';
 import type { StateFile } from '../recorder.ts';
-import { unreclaimableBytes } from '../size.ts';
+import { neededBytes } from '../size.ts';
 
 /** Reads the counters of a cgroup. The files are not kept open, because they are read only once a minute. */
 export function readCounters(
@@ -19,13 +19,12 @@ export function readCounters(
   );
 }
 
-/** Reads the memory of a cgroup without page cache. */
+/** Reads the memory of a cgroup without page cache, including its swap. */
 export function readSize(mounts: CgroupMounts, cgroup: string | undefined): number | undefined {
   if (cgroup === undefined) return undefined;
-  return unreclaimableBytes(
-    mounts.version,
-    readTextOrEmpty(cgroupFile(mounts, 'memory', cgroup, 'memory.stat')),
-  );
+  const read = (file: string) => readTextOrEmpty(cgroupFile(mounts, 'memory', cgroup, file));
+  const swapCurrent = mounts.version === 2 ? read('memory.swap.current') : '';
+  return neededBytes(mounts.version, read('memory.stat'), swapCurrent);
 }
 
 export function usageFile<T>(path: string, shape: Shape): StateFile<T> {

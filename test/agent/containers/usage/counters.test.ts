@@ -40,7 +40,7 @@ test('sampleBetween() attributes an OOM kill to the limit only if the task reach
       .oomBytes;
   t.deepEqual(
     [killedAt(1200, 1250), killedAt(undefined, 1250), killedAt(1200, 9000), killedAt(1200, 0)],
-    [1250, 1250, 1200, 1200],
+    [1250, 1250, 900, 900],
   );
 });
 

@@ -3,7 +3,7 @@ import type { ContainerConfig, RuntimeEvent } from '../../../../agent/containers
 import { type Counters, INITIAL_COUNTERS } from '../../../../agent/containers/usage/counters.ts';
 import { DAY_MS, isProfiles } from '../../../../agent/containers/usage/profile.ts';
 import { type UsageProfiles, UsageRecorder } from '../../../../agent/containers/usage/recorder.ts';
-import { unreclaimableBytes } from '../../../../agent/containers/usage/size.ts';
+import { neededBytes, unreclaimableBytes } from '../../../../agent/containers/usage/size.ts';
 import { SizeReporter } from '../../../../agent/containers/usage/size-reporter.ts';
 import { Channel } from '../../../../shared/async/channel.ts';
 import { MIB } from '../../../../shared/docker/units.ts';
@@ -227,6 +227,25 @@ test('the size of a container excludes all page cache, but includes shared memor
   const v2 = 'anon 50\nfile 900\nshmem 20\nactive_file 800\nslab_reclaimable 300\npagetables 2\n';
   t.deepEqual([unreclaimableBytes(1, v1), unreclaimableBytes(2, v2)], [70, 72]);
   t.deepEqual([unreclaimableBytes(2, ''), unreclaimableBytes(2, 'anon x')], [undefined, undefined]);
+});
+
+test('the size of a container includes its swapped memory once', (t) => {
+  t.is(neededBytes(1, 'total_rss 50\ntotal_swap 30\n', ''), 80);
+  t.is(neededBytes(2, 'anon 50\nswapcached 10\n', '30\n'), 70);
+  t.deepEqual([neededBytes(2, 'anon 50\n', ''), neededBytes(2, '', '')], [50, undefined]);
+});
+
+test('page cache that the kernel has reclaimed before a kill does not count as memory use', async (t) => {
+  const host = new Host();
+  const shoald = await host.start();
+  const config = taskContainer({ resources: { ...LIMITS, memoryBytes: 0 } });
+  await shoald.begin(config);
+  host.sizes.set(config.id, MIB);
+  host.set(config, { peakBytes: 452 * MIB, inactiveFileBytes: 450 * MIB, workingSetBytes: MIB });
+  await host.clock.advance(10_000);
+  host.set(config, { peakBytes: 452 * MIB, inactiveFileBytes: 0 });
+  await shoald.exit(config, true);
+  t.like(shoald.days()[0], { oomKills: 1, oomBytes: 2 * MIB, peakBytes: 2 * MIB });
 });
 
 test("a new task's size is reported within seconds, and follows its growth", async (t) => {
