@@ -236,7 +236,7 @@ function reviewOf(bottleneck: Bottleneck, s: Situation): 'holds' | 'doubted' | '
   const window = (after?.missed ?? 1) > RARE ? currentWindow(s.windows) : s.windows.long;
   const isDue = s.nowMs >= probeAtMs;
   if (after === undefined) return 'gone';
-  if (!isHarmful && windows.includes(s.windows.short) && isBurst(after, s)) return 'doubted';
+  if (windows.includes(s.windows.short) && isBurst(after, s)) return 'doubted';
   if (!windows.includes(window)) return 'holds';
   // Errors that remain without the added tasks have another cause.
   if (isHarmful && s.ready <= replicas && window.failed > (after.failed || 1) / 2) return 'gone';

@@ -1,6 +1,6 @@
 // Compares a service's results at two points.
 import type { OperatingPoint as Point } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { countIn, FEW, noiseOf, RARE, type RouteWindow } from './windows.ts';
+import { countIn, ENOUGH, FEW, noiseOf, RARE, type RouteWindow } from './windows.ts';
 
 /** A result has changed if it differs by this factor, and by more than chance explains. */
 const CHANGE = 1.15;
@@ -35,7 +35,9 @@ export function isFaster(a: Point, b: Point, doubt = 1): boolean {
 /** Reports whether more responses are errors at `b`, and a smaller share of the visitors is served. */
 export function failsMore(a: Point, b: Point): boolean {
   const served = (point: Point) => (point.rate * (1 - (point.failed ?? 0))) / demandOf(point);
-  return falls('failed', b, a) && CHANGE * served(b) < Math.min(1, served(a));
+  return (
+    b.responses >= ENOUGH && falls('failed', b, a) && CHANGE * served(b) < Math.min(1, served(a))
+  );
 }
 
 /** The median says nothing about rare misses. */

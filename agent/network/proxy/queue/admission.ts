@@ -41,9 +41,12 @@ export class Admission {
     const ceiling = Math.max(2, highest + CEILING_STEP * (served / 2 - outcomes.givenUp));
     this.#ceiling = ceiling < 2 * lowestLimits ? ceiling : Infinity;
     const surplus = Math.max(0, 1 - (ADMITTED_FACTOR * (sent + 1)) / arrived);
+    // The share applies to all arrivals of the next tick.
+    const room = Math.max(0, this.#ceiling - used) + outcomes.responses;
+    const excess = used > this.#ceiling ? 1 : Math.max(0, 1 - room / (arrived * tick.seconds + 1));
     return {
       isNewestFirst: this.#isLeaving,
-      rejectedShare: used > this.#ceiling ? 1 : this.#isLeaving && waiting > 0 ? surplus : 0,
+      rejectedShare: Math.max(excess, this.#isLeaving && waiting > 0 ? surplus : 0),
       // The proxy cannot see the client of a large upload leave, so only those that need not wait are admitted.
       rejectedUploads: this.#isLeaving
         ? waiting > 0

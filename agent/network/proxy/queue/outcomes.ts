@@ -1,4 +1,4 @@
-import { LONG_POLL_MS, type TaskReading } from './types.ts';
+import type { TaskReading } from './types.ts';
 
 /** Quicker responses are mostly static files, so they count less towards the latency of pages. */
 const STATIC_S = 0.05;
@@ -14,6 +14,8 @@ export type Scale = Readonly<{
   usual: number;
   /** The latency that a task is allowed to have. */
   budget: number;
+  /** A longer request is a long poll. The value rises with the latency of pages, so that a backlog stays visible. */
+  poll: number;
   /** True while pages are slow or abandoned. Timely static files then prove nothing, because they can have their own workers. */
   ignoresFiles: boolean;
 }>;
@@ -38,13 +40,13 @@ export class Outcomes {
   static of(
     reading: TaskReading,
     weight: number,
-    { usual, budget, ignoresFiles }: Scale,
+    { usual, budget, poll, ignoresFiles }: Scale,
   ): Outcomes {
     const sums = new Outcomes();
     sums.responses = reading.responses;
     const filesMs = reading.filesMs.filter((ms) => !ignoresFiles || ms > 1000 * budget);
     for (const ms of reading.latenciesMs.concat(filesMs)) {
-      if (ms >= LONG_POLL_MS) continue;
+      if (ms >= 1000 * poll) continue;
       const latency = Math.max(ms, 1) / 1000;
       const share = weight * Math.min(1, latency / STATIC_S) ** 2;
       sums.weight += share;
@@ -57,7 +59,7 @@ export class Outcomes {
     }
     sums.abandoned = reading.abandonedMs.length;
     for (const ms of reading.abandonedMs) {
-      if (ms >= LONG_POLL_MS || ms < 1000 * MIN_BUDGET_S) continue;
+      if (ms >= 1000 * poll || ms < 1000 * MIN_BUDGET_S) continue;
       sums.givenUp += 1;
       sums.waited += ms / 1000;
     }

@@ -4,10 +4,12 @@ import { Episode, isCollapsing, isPilingUp } from './episode.ts';
 import { Outcomes } from './outcomes.ts';
 import { TaskLimit } from './task-limit.ts';
 import { type Tick, Traffic } from './traffic.ts';
-import type { QueuePolicy, QueueReading } from './types.ts';
+import { LONG_POLL_MS, type QueuePolicy, type QueueReading } from './types.ts';
 
 /** The minimum number of slots with which a new task begins. */
 const FIRST_SLOTS = 2;
+/** A long poll takes at least this many times as long as the latest pages. */
+const POLL_FACTOR = 2;
 
 /** Decides how many requests each task of one backend receives at once, and what happens to the others. */
 export class RequestQueue {
@@ -68,9 +70,10 @@ export class RequestQueue {
   #count(reading: QueueReading) {
     const { arrived, left, waiting, weight, tasks } = reading;
     const seconds = Math.max(1, reading.elapsedMs) / 1000;
-    const { slow, givenUp } = this.#traffic.lately;
+    const { slow, givenUp, latency } = this.#traffic.lately;
     const { latency: usual, budget } = this.#usual;
-    const scale = { usual, budget, ignoresFiles: slow + givenUp > 1 };
+    const poll = Math.max(LONG_POLL_MS / 1000, POLL_FACTOR * latency);
+    const scale = { usual, budget, poll, ignoresFiles: slow + givenUp > 1 };
     const sums = { sent: 0, used: 0, earlier: -arrived, outcomes: new Outcomes() };
     const tick = { seconds, arrived, left, waiting, ...sums };
     const byTask: [name: string, TaskLimit, Outcomes][] = [];
@@ -79,7 +82,7 @@ export class RequestQueue {
       const task = this.#tasks.get(name) ?? new TaskLimit(this.#episode && this.#firstSlots());
       const outcomes = Outcomes.of(each, weight, scale);
       this.#tasks.set(name, task);
-      task.count(each, outcomes, seconds, weight);
+      task.count(each, outcomes, { seconds, weight, poll });
       tick.sent += each.sent;
       tick.used += task.used;
       tick.earlier += each.active;

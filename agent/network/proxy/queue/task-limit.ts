@@ -1,10 +1,10 @@
 import type { Outcomes } from './outcomes.ts';
-import { LONG_POLL_MS, type TaskReading } from './types.ts';
+import type { TaskReading } from './types.ts';
 
 /** The slots that a page with a latency of zero adds. A limit grows faster until its task has been too slow once. */
 const GAIN = { first: 2, later: 0.5 } as const;
-/** A request's claim on its slot fades with this time constant, so that long polls and uploads block nobody. */
-const FADE_S = 4;
+/** A request's claim on its slot fades over this fraction of `Scale.poll`, so that long polls and uploads block nobody. */
+const FADE = 0.4;
 
 /** A quick page excuses this many abandoned requests beyond those that the task has. */
 const CREDIT = 8;
@@ -12,7 +12,8 @@ const CREDIT = 8;
 /** A task with a backlog of abandoned requests has this much less, so that a single request keeps its slot for 7 s. */
 const BURIED_SLOTS = 0.35;
 
-const fade = (seconds: number) => Math.exp(-seconds / FADE_S);
+/** The length of a tick, `QueueReading.weight` and `Scale.poll`. */
+type Measure = Readonly<{ seconds: number; weight: number; poll: number }>;
 
 /** The limit of one task in one proxy. */
 export class TaskLimit {
@@ -48,11 +49,12 @@ export class TaskLimit {
     return Math.max(1, Math.round(total) + Math.floor(this.#newOthers));
   }
 
-  count(reading: TaskReading, outcomes: Outcomes, seconds: number, weight: number): void {
+  count(reading: TaskReading, outcomes: Outcomes, { seconds, weight, poll }: Measure): void {
+    const fade = (age: number) => Math.exp(-age / (FADE * poll));
     let added = reading.sent - reading.responses;
     // A long poll passes its slot on to the client's next one.
     for (const ms of reading.latenciesMs.concat(reading.filesMs))
-      if (ms < LONG_POLL_MS) added += weight * (1 - fade(ms / 1000));
+      if (ms < 1000 * poll) added += weight * (1 - fade(ms / 1000));
     for (const ms of reading.abandonedMs) added -= fade(ms / 1000);
     this.used = Math.min(reading.active, this.used * fade(seconds) + added * fade(seconds / 2));
     const others = reading.active - this.used;
