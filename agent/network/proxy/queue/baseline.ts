@@ -4,7 +4,7 @@ import type { Tick, Traffic } from './traffic.ts';
 /** A task is allowed this multiple of its usual latency. */
 export const BUDGET_FACTOR = 1.5;
 /** The times over which the usual rates and the usual latency are averaged, and for which a new backend counts as idle. */
-const MEMORY_S = { rates: 30, latency: 4, idle: 10 } as const;
+const MEMORY_S = { rates: 30, latency: 4, idle: 2 } as const;
 /** Arrivals are a surge if they exceed `factor` times the usual rate by `excess` requests. Clustered arrivals need more. */
 const SURGE = { factor: 1.25, excess: 10 } as const;
 /** Arrivals are no surge if the tasks have had as many before, and have kept their latency for this long afterwards. */
