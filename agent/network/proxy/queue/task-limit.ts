@@ -29,7 +29,7 @@ export class TaskLimit {
   #newOthers = 0;
   /** The wait of the last abandoned request. */
   #patience = 0;
-  /** The time since the last page was sent, if it was timely or much quicker than that. */
+  /** The time since the last page was sent, if it was timely, or within twice the budget and half of that wait. */
   #sinceQuick = Infinity;
   /** The time for which abandoned requests are known not to have waited for the task's capacity. */
   #excused = 0;
@@ -64,7 +64,7 @@ export class TaskLimit {
     const { pages, margin, latency, patience } = outcomes;
     this.#patience = patience || this.#patience;
     // A request that a later page has overtaken has waited for something else, such as a dependency that hangs.
-    const isQuick = pages > 0 && (margin > 0 || latency < this.#patience / 2);
+    const isQuick = pages > 0 && (margin > 0 || (margin > -pages && latency < this.#patience / 2));
     this.#sinceQuick = pages === 0 ? this.#sinceQuick + seconds : isQuick ? latency : Infinity;
     if (isQuick) this.#credit = reading.active + CREDIT;
     if (this.#sinceQuick < (this.#slots === undefined ? 1 : 2) * patience)
