@@ -110,8 +110,8 @@ export const AUTOSCALE_LABELS: readonly Row[] = [
   ['**Scaling behavior**', '', ''],
   [
     '`autoscale.tolerance`',
-    'The replica count does not change while the load is within this percentage of the target. `.tolerance.up` and `.tolerance.down` set separate tolerances for scaling up and down.',
-    '10%, but 0% upward if all metrics are `bullmq`, `celery` or `sidekiq`',
+    'The replica count does not change while the load is within this percentage of the target. `.tolerance.up` and `.tolerance.down` set separate tolerances for scaling up and down. If all metrics are `bullmq`, `celery` or `sidekiq`, the default for scaling up is 0%.',
+    '10%',
   ],
   [
     '`autoscale.up.stabilize`',

@@ -16,7 +16,8 @@ test('the label reference lists every autoscaling key', (t) => {
     t.true(isNamed || page.includes(`\`.${key}\``), key);
   }
   for (const [kind, leaves] of Object.entries(SOURCES)) {
-    const row = page.split('\n').find((line) => line.startsWith(`| \`autoscale.${kind}\``)) ?? '';
+    const row =
+      page.split('\n').find((line) => line.split('|')[1]?.includes(`\`autoscale.${kind}\``)) ?? '';
     for (const leaf of Object.keys(leaves)) t.true(row.includes(`\`.${leaf}\``), `${kind} ${leaf}`);
   }
 });
