@@ -1,7 +1,5 @@
 // Describes where job queue libraries keep their jobs in Redis. Each description names the library's files that define it.
 
-import type { AutoscaleMetric } from '../../gen/shoal/v1/autoscale.ts';
-
 export const LIBRARY_NAMES = ['bullmq', 'celery', 'sidekiq'] as const;
 export type LibraryName = (typeof LIBRARY_NAMES)[number];
 
@@ -91,7 +89,7 @@ export const LIBRARIES: Readonly<Record<LibraryName, Library>> = {
 };
 
 /** Reports whether a metric counts the jobs of a library. */
-export function isJobQueue({ kind }: AutoscaleMetric): boolean {
+export function isJobQueue({ kind }: Readonly<{ kind?: { $case: string } | undefined }>): boolean {
   return kind !== undefined && Object.hasOwn(LIBRARIES, kind.$case);
 }
 

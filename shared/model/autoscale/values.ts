@@ -1,7 +1,12 @@
 import { formatCompactDuration, parseLabelDuration } from '../../docker/duration.ts';
 import { formatExactSize, parseLabelSize } from '../../docker/size.ts';
 import { msToNs } from '../../docker/units.ts';
-import type { ScalingPolicy } from '../../gen/shoal/v1/autoscale.ts';
+
+/** The same as the generated type. The dashboard's type check includes this file, and cannot include generated code. */
+type ScalingPolicy = {
+  change: { $case: 'tasks'; value: number } | { $case: 'share'; value: number } | undefined;
+  periodNs: number;
+};
 
 /** The parser and formatter for one type of setting value. `write(read(text))` is equivalent to `text`. */
 export type ValueCodec<T> = Readonly<{
