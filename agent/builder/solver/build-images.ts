@@ -1,3 +1,4 @@
+import { finishAll } from '../../../shared/async/finish-all.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import {
   familiarRepository,
@@ -160,7 +161,7 @@ export class BuildImages {
    */
   async hold(hold: (manifestDigest: string) => Promise<void>): Promise<void> {
     const found = await Promise.all(this.#found.values());
-    await Promise.all(found.map(({ targetDigest }) => hold(targetDigest)));
+    await finishAll(found.map(({ targetDigest }) => hold(targetDigest)));
   }
 
   /** Returns the stored manifest and configuration of an image that this build has resolved. */

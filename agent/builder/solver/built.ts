@@ -1,3 +1,4 @@
+import { finishAll } from '../../../shared/async/finish-all.ts';
 import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
@@ -297,7 +298,7 @@ export class BuiltImage implements Built {
   ): Promise<{ layers: readonly ImageLayer[]; chainId: string }> {
     const { layers } = this.#deps;
     const limiter = new Limiter(PARALLEL);
-    const created = await Promise.all(
+    const created = await finishAll(
       this.#results().map(({ step, result }) =>
         limiter.run(async () => ({ step, result: await layers.blobOf(result, signal) }), signal),
       ),

@@ -1,4 +1,5 @@
 import { doubledMs } from '../../../shared/async/backoff.ts';
+import { finishAll, finishOrCancelAll } from '../../../shared/async/finish-all.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { withoutDigest } from '../../../shared/docker/reference.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
@@ -124,7 +125,6 @@ export class TaskContainer {
   readonly #deps: TaskContainerDeps;
   readonly #task: () => Task;
   readonly #stop: AbortSignal;
-  readonly #detached = new AbortController();
   readonly #adopted: Container['config'] | undefined;
   #id: string | undefined;
   #hostname: string | undefined;
@@ -176,31 +176,35 @@ export class TaskContainer {
     const spec = containerSpec(this.#task());
     const id = deps.newContainerId();
     const steps = new Preparation(deps.clock, onSlow);
+    const anonymous: string[] = [];
     const createVolumes = (requests: readonly VolumeRequest[]) =>
       steps.during('creating volumes', () =>
-        Promise.all(
+        finishAll(
           requests.map(async (request) => {
             deps.volumeClaims.add(id, [request.name]);
             const use = this.#task().localVolumes?.uses.find(({ name }) => name === request.name);
             const volume = await ((use && deps.volumeCopies?.use(use, request)) ??
               deps.volumes.ensure(request.name, request));
             deps.volumeClaims.add(id, [volume.name]);
+            if (request.name === '') anonymous.push(volume.name);
             return volume;
           }),
         ),
       );
     try {
-      const [image, networking, volumes] = await Promise.all([
+      const [image, networking, volumes] = await finishOrCancelAll(signal, (within) => [
         // Do not retry the pull. The operator must see an unreachable registry, and the restart policy decides whether
         // a replacement task tries again.
         steps.during(`pulling image ${withoutDigest(spec.image)}`, async () => {
           const auth = deps.registryAuth(spec.registryAuth);
           const neighbours = deps.neighboursOf?.(this.#task().id);
-          const pulled = await deps.images.ensure(spec.image, auth, signal, neighbours);
-          await deps.gate.admit({ image: pulled, name: spec.image, auth, neighbours }, signal);
+          const pulled = await deps.images.ensure(spec.image, auth, within, neighbours);
+          await deps.gate.admit({ image: pulled, name: spec.image, auth, neighbours }, within);
           return pulled;
         }),
-        steps.during('attaching networks', (note) => this.#retry(() => this.#attach({ id }), note)),
+        steps.during('attaching networks', (note) =>
+          this.#retry(() => this.#attach({ id }, within), note, within),
+        ),
         createVolumes(volumeRequests(this.#task(), deps.host)),
       ]);
       const task = withImageVolumes(this.#task(), deps.host, image);
@@ -233,6 +237,10 @@ export class TaskContainer {
       await steps.during('creating the container', (note) =>
         this.#retry(() => deps.runtime.create(config, image, contents, signal), note),
       );
+    } catch (error) {
+      // No container refers to these volumes, so the removal of the task would not find them.
+      if (anonymous.length > 0) await this.#removeUnused(anonymous);
+      throw error;
     } finally {
       deps.volumeClaims.release(id);
       void deps.shipped?.release(id);
@@ -263,7 +271,7 @@ export class TaskContainer {
   async reattach(): Promise<void> {
     const config = this.#adopted;
     if (config === undefined) return;
-    await this.#retry(() => this.#attach(config));
+    await this.#retry(() => this.#attach(config, this.#stop));
     await this.waitForVolumes(config.id);
   }
 
@@ -278,7 +286,6 @@ export class TaskContainer {
   async detach(): Promise<void> {
     void this.#releaseStorage();
     if (this.#attachedId === undefined) return;
-    this.#detached.abort(new ShoalError('cancelled', 'the task has terminated'));
     try {
       await detachTask(this.#deps, this.#task().id, this.#attachedId);
     } catch (error) {
@@ -328,12 +335,22 @@ export class TaskContainer {
     }
   }
 
-  async #attach(container: AttachableContainer): Promise<TaskNetworking | undefined> {
+  /** Never rejects. */
+  async #removeUnused(names: readonly string[]): Promise<void> {
+    await this.#deps.volumes.removeAnonymous(names).catch((error: unknown) => {
+      this.#deps.log.warn('failed to remove the anonymous volumes of a task', {
+        task: this.#task().id,
+        error: messageOf(error),
+      });
+    });
+  }
+
+  async #attach(
+    container: AttachableContainer,
+    signal: AbortSignal,
+  ): Promise<TaskNetworking | undefined> {
     const networks = this.#task().spec?.networks ?? [];
     if (networks.some(({ target }) => target === 'host' || target === 'none')) return undefined;
-    // Another preparation step can fail concurrently. Do not attach networks after the task has been detached.
-    const signal = AbortSignal.any([this.#stop, this.#detached.signal]);
-    signal.throwIfAborted();
     this.#attachedId = container.id;
     const networking = await attachTask(this.#deps, this.#task(), container, signal);
     this.#ports = networking.hostPorts;
@@ -406,17 +423,17 @@ export class TaskContainer {
 
   /**
    * Retries `attempt` on `unavailable` errors, such as a missing network or a containerd outage, until it succeeds or
-   * the task is stopped.
+   * `signal` aborts.
    */
-  async #retry<T>(attempt: () => Promise<T>, note?: Note): Promise<T> {
+  async #retry<T>(attempt: () => Promise<T>, note?: Note, signal = this.#stop): Promise<T> {
     for (let failures = 1; ; failures += 1) {
-      this.#stop.throwIfAborted();
+      signal.throwIfAborted();
       try {
         return await attempt();
       } catch (error) {
         if (!isShoalError(error, 'unavailable')) throw error;
         note?.(error.message);
-        await sleep(this.#deps.clock, doubledMs(failures, RETRY_DELAYS), this.#stop);
+        await sleep(this.#deps.clock, doubledMs(failures, RETRY_DELAYS), signal);
       }
     }
   }

@@ -1,3 +1,4 @@
+import { finishAll } from '../../../shared/async/finish-all.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { newHexId } from '../../../shared/ids.ts';
@@ -160,7 +161,7 @@ export class StandaloneContainers {
         wanted.map((each) => each.name),
       );
       try {
-        const created = await Promise.all(
+        const created = await finishAll(
           wanted.map(({ name: volume, ...options }) => volumes.ensure(volume, options)),
         );
         const config = planned.configWith(created);

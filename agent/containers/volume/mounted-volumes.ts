@@ -1,3 +1,4 @@
+import { finishAll } from '../../../shared/async/finish-all.ts';
 import { Limiter } from '../../../shared/async/limiter.ts';
 import { within } from '../../../shared/async/within.ts';
 import type { Clock } from '../../../shared/clock.ts';
@@ -47,7 +48,7 @@ export class MountedVolumes implements VolumeMounter {
       await this.unmountUnused(names);
     };
     try {
-      await Promise.all(
+      await finishAll(
         names.map((name) => this.#withLock(name, () => this.#deps.folders.mount(name))),
       );
       return release;

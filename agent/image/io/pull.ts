@@ -1,3 +1,4 @@
+import { finishOrCancelAll } from '../../../shared/async/finish-all.ts';
 import { Limiter } from '../../../shared/async/limiter.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { DiskSpaceError } from '../../host/disk/free-space.ts';
@@ -71,7 +72,11 @@ export async function pullImage(
       `the image configuration is too large (${config.size} bytes)`,
     );
   }
-  const fetchBlob = (blob: Descriptor, onOffset: (bytes: number) => void = () => undefined) => {
+  const fetchBlob = (
+    blob: Descriptor,
+    signal: AbortSignal,
+    onOffset: (bytes: number) => void = () => undefined,
+  ) => {
     const { digest, size: sizeBytes } = blob;
     const upload = { ref: `blob-${digest}`, lease, digest, sizeBytes };
     let reached = 0;
@@ -106,20 +111,20 @@ export async function pullImage(
     // containerd refuses a second upload of a blob while the first is in progress.
     return store.serialize(digest, signal, () => withRetries(write, signal, () => reached));
   };
-  await fetchBlob(config);
+  await fetchBlob(config, signal);
   const document = parseConfig(await content.document(config.digest));
   const chain = chainIds(document.diffIds);
 
   const width = options.downloads ?? new Limiter(PARALLEL);
   const unpacked = await store.unpackedDepth(chain);
-  await Promise.all(
+  await finishOrCancelAll(signal, (within) =>
     manifest.layers.map(async (layer, at) => {
       const id = shortId(layer.digest);
       onProgress({ id, status: at < unpacked ? 'Already exists' : 'Pulling fs layer' });
       await width.run(async () => {
-        await fetchBlob(layer, blobProgress(layer, 'Downloading', onProgress));
+        await fetchBlob(layer, within, blobProgress(layer, 'Downloading', onProgress));
         if (at >= unpacked) onProgress({ id, status: 'Download complete' });
-      }, signal);
+      }, within);
     }),
   );
   const done = new Set(manifest.layers.slice(0, unpacked));

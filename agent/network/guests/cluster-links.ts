@@ -1,4 +1,5 @@
 import { doubledMs } from '../../../shared/async/backoff.ts';
+import { finishAll } from '../../../shared/async/finish-all.ts';
 import { within } from '../../../shared/async/within.ts';
 import { type Clock, sleep, type Timer } from '../../../shared/clock.ts';
 import { type ErrorCode, isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
@@ -222,7 +223,7 @@ export class ClusterLinks {
   /** Removes the network interfaces of these attachments. Call this while the container's namespace still exists. */
   async detach(links: readonly ClusterLink[]): Promise<void> {
     const { dataPlane } = this.#plane ?? {};
-    await Promise.all(links.map(({ endpoint }) => dataPlane?.detach(endpoint.endpointId)));
+    await finishAll(links.map(({ endpoint }) => dataPlane?.detach(endpoint.endpointId)));
   }
 
   /** Releases attachments after `detach`. Never throws, because failures are retried later. */

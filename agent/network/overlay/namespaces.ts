@@ -1,3 +1,4 @@
+import { finishAll } from '../../../shared/async/finish-all.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -525,5 +526,5 @@ async function inParallel<T>(items: readonly T[], work: (item: T) => Promise<voi
   const worker = async () => {
     for (const item of queue) await work(item);
   };
-  await Promise.all(Array.from({ length: Math.min(PARALLEL_NAMESPACES, items.length) }, worker));
+  await finishAll(Array.from({ length: Math.min(PARALLEL_NAMESPACES, items.length) }, worker));
 }

@@ -10,6 +10,7 @@ import {
 } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { finishAll } from '../../../../shared/async/finish-all.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
@@ -181,7 +182,7 @@ export class ContainerDirectories {
     if (survivesReboot(config)) return replaceFile(path, text);
     // The container's directory was never synced, so a power loss may have removed it.
     mkdirSync(this.logs(config.id), { recursive: true, mode: 0o710 });
-    if (mustSync) await Promise.all([replaceFile(path, text), syncDirectory(this.#stateDir)]);
+    if (mustSync) await finishAll([replaceFile(path, text), syncDirectory(this.#stateDir)]);
     // Overwrite the status file in place. Renaming a new file over it would make ext4 write to the disk immediately.
     else writeFileSync(path, text, { mode: 0o600 });
   }

@@ -1,4 +1,5 @@
 import { closeSync, existsSync, statSync } from 'node:fs';
+import { finishAll } from '../../../../shared/async/finish-all.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
@@ -171,7 +172,7 @@ export class DnsResolvers {
       log,
     });
     const redirect = new DnsRedirect({ netnsPath, netfilter, clock, log });
-    const ready = Promise.all([
+    const ready = finishAll([
       server.listen({ fd: udp }, { fd: tcp }).then((ports) => redirect.install(ports)),
       convertLegacyRoute(route).then((isLegacy) => {
         container.isLegacy = isLegacy;

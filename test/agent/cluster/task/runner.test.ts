@@ -338,6 +338,37 @@ test('a task gets the copy that it names, and a moved volume is not filled from 
   ]);
 });
 
+test('a failed start waits for its volumes, releases them and removes the anonymous ones', async (t) => {
+  const { deps, states, images, offered } = setUp();
+  images.failure = new ShoalError('not-found', 'No such image: web:1');
+  const created = Promise.withResolvers<void>();
+  deps.volumes.ensure = async (name) => {
+    await created.promise;
+    return { name: name || 'random', mountpoint: '/volume' };
+  };
+  const mounts = ['data', ''].map((source) => ({ type: 'volume', source, target: `/v${source}` }));
+  new TaskRunner(deps, wanted({ spec: { container: { image: 'web:1', mounts } } }), undefined);
+  await settle();
+  created.resolve();
+  await settle();
+  t.is(states().at(-1), 'rejected');
+  t.deepEqual(
+    ['data', 'random'].flatMap((name) => deps.volumeClaims.usersOf(name)),
+    [],
+  );
+  t.deepEqual(offered, ['random']);
+});
+
+test('a failed start stops waiting for a network', async (t) => {
+  const { deps, reports, images, dataPlane, clock } = setUp();
+  images.failure = new ShoalError('not-found', 'No such image: web:1');
+  dataPlane.attach = () => Promise.reject(new ShoalError('unavailable', 'no route to the network'));
+  new TaskRunner(deps, wanted(), undefined);
+  await settle();
+  t.like(reports.at(-1), { state: TaskState.REJECTED, err: 'No such image: web:1' });
+  t.is(clock.timers, 0);
+});
+
 test('a missing image rejects the task without starting anything', async (t) => {
   const { deps, states, reports, images, runtime } = setUp();
   images.failure = new ShoalError('not-found', 'No such image: web:1');

@@ -1,5 +1,6 @@
 import { existsSync, mkdirSync, readdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { finishAll } from '../../../../../shared/async/finish-all.ts';
 import { isShoalError } from '../../../../../shared/errors.ts';
 import { SnapshotsService } from '../../../../../shared/gen/containerd/snapshots.ts';
 import type { ContainerdClient } from '../../../../host/containerd/io/containerd.ts';
@@ -28,7 +29,7 @@ export class ImageMounts {
    * the host.
    */
   async mount({ id, mounts }: ContainerConfig): Promise<readonly ContainerMount[]> {
-    return Promise.all(
+    return finishAll(
       mounts.map(async (mount, index) => {
         if (mount.type !== 'image') return mount;
         const mountPoint = join(this.#directory, id, String(index));
