@@ -103,6 +103,7 @@ export class TaskProcess {
   #dataImport: Readonly<{ ports: readonly string[]; ended: Promise<boolean> }> | undefined;
   /** Reports whether the process may still be filling its new data. That ends when it listens or, without a port, is healthy. */
   #isInitializing = () => false;
+  #onFirstHealthy: () => void = () => undefined;
   #interruptedWrites: readonly string[] = [];
 
   constructor(deps: TaskProcessDeps, options: TaskProcessOptions) {
@@ -197,7 +198,7 @@ export class TaskProcess {
     const config = (await runtime.get(containerId))?.config;
     const image = config && (await this.#deps.images.get(config.imageId))?.config;
     const readPorts = portReader(pid);
-    if (config?.newDataPaths)
+    if (config?.newDataPaths?.length)
       this.#watchImport(config, image?.exposedPorts ?? [], readPorts, uptimeMs);
     const portWatch = new PortWatch({
       task,
@@ -283,6 +284,7 @@ export class TaskProcess {
             const isFirst = !this.#hasBeenHealthy;
             this.#hasBeenHealthy = true;
             this.#evidence = undefined;
+            if (isFirst) this.#onFirstHealthy();
             if (isFirst) await readiness?.watch();
             await portWatch.check();
             onProgress({ kind: 'healthy' });
@@ -336,7 +338,10 @@ export class TaskProcess {
     let isImported = false;
     this.#isInitializing = () =>
       ranMs < MAX_IMPORT_MS && !(ports.length > 0 ? isImported : this.#wasHealthy());
-    if (ports.length === 0) return;
+    if (ports.length === 0) {
+      this.#onFirstHealthy = () => void this.#recordInitialized();
+      return;
+    }
     const { signal } = this.#exited;
     const ended = untilImported({
       task,
@@ -349,9 +354,21 @@ export class TaskProcess {
     }).finally(() => {
       this.#dataImport = undefined;
       isImported = !signal.aborted;
-      if (isImported) this.#options.onImportEnded();
+      if (!isImported) return;
+      void this.#recordInitialized();
+      this.#options.onImportEnded();
     });
     this.#dataImport = { ports, ended };
+  }
+
+  /** Stores that the data is initialized, so that an agent that finds the container after a reboot does not doubt it. Never rejects. */
+  async #recordInitialized(): Promise<void> {
+    const { runtime, log } = this.#deps;
+    try {
+      await runtime.configure(this.#options.containerId, { newDataPaths: [] });
+    } catch (error) {
+      log.warn('cannot record that a task has initialized its data', { error: messageOf(error) });
+    }
   }
 
   /** Delays a requested stop while the process may be importing. Returns true if it has waited until the process listens. */

@@ -226,7 +226,7 @@ export type ContainerConfig = Readonly<{
   network: ContainerNetwork;
   /** The container of another task whose network namespace, /etc/hosts and /etc/resolv.conf this task's container uses. */
   networkOwnerId?: string;
-  /** The sources of a task's data mounts that were empty when its container was created. */
+  /** The sources of a task's data mounts that were empty when its container was created. Cleared once the task has initialized them. */
   newDataPaths?: readonly string[];
   /**
    * Published ports, for display only. The data plane does the publishing. Absent in containers from earlier versions.
@@ -414,6 +414,7 @@ export type ContainerChange = Partial<
     | 'hosts'
     | 'resolvConf'
     | 'linkEnv'
+    | 'newDataPaths'
     | keyof ContainerPriority
   >
 >;

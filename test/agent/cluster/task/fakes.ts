@@ -1,5 +1,6 @@
 import type {
   Container,
+  ContainerChange,
   ContainerConfig,
   ExecProcess,
   Runtime,
@@ -83,6 +84,10 @@ export class FakeRuntime
   async remove(id: string): Promise<void> {
     this.log.push('remove');
     this.lives.delete(id);
+  }
+  async configure(id: string, change: ContainerChange): Promise<void> {
+    const life = this.#life(id);
+    life.container = { ...life.container, config: { ...life.container.config, ...change } };
   }
   async list(): Promise<readonly Container[]> {
     return [...this.lives.values()].map(({ container }) => container);

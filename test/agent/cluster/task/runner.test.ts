@@ -1111,6 +1111,29 @@ test('a task that fails during its first writes reports the volume', async (t) =
   }
 });
 
+test('a reboot reports incomplete data only if it has interrupted the first writes', async (t) => {
+  for (const [exposedPorts, listens, paths] of [
+    [['5432/tcp'], false, ['/data']],
+    [['5432/tcp'], true, undefined],
+    [[], false, undefined],
+  ] as const) {
+    const before = await importing(database(), { exposedPorts: [...exposedPorts] });
+    if (listens) before.listening.add('5432/tcp');
+    await before.clock.advance(5_000);
+    const [container] = await before.runtime.list();
+    if (container === undefined) throw new Error('the container is missing');
+    const { deps, runtime, images, written, clock, reports } = setUp();
+    images.image = before.images.image;
+    written.add(VOLUME);
+    runtime.put(container);
+    runtime.end(runtime.onlyId, 137);
+    const state = { ...stateOf('exited'), startedAtMs: clock.now() };
+    new TaskRunner(deps, database(), { ...container, state });
+    await clock.advance(1);
+    t.like(reports.at(-1), { state: TaskState.FAILED, incompleteData: paths && { paths } });
+  }
+});
+
 test('a removal ends the wait for an import, and so does an exit', async (t) => {
   const removed = await importing();
   t.false(await removed.stopAndWait(1_000));
