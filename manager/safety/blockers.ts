@@ -270,14 +270,14 @@ export const BLOCKERS: readonly Blocker[] = [
   },
   {
     name: 'Disk pressure',
-    condition: 'The node has tasks and is under disk pressure, so they could not start again.',
+    condition: 'The node has tasks and is under disk pressure, so they might not start again.',
     remedy: 'Free space on the node.',
     delays: ['reboot'],
     isTemporary: false,
     until: 'begin',
     reason: ({ node: { description }, tasks }) =>
       description?.diskPressure && tasks.length > 0
-        ? `its tasks could not start again (${description.diskPressure})`
+        ? `its tasks might not start again (${description.diskPressure})`
         : undefined,
   },
   {

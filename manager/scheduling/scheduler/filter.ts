@@ -17,6 +17,8 @@ export interface Filter {
   readonly changes: boolean;
   /** True if the rule does not apply to the node that has a task's volumes. */
   readonly yieldsToData?: boolean;
+  /** True if the rule does not apply to the node that has a task's local volumes. */
+  readonly yieldsToLocalData?: boolean;
   passes(seen: NodeInfo): boolean;
   /** Returns Swarm's reason for `count` nodes on which this was the first filter to fail. */
   explain(count: number): Reason;

@@ -33,6 +33,7 @@ import { type AffinityRule, affinityFilter } from './affinity.ts';
 import { type Filter, type NodeInfo, unmet } from './filter.ts';
 import { reservedNames } from './generic.ts';
 import { inventoryFilters } from './inventory-filters.ts';
+import { startsUnderPressure } from './pressure-exemptions.ts';
 import { roomFilter, type SettledTasks } from './room.ts';
 import { type Claim, claimOf, genericUnits, isPortTaken, nameKey } from './usage.ts';
 import { volumeFilter } from './volume-filter.ts';
@@ -79,7 +80,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   const { plugins = [], networkNeeds = [] } = options;
   const filters: Filter[] = options.ignoresDrain
     ? [upFilter]
-    : [readyFilter, diskFilter(options.ignoresPressureOn)];
+    : [readyFilter, diskFilter(startsUnderPressure(task), options.ignoresPressureOn)];
   const { drillObstacle: obstacle, hold } = options;
   if (obstacle !== undefined)
     filters.unshift(rejectAll(`drill ${obstacle}`, { code: 'not-in-drill', obstacle }));
@@ -155,11 +156,12 @@ const idleCpuFilter: Filter = {
   detail: () => other('its CPUs are saturated'),
 };
 
-function diskFilter(exempt: readonly string[] = []): Filter {
+function diskFilter(yieldsToLocalData: boolean, exempt: readonly string[] = []): Filter {
   return {
     key: ['disk', ...exempt].join(' '),
     isStatic: true,
     changes: false,
+    yieldsToLocalData,
     passes: ({ node }) => !node.description?.diskPressure || exempt.includes(node.id),
     explain: unmet('disk'),
     detail: ({ node }) => ({

@@ -38,6 +38,7 @@ import type { FilterOptions } from './filters.ts';
 import type { Mirror } from './mirror.ts';
 import { type Group, groupKey } from './plan.ts';
 import { pluginsOf } from './plugins.ts';
+import { restartNodes } from './pressure-exemptions.ts';
 import { avoidanceFilters, wholeSetFilters } from './set-filters.ts';
 import { isOnNode } from './usage.ts';
 
@@ -151,6 +152,7 @@ export function separateGroupOf(
       storage: store,
       isMoving: store.get('service', first.serviceId)?.moves !== undefined,
     }),
+    restartNodes: (waiting) => restartNodes(store, waiting),
     ...(ignoresPressureOn.length > 0 && { ignoresPressureOn }),
     ...(needsPlugin(store, first.nodeId, first.serviceLabels) && { ignoresDrain: true }),
     tasks,

@@ -54,6 +54,8 @@ export type Group = Readonly<{
   dataHold?: Reason | undefined;
   /** For the tasks of new slots, the nodes with a copy of their volumes that no replica uses, by task id. */
   idleCopies?: ReadonlyMap<string, string> | undefined;
+  /** Returns the nodes under disk pressure on which tasks can restart if no other node accepts them, by task id. */
+  restartNodes?: (waiting: readonly Task[]) => ReadonlyMap<string, string>;
   /** The cluster volumes and their claims. Set only if the tasks mount a cluster volume. */
   storage?: StorageView | undefined;
   /** The volumes that earlier placements have taken. By default, the planner tracks them until the round ends. */
@@ -70,6 +72,7 @@ export type Group = Readonly<{
   Pick<
     FilterOptions,
     | 'ignoresDrain'
+    | 'ignoresPressureOn'
     | 'setFilters'
     | 'hold'
     | 'needsInbound'
@@ -94,6 +97,10 @@ export function groupKey(task: Task): string {
   return task.serviceId === '' || isPreStart(task)
     ? `task/${task.id}`
     : `${task.serviceId}/${task.specVersion}`;
+}
+
+function besideLocalData(filters: readonly Filter[]): Filter[] {
+  return filters.filter(({ yieldsToLocalData }) => !yieldsToLocalData);
 }
 
 export function candidateOf(
@@ -209,6 +216,20 @@ export class Planner {
   }
 
   #placeFree(group: Group): Decision[] {
+    const decisions = this.#placeByRules(group);
+    const waiting = decisions.flatMap(({ kind, task }) => (kind === 'wait' ? task : []));
+    const restartNodes = waiting.length > 0 ? group.restartNodes?.(waiting) : undefined;
+    if (!restartNodes?.size) return decisions;
+    return decisions.map((decision) => {
+      const { task } = decision;
+      const nodeId = restartNodes.get(task.id);
+      if (nodeId === undefined) return decision;
+      const [second] = this.#placeByRules({ ...group, tasks: [task], ignoresPressureOn: [nodeId] });
+      return second?.kind === 'assign' ? second : decision;
+    });
+  }
+
+  #placeByRules(group: Group): Decision[] {
     const [first] = group.tasks;
     if (first === undefined) return [];
     const hold: Reason | undefined =
@@ -230,13 +251,15 @@ export class Planner {
     const filters = filtersOf(first, { ...group, ledger, seen: (id) => this.#nodesOfService(id) });
     if (group.nodeId !== undefined) return this.#placeOn(group, group.nodeId, filters);
     const { home, set } = group.local ?? {};
-    if (home !== undefined && home.kind !== 'anywhere')
-      return group.tasks.map((task) => this.#placeAtHome(group, task, home, filters));
+    if (home !== undefined && home.kind !== 'anywhere') {
+      const atHome = set?.locations.length ? besideLocalData(filters) : filters;
+      return group.tasks.map((task) => this.#placeAtHome(group, task, home, atHome));
+    }
     const decisions: Decision[] = [];
     const atData = filters.filter(({ yieldsToData }) => !yieldsToData);
     let tasks = set?.locations.length
       ? group.tasks
-      : this.#placeAtVolumes(group, atData, decisions);
+      : this.#placeAtVolumes(group, besideLocalData(atData), decisions);
     if (ledger !== undefined && !group.isMoving) {
       tasks = tasks.filter((task) => {
         const decision = this.#follow(group, task, ledger.previousNodeOf(task), atData);

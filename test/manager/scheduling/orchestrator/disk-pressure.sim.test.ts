@@ -1,13 +1,14 @@
-// Checks that a node under disk pressure keeps its tasks and receives no new ones. The real loops run over the
+// Checks that a node under disk pressure keeps and restarts its tasks, and receives no new ones. The real loops run over the
 // in-memory store with fake hosts and a manual clock.
 
 import test from 'ava';
-import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { NodeDescription, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { SimulatedCluster } from '../../../support/leader.ts';
 import { serviceFixture, taskSpecFixture } from '../../../support/objects.ts';
 
 const REASON = 'the disk of /var/lib/shoal is read-only';
 const GLOBAL = { mode: { $case: 'global' as const, value: {} } };
+const ONE = { mode: { $case: 'replicated' as const, value: { replicas: 1 } } };
 const THREE = { mode: { $case: 'replicated' as const, value: { replicas: 3 } } };
 
 function setPressure(cluster: SimulatedCluster, nodeId: string, diskPressure?: string) {
@@ -73,3 +74,37 @@ test('an update of a global service replaces the task on a node under pressure l
   t.deepEqual(images(), ['web:2', 'web:2', 'web:2']);
   await cluster.stopLeading();
 });
+
+const DATA = { type: 'volume', source: 'data', target: '/data' };
+
+for (const [title, spec, mounts, isAlone, stays] of [
+  ['with a volume restarts beside it', ONE, [DATA], false, true],
+  ['with its own copy of a volume restarts beside it', THREE, [DATA], false, true],
+  ['without data restarts on another node', THREE, [], false, false],
+  ['without data restarts in place if no other node accepts it', THREE, [], true, true],
+  ['of a global service restarts in place', GLOBAL, [], false, true],
+] as const) {
+  test(`under disk pressure, a task ${title}`, async (t) => {
+    const crashed = new Set<string>();
+    const end = { state: TaskState.FAILED, afterMs: 1 };
+    const cluster = await SimulatedCluster.start({
+      behaviour: ({ id }) => (crashed.has(id) ? { end } : {}),
+    });
+    const task = { container: { image: 'web:1', mounts: [...mounts] } };
+    const id = await cluster.create(serviceFixture({ spec: { ...spec, task } }));
+    const replicas = spec === ONE ? 1 : 3;
+    await cluster.until(() => cluster.serving(id).length === replicas);
+    const [old] = cluster.serving(id);
+    if (old === undefined) throw new Error('the task is missing');
+    for (const node of cluster.nodes)
+      if (isAlone || node.id === old.nodeId) await setPressure(cluster, node.id, REASON);
+    crashed.add(old.id);
+    await cluster.run(20_000);
+    const serving = cluster.serving(id).filter((one) => one.id !== old.id);
+    t.deepEqual(
+      [serving.length, serving.some((one) => one.nodeId === old.nodeId)],
+      [replicas, stays],
+    );
+    await cluster.stopLeading();
+  });
+}

@@ -68,9 +68,10 @@ class ReferenceRound {
     const all = [...this.#cluster.nodes()].map((node) => ({ node, usage: this.usage(node.id) }));
     const filters = filtersOf(first, { ...group, seen: () => all });
     const nodes = all.filter(({ node }) => (group.nodeId ?? node.id) === node.id);
+    const atVolume = filters.filter(({ yieldsToLocalData }) => !yieldsToLocalData);
     const tasks =
       group.nodeId === undefined
-        ? group.tasks.filter((task) => !this.#placeAtVolume(group, task, filters, all))
+        ? group.tasks.filter((task) => !this.#placeAtVolume(group, task, atVolume, all))
         : group.tasks;
     const subjects = spreadSubjects(first.spec?.placement?.spreadOver ?? []);
     for (const task of tasks) {
