@@ -18,6 +18,7 @@ import {
   EVENTS,
   FILES,
   HEALTH,
+  HOST_CONTENTS,
   LIFECYCLE,
   LOG_FORWARDERS,
   PAUSED_USERS,
@@ -296,7 +297,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
       }),
       ...nodeDiskUsageRoutes(diskUsage),
       ...replicas.nodeRoutes(),
-      ...nodeVolumeRoutes({ ...deps, pausedUsers }),
+      ...nodeVolumeRoutes({ ...deps, pausedUsers, hostContents: resolve(HOST_CONTENTS) }),
       ...volumeReplaceRoutes({
         copies: resolve(VOLUME_COPIES),
         archives: resolve(VOLUME_ARCHIVES),

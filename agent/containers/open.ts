@@ -68,6 +68,7 @@ import { isStoredHistory } from './usage/history.ts';
 import { readCounters, readSize, usageFile } from './usage/io/host-usage.ts';
 import { isProfiles } from './usage/profile.ts';
 import { UsageRecorder } from './usage/recorder.ts';
+import { HostContents } from './volume/io/host-contents.ts';
 import { isPlainDirectory, LocalVolumes } from './volume/io/local-volumes.ts';
 import { kernelMounter } from './volume/io/mounter.ts';
 import { PausedUsers } from './volume/io/paused-users.ts';
@@ -101,6 +102,7 @@ export const VOLUME_CLAIMS = token<VolumeClaims>('VolumeClaims');
 export const VOLUME_CARRIER = token<VolumeCarrier>('VolumeCarrier');
 export const VOLUME_COPIES = token<VolumeCopies>('VolumeCopies');
 export const UNWRITTEN_VOLUMES = token<UnwrittenVolumes>('UnwrittenVolumes');
+export const HOST_CONTENTS = token<HostContents>('HostContents');
 const CONNECTIONS = token<HostConnections>('Connections');
 export const LOG_FORWARDERS = token<LogForwarders>('LogForwarders');
 const MOUNTED_VOLUMES = token<MountedVolumes>('MountedVolumes');
@@ -147,6 +149,7 @@ type Context = OpenContext<
   | 'runcRoot'
   | 'serviceUsage'
   | 'usageHistory'
+  | 'usedStorage'
   | 'stateDir'
   | 'taskLogs'
   | 'volumeMounts'
@@ -493,7 +496,10 @@ function registerStorage({ flags, paths, log }: Context): void {
         random,
       ),
       driverName: (name) => resolve(PLUGINS).volumeDriverName(name),
-      onChange: (change) => events.publish(volumeEvent(change)),
+      onChange(change) {
+        events.publish(volumeEvent(change));
+        resolve(HOST_CONTENTS).wake();
+      },
     });
   });
   provide(
@@ -542,6 +548,19 @@ function registerStorage({ flags, paths, log }: Context): void {
       new UnwrittenVolumes({
         volumes: resolve(VOLUMES),
         containers: () => resolve(RUNTIME).list(),
+        clock,
+        log,
+      }),
+  );
+  provide(
+    HOST_CONTENTS,
+    () =>
+      new HostContents({
+        file: paths.usedStorage,
+        volumes: resolve(VOLUMES),
+        runtime: resolve(RUNTIME),
+        unwritten: resolve(UNWRITTEN_VOLUMES),
+        writtenFiles: (id, signal) => resolve(FILES).written(id, signal),
         clock,
         log,
       }),

@@ -34,6 +34,7 @@ export function hostPaths(
     pluginContainers: state('plugin-containers'),
     plugins: state('plugins'),
     serviceUsage: state('service-usage.json'),
+    usedStorage: state('used-storage.json'),
     usageHistory: state('usage-history.json'),
     shippedBlobs: state('shipped'),
     signatures: state('signatures'),

@@ -6,7 +6,7 @@ import {
   MIGRATE_STOPPED_LABEL,
   SERVICE_NAME_LABEL,
 } from '../../shared/labels/names.ts';
-import { isDataPath } from '../../shared/model/volume/bind-paths.ts';
+import { isDataPath } from '../../shared/model/volume/classify.ts';
 import { hostnameOf } from '../output/hostname.ts';
 import { canonical } from './canonical.ts';
 import {

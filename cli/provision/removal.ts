@@ -4,14 +4,12 @@ import type { NodeJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
 import type { VolumeOverviewJson } from '../../shared/docker/api/volume-overview.ts';
 import { SSH_ADDRESS_LABEL, TASK_ID_LABEL } from '../../shared/labels/names.ts';
-import { isOnEveryNode, isWithin } from '../../shared/model/volume/bind-paths.ts';
+import { isDataPath } from '../../shared/model/volume/classify.ts';
 import { legacyNodeWarnings } from '../../shared/reasons/legacy.ts';
 import { isSsh, type KnownServer } from '../engine/cluster-tie.ts';
 import { hostnameOf } from '../output/hostname.ts';
 import { type DatedTask, slotOf, taskLine } from '../service/replacements.ts';
 
-/** The directories of devices and sockets. Their contents do not survive a reboot. */
-const RUNTIME_TREES = ['/dev', '/run', '/var/run'];
 /** The states of a task that does not have both a node and its image. */
 const UNPREPARED = ['new', 'allocated', 'pending', 'assigned', 'accepted', 'preparing', 'rejected'];
 
@@ -163,7 +161,7 @@ export function writtenPaths(loss: NodeLossJson | undefined, tasks: readonly Tas
     tasks
       .flatMap(({ Spec }) => Spec.ContainerSpec?.Mounts ?? [])
       .flatMap(({ Type = 'bind', Source = '', ReadOnly }) =>
-        Type === 'bind' && !ReadOnly && canHoldData(Source) ? Source : [],
+        Type === 'bind' && !ReadOnly && isDataPath(Source) ? Source : [],
       );
   return [...new Set(paths)];
 }
@@ -178,7 +176,7 @@ export function stayingBinds(
     .filter(({ Labels }) => Labels?.[TASK_ID_LABEL] === undefined)
     .flatMap(({ Names: [name = ''], Mounts }) =>
       (Mounts ?? [])
-        .filter(({ Type, RW, Source }) => Type === 'bind' && RW && canHoldData(Source))
+        .filter(({ Type, RW, Source }) => Type === 'bind' && RW && isDataPath(Source))
         .map(({ Source }) => ({ path: Source, user: `container ${name.slice(1)}` })),
     );
   const lines = [...ofTasks, ...ofContainers].map(
@@ -186,11 +184,6 @@ export function stayingBinds(
   );
   return [...new Set(lines)];
 }
-
-const canHoldData = (path: string) =>
-  !isOnEveryNode(path) &&
-  !/\.sock(et)?$/.test(path) &&
-  !RUNTIME_TREES.some((tree) => isWithin(tree, path));
 
 /**
  * Returns the slots whose tasks must be replaced on other nodes, including those that an earlier drain has stopped. The

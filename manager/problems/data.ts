@@ -13,11 +13,12 @@ import { volumeHealth } from '../../shared/volumes/health.ts';
 import { NEARLY_FULL_PERCENT } from '../../shared/volumes/row-text.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
+import { lastBackupsNamed } from '../model/volumes/last-backups.ts';
 import { moveText } from '../model/volumes/locations/placed.ts';
 import { type LocationView, nameOf } from '../model/volumes/locations/volume-set.ts';
 import { growthObstacle } from '../scheduling/volumes/replicated/growth-obstacle.ts';
 import type { ReadView } from '../store/types.ts';
-import { allVolumesCommand, lastBackupsNamed } from './backup-advice.ts';
+import { allVolumesCommand } from './backup-advice.ts';
 import {
   type Evaluation,
   type Facts,

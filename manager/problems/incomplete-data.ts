@@ -1,6 +1,6 @@
 import type { Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { failedFirstWritesText } from '../../shared/model/volume/incomplete-data.ts';
-import { databaseKindOf } from '../../shared/project/plan/database-kinds.ts';
+import { databaseOfView } from '../../shared/project/plan/database-kinds.ts';
 import { viewOfStored } from '../../shared/project/plan/stored-view.ts';
 import type { Facts, Finding } from './finding.ts';
 
@@ -15,7 +15,7 @@ export function dataIncomplete(
   for (const { status } of tasks) {
     if (!status?.incompleteData?.paths.length || spec === undefined) continue;
     const recheckAtMs = adjust(status.atMs) + REPORTED_MS;
-    if (recheckAtMs > nowMs && databaseKindOf(viewOfStored(spec)))
+    if (recheckAtMs > nowMs && databaseOfView(viewOfStored(spec)))
       return { cause: `a task ${failedFirstWritesText(status.incompleteData.paths)}`, recheckAtMs };
   }
   return {};

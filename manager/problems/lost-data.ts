@@ -14,6 +14,7 @@ import { displayName } from '../model/find.ts';
 import { isDown, meets } from '../model/nodes/node-state.ts';
 import { availabilityGroupOf, otherMembersOf } from '../model/services/availability-group.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
+import { lastBackupOf } from '../model/volumes/last-backups.ts';
 import { placedLocations } from '../model/volumes/locations/placed.ts';
 import {
   isActive,
@@ -25,7 +26,6 @@ import { lossText, lostLocations } from '../safety/home.ts';
 import { retiredMounts } from '../safety/retired-data.ts';
 import { transferOfService } from '../safety/transfers.ts';
 import type { ReadView } from '../store/types.ts';
-import { lastBackupOf } from './backup-advice.ts';
 import type { Facts, Finding } from './finding.ts';
 import { replaceText } from './lost-node.ts';
 

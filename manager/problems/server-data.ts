@@ -2,17 +2,17 @@
 
 import type { Mount, Service, Task, VolumeLocation } from '../../shared/gen/shoal/v1/objects.ts';
 import { withReplicas } from '../../shared/model/service/replicas.ts';
-import { holdsUserData } from '../../shared/model/volume/bind-paths.ts';
+import { isDataPath } from '../../shared/model/volume/classify.ts';
 import { clusterMounts, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
 import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
 import { isTrusted } from '../../shared/replication/record.ts';
 import { isDown } from '../model/nodes/node-state.ts';
+import { lastBackupOf, lastBackupsNamed } from '../model/volumes/last-backups.ts';
 import { identityOf } from '../model/volumes/locations/identity.ts';
 import { slotCount, slotVolumes } from '../model/volumes/locations/slot-volumes.ts';
 import { hasStarted, isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
 import { type Write, writesOf, writesOfTask } from '../safety/written-data.ts';
 import type { ReadView } from '../store/types.ts';
-import { lastBackupOf, lastBackupsNamed } from './backup-advice.ts';
 
 /** `copy` is a replicated volume that has one current copy. `backupAtMs` is 0 if no backup is known. */
 export type ServerData = Readonly<{
@@ -104,7 +104,7 @@ type Storage = 'volume' | 'path' | 'temporary' | 'foreign';
 
 function storageOf(mount: Mount): Storage {
   const { type, source } = mount;
-  const ofPath = (path: string) => (holdsUserData(path) ? 'path' : 'temporary');
+  const ofPath = (path: string) => (isDataPath(path) ? 'path' : 'temporary');
   if (type === 'tmpfs') return 'temporary';
   if (type === 'bind') return ofPath(source);
   const { driver = '', driverOptions: options = {} } = mount.volume ?? {};

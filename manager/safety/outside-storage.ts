@@ -1,5 +1,5 @@
 // The storage that a mount writes outside of the volumes that Shoal manages. Two mounts can reach it under different names.
-import { isDataPath, isSystemPath, isWithin } from '../../shared/model/volume/bind-paths.ts';
+import { isDataPath } from '../../shared/model/volume/classify.ts';
 import { absolutePath } from '../../shared/project/compose/paths.ts';
 import type { Write } from './written-data.ts';
 
@@ -10,11 +10,6 @@ export type OutsideStorage = Readonly<{
   /** Whether the name refers to other storage on each node. */
   isPerNode: boolean;
 }>;
-
-/** These directories hold sockets and locks, and no data. */
-const RUNTIME_TREES = ['/run', '/var/run', '/var/lock', '/tmp/.X11-unix'];
-/** Removable disks are mounted here. */
-const RUNTIME_MEDIA = '/run/media';
 
 /** Returns undefined for an ordinary volume, and for a socket, a device or a path of the operating system. */
 export function outsideStorageOf({ mount, source }: Write): OutsideStorage | undefined {
@@ -37,11 +32,7 @@ export function outsideStorageOf({ mount, source }: Write): OutsideStorage | und
 
 function hostPath(given: string): OutsideStorage | undefined {
   const name = normalized(given);
-  const isRuntime =
-    RUNTIME_TREES.some((tree) => isWithin(tree, name)) && !isWithin(RUNTIME_MEDIA, name);
-  return isDataPath(name) && !isSystemPath(name) && !isRuntime
-    ? { name, isPerNode: true }
-    : undefined;
+  return isDataPath(name) ? { name, isPerNode: true } : undefined;
 }
 
 const normalized = (path: string) => absolutePath('/', path);

@@ -1,7 +1,7 @@
 // Asks the gate for writing whether the replicas of a service can start to write the same data.
 import type { ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { isDatabaseImage, startsDatabase } from '../../shared/model/service/server-command.ts';
+import { databaseOf } from '../../shared/model/service/database-of.ts';
 import { runsSeveralTasks } from '../../shared/model/service/several-tasks.ts';
 import { isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
 import type { ReadView } from '../store/types.ts';
@@ -19,16 +19,12 @@ export type SpecChange = Readonly<{
 /** Data that several replicas would write. Without `permission`, that is refused. */
 type Overlap = Readonly<{ write: Write; permission: Permission | undefined }>;
 
-/** The data directories of databases, which the images that are derived from the official ones keep. */
-const DATABASE_DIRECTORY =
-  /^\/(var\/lib\/(postgresql|mysql|clickhouse)|data\/db|bitnami\/(postgresql|mysql|mariadb|mongodb))(\/|$)/;
-
 export function replicaOverlaps(view: ReadView, { before, after, cause }: SpecChange): Overlap[] {
   const writes = commonWrites(after);
   const container = after.task?.container;
   if (writes.length === 0 || container === undefined) return [];
   const shared = commonWrites(before).map(({ data }) => data);
-  const isDatabase = isDatabaseImage(container.image) || startsDatabase(container);
+  const isDatabase = databaseOf(container) !== undefined;
   return writes.map((write) => {
     const { isMarkedShared, isSingleWriterVolume } = sharingOfWrite(view, write);
     const permission = permissionFor('replicas', {
@@ -37,7 +33,7 @@ export function replicaOverlaps(view: ReadView, { before, after, cause }: SpecCh
       isAlreadyShared: uncovered([write.data], shared).length === 0,
       isDeployment: cause === 'deployment',
       isNewData: !writesOf(before).some(({ data }) => data === write.data),
-      isDatabase: isDatabase || DATABASE_DIRECTORY.test(write.mount.target),
+      isDatabase,
       startsAutoscaling:
         cause === 'request' &&
         after.autoscale !== undefined &&

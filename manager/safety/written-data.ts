@@ -1,6 +1,7 @@
 // The volumes and host directories that a spec or a task writes to.
 import { type Mount, Service, ServiceSpec, type Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { isDataPath, isWithin } from '../../shared/model/volume/bind-paths.ts';
+import { isWithin } from '../../shared/model/volume/bind-paths.ts';
+import { isDataPath } from '../../shared/model/volume/classify.ts';
 import { expandedName } from '../../shared/model/volume/expanded-name.ts';
 import { isWritable } from '../../shared/model/volume/shared-mounts.ts';
 import { slotCount } from '../model/volumes/locations/slot-volumes.ts';

@@ -53,6 +53,12 @@ export function hangableMountsIn(path: string, mounts = hangableMounts()): Hanga
   return mounts.filter(({ point }) => contains(found, point));
 }
 
+/** Returns the type of the file system that has `path`, such as `nfs4`, unless it is one that this process can access directly. */
+export function fileSystemTypeOf(path: string): string | undefined {
+  const mount = hangableMountOf(path);
+  return mount && mountTable('self').findLast(({ point }) => point === mount.point)?.type;
+}
+
 export function canHang(path: string): boolean {
   return hangableMountOf(path) !== undefined;
 }

@@ -34,6 +34,7 @@ const ERROR_CODES: Readonly<Record<string, string>> = {
 };
 const MISSING = ['ENOENT', 'ENOTDIR', 'ELOOP'];
 const LOST_FOUND = 'lost+found';
+const MAX_EMPTY_DIRECTORIES = 1_000;
 const LOOK_UP = `stat -L --printf '%F\\n%i %s %y\\n' -- "$1" && exec realpath -z -- "$1"`;
 /** How long a list, such as `docker system df`, waits for one file system. */
 export const PROBE_TIMEOUT_MS = 5_000;
@@ -77,6 +78,41 @@ export async function isEmptyUserDirectory(path: string): Promise<boolean> {
   }
   for await (const { name } of await opendir(path)) if (name !== LOST_FOUND) return false;
   return true;
+}
+
+/**
+ * Reports whether a path is a file or a link, or a directory with one below it. Empty directories are no content, because
+ * programs and mounts create them. A tree with too many directories counts as content.
+ */
+export async function hasFiles(path: string, options?: PathOptions): Promise<boolean> {
+  if (hangableMountsIn(path).length > 0) {
+    if ((await lookUpPath(path, options)) === undefined) return false;
+    const first = ['(', '-type', 'f', '-o', '-type', 'l', ')', '-print', '-quit'];
+    return (
+      (await outputOf(path, 'find', ['-H', path, '-ignore_readdir_race', ...first], options)) !== ''
+    );
+  }
+  const directories = [path];
+  for (const directory of directories) {
+    if (directories.length > MAX_EMPTY_DIRECTORIES) return true;
+    try {
+      for await (const entry of await opendir(directory)) {
+        if (entry.isFile() || entry.isSymbolicLink()) return true;
+        if (entry.isDirectory()) directories.push(`${directory}/${entry.name}`);
+      }
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      if (code === 'ENOTDIR') return (await stat(directory)).isFile();
+      if (code !== 'ENOENT') throw error;
+    }
+  }
+  return false;
+}
+
+/** Reports whether anything in a directory was created, modified, renamed or deleted after a time. */
+export async function hasChangedSince(path: string, sinceMs: number): Promise<boolean> {
+  const args = ['-H', path, '-newerct', `@${sinceMs / 1000}`, '-print', '-quit'];
+  return (await outputOf(path, 'find', args)) !== '';
 }
 
 /** Reads a small file. Throws an error with a `code`, like `readFile`. */

@@ -6,7 +6,8 @@ import { exclusionsOf, selectedVolumes, stacksOf } from '../backups/volume-selec
 import type { Omission, VolumeRowJson, VolumeUserJson } from '../docker/api/volume-overview.ts';
 import type { Service, VolumeBackupSettings, VolumeLocation } from '../gen/shoal/v1/objects.ts';
 import { STACK_LABEL, VOLUME_BACKUP_LABEL } from '../labels/names.ts';
-import { isDataPath, isHostPath, isSystemPath } from '../model/volume/bind-paths.ts';
+import { isHostPath } from '../model/volume/bind-paths.ts';
+import { isDataMount } from '../model/volume/classify.ts';
 import { clusterMounts, sourceOfGroup } from '../model/volume/cluster-mounts.ts';
 import { useOf, usesOfVolume } from '../model/volume/service-volumes.ts';
 import { nameBeforeSetAside } from '../model/volume/volume-name.ts';
@@ -102,8 +103,7 @@ export function isUnselected(
 export function writableHostPaths(services: readonly Service[]): VolumeUserJson[] {
   return services.flatMap(({ spec }) =>
     (spec?.task?.container?.mounts ?? [])
-      .filter(({ type, readOnly }) => type === 'bind' && !readOnly)
-      .filter(({ source }) => isDataPath(source) && !isSystemPath(source))
+      .filter((mount) => mount.type === 'bind' && isDataMount(mount))
       .map(({ source }) => ({
         Service: spec?.name ?? '',
         Stack: spec?.labels[STACK_LABEL] ?? '',

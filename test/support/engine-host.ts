@@ -144,6 +144,7 @@ import { FakeBuilder } from './fake-builder.ts';
 import { FakeImages, FakeRuntime, imageFixture } from './fake-host.ts';
 import { clusterFixture, networkFixture, nodeFixture } from './objects.ts';
 import { LIMIT_FACTS, OPTIONS_HOST } from './options-host.ts';
+import { partialFake } from './partial-fake.ts';
 import { askServerLoss } from './server-loss.ts';
 import { signedByServerRoot } from './server-root.ts';
 import { InMemoryConsensus } from './store.ts';
@@ -495,7 +496,7 @@ export class EngineHost {
     this.taskLogs = { own: logFiles('own'), far: logFiles('far') };
     const farRoutes = engineRoutes(farDeps);
     const far = engineDispatch([
-      ...nodeVolumeRoutes({ ...farDeps, ...farArchives }),
+      ...nodeVolumeRoutes({ ...farDeps, ...farArchives, hostContents: partialFake({}) }),
       ...taskRoutes(farRoutes, this.farRuntime),
       ...volumeRoutes(farRoutes),
       ...usageRoutes({

@@ -8,11 +8,17 @@ import {
   framedArchive,
   VOLUME_BACKUP_PATH,
 } from '../../../shared/volumes/backup-stream.ts';
+import {
+  NODE_CONTENTS_PATH,
+  nodeContentsJson,
+  parseContentsQuery,
+} from '../../../shared/volumes/contents-request.ts';
 import { VOLUME_REPORT_PATH, volumeReportJson } from '../../../shared/volumes/node-report.ts';
 import { clusterVolumesOf } from '../../containers/runtime/mounts/mounts.ts';
 import type { Container, Runtime } from '../../containers/runtime/types.ts';
 import { BackupReceiver, type ReceiverLimits } from '../../containers/volume/backup-receiver.ts';
 import { mountedClusterVolumes } from '../../containers/volume/cluster-mounts.ts';
+import type { HostContents } from '../../containers/volume/io/host-contents.ts';
 import type { PausedUsers } from '../../containers/volume/io/paused-users.ts';
 import { requireMount } from '../../containers/volume/io/published-mount.ts';
 import type { VolumeArchives } from '../../containers/volume/io/volume-archives.ts';
@@ -47,10 +53,19 @@ export type NodeVolumeDeps = Readonly<{
 }>;
 
 /** Returns the routes that managers call on this node. The manager has already authorized the user. */
-export function nodeVolumeRoutes(deps: NodeVolumeDeps): Route[] {
+export function nodeVolumeRoutes(
+  deps: NodeVolumeDeps & Readonly<{ hostContents: Pick<HostContents, 'read'> }>,
+): Route[] {
   const leases = new Map<string, BackupReceiver>();
   return [
     [`GET ${VOLUME_REPORT_PATH}`, (call) => report(deps, call)],
+    [
+      `GET ${NODE_CONTENTS_PATH}`,
+      async ({ query, signal }) =>
+        json(
+          nodeContentsJson.encode(await deps.hostContents.read(parseContentsQuery(query), signal)),
+        ),
+    ],
     [`GET ${VOLUME_BACKUP_PATH}`, (call) => backup(deps, leases, call)],
     [
       `POST ${BACKUP_LEASE_PATH}`,

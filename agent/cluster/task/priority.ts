@@ -1,8 +1,9 @@
 // Decides how a task competes for memory and CPU on a full node.
-import { repositoryOf } from '../../../shared/docker/reference.ts';
+
 import { NANO_CPUS_PER_CPU } from '../../../shared/docker/units.ts';
-import type { Mount, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { CSI_ID_LABEL } from '../../../shared/labels/names.ts';
+import { databaseOf } from '../../../shared/model/service/database-of.ts';
 import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import {
@@ -10,8 +11,7 @@ import {
   cpuSharesOf,
   hasAutomaticOomScore,
 } from '../../../shared/model/service/priority-labels.ts';
-import { isDatabaseImage } from '../../../shared/model/service/server-command.ts';
-import { isDataPath } from '../../../shared/model/volume/bind-paths.ts';
+import { isPersistentMount } from '../../../shared/model/volume/classify.ts';
 import type { ContainerPriority } from '../../containers/runtime/types.ts';
 
 /**
@@ -20,10 +20,6 @@ import type { ContainerPriority } from '../../containers/runtime/types.ts';
  */
 const SCORES = { withoutData: 700, withData: 350, withReservedData: 50, database: 0 };
 
-/** Matches the repositories of databases and queues from any publisher, such as `bitnami/postgresql`. */
-const DATABASE =
-  /\/(postgres(ql)?|postgis|pgvector|pgvecto-rs|timescaledb(-ha)?|mysql(-server)?|mariadb|percona-server|mssql\/server|mongo(db)?|redis(-stack(-server)?)?|valkey|keydb|clickhouse(-server)?|cockroach|scylla|elasticsearch|opensearch|etcd|rabbitmq|kafka)$/;
-
 /** Returns the OOM score and the CPU weight of a task on a node with `nodeBytes` of memory for containers. */
 export function priorityOf(task: Task, nodeBytes: number): ContainerPriority {
   return { oomScoreAdj: oomScoreOf(task, nodeBytes), cpuWeight: cpuWeightOf(task) };
@@ -31,22 +27,17 @@ export function priorityOf(task: Task, nodeBytes: number): ContainerPriority {
 
 function oomScoreOf(task: Task, nodeBytes: number): number {
   const { spec, serviceLabels } = task;
-  const { oomScoreAdj = 0, image = '', mounts = [] } = spec?.container ?? {};
+  const { oomScoreAdj = 0, mounts = [] } = spec?.container ?? {};
   if (oomScoreAdj !== 0 || !hasAutomaticOomScore(serviceLabels)) return oomScoreAdj;
   // A job with the image of a database is a client, such as a dump. A CSI driver serves the volumes of databases.
   const isServer = task.jobIteration === undefined && !isPreStart(task) && !isOneOff(task);
-  const isDatabase = isDatabaseImage(image) || DATABASE.test(repositoryOf(image) ?? '');
+  const isDatabase = spec?.container !== undefined && databaseOf(spec.container) !== undefined;
   if ((isServer && isDatabase) || CSI_ID_LABEL in serviceLabels) return SCORES.database;
-  if (!mounts.some(holdsData)) return SCORES.withoutData;
+  if (!mounts.some((mount) => isPersistentMount(mount))) return SCORES.withoutData;
   // Reserved memory does not count against a task with data, as far as the order of the groups allows.
   const reservedBytes = spec?.resources?.reservations?.memoryBytes ?? 0;
   const reserved = nodeBytes > 0 ? Math.round((1000 * reservedBytes) / nodeBytes) : 0;
   return Math.max(SCORES.withReservedData, SCORES.withData - reserved);
-}
-
-function holdsData({ type, source, readOnly }: Mount): boolean {
-  if (readOnly || type === 'tmpfs' || source === '') return false;
-  return type !== 'bind' || isDataPath(source);
 }
 
 /** A reservation adds to the default weight, so that a task never loses by reserving a fraction of a core. */

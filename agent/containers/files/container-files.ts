@@ -2,6 +2,10 @@ import type { HiddenFilesJson } from '../../../shared/docker/api/image-files.ts'
 import type { WrittenFilesJson } from '../../../shared/docker/api/written-files.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import { isWithin } from '../../../shared/model/volume/bind-paths.ts';
+import {
+  GENERATED_DIRECTORIES,
+  SCRATCH_DIRECTORIES,
+} from '../../../shared/model/volume/classify.ts';
 import type { FileTool } from '../../host/file-tool/io/file-tool.ts';
 import { splitOnNul } from '../../host/file-tool/split-on-nul.ts';
 import { resolveDirectoryIn, runningUserFiles } from '../runtime/spec/io/user-files.ts';
@@ -13,13 +17,7 @@ import { parseImageSearch } from './image-search.ts';
 import type { ContainerLayers } from './io/container-layers.ts';
 import { syncContainerFiles } from './io/sync-files.ts';
 import { type PathStat, parsePathStat } from './path-stat.ts';
-import {
-  GENERATED_DIRECTORIES,
-  isScratchFile,
-  MAX_SEARCHED_ENTRIES,
-  SCRATCH_DIRECTORIES,
-  summarizeWritten,
-} from './written-files.ts';
+import { isScratchFile, MAX_SEARCHED_ENTRIES, summarizeWritten } from './written-files.ts';
 
 const SEARCH_TIMEOUT_MS = 5_000;
 const MAX_COMPARED_MOUNTS = 8;

@@ -1,17 +1,6 @@
 // Decides which files in a container's writable layer are data, and groups them by directory.
 import type { WrittenFilesJson } from '../../../shared/docker/api/written-files.ts';
 
-/** Directories for logs, caches and temporary files. A name applies at any depth and in any case, and a path only once. */
-export const SCRATCH_DIRECTORIES: readonly string[] = [
-  ...['/dev', '/run', '/var/run', '/var/lock'],
-  ...['log', 'logs', '_logs', 'tmp', '.tmp', 'temp'],
-  ...['cache', 'caches', '.cache', '__pycache__', '.npm'],
-];
-/** Directories of installed packages and generated code, which a program creates again. */
-export const GENERATED_DIRECTORIES: readonly string[] = [
-  ...['node_modules', 'site-packages', 'dist-packages', '.yarn', '.pnpm-store', '.next', '.nuxt'],
-  ...['/var/lib/apt', '/var/lib/dpkg', '/var/lib/nginx', '/var/lib/php'],
-];
 const SCRATCH_FILE =
   /(\.log(\.[\d.-]+)?(\.gz)?|\.(pid|lock|tmp|pyc|cache)|\/\.[a-z_]*history|\/celerybeat-schedule[^/]*|\/storage\/framework\/.*)$/;
 

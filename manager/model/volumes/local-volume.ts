@@ -1,7 +1,5 @@
 import type { TaskSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-
-/** Network file systems, whose content is the same on every host. */
-const REMOTE = /^(nfs|cifs|smb|ceph|glusterfs)/;
+import { isRemoteFileSystem } from '../../../shared/model/volume/classify.ts';
 
 /** Reports whether a task mounts a named volume whose data exists on only one host. */
 export function hasLocalVolume(spec: TaskSpec | undefined): boolean {
@@ -13,7 +11,7 @@ export function localVolumes(spec: TaskSpec | undefined): string[] {
   const local = (spec?.container?.mounts ?? []).filter(({ type, source, volume }) => {
     if (type !== 'volume' || source === '') return false;
     const isLocal = ['', 'local'].includes(volume?.driver ?? '');
-    return isLocal && !REMOTE.test(volume?.driverOptions.type ?? '');
+    return isLocal && !isRemoteFileSystem(volume?.driverOptions.type ?? '');
   });
   return [...new Set(local.map(({ source }) => source))];
 }

@@ -1,6 +1,6 @@
 import type { Node, Service, Task, TaskSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
-import { isDataPath } from '../../../shared/model/volume/bind-paths.ts';
+import { hasCacheVolumes, isDataMount } from '../../../shared/model/volume/classify.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import { expandedName } from '../../../shared/model/volume/expanded-name.ts';
 import { unwrittenOn } from '../../../shared/model/volume/unwritten.ts';
@@ -14,9 +14,8 @@ import { placementGroupOf } from './locations/slot-volumes.ts';
  * A volume that the service declares to be a cache is not data.
  */
 export function hasDataOnNode(service: Service, spec: TaskSpec | undefined): boolean {
-  const isCache = () => placementOf(service.spec?.labels ?? {})?.volume === 'ignore';
   return (
-    (hasLocalVolume(spec) && !isCache()) ||
+    (hasLocalVolume(spec) && !hasCacheVolumes(service.spec?.labels)) ||
     placementGroupOf(service) !== undefined ||
     hasDataBind(spec)
   );
@@ -25,7 +24,7 @@ export function hasDataOnNode(service: Service, spec: TaskSpec | undefined): boo
 /** Reports whether a task has a writable bind of a host path that can hold data. */
 export function hasDataBind(spec: TaskSpec | undefined): boolean {
   return (spec?.container?.mounts ?? []).some(
-    ({ type, readOnly, source }) => type === 'bind' && !readOnly && isDataPath(source),
+    (mount) => mount.type === 'bind' && isDataMount(mount),
   );
 }
 

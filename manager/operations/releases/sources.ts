@@ -9,7 +9,7 @@ import {
 import type { Mount, Node, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
 import { isString, recordOf } from '../../../shared/json/shape.ts';
-import { isDataPath } from '../../../shared/model/volume/bind-paths.ts';
+import { isDataPath } from '../../../shared/model/volume/classify.ts';
 import { isBindVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { unwrittenOn } from '../../../shared/model/volume/unwritten.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';

@@ -1,6 +1,7 @@
 // Recognizes the commands that start a service's server, however they are spelled.
-import { officialImageName, repositoryOf } from '../../docker/reference.ts';
+
 import { sameValue } from '../equal.ts';
+import { type Database, databaseOfImage, databaseOfProcess } from './databases.ts';
 import { isQuery, isWellKnown } from './server-queries.ts';
 
 type Words = readonly string[];
@@ -8,26 +9,6 @@ type Words = readonly string[];
 /** The entrypoint and the arguments of a container. An empty list stands for the image's. */
 export type Invocation = Readonly<{ command: Words; args: Words; image?: string }>;
 
-/** The official images of databases, each with the server to which its entrypoint passes options. */
-const OFFICIAL_DATABASES: ReadonlyMap<string, string> = new Map(
-  Object.entries({
-    cassandra: 'cassandra',
-    couchdb: 'couchdb',
-    elasticsearch: 'elasticsearch',
-    influxdb: 'influxd',
-    mariadb: 'mariadbd',
-    mongo: 'mongod',
-    mysql: 'mysqld',
-    neo4j: 'neo4j',
-    percona: 'mysqld',
-    postgres: 'postgres',
-    redis: 'redis-server',
-  }),
-);
-
-/** Matches the signature of a process that opens a database's files for writing. */
-const DATABASE_SERVER =
-  /^(postgres|postmaster|pg_resetwal|(mysqld|mariadbd)(.safe)?|mongod|(redis|valkey|keydb)-server|influxd|etcd|cassandra|couchdb|elasticsearch|clickhouse.server|rabbitmq-server|neo4j( console| start)?$|pg_ctl(cluster)? (.* )?(re)?start)( |$)/;
 const SHELL = /^(a|ba|da|k|z)?sh$/;
 /** Programs whose first argument that is not an option names the real program, even as the value of an option. */
 const INTERPRETER = /^(python[\d.]*|node|bun|deno|ruby|perl|php|java|dotnet)$/;
@@ -59,15 +40,19 @@ const IDLE = /^(wait|tail|cat)$/;
 const KEYWORD = /^(if|elif|then|else|fi|while|until|do|done|[!{}])$/;
 const SUBCOMMAND = /^[a-z][a-z:_-]*$/;
 
-export function isDatabaseImage(image: string): boolean {
-  return serverOfImage(image) !== undefined;
+/** Returns the database whose server a command line starts. */
+export function databaseOfCommand(invocation: Invocation): Database | undefined {
+  return signaturesOf(invocation).flatMap((one) => databaseOfProcess(one) ?? [])[0];
 }
 
-/** Reports whether a container starts the server of a well-known database. */
-export function startsDatabase(container: Invocation & Readonly<{ image: string }>): boolean {
+/** Reports whether a container starts the server of a well-known database. `database` is the one that its image contains. */
+export function startsDatabase(
+  container: Invocation & Readonly<{ image: string }>,
+  database = databaseOfImage(container.image),
+): boolean {
   const { image, args } = container;
-  if (signaturesOf(container).some((one) => DATABASE_SERVER.test(one))) return true;
-  const server = serverOfImage(image);
+  if (databaseOfCommand(container)) return true;
+  const server = database?.server;
   if (server === undefined || processesOf(container.command).length > 0) return false;
   return (areOptions(args) || /\.conf$/.test(args[0] ?? '')) && !isQuery(server, args, image);
 }
@@ -90,21 +75,18 @@ export function likenessOf(own: Invocation, replica: Invocation): 'same' | 'opti
   );
   if (entrypoint !== usual || !areOptions(own.args)) return 'other';
   const [process] = [own.command, replica.args].flatMap((line) => processesOf(line).slice(-1));
-  const program = process ? programOf(process[0]) : (serverOfImage(own.image ?? '') ?? '');
+  const program = process
+    ? programOf(process[0])
+    : (databaseOfImage(own.image ?? '')?.server ?? '');
   const options = [...(entrypoint === '' ? [] : (process?.slice(1) ?? [])), ...own.args];
   if (SHELL.test(entrypoint) || isQuery(program, options, own.image)) return 'other';
   if (own.args.length === 0) return isOnlyIdle(own) ? 'other' : 'same';
-  if (DATABASE_SERVER.test(program)) return 'options';
+  if (databaseOfProcess(program)) return 'options';
   // In `--config a migrate`, the options precede another subcommand.
   const [operand = ''] = operandsOf(program, own.args);
   const isOther =
     SUBCOMMAND.test(operand) && ![...replica.command, ...replica.args].includes(operand);
   return isOther ? 'other' : 'options';
-}
-
-function serverOfImage(image: string): string | undefined {
-  if (repositoryOf(image) === 'docker.io/valkey/valkey') return 'valkey-server';
-  return OFFICIAL_DATABASES.get(officialImageName(image) ?? '');
 }
 
 const isOption = (word: string) => word.startsWith('-');

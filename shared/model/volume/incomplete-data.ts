@@ -1,18 +1,13 @@
-import { isDataPath } from './bind-paths.ts';
-
-type Mount = Readonly<{ type: string; source: string; target: string; readOnly: boolean }>;
+import { isPersistentMount, type MountFields } from './classify.ts';
 
 /** Returns the mounts whose data a task can change, and which outlive the task. */
-export function writtenMounts<T extends Mount>(mounts: readonly T[] = []): T[] {
-  return mounts.filter(
-    ({ type, source, readOnly }) =>
-      !readOnly && source !== '' && (type !== 'bind' || isDataPath(source)),
-  );
+export function writtenMounts<T extends MountFields>(mounts: readonly T[] = []): T[] {
+  return mounts.filter((mount) => isPersistentMount(mount));
 }
 
 /** Describes the effect of stopping a task before it has been healthy, or during its import. Returns undefined if the task has no data. */
 export function incompleteDataText(
-  mounts: readonly Mount[] | undefined,
+  mounts: readonly MountFields[] | undefined,
   isImporting = false,
 ): string | undefined {
   const targets = writtenMounts(mounts).map(({ target }) => target);

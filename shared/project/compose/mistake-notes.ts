@@ -1,6 +1,7 @@
 // Warns about valid values that are very likely mistakes. A warning never quotes the value of a variable.
 import { splitReference } from '../../docker/reference.ts';
 import { MIB } from '../../docker/units.ts';
+import { DATABASES } from '../../model/service/databases.ts';
 import { isTree, type Tree } from './reader.ts';
 
 /** A warning about the value at `path`. `at` is the path of its line, if that path must not be shown. */
@@ -12,13 +13,11 @@ type Rule = (service: Service, all: readonly Service[]) => readonly PathNote[];
 
 /** Servers that do not speak HTTP. `words` are the names of their images, their URL schemes and their variables. */
 const BACKENDS = [
-  { name: 'PostgreSQL', port: 5432, words: ['postgres', 'postgresql', 'postgis', 'pg'] },
-  { name: 'MySQL', port: 3306, words: ['mysql', 'mariadb'] },
-  { name: 'Redis', port: 6379, words: ['redis', 'valkey'] },
-  { name: 'MongoDB', port: 27017, words: ['mongo', 'mongodb'] },
-  { name: 'AMQP', port: 5672, words: ['rabbitmq', 'amqp'] },
+  ...DATABASES.flatMap(({ name, client }) =>
+    client ? { ...client, name: client.protocol ?? name } : [],
+  ),
   { name: 'Memcached', port: 11211, words: ['memcached'] },
-] as const;
+];
 const OTHER_PROTOCOLS: Readonly<Record<string, string>> = {
   ...Object.fromEntries(BACKENDS.map(({ port, name }) => [port, name])),
   ...{ 22: 'SSH', 25: 'SMTP', 587: 'SMTP', 1433: 'SQL Server', 1883: 'MQTT', 9092: 'Kafka' },

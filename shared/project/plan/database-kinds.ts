@@ -1,78 +1,35 @@
-// Describes how the official database images locate and initialize their data.
+// Locates the data of a service that runs a database.
 
 import { repositoryOf } from '../../docker/reference.ts';
+import { databaseOf } from '../../model/service/database-of.ts';
+import {
+  type Database,
+  type DataLayout,
+  POSTGRES,
+  POSTGRES_HOME,
+} from '../../model/service/databases.ts';
 import { absolutePath } from '../compose/paths.ts';
 import { type ServiceView, variablesOf } from './service-view.ts';
 
-export type DatabaseKind = Readonly<{
-  /** The last parts of the repositories, including those of images that are built on the official one. */
-  images: readonly string[];
-  /** The default data directories, and the paths at which they are usually mounted. */
-  directories: readonly string[];
-  /** The options and variables that select the data directory, in the order of their precedence. */
-  locators: readonly string[];
-  /** Matches the variables that the image applies only to an empty data directory. */
-  initial?: RegExp;
-  /** Whether the image runs the files in `SCRIPT_DIRECTORY`, which it does only for an empty data directory. */
-  runsScripts?: true;
-  /** Whether only a new major version changes the format of the data. */
-  hasStableMinors?: true;
-}>;
+/** A database whose image locates and initializes its data as the official image does. */
+export type DatabaseKind = Database & Readonly<{ layout: DataLayout }>;
 
-export const SCRIPT_DIRECTORY = '/docker-entrypoint-initdb.d';
-
-const POSTGRES: DatabaseKind = {
-  images: ['postgres', 'postgis', 'pgvector', 'timescaledb'],
-  directories: ['/var/lib/postgresql/data', '/var/lib/postgresql'],
-  locators: ['-D', 'PGDATA'],
-  initial: /^POSTGRES_(PASSWORD|USER|DB|INITDB_ARGS|INITDB_WALDIR|HOST_AUTH_METHOD)(_FILE)?$/,
-  runsScripts: true,
-  hasStableMinors: true,
-};
-
-export const REDIS: DatabaseKind = {
-  images: ['redis', 'valkey'],
-  directories: ['/data'],
-  locators: ['--dir'],
-};
-
-export const RABBITMQ: DatabaseKind = {
-  images: ['rabbitmq'],
-  directories: ['/var/lib/rabbitmq', '/var/lib/rabbitmq/mnesia'],
-  locators: ['RABBITMQ_MNESIA_DIR', 'RABBITMQ_MNESIA_BASE'],
-  initial: /^RABBITMQ_DEFAULT_(USER|PASS|VHOST)$/,
-};
-
-const KINDS: readonly DatabaseKind[] = [
-  POSTGRES,
-  REDIS,
-  RABBITMQ,
-  {
-    images: ['mysql', 'mariadb'],
-    directories: ['/var/lib/mysql'],
-    locators: ['--datadir'],
-    initial: /^(MYSQL|MARIADB)_((ROOT_)?PASSWORD(_HASH)?|USER|DATABASE|ROOT_HOST)(_FILE)?$/,
-    runsScripts: true,
-  },
-  {
-    images: ['mongo'],
-    directories: ['/data/db'],
-    locators: ['--dbpath'],
-    initial: /^MONGO_INITDB_(ROOT_USERNAME|ROOT_PASSWORD|DATABASE)(_FILE)?$/,
-    runsScripts: true,
-  },
-];
-
-/** Returns the database that a service runs. An image that a project builds is recognized by the path of its data. */
-export function databaseKindOf({ image, mounts }: ServiceView): DatabaseKind | undefined {
-  const name = repositoryOf(image)?.split('/').at(-1) ?? '';
-  // Bitnami's images have the same names, but other paths and variables.
-  if (image.includes('bitnami')) return undefined;
-  const isMounted = (kind: DatabaseKind) =>
-    kind !== REDIS &&
-    mounts.some(({ target, isReadOnly }) => !isReadOnly && kind.directories.includes(target));
-  return KINDS.find(({ images }) => images.includes(name)) ?? KINDS.find(isMounted);
+export function databaseOfView({ image, args, mounts }: ServiceView): Database | undefined {
+  const targets = mounts.map(({ target, isReadOnly }) => ({ target, readOnly: isReadOnly }));
+  return databaseOf({ image, args, mounts: targets });
 }
+
+/** Returns the database of a service if the layout of its data is known. Bitnami's images have other paths and variables. */
+export function databaseKindOf(service: ServiceView): DatabaseKind | undefined {
+  const database = databaseOfView(service);
+  const paths = [service.image, ...service.mounts.map(({ target }) => target)];
+  return hasLayout(database) && !paths.some((one) => one.includes('bitnami'))
+    ? database
+    : undefined;
+}
+
+const hasLayout = (database: Database | undefined): database is DatabaseKind =>
+  database?.layout !== undefined;
 
 /** Returns the numbers of the version in an image's tag, such as `[17, 2]`. The result is empty for other tags. */
 export function versionOf(image: string): number[] {
@@ -95,18 +52,21 @@ export function settingOf(service: ServiceView, name: string): string | undefine
 export type DataDirectory = Readonly<{ setting?: string; path: string | undefined }>;
 
 export function dataDirectoryOf(service: ServiceView, kind: DatabaseKind): DataDirectory {
-  for (const setting of kind.locators) {
+  for (const setting of kind.layout.locators) {
     const value = settingOf(service, setting);
     if (value === undefined) continue;
     return { setting, path: /^\/[^$]*$/.test(value) ? absolutePath('/', value) : undefined };
   }
-  const [usual = '', parent = ''] = kind.directories;
-  if (kind === RABBITMQ) return { path: parent };
+  const usual = kind.layout.directory;
   if (kind !== POSTGRES) return { path: usual };
-  // From version 18, the image has a directory for each major version.
-  const [major] = repositoryOf(service.image)?.endsWith('/postgres')
-    ? versionOf(service.image)
-    : [];
-  if (major !== undefined) return { path: major < 18 ? usual : `${parent}/${major}/docker` };
-  return { path: service.mounts.some(({ target }) => target === usual) ? usual : parent };
+  const major = postgresMajorOf(service);
+  if (major !== undefined) return { path: major < 18 ? usual : `${POSTGRES_HOME}/${major}/docker` };
+  return { path: service.mounts.some(({ target }) => target === usual) ? usual : POSTGRES_HOME };
+}
+
+/** The tags of other images start with their own version, such as that of an extension. */
+export function postgresMajorOf({ image }: ServiceView): number | undefined {
+  if (/\/(postgres|postgis)$/.test(repositoryOf(image))) return versionOf(image)[0];
+  const [, major] = /^[^@]*:(?:[^/@]*-)?pg(\d\d)\b/.exec(image) ?? [];
+  return major === undefined ? undefined : Number(major);
 }

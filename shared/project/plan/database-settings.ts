@@ -1,18 +1,11 @@
 // Finds the changed settings with which a database does not find its data, and those that it ignores once it has data.
 
 import { sameValue } from '../../model/equal.ts';
+import { RABBITMQ, REDIS, SCRIPT_DIRECTORY } from '../../model/service/databases.ts';
 import { hostnamePrefix } from '../../model/service/hostname.ts';
 import { isWithin } from '../../model/volume/bind-paths.ts';
 import { absolutePath } from '../compose/paths.ts';
-import {
-  type DatabaseKind,
-  databaseKindOf,
-  dataDirectoryOf,
-  RABBITMQ,
-  REDIS,
-  SCRIPT_DIRECTORY,
-  settingOf,
-} from './database-kinds.ts';
+import { type DatabaseKind, databaseKindOf, dataDirectoryOf, settingOf } from './database-kinds.ts';
 import { startsServer } from './databases.ts';
 import { absentFrom, type Facts, type Transition, type Update, updatesOf } from './facts.ts';
 import type { Finding } from './findings.ts';
@@ -77,7 +70,7 @@ function changedSettings(update: Update, kind: DatabaseKind, now: Place, facts: 
   // The first start may have failed, for example because the password was missing.
   if (facts.stopped?.includes(before.name)) return [];
   const variables = changedVariables(update, kind);
-  const hasScripts = kind.runsScripts === true && hasNewScripts(update);
+  const hasScripts = kind.layout.runsScripts === true && hasNewScripts(update);
   return variables.length > 0 || hasScripts
     ? [{ code: 'initialization-skipped', ...fields, variables, hasScripts }]
     : [];
@@ -113,7 +106,10 @@ function changedRedisFile(
 }
 
 /** Returns the variables of the first start that get a new value, or that name a secret with a new value. */
-function changedVariables({ before, after }: Update, { initial }: DatabaseKind): string[] {
+function changedVariables(
+  { before, after }: Update,
+  { layout: { initial } }: DatabaseKind,
+): string[] {
   // MariaDB accepts both prefixes.
   const valuesOf = (service: ServiceView) =>
     new Map(

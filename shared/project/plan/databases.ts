@@ -1,19 +1,17 @@
 // Finds the databases that keep their data in the container.
 
-import { isDatabaseImage } from '../../model/service/server-command.ts';
-import { databaseKindOf, dataDirectoryOf } from './database-kinds.ts';
+import { startsDatabase } from '../../model/service/server-command.ts';
+import { databaseKindOf, databaseOfView, dataDirectoryOf } from './database-kinds.ts';
 import { replacesTasks } from './differences.ts';
 import { absentFrom, type Transition, updatesOf } from './facts.ts';
 import type { Finding } from './findings.ts';
 import { isPersistent, placeAt, placesOf } from './places.ts';
 import { isJob, type ServiceView } from './service-view.ts';
 
-/** Matches a command that starts the server. The entrypoints pass a command that starts with an option to the server. */
-const SERVER_COMMAND =
-  /^-|^\S+\.conf\b|\b((redis|valkey|rabbitmq)-server|mysqld|mariadbd|mongod|influxd)\b|^(postgres|cassandra|couchdb|neo4j)\b/;
-
-export const startsServer = ({ args }: ServiceView): boolean =>
-  args.length === 0 || SERVER_COMMAND.test(args.join(' '));
+export function startsServer(service: ServiceView): boolean {
+  const { image, args } = service;
+  return startsDatabase({ image, command: [], args }, databaseOfView(service));
+}
 
 /** Names each database without a volume for its data that a release creates, or whose tasks it can replace. */
 export function databaseFindings(transition: Transition): Finding[] {
@@ -48,8 +46,8 @@ function settingOutsideVolumes(service: ServiceView): string | undefined {
 
 /** A tmpfs, or Redis' option `--save ""`, shows that the user wants no persistence. */
 function lacksVolume(service: ServiceView): boolean {
-  const { image, args, mounts, replicas } = service;
-  if (!isDatabaseImage(image) || isJob(service) || replicas === 0) return false;
+  const { args, mounts, replicas } = service;
+  if (!databaseOfView(service) || isJob(service) || replicas === 0) return false;
   if (!startsServer(service)) return false;
   const isCache =
     mounts.some(({ type }) => type === 'tmpfs') ||

@@ -1,7 +1,8 @@
 // Determines which storage a task sees at a path.
 
 import { sameValue } from '../../model/equal.ts';
-import { below, isDataPath, isWithin } from '../../model/volume/bind-paths.ts';
+import { below, isWithin } from '../../model/volume/bind-paths.ts';
+import { isDataMount } from '../../model/volume/classify.ts';
 import { groupOfSource, REPLICATED_DRIVER } from '../../model/volume/cluster-mounts.ts';
 import { expandedName } from '../../model/volume/expanded-name.ts';
 import { absolutePath } from '../compose/paths.ts';
@@ -74,9 +75,16 @@ function nameInSlot({ name, labels, mode, replicas }: ServiceView, source: strin
 }
 
 /** Reports whether a task can write data there that outlives it. */
-export function isPersistent({ mount, storage: { kind, name } }: Place): boolean {
-  if (mount.isReadOnly || kind === 'temporary') return false;
-  return kind !== 'host-path' || (isDataPath(name) && !isWithin('/dev', name));
+export function isPersistent({ mount, storage }: Place): boolean {
+  const { type, target, isReadOnly: readOnly, driver, driverOptions } = mount;
+  const fields = {
+    type,
+    source: storage.name,
+    target,
+    readOnly,
+    volume: { driver, driverOptions },
+  };
+  return storage.kind !== 'temporary' && isDataMount(fields);
 }
 
 /** Reports whether a place is persistent, and is not known to be unwritten or missing. */

@@ -4,7 +4,7 @@ import { routesOf } from '../../model/http/routes.ts';
 import { WEB_PORTS } from '../../model/http/web-ports.ts';
 import { isLoopbackAddress } from '../../model/network/port-address.ts';
 import { labelSecrets, withoutVersion } from '../../model/secret/versions.ts';
-import { databaseKindOf } from './database-kinds.ts';
+import { databaseOfView } from './database-kinds.ts';
 import { type Facts, type Transition, updatesOf } from './facts.ts';
 import type { Finding } from './findings.ts';
 import { type PortView, type ServiceView, variablesOf } from './service-view.ts';
@@ -62,7 +62,7 @@ function newPorts({ before, after }: Transition): Finding[] {
         routed.includes(port.target) ||
         [80, 443].includes(port.published)) &&
       !wasRestricted(port);
-    const web = added.every(isOfSite) && !databaseKindOf(one) && { isWeb: true as const };
+    const web = added.every(isOfSite) && !databaseOfView(one) && { isWeb: true as const };
     return [{ code: 'port-published', service: one.name, ports: added.map(portText), ...web }];
   });
 }

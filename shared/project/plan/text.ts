@@ -2,10 +2,10 @@
 
 import { withoutDigest } from '../../docker/reference.ts';
 import { formatBinarySize } from '../../docker/size.ts';
+import { SCRIPT_DIRECTORY } from '../../model/service/databases.ts';
 import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { printable } from '../../text/text.ts';
 import { briefFinding } from './brief.ts';
-import { SCRIPT_DIRECTORY } from './database-kinds.ts';
 import type { WrittenDirectory } from './facts.ts';
 import {
   byClass,

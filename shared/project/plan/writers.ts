@@ -7,9 +7,8 @@ import {
   withoutDigest,
 } from '../../docker/reference.ts';
 import { PLACE_VOLUME_LABEL } from '../../labels/names.ts';
-import { isDatabaseImage } from '../../model/service/server-command.ts';
 import { isSharedMount } from '../../model/volume/shared-mounts.ts';
-import { databaseKindOf, versionOf } from './database-kinds.ts';
+import { databaseOfView, versionOf } from './database-kinds.ts';
 import { type Facts, type Transition, type Update, updatesOf } from './facts.ts';
 import type { Finding, Storage } from './findings.ts';
 import {
@@ -145,8 +144,8 @@ function otherImage({ before, after }: Update, data: readonly Place[]): Finding[
   const isSameImage = a && b ? a === b : isSameImageName(withoutDigest(from), withoutDigest(to));
   if (data.length === 0 || isSameImage) return [];
   if (BUILT_IMAGE.test(from) && BUILT_IMAGE.test(to)) return [];
-  const kind = databaseKindOf(after);
-  const isDatabase = kind !== undefined || isDatabaseImage(to);
+  const kind = databaseOfView(after);
+  const isDatabase = kind !== undefined;
   const [[major, minor], [nextMajor, nextMinor]] = [versionOf(from), versionOf(to)];
   const isSameMajor =
     repositoryOf(from) === repositoryOf(to) && major !== undefined && major === nextMajor;

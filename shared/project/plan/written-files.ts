@@ -1,7 +1,7 @@
 // Compares a release with the files that the running tasks have written outside their mounts.
 
 import { isWithin } from '../../model/volume/bind-paths.ts';
-import { databaseKindOf } from './database-kinds.ts';
+import { databaseOfView } from './database-kinds.ts';
 import { replacesTasks } from './differences.ts';
 import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
 import type { Finding } from './findings.ts';
@@ -34,7 +34,7 @@ export function withWrittenFiles(
     const before = transition.before.find(({ name }) => name === service);
     const written = writtenFiles.get(service);
     // A database can have its data only in memory so far.
-    if (!before || !written?.isComplete || databaseKindOf(before)) return false;
+    if (!before || !written?.isComplete || databaseOfView(before)) return false;
     const anonymous = written.volumes.filter(
       (one) => !before.mounts.some(({ source, target }) => target === one && source !== ''),
     );

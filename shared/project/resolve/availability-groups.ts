@@ -1,7 +1,7 @@
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { withoutDigest } from '../../docker/reference.ts';
 import { AVAILABILITY_GROUP_LABEL } from '../../labels/names.ts';
-import { isDataPath } from '../../model/volume/bind-paths.ts';
+import { isPersistentMount, mountOfJson } from '../../model/volume/classify.ts';
 import { nearest } from '../../text/nearest.ts';
 import { mountsOf } from './bind-records.ts';
 
@@ -82,10 +82,7 @@ function isMember({ Labels }: ServiceSpecJson): boolean {
 
 function isServerWithData(spec: ServiceSpecJson): boolean {
   if (spec.Mode.ReplicatedJob || spec.Mode.GlobalJob) return false;
-  return mountsOf(spec).some(
-    ({ Type = 'volume', Source, ReadOnly }) =>
-      Source && !ReadOnly && (Type === 'bind' ? isDataPath(Source) : Type !== 'tmpfs'),
-  );
+  return mountsOf(spec).some((mount) => isPersistentMount(mountOfJson(mount)));
 }
 
 /** Throws if a service is in an availability group, and a manager would ignore that. `features` are the open version gates. */

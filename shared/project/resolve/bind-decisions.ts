@@ -2,7 +2,8 @@
 
 import type { NodeSourcesJson } from '../../docker/api/bind-sources.ts';
 import { ShoalError } from '../../errors.ts';
-import { isSystemPath, isWithin } from '../../model/volume/bind-paths.ts';
+import { isWithin } from '../../model/volume/bind-paths.ts';
+import { isSystemPath } from '../../model/volume/classify.ts';
 import { bindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { absolutePath } from '../compose/paths.ts';
 import type { BindRecord } from './bind-records.ts';

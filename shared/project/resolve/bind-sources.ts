@@ -1,5 +1,6 @@
 import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
-import { isOnEveryNode, isWithin, relativeSource } from '../../model/volume/bind-paths.ts';
+import { isWithin, relativeSource } from '../../model/volume/bind-paths.ts';
+import { isOnEveryNode } from '../../model/volume/classify.ts';
 import { hasOneTask } from '../compose/one-task.ts';
 import { absolutePath } from '../compose/paths.ts';
 import { Entry, type Tree } from '../compose/reader.ts';

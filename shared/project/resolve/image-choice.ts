@@ -1,6 +1,6 @@
 // Decides which digest each service of a deployment runs.
 
-import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import {
   digestOfName,
   isSameImageName,
@@ -8,9 +8,9 @@ import {
   withoutDigest,
 } from '../../docker/reference.ts';
 import { ShoalError } from '../../errors.ts';
-import { IMAGE_PULLED_AT_LABEL, PLACE_VOLUME_LABEL } from '../../labels/names.ts';
-import { isDatabaseImage } from '../../model/service/server-command.ts';
-import { isDataPath } from '../../model/volume/bind-paths.ts';
+import { IMAGE_PULLED_AT_LABEL } from '../../labels/names.ts';
+import { databaseOfImage } from '../../model/service/databases.ts';
+import { isDataMount, mountOfJson } from '../../model/volume/classify.ts';
 import { absolutePath } from '../compose/paths.ts';
 import type { PullPolicy } from '../compose/pull-policy.ts';
 import type { HeldImage } from '../plan/facts.ts';
@@ -127,7 +127,7 @@ export class ImageChooser {
       const { nowMs } = this.#rules;
       return nowMs !== undefined && nowMs >= pulledAtMs + policy.everyMs ? undefined : 'policy';
     }
-    if (officialImageName(tag) === undefined) return undefined;
+    if (officialImageName(tag) === undefined && !databaseOfImage(tag)) return undefined;
     // A service without data stays too, because a job such as pg_dump must match the version of its server.
     for (const user of this.#live.filter((each) => runs(each, tag)))
       if (await this.#hasData(user)) return 'data';
@@ -137,10 +137,8 @@ export class ImageChooser {
   /** Data can also be in the container, or in a `VOLUME` for which the service has no mount. */
   async #hasData(spec: ServiceSpecJson): Promise<boolean> {
     const mounts = mountsOf(spec);
-    const isCache = spec.Labels?.[PLACE_VOLUME_LABEL] === 'ignore';
-    if (mounts.some((mount) => isDataMount(mount) && !(isCache && mount.Type === 'volume')))
-      return true;
-    if (mounts.length === 0 && isDatabaseImage(imageOf(spec))) return true;
+    if (mounts.some((mount) => isDataMount(mountOfJson(mount), spec.Labels))) return true;
+    if (mounts.length === 0 && databaseOfImage(imageOf(spec))) return true;
     const declared = await this.#lookups.volumes(imageOf(spec));
     const mounted = new Set(mounts.map(({ Target = '' }) => absolutePath('/', Target)));
     return 'paths' in declared && declared.paths.some((at) => !mounted.has(absolutePath('/', at)));
@@ -150,7 +148,7 @@ export class ImageChooser {
   #sourceOf(spec: ServiceSpecJson): ServiceSpecJson | undefined {
     const dataOf = (one: ServiceSpecJson) =>
       mountsOf(one)
-        .filter(isDataMount)
+        .filter((mount) => isDataMount(mountOfJson(mount)))
         .map(({ Source }) => Source);
     const users = this.#live.filter(
       (each) => runs(each, imageOf(spec)) && imageOf(each).includes('@'),
@@ -167,11 +165,6 @@ export class ImageChooser {
     const found = this.#rules.resolve === 'never' ? undefined : await this.#lookups.resolve(tag);
     return found && 'name' in found ? found : named(tag);
   }
-}
-
-function isDataMount({ Type, Source = '', ReadOnly }: MountJson): boolean {
-  if (ReadOnly) return false;
-  return Type === 'volume' || Type === 'cluster' || (Type === 'bind' && isDataPath(Source));
 }
 
 function foundImageOf(spec: ServiceSpecJson): FoundImage {

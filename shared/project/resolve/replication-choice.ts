@@ -3,7 +3,7 @@ import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.t
 import type { NodeJson } from '../../docker/api/swarm.ts';
 import { AVAILABILITY_GROUP_LABEL, PLACE_VOLUME_LABEL, STACK_LABEL } from '../../labels/names.ts';
 import { replicatedNameOf } from '../../model/volume/auto-replication.ts';
-import { isDataPath, isSystemPath } from '../../model/volume/bind-paths.ts';
+import { isDataPath } from '../../model/volume/classify.ts';
 import { REPLICATED_DRIVER } from '../../model/volume/cluster-mounts.ts';
 import { hasOneTask } from '../compose/one-task.ts';
 import { mountKey, type ReplicateSettings, type VolumeReplicate } from '../compose/x-replicate.ts';
@@ -67,7 +67,7 @@ export function exceptionFinding(
 }
 
 function canHoldData({ Type, Source = '', ReadOnly, VolumeOptions }: MountJson): boolean {
-  if (Type === 'bind') return !ReadOnly && isDataPath(Source) && !isSystemPath(Source);
+  if (Type === 'bind') return !ReadOnly && isDataPath(Source);
   const { Name, Options } = VolumeOptions?.DriverConfig ?? {};
   return (
     Type === 'volume' && Source !== '' && Name !== REPLICATED_DRIVER && Options?.type !== 'tmpfs'

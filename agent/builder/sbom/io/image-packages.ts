@@ -6,8 +6,8 @@ import type { ImageFilesJson } from '../../../../shared/docker/api/image-files.t
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { SnapshotsService } from '../../../../shared/gen/containerd/snapshots.ts';
 import type { Mount } from '../../../../shared/gen/containerd/types.ts';
+import { GENERATED_DIRECTORIES } from '../../../../shared/model/volume/classify.ts';
 import { parseImageSearch } from '../../../containers/files/image-search.ts';
-import { GENERATED_DIRECTORIES } from '../../../containers/files/written-files.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import { layerDirectories } from '../../../host/containerd/io/snapshot-files.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';

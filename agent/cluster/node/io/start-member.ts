@@ -339,6 +339,7 @@ export async function startMember(
       .catch((error) => log.error('cannot restart the membership', { error: messageOf(error) }));
   };
   let unwritten: NodeDescription['unwritten'];
+  let contents: NodeDescription['contents'];
   let frozenNodes: NodeDescription['frozenNodes'];
   const lookups: FailedLookups = new FailedLookups(clock, () => session.describe(description()));
   const description = () =>
@@ -365,6 +366,7 @@ export async function startMember(
       imagePort: sharing.port,
       images: serviceImages.report,
       unwritten,
+      contents,
       failedLookups: lookups.report,
       diskPressure: parts.disk.pressure,
       diskWarning: parts.disk.warning,
@@ -446,6 +448,11 @@ export async function startMember(
   const followVolumes = (signal: AbortSignal) =>
     parts.unwrittenVolumes.follow((volumes) => {
       unwritten = volumes.length > 0 ? { volumes } : undefined;
+      session.describe(description());
+    }, signal);
+  const followContents = (signal: AbortSignal) =>
+    parts.hostContents.follow((found) => {
+      contents = found;
       session.describe(description());
     }, signal);
   const saved = async (fresh: TlsIdentity) => {
@@ -595,6 +602,7 @@ export async function startMember(
           session.describe(description());
         }, signal),
         followVolumes(signal),
+        followContents(signal),
         followSizes(signal),
         aborted(signal).then(() => lookups.close()),
         csi.follow(() => session.describe(description()), signal),

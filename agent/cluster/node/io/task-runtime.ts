@@ -28,6 +28,7 @@ import {
   type ShippedMountsDeps,
 } from '../../../containers/shipped/io/shipped-mounts.ts';
 import type { UsageRecorder } from '../../../containers/usage/recorder.ts';
+import type { HostContents } from '../../../containers/volume/io/host-contents.ts';
 import type { LocalVolumes } from '../../../containers/volume/io/local-volumes.ts';
 import type { UnwrittenVolumes } from '../../../containers/volume/io/unwritten-volumes.ts';
 import type { VolumeCopies } from '../../../containers/volume/io/volume-copies.ts';
@@ -103,6 +104,7 @@ export type HostParts = Readonly<{
   volumeClaims: VolumeClaims;
   volumeCopies: VolumeCopies;
   unwrittenVolumes: UnwrittenVolumes;
+  hostContents: Pick<HostContents, 'follow'>;
   events: EventBus;
   disk: DiskMonitor;
   capacity: CapacityMonitor;

@@ -3,7 +3,7 @@ import { aborted } from '../../../../shared/async/abort.ts';
 import { type Clock, sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { UnwrittenVolume } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { requireTreeResponding } from '../../../../shared/io/user-paths.ts';
+import { hasFiles, requireTreeResponding } from '../../../../shared/io/user-paths.ts';
 import { IMAGE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
@@ -115,7 +115,7 @@ export class UnwrittenVolumes {
 
   async #ofImage(volume: Volume): Promise<Pick<UnwrittenVolume, 'isDirectory'> | undefined> {
     const seen = this.#seenOf(volume);
-    if (!(await isEmptyDirectory(volume.mountpoint))) seen.writtenAt = '';
+    if (await hasFiles(volume.mountpoint)) seen.writtenAt = '';
     return seen.writtenAt === undefined ? { isDirectory: true } : undefined;
   }
 

@@ -1128,12 +1128,44 @@ export interface NodeDescription {
     | FrozenNodes
     | undefined;
   /** True while the node's CPUs are fully used, mostly by containers. Absent otherwise, and before version 0.7.0. */
-  isCpuSaturated?: boolean | undefined;
+  isCpuSaturated?:
+    | boolean
+    | undefined;
+  /** Absent until the node has checked its storage, and before version 0.7.0. */
+  contents?: NodeContents | undefined;
 }
 
 export interface NodeDescription_EngineLabelsEntry {
   key: string;
   value: string;
+}
+
+/** The storage on a node that containers can have written to. */
+export interface NodeContents {
+  storage: HeldStorage[];
+  /** Why the list is incomplete. Empty if it is complete. */
+  problem: string;
+}
+
+export interface HeldStorage {
+  /**
+   * `volume`, `anonymous` for an anonymous volume, `path` for a host path, or `files` for a directory outside a container's mounts.
+   * A node lists `files` only on request.
+   */
+  kind: string;
+  name: string;
+  /** `data`, `unknown`, `empty`, `disposable`, or `outdated` for a volume whose data has moved. Storage on a file server is `disposable`. */
+  content: string;
+  /** Set for empty storage to which a running container can write. */
+  isOpen: boolean;
+  /** Set for the earlier content of a volume, which another copy has replaced. */
+  isSetAside: boolean;
+  /** The service whose task has used the storage. Empty for a named volume. */
+  service: string;
+  /** The name of a standalone container that uses the storage. */
+  container: string;
+  /** Set if the request has named a time for this volume, and no file has changed since then. */
+  isUnchanged: boolean;
 }
 
 /** The first few nodes whose kernel answers this node's probes, although their processes do not run. */
@@ -10136,6 +10168,7 @@ function createBaseNodeDescription(): NodeDescription {
     brokenPaths: undefined,
     frozenNodes: undefined,
     isCpuSaturated: undefined,
+    contents: undefined,
   };
 }
 
@@ -10257,6 +10290,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.isCpuSaturated !== undefined) {
       writer.uint32(1280).bool(message.isCpuSaturated);
+    }
+    if (message.contents !== undefined) {
+      NodeContents.encode(message.contents, writer.uint32(1362).fork()).join();
     }
     return writer;
   },
@@ -10589,6 +10625,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.isCpuSaturated = reader.bool();
             continue;
           }
+          case 170: {
+            if (tag !== 1362) {
+              break;
+            }
+
+            message.contents = NodeContents.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -10681,6 +10725,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
       ? FrozenNodes.fromPartial(object.frozenNodes)
       : undefined;
     message.isCpuSaturated = object.isCpuSaturated ?? undefined;
+    message.contents = (object.contents !== undefined && object.contents !== null)
+      ? NodeContents.fromPartial(object.contents)
+      : undefined;
     return message;
   },
 };
@@ -10748,6 +10795,221 @@ export const NodeDescription_EngineLabelsEntry: MessageFns<NodeDescription_Engin
     const message = createBaseNodeDescription_EngineLabelsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseNodeContents(): NodeContents {
+  return { storage: [], problem: "" };
+}
+
+export const NodeContents: MessageFns<NodeContents> = {
+  encode(message: NodeContents, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.storage) {
+      HeldStorage.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.problem !== "") {
+      writer.uint32(18).string(message.problem);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeContents {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeContents();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.storage.push(HeldStorage.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.problem = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<NodeContents>): NodeContents {
+    return NodeContents.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodeContents>): NodeContents {
+    const message = createBaseNodeContents();
+    message.storage = object.storage?.map((e) => HeldStorage.fromPartial(e)) || [];
+    message.problem = object.problem ?? "";
+    return message;
+  },
+};
+
+function createBaseHeldStorage(): HeldStorage {
+  return {
+    kind: "",
+    name: "",
+    content: "",
+    isOpen: false,
+    isSetAside: false,
+    service: "",
+    container: "",
+    isUnchanged: false,
+  };
+}
+
+export const HeldStorage: MessageFns<HeldStorage> = {
+  encode(message: HeldStorage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.kind !== "") {
+      writer.uint32(10).string(message.kind);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    if (message.content !== "") {
+      writer.uint32(26).string(message.content);
+    }
+    if (message.isOpen !== false) {
+      writer.uint32(32).bool(message.isOpen);
+    }
+    if (message.isSetAside !== false) {
+      writer.uint32(40).bool(message.isSetAside);
+    }
+    if (message.service !== "") {
+      writer.uint32(50).string(message.service);
+    }
+    if (message.container !== "") {
+      writer.uint32(58).string(message.container);
+    }
+    if (message.isUnchanged !== false) {
+      writer.uint32(64).bool(message.isUnchanged);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HeldStorage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHeldStorage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.content = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isOpen = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isSetAside = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.service = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.container = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.isUnchanged = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<HeldStorage>): HeldStorage {
+    return HeldStorage.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<HeldStorage>): HeldStorage {
+    const message = createBaseHeldStorage();
+    message.kind = object.kind ?? "";
+    message.name = object.name ?? "";
+    message.content = object.content ?? "";
+    message.isOpen = object.isOpen ?? false;
+    message.isSetAside = object.isSetAside ?? false;
+    message.service = object.service ?? "";
+    message.container = object.container ?? "";
+    message.isUnchanged = object.isUnchanged ?? false;
     return message;
   },
 };

@@ -136,7 +136,12 @@ for (const isLost of [false, true]) {
     // Compression reads ahead by several megabytes.
     for (const name of 'abc') fs.writeFileSync(join(host.path, name), TABLE);
     const routes = new Map(
-      nodeVolumeRoutes({ ...host, runtime: partialFake({}), volumeUsage: partialFake({}) }),
+      nodeVolumeRoutes({
+        ...host,
+        runtime: partialFake({}),
+        volumeUsage: partialFake({}),
+        hostContents: partialFake({}),
+      }),
     );
     const query = new URLSearchParams({ name: 'data', maxPauseMs: `${HOUR_MS}`, lease: 'one' });
     const call = async (route: string) =>
@@ -170,7 +175,12 @@ for (const isLost of [false, true]) {
 /** Requests the volumes `data` and `log` together, and returns a function that reads the next archive. */
 async function requestBoth(host: Awaited<ReturnType<typeof hostWithTable>>) {
   const routes = new Map(
-    nodeVolumeRoutes({ ...host, runtime: partialFake({}), volumeUsage: partialFake({}) }),
+    nodeVolumeRoutes({
+      ...host,
+      runtime: partialFake({}),
+      volumeUsage: partialFake({}),
+      hostContents: partialFake({}),
+    }),
   );
   const query = new URLSearchParams(`name=data&name=log&maxPauseMs=${HOUR_MS}`);
   const reply = await routes.get(`GET ${VOLUME_BACKUP_PATH}`)?.(

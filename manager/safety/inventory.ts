@@ -1,0 +1,209 @@
+// Lists what would be lost with a node or a task. It combines the node's own report with the records in the store.
+
+import type { NodeContents, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { classifyMount, storageOf } from '../../shared/model/volume/classify.ts';
+import { usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
+import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
+import { isTrusted } from '../../shared/replication/record.ts';
+import type { Inventory, InventoryItem } from '../../shared/volumes/inventory.ts';
+import { isSuperseded } from '../../shared/volumes/retired-copies.ts';
+import { isDown } from '../model/nodes/node-state.ts';
+import { lastBackupOf, lastBackupsNamed } from '../model/volumes/last-backups.ts';
+import { transferredData } from '../model/volumes/locations/identity.ts';
+import { hasStarted, isActive } from '../model/volumes/locations/volume-set.ts';
+import type { ReadView } from '../store/types.ts';
+import { volumesOfTask, writesOfTask } from './written-data.ts';
+
+/** Storage that a node has, or can have according to the store. */
+type Candidate = {
+  kind: InventoryItem['kind'];
+  name: string;
+  /** The services whose tasks have used it on this node. */
+  services: Set<string>;
+  /** Whether a task mounts it now, so that the node's last report can be too old to list it. */
+  isMounted: boolean;
+  /** Undefined if no task on the node writes to it. */
+  isDisposable?: boolean;
+  held?: NodeContents['storage'][number];
+};
+
+const UNREPORTED = 'the node has not reported its data, which needs Shoal 0.7.0';
+
+/** Returns what is lost with a node unless it moves first. `fresh` replaces the report that the node has last stored. */
+export function nodeInventory(view: ReadView, nodeId: string, fresh?: NodeContents): Inventory {
+  const contents = fresh ?? view.get('node', nodeId)?.description?.contents;
+  const candidates = candidatesOf(view, nodeId, view.tasksOfNode(nodeId), contents);
+  const items = [
+    ...candidates.flatMap((one) => itemOf(view, nodeId, one, contents)),
+    ...view.byKey('volume', 'copy', nodeId).flatMap(({ id }) => replicatedItem(view, nodeId, id)),
+  ];
+  const unknown = contents === undefined ? UNREPORTED : contents.problem;
+  return { items, ...(unknown !== '' && { unknown }) };
+}
+
+/** Returns the part of its node's inventory that a task mounts. A replacement on another node lacks it, unless it moves too. */
+export function taskInventory(view: ReadView, task: Task): InventoryItem[] {
+  const { nodeId, serviceName, spec } = task;
+  const contents = view.get('node', nodeId)?.description?.contents;
+  const names = new Set([
+    ...volumesOfTask(task),
+    ...storageOfTask(view, task).map(({ name }) => name),
+  ]);
+  const isOwn = ({ kind, name, services }: Candidate) =>
+    kind === 'anonymous' ? services.has(serviceName) : names.has(name);
+  const replicated = (spec?.container?.mounts ?? []).flatMap((mount) =>
+    storageOf(mount).kind === 'cluster' ? (view.byName('volume', mount.source) ?? []) : [],
+  );
+  return [
+    ...candidatesOf(view, nodeId, [task], contents)
+      .filter(isOwn)
+      .flatMap((one) => itemOf(view, nodeId, one, contents)),
+    ...replicated.flatMap(({ id }) => replicatedItem(view, nodeId, id)),
+  ];
+}
+
+/** Returns the volumes and host paths on its node that a task can write to. */
+function storageOfTask(view: ReadView, task: Task) {
+  // A change of labels replaces no task.
+  const labels = view.get('service', task.serviceId)?.spec?.labels ?? task.serviceLabels;
+  return writesOfTask(task).flatMap(({ mount, source }) => {
+    const { kind, name } = storageOf({ ...mount, source });
+    const isDisposable = classifyMount({ ...mount, source }, labels) === 'disposable';
+    return kind === 'volume' || kind === 'path' ? [{ kind, name, isDisposable }] : [];
+  });
+}
+
+function candidatesOf(
+  view: ReadView,
+  nodeId: string,
+  tasks: Iterable<Task>,
+  contents: NodeContents | undefined,
+): Candidate[] {
+  const found = new Map<string, Candidate>();
+  const candidate = (kind: Candidate['kind'], name: string, owner = '') => {
+    const key = `${kind} ${name} ${owner}`;
+    const one = found.get(key) ?? { kind, name, services: new Set(), isMounted: false };
+    found.set(key, one);
+    return one;
+  };
+  for (const held of contents?.storage ?? []) {
+    const kind = (['anonymous', 'path', 'files'] as const).find((one) => one === held.kind);
+    const owner = kind === 'files' ? held.service + held.container : '';
+    const one = candidate(kind ?? 'volume', held.name, owner);
+    one.held = held;
+    if (held.service !== '') one.services.add(held.service);
+  }
+  for (const task of tasks) {
+    if (!hasStarted(task)) continue;
+    for (const { kind, name, isDisposable } of storageOfTask(view, task)) {
+      // A record that names another node shows that the volume has moved since the task has exited.
+      const isTracked = task.localVolumes?.uses.some((use) => use.name === name);
+      if (isTracked && !isActive(task) && !found.has(`${kind} ${name} `)) continue;
+      const one = candidate(kind, name);
+      one.services.add(task.serviceName);
+      one.isMounted ||= isActive(task);
+      one.isDisposable = isDisposable && one.isDisposable !== false;
+    }
+  }
+  for (const record of view.byKey('location', 'node', nodeId)) {
+    if (record.nodeId === nodeId || record.left.some((one) => one.nodeId === nodeId))
+      candidate('volume', record.volume);
+  }
+  return [...found.values()];
+}
+
+function itemOf(
+  view: ReadView,
+  nodeId: string,
+  candidate: Candidate,
+  contents: NodeContents | undefined,
+): InventoryItem[] {
+  const { kind, name, held } = candidate;
+  const content = contentOf(view, nodeId, candidate, contents);
+  if (content === undefined || isRetired(view, nodeId, name)) return [];
+  const item = { kind, nodeId, name, content, container: held?.container ?? '' };
+  if (kind !== 'volume') {
+    const services = [...candidate.services].sort();
+    const isUsed = item.container !== '' || services.some((one) => view.byName('service', one));
+    const elsewhere = { nodeIds: [], backupAtMs: 0 };
+    return [{ ...item, role: isUsed ? 'own' : 'unused', services, elsewhere }];
+  }
+  const { role, services, isDisposable } = useOf(view, nodeId, candidate);
+  if (isDisposable && item.container === '') return [];
+  const record = view.byKey('location', 'volume', name).find((one) => one.nodeId === nodeId);
+  // The backups of a volume without a record are named after its node.
+  const backupAtMs = lastBackupOf(view, record ?? { id: '', volume: name, nodeId })?.atMs ?? 0;
+  const isCovered = backupAtMs > 0 && held?.isUnchanged === true;
+  const elsewhere = { nodeIds: [], backupAtMs, ...(isCovered && { isBackupCurrent: true }) };
+  return [{ ...item, role, services, elsewhere }];
+}
+
+/** Returns undefined if the storage is known to hold no data. */
+function contentOf(
+  view: ReadView,
+  nodeId: string,
+  { kind, name, held, isMounted, isDisposable }: Candidate,
+  contents: NodeContents | undefined,
+): InventoryItem['content'] | undefined {
+  const node = view.get('node', nodeId);
+  if (held?.content === 'data' || held?.content === 'unknown') return held.content;
+  if (kind === 'volume' && unwrittenOn(node, name) !== undefined) return undefined;
+  // A node that is down can have received writes after its last report.
+  if (held) return held.isOpen && isDown(node) ? 'unknown' : undefined;
+  if (kind === 'path' && isDisposable) return undefined;
+  return isMounted || isDown(node) || contents?.problem !== '' ? 'unknown' : undefined;
+}
+
+/** Reports whether a deployment has copied the storage to another volume, which the services use now. */
+function isRetired(view: ReadView, nodeId: string, name: string): boolean {
+  return transferredData(view).some(({ retired }) =>
+    retired.some(
+      (copy) => copy.source === name && copy.nodeIds.includes(nodeId) && isSuperseded(copy),
+    ),
+  );
+}
+
+/** Relates a node's copy of a local volume to the services. */
+function useOf(
+  view: ReadView,
+  nodeId: string,
+  { name, held, services: writers, isMounted, isDisposable }: Candidate,
+): Pick<InventoryItem, 'role' | 'services'> & Readonly<{ isDisposable: boolean }> {
+  if (held?.isSetAside) return { role: 'set-aside', services: [], isDisposable: false };
+  const locations = view.byKey('location', 'volume', name);
+  const node = view.get('node', nodeId);
+  const record = locations.find((one) => one.nodeId === nodeId);
+  // A pass over all services is needed only for a volume that neither a record nor a task explains.
+  const named = [...new Set([...writers, ...locations.flatMap(({ services }) => services)])];
+  const known = named.flatMap((one) => view.byName('service', one) ?? []);
+  const specs = known.length > 0 ? known : [...view.all('service')];
+  const users = (on: typeof node) =>
+    usesOfVolume({ services: specs, locations }, name, on).map(({ service }) => service);
+  const [own, all] = [users(node), users(undefined)];
+  if (own.length === 0 && all.length > 0 && record === undefined && !isMounted)
+    return { role: 'left', services: all, isDisposable: isDisposable ?? false };
+  const services = own.length === 0 && isMounted ? [...writers].sort() : own;
+  const isUsed = services.length > 0 || Boolean(held?.container);
+  const role = !isUsed ? 'unused' : record && services.length > 0 ? 'current' : 'own';
+  const mounts = specs.flatMap(({ spec }) =>
+    (spec?.task?.container?.mounts ?? [])
+      .filter(({ source, readOnly }) => source === name && !readOnly)
+      .map((mount) => classifyMount(mount, spec?.labels)),
+  );
+  const isCache = mounts.length > 0 && mounts.every((one) => one === 'disposable');
+  return { role, services, isDisposable: isDisposable ?? isCache };
+}
+
+function replicatedItem(view: ReadView, nodeId: string, volumeId: string): InventoryItem[] {
+  const { spec, replication: record } = view.get('volume', volumeId) ?? {};
+  if (spec === undefined || !record?.copies.includes(nodeId)) return [];
+  const { name } = spec;
+  const nodeIds = record.copies.filter(
+    (id) => id !== nodeId && isTrusted(record, id) && !isDown(view.get('node', id)),
+  );
+  const backupAtMs = Math.max(0, ...lastBackupsNamed(view, name).map(({ atMs }) => atMs));
+  const services = view.byKey('service', 'volume', name).map((one) => one.spec?.name ?? '');
+  const role = services.length > 0 ? 'current' : 'unused';
+  const item = { kind: 'replicated', nodeId, name, content: 'data', container: '' } as const;
+  return [{ ...item, role, services, elsewhere: { nodeIds, backupAtMs } }];
+}
