@@ -2,7 +2,7 @@
 import type { NamedBackup } from '../../shared/backups/names.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
-import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { AVAILABILITY_GROUP_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { replicatedNameOf } from '../../shared/model/volume/auto-replication.ts';
 import { isSharedMount } from '../../shared/model/volume/shared-mounts.ts';
 import { mountsOf } from '../../shared/project/resolve/bind-records.ts';
@@ -51,6 +51,24 @@ export function affectedServices(
 ): string[] {
   const users = restores.flatMap(({ Volume }) => usersOf(Volume, facts));
   return [...new Set(users.map(({ service }) => service))].sort();
+}
+
+/** Returns a warning for each availability group in which some members get old data while the others keep running. */
+export function groupWarnings(restores: readonly VolumeRestore[], facts: RestoreFacts): string[] {
+  const restored = affectedServices(restores, facts);
+  const groups = Map.groupBy(
+    facts.services.filter(({ Labels }) => Labels?.[AVAILABILITY_GROUP_LABEL]),
+    ({ Labels = {} }) => `${Labels[STACK_LABEL]}/${Labels[AVAILABILITY_GROUP_LABEL]}`,
+  );
+  return [...groups.values()].flatMap((members) => {
+    const names = members.map(({ Name }) => Name).sort();
+    const [old, others] = [true, false].map((is) =>
+      names.filter((name) => restored.includes(name) === is).join(', '),
+    );
+    if (!old || !others) return [];
+    const group = members[0]?.Labels?.[AVAILABILITY_GROUP_LABEL];
+    return `Warning: the availability group ${group} gets old data in ${old}, and keeps its current data in ${others}. The other members can reject or overwrite the old data, and a member that has forgotten its votes can make the group lose writes. Restore the volumes of all members together, or replace the member with the system's own tools`;
+  });
 }
 
 /** Returns the lines of the plan below its heading. */

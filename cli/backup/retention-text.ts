@@ -47,7 +47,7 @@ export function retentionOf(
     const stored = byVolume.get(Name) ?? [];
     const series = Backup?.Series
       ? localSeries(clusterId, Name, Backup.Series, stored)
-      : clusterSeries(clusterId, Name, Labels);
+      : clusterSeries(clusterId, Name, Labels, Backup?.SinceMs);
     const own = stored.filter(series.has);
     const newest = own.findLast((one) => !isFutureBackup(one, nowMs)) ?? own.at(-1);
     if (newest === undefined) continue;

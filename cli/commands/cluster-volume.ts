@@ -2,7 +2,9 @@ import { isExisting } from '../../shared/csi/existing-volume.ts';
 import type { ClusterVolumeJson } from '../../shared/docker/api/cluster-volume.ts';
 import type { VolumeJson } from '../../shared/docker/api/engine.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
+import type { VolumeOverviewJson } from '../../shared/docker/api/volume-overview.ts';
 import { formatExactSize } from '../../shared/docker/size.ts';
+import { messageOf } from '../../shared/errors.ts';
 import { REPLICATED_DRIVER } from '../../shared/model/volume/cluster-mounts.ts';
 import { oneArgument, pairsOf, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
@@ -18,6 +20,7 @@ import {
   waiter,
 } from '../volume/io/volume-progress.ts';
 import { updateVolume } from '../volume/io/volume-update.ts';
+import { remainingCopyLines } from '../volume/remaining-copies.ts';
 import {
   AVAILABILITY_FLAG,
   CLUSTER_FLAGS,
@@ -121,9 +124,21 @@ export const update = command({
   },
 });
 
+/** Warns about the copies on other nodes, because a local volume is removed from only one. */
+async function reportOtherCopies(engine: Engine, name: string): Promise<void> {
+  try {
+    const overview = await engine.get<VolumeOverviewJson>('/cluster/volumes?backups=1&skipSizes=1');
+    remainingCopyLines(name, overview).forEach(warn);
+  } catch (error) {
+    // Docker does not have this route.
+    if (!isNotFound(error)) warn(`other copies of volume ${name} can remain: ${messageOf(error)}`);
+  }
+}
+
 export const rm = command({
   name: 'rm',
-  about: 'Remove one or more volumes and delete their data',
+  about:
+    'Remove one or more volumes and delete their data. A local volume is removed from one node, and its other copies are listed',
   takes: 'VOLUME...',
   flags: {
     force: {
@@ -147,9 +162,15 @@ export const rm = command({
         announceRemoval(engine, `volume ${name} on node ${flags.node}`);
         await engine.remove(`/nodes/${encodeURIComponent(flags.node)}${volumePath(name)}?unused=1`);
         printLine(name);
+        await reportOtherCopies(engine, name);
         continue;
       }
-      const { Driver, Labels, ClusterVolume } = await repeat(() => read(engine, name));
+      const { Driver, Labels, ClusterVolume } = await repeat(() => read(engine, name)).catch(
+        async (error: unknown) => {
+          if (isNotFound(error)) await reportOtherCopies(engine, name);
+          throw error;
+        },
+      );
       announceRemoval(engine, `volume ${name}`);
       const id = ClusterVolume?.ID;
       // The name of a later argument could refer to another local volume on the next manager.
@@ -170,6 +191,7 @@ export const rm = command({
       if (keepsData && storageId && Driver !== REPLICATED_DRIVER)
         warn(`the data of volume ${name} stays in the storage system, with the ID ${storageId}`);
       printLine(name);
+      if (id === undefined) await reportOtherCopies(engine, name);
     }
   },
 });

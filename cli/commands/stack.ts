@@ -3,7 +3,6 @@ import { parseDuration } from '../../shared/docker/duration.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { completions } from '../../shared/model/jobs/completions.ts';
 import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
-import { removeStack } from '../../shared/project/steps/apply.ts';
 import { MAX_EXPIRY_MS, noteOf } from '../../shared/project/steps/release-limits.ts';
 import { BUILD_ON_FLAG, parseBuildPlace } from '../build/build-options.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
@@ -11,12 +10,11 @@ import { type Call, command, type Flags, type Group } from '../command-line/comm
 import { parseTimeoutMs, TIMEOUT_FLAG } from '../command-line/timeout-flag.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { interruptible, RESUMABLE } from '../follow/io/interruptible.ts';
-import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
-import { announceRemoval } from '../output/io/removal.ts';
+import { printList, printOutput, warn } from '../output/io/output.ts';
+import { YES } from '../output/io/removal.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
 import { argumentStack } from '../project/io/project.ts';
 import { withProjectStack, withSelectedStack } from '../project/io/short-names.ts';
-import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
 import { PLAN_FLAGS } from '../stack/ask/review.ts';
 import { deploy } from '../stack/deploy.ts';
 import { printDifference } from '../stack/diff.ts';
@@ -30,6 +28,7 @@ import {
 } from '../stack/history.ts';
 import { LOAD_FLAGS } from '../stack/load/flags.ts';
 import type { NameCheck } from '../stack/load/load.ts';
+import { removeKeepingData, removeWithData, requireDeletions } from '../stack/remove.ts';
 import { reportingOf, VERBOSE_FLAG } from '../stack/report/reporting.ts';
 import { rollBackStack, rollbackDifference } from '../stack/rollback.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
@@ -85,6 +84,9 @@ export const DEPLOY_FLAGS = {
     value: 'DURATION',
     about: 'Remove a new stack after this time, such as 72h. "never" makes such a stack permanent',
   },
+  'expire-volumes': {
+    about: "With --expires, also delete the stack's own volumes when it expires",
+  },
 } as const satisfies Flags;
 
 export async function deployStack(
@@ -102,12 +104,18 @@ export async function deployStack(
     allowSharedVolumes: flags['allow-shared-volumes'],
     note: flags.note && noteOf(flags.note),
     expiresInMs: parseExpiryMs(flags.expires),
+    expiresVolumes: flags['expire-volumes'],
     consent: flags,
     buildPlace: parseBuildPlace(flags['build-on']),
     onSteps: () => {
       outcome = RESUMABLE;
     },
   };
+  if (options.expiresVolumes) {
+    if (!options.expiresInMs)
+      throw new UsageError('--expire-volumes requires --expires with a duration');
+    await requireDeletions(engine, '--expire-volumes');
+  }
   const run = (signal: AbortSignal) =>
     deploy(engine, { flags, rest, checkName }, { ...options, signal });
   await interruptible(engine, run, () => outcome);
@@ -323,26 +331,33 @@ const ps = command({
 const rm = command({
   name: 'rm',
   about:
-    'Remove one or more stacks with their releases, services, secrets, configs and networks. Volumes are kept',
+    'Remove one or more stacks with their releases, services, secrets, configs and networks. Volumes are kept and listed, unless you pass --volumes',
   takes: 'STACK...',
-  examples: ['shoal stack rm shop', 'shoal stack rm --environment staging'],
-  async run({ engine, rest }) {
-    for (const stack of requireArguments(rest, 'a stack name')) {
-      const warnings = await incompleteDataWarnings(
-        engine,
-        { label: [`${STACK_LABEL}=${stack}`] },
-        'removal',
-      );
-      announceRemoval(engine, `stack ${stack}`);
-      const found = await removeStack(
-        engine,
-        stack,
-        (what) => printLine(`Removing ${what}`),
-        (reason) => warn(`${reason}, so it was kept`),
-      );
-      if (!found) throw new Error(`stack "${stack}" not found: see "shoal stack ls"`);
-      warnings.forEach(warn);
-    }
+  flags: {
+    volumes: {
+      about:
+        "Also delete the stack's own volumes on all nodes. Backups, host paths, and external or shared volumes are kept",
+    },
+    ...YES,
+    timeout: {
+      ...TIMEOUT_FLAG.timeout,
+      about: 'Maximum time to wait for the deletion of the volumes (default: 5m)',
+    },
+  },
+  examples: [
+    'shoal stack rm shop',
+    'shoal stack rm --volumes shop-pr-12',
+    'shoal stack rm --environment staging',
+  ],
+  async run({ engine, flags, rest }) {
+    const options = {
+      isConfirmed: flags.yes === true,
+      timeoutMs: parseTimeoutMs(flags.timeout ?? '5m'),
+    };
+    for (const stack of requireArguments(rest, 'a stack name'))
+      await (flags.volumes
+        ? removeWithData(engine, stack, options)
+        : removeKeepingData(engine, stack));
   },
 });
 

@@ -101,14 +101,16 @@ export function historyText(releases: readonly ReleaseJson[], nowMs: number): st
     ...(newest?.Modified.length
       ? [`Changed after release ${newest.Number}: ${newest.Modified.join(', ')}`]
       : []),
-    ...(newest?.ExpiresAt ? [`The stack expires ${expiryText(newest.ExpiresAt, nowMs)}.`] : []),
+    ...(newest?.ExpiresAt
+      ? [`The stack expires ${expiryText(newest.ExpiresAt, nowMs, newest.ExpiresVolumes)}.`]
+      : []),
   ].map((remark) => remark.split('\n').map(printable).join('\n  '));
   const text = table(['RELEASE', 'CREATED', 'USER', 'STATE', 'CHANGES', 'NOTE'], rows);
   return remarks.length === 0 ? text : `${text}\n${remarks.join('\n')}\n`;
 }
 
-export function expiryText(expiresAt: string, nowMs: number): string {
+export function expiryText(expiresAt: string, nowMs: number, withVolumes = false): string {
   const atMs = Date.parse(expiresAt);
   const time = new Date(atMs).toISOString().replace(/\.\d+Z$/, 'Z');
-  return `in ${humanDuration(atMs - nowMs).toLowerCase()}, at ${time}`;
+  return `in ${humanDuration(atMs - nowMs).toLowerCase()}, at ${time}${withVolumes ? ', together with its volumes' : ''}`;
 }

@@ -8,7 +8,13 @@ export type DeployOptions = FollowOptions &
   Pick<WatchOptions, 'withinMs'> &
   Pick<
     ReleaseRequest,
-    'note' | 'atomic' | 'expiresInMs' | 'allowDowntime' | 'allowSharedVolumes' | 'timeoutMs'
+    | 'note'
+    | 'atomic'
+    | 'expiresInMs'
+    | 'expiresVolumes'
+    | 'allowDowntime'
+    | 'allowSharedVolumes'
+    | 'timeoutMs'
   > &
   Readonly<{
     consent: Consent;

@@ -773,6 +773,9 @@ paths:
                   description: The time until the stack is removed. 0 makes it permanent.
                   type: integer
                   format: int64
+                ExpiresVolumes:
+                  description: With `ExpiresInMs`, the expiry also deletes the stack's own volumes. Send it only if the cluster has the feature `data-deletion`.
+                  type: boolean
                 Note:
                   description: One line of at most 500 characters, such as a commit.
                   type: string
@@ -1012,6 +1015,9 @@ paths:
                   description: The time until the stack is removed. 0 makes it permanent.
                   type: integer
                   format: int64
+                ExpiresVolumes:
+                  description: With `ExpiresInMs`, the expiry also deletes the stack's own volumes. Send it only if the cluster has the feature `data-deletion`.
+                  type: boolean
                 Note:
                   description: One line of at most 500 characters, such as a commit.
                   type: string
@@ -1166,6 +1172,71 @@ paths:
                     format: int64
                 required:
                   - Removed
+        default:
+          $ref: '#/components/responses/Error'
+  /stacks/{name}/volumes:
+    get:
+      operationId: StackVolumeList
+      tags:
+        - Releases
+      summary: List the volumes of a stack on all nodes
+      description: The stack can already be removed.
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the stack.
+          required: true
+          schema:
+            type: string
+        - name: detail
+          in: query
+          description: '`names` (the default) lists the volumes, `sizes` also measures them, and `pending` returns only the unfinished deletions.'
+          required: false
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The volumes.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/StackData'
+        default:
+          $ref: '#/components/responses/Error'
+    delete:
+      operationId: StackVolumeDelete
+      tags:
+        - Releases
+      summary: Remove the services of a stack, and delete its own volumes
+      description: Also removes the history. The leader deletes the copies on each node when that node is up. Secrets, configs and networks are kept.
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the stack.
+          required: true
+          schema:
+            type: string
+        - name: fingerprint
+          in: query
+          description: The `Fingerprint` of the list that was confirmed.
+          required: true
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The deletion has begun.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/StackData'
         default:
           $ref: '#/components/responses/Error'
   /autoscale:
@@ -8402,6 +8473,10 @@ components:
         ExpiresAt:
           description: When the stack is removed. Only the newest release's value applies.
           type: string
+        ExpiresVolumes:
+          description: Set if the expiry also deletes the stack's own volumes.
+          type: boolean
+          const: true
         RollbackTo:
           type: integer
           format: int64
@@ -8578,6 +8653,57 @@ components:
           $ref: '#/components/schemas/PlanFacts'
       required:
         - Refusals
+    StackData:
+      description: The response of `GET /stacks/{name}/volumes`.
+      type: object
+      properties:
+        Services:
+          type: array
+          items:
+            type: string
+        Volumes:
+          type: array
+          items:
+            $ref: '#/components/schemas/StackVolume'
+        HostPaths:
+          description: The host paths with data that the services write. They are never deleted.
+          type: array
+          items:
+            type: string
+        SilentNodes:
+          description: The nodes that have not listed their volumes.
+          type: array
+          items:
+            type: string
+        Pending:
+          description: The deletions that have not finished. `Node` is empty for a CSI volume.
+          type: array
+          items:
+            type: object
+            properties:
+              Volume:
+                type: string
+              Node:
+                type: string
+              NodeDown:
+                type: boolean
+              Problem:
+                type: string
+            required:
+              - Volume
+              - Node
+              - NodeDown
+              - Problem
+        Fingerprint:
+          description: Confirms this list in a request to delete the volumes.
+          type: string
+      required:
+        - Services
+        - Volumes
+        - HostPaths
+        - SilentNodes
+        - Pending
+        - Fingerprint
     Problems:
       description: The response of `GET /problems`.
       type: object
@@ -9306,6 +9432,10 @@ components:
           type: array
           items:
             type: string
+        OmitsLocal:
+          description: Set if the caller lacks the permission to use hosts, without which no local volume is listed.
+          type: boolean
+          const: true
         NodeWarnings:
           description: The entries of `Warnings` that concern one node, if there are any.
           type: array
@@ -9754,6 +9884,35 @@ components:
         - Storage
         - RotatedSecrets
         - EarlierSpecs
+    StackVolume:
+      description: A volume that a stack has created or mounts.
+      type: object
+      properties:
+        Name:
+          type: string
+        KeptBecause:
+          description: Why a deletion keeps the volume. Omitted for the stack's own data.
+          type: string
+        Copies:
+          type: array
+          items:
+            type: object
+            properties:
+              Name:
+                description: Differs from the volume's name if the copy was set aside.
+                type: string
+              Node:
+                description: Empty for a CSI volume.
+                type: string
+              UsedBytes:
+                type: integer
+                format: int64
+            required:
+              - Name
+              - Node
+      required:
+        - Name
+        - Copies
     Problem:
       type: object
       properties:
@@ -10307,6 +10466,10 @@ components:
               type: integer
               format: int64
               description: Unix time of the last scheduled backup, in milliseconds.
+            SinceMs:
+              type: integer
+              format: int64
+              description: For a cluster volume, as in `Series`.
             Series:
               $ref: '#/components/schemas/VolumeSeries'
       required:
@@ -10479,6 +10642,10 @@ components:
           type: array
           items:
             type: string
+        SinceMs:
+          type: integer
+          format: int64
+          description: The Unix time in milliseconds at which an earlier volume with this name was deleted. Its backups form another series.
         WasReplicated:
           description: Set if the volume continues the series of the replicated volume that it was converted from.
           type: boolean

@@ -4,11 +4,13 @@ import type { NodeContents, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { classifyMount, storageOf } from '../../shared/model/volume/classify.ts';
 import { usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
 import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
+import { nameBeforeSetAside } from '../../shared/model/volume/volume-name.ts';
 import { isTrusted } from '../../shared/replication/record.ts';
 import type { Inventory, InventoryItem } from '../../shared/volumes/inventory.ts';
 import { isSuperseded } from '../../shared/volumes/retired-copies.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { lastBackupOf, lastBackupsNamed } from '../model/volumes/last-backups.ts';
+import { deletingNodes } from '../model/volumes/locations/deletions.ts';
 import { transferredData } from '../model/volumes/locations/identity.ts';
 import { hasStarted, isActive } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
@@ -128,6 +130,7 @@ function itemOf(
     const elsewhere = { nodeIds: [], backupAtMs: 0 };
     return [{ ...item, role: isUsed ? 'own' : 'unused', services, elsewhere }];
   }
+  if (deletingNodes(view, nameBeforeSetAside(name) ?? name).includes(nodeId)) return [];
   const { role, services, isDisposable } = useOf(view, nodeId, candidate);
   if (isDisposable && item.container === '') return [];
   const record = view.byKey('location', 'volume', name).find((one) => one.nodeId === nodeId);
@@ -195,8 +198,8 @@ function useOf(
 }
 
 function replicatedItem(view: ReadView, nodeId: string, volumeId: string): InventoryItem[] {
-  const { spec, replication: record } = view.get('volume', volumeId) ?? {};
-  if (spec === undefined || !record?.copies.includes(nodeId)) return [];
+  const { spec, replication: record, pendingDelete } = view.get('volume', volumeId) ?? {};
+  if (spec === undefined || pendingDelete || !record?.copies.includes(nodeId)) return [];
   const { name } = spec;
   const nodeIds = record.copies.filter(
     (id) => id !== nodeId && isTrusted(record, id) && !isDown(view.get('node', id)),

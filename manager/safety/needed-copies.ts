@@ -1,11 +1,12 @@
 // Decides which local volumes a node must not prune, although no container mounts them.
 
-import type { ReplacedVolume, Service } from '../../shared/gen/shoal/v1/objects.ts';
+import type { ReplacedVolume, Service, VolumeLocation } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { replicasOf, withReplicas } from '../../shared/model/service/replicas.ts';
 import { isOpenPhase, isRecordedVolume } from '../../shared/model/volume/replacement.ts';
 import { usesOfVolume, type VolumeUse } from '../../shared/model/volume/service-volumes.ts';
 import { nameBeforeSetAside } from '../../shared/model/volume/volume-name.ts';
+import { isSuperseded } from '../../shared/volumes/retired-copies.ts';
 import { runningReleases } from '../model/services/releases.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { identityOf, transferredData } from '../model/volumes/locations/identity.ts';
@@ -44,6 +45,22 @@ export function usesOfCopy(
 ): VolumeUse[] {
   const locations = view.byKey('location', 'volume', volume);
   return usesOfVolume({ services, locations }, volume, view.get('node', nodeId));
+}
+
+/** Describes the copy that has replaced a node's copy. Returns undefined unless a failover or a transfer has replaced it. */
+export function currentCopyOf(view: ReadView, volume: string, nodeId: string): string | undefined {
+  const successor = transferredData(view).find(({ retired }) =>
+    retired.some(
+      (one) => one.source === volume && one.nodeIds.includes(nodeId) && isSuperseded(one),
+    ),
+  );
+  if (successor !== undefined) return successor.name;
+  const records = view.byKey('location', 'volume', volume);
+  if (records.some((one) => one.nodeId === nodeId)) return undefined;
+  const isReplaced = ({ left, abandoned, cleanups }: VolumeLocation) =>
+    [...left, ...abandoned, ...cleanups].some((one) => one.nodeId === nodeId);
+  const current = records.find((one) => one.nodeId !== '' && isReplaced(one));
+  return current && `the copy on node ${current.nodeName}`;
 }
 
 /** Reports whether a service returns to the copy if it is scaled up again. At zero replicas, every slot counts. */

@@ -1,5 +1,6 @@
 // The rule of one writer. If writable data passes from one service to another, the new service starts only after the
 // tasks of the old one have exited. File locks do not protect the data, because each container has its own process ids.
+
 import {
   type Service,
   type ServiceSpec,
@@ -15,6 +16,7 @@ import { nodeReference } from '../model/find.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { isRecreation } from '../model/services/releases.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
+import { deletingNodes } from '../model/volumes/locations/deletions.ts';
 import { slotCount } from '../model/volumes/locations/slot-volumes.ts';
 import type { ReadView } from '../store/types.ts';
 import { permissionFor } from './write-gate.ts';
@@ -94,7 +96,7 @@ export function unreachableWriter(
  */
 export function isAwaitedWriter(view: Pick<ReadView, 'get' | 'byKey'>, task: Task): boolean {
   const service = view.get('service', task.serviceId);
-  if (exclusive(dataOfTask(task, true), dataOf(service?.spec)).length === 0) return false;
+  if (exclusive(dataOfTask(view, task, true), dataOf(service?.spec)).length === 0) return false;
   return view
     .byKey('release', 'stack', task.serviceLabels[STACK_LABEL] ?? '')
     .flatMap(({ services }) => services)
@@ -136,7 +138,7 @@ export function formerTasks(view: ReadView, taker: Transition, transitions: read
       if ((exists && !others.has(task.serviceName)) || !mayWrite(task, exists)) continue;
       const kept = exists ? dataOf(others.get(task.serviceName)) : [];
       // The claims of a cluster volume decide when it can leave a node that is down.
-      const written = dataOfTask(task, isOnLostNode(view, task));
+      const written = dataOfTask(view, task, isOnLostNode(view, task));
       const data = overlap(gained, exclusive(written, kept));
       if (data !== undefined) found.push({ task, data });
     }
@@ -170,8 +172,10 @@ function exclusive(written: readonly Data[], declared: readonly Data[]): Data[] 
   return written.filter((data) => !permissionFor('stack', { isDeclared: !dropped.has(data) }));
 }
 
-function dataOfTask(task: Task, isLocalOnly: boolean): Data[] {
+/** A copy that is being deleted is omitted, because no later task gets it. */
+function dataOfTask(view: Pick<ReadView, 'get'>, task: Task, isLocalOnly: boolean): Data[] {
   return writesOfTask(task)
+    .filter(({ source }) => !deletingNodes(view, source).includes(task.nodeId))
     .filter(({ mount }) => !(isLocalOnly && isClusterMount(mount)))
     .map(({ data }) => data);
 }

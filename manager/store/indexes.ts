@@ -80,8 +80,9 @@ export const INDEXES: {
     service: ({ services }) => services,
     node: ({ nodeId, move, left }) =>
       [nodeId, move?.toNodeId ?? '', ...left.map((one) => one.nodeId)].filter(Boolean),
-    state: ({ move, cleanups, identity }) => [
+    state: ({ move, cleanups, deletion, identity }) => [
       ...(identity?.retired.length ? ['transferred'] : []),
+      ...(deletion?.pending.length ? ['deleting'] : []),
       ...(move ? ['moving'] : []),
       ...(cleanups.length > 0 ? ['cleanup'] : []),
     ],

@@ -22,11 +22,13 @@ export function clusterSeries(
   clusterId: string,
   volume = '',
   labels?: VolumeRowJson['Labels'],
+  sinceMs = Number.NEGATIVE_INFINITY,
 ): Series {
   const isOwn = ({ nodeKey, dataKey }: NamedBackup) =>
     nodeKey === '' || (isAutoReplicated(labels) && dataKey === dataKeyOf({ id: volume }));
   return {
-    has: (one) => one.clusterId === clusterId && one.volume === volume && isOwn(one),
+    has: (one) =>
+      one.clusterId === clusterId && one.volume === volume && one.atMs > sinceMs && isOwn(one),
     isLeftBehind: () => false,
     lastOfCopies: () => [],
   };
@@ -46,6 +48,7 @@ export function localSeries(
   const { NodeKey, DataKey, Follows, OtherNodeKeys, OtherDataKeys, LeftNodeKeys } = described;
   const isCandidate = (one: NamedBackup) => {
     if (one.clusterId !== clusterId || one.volume !== volume) return false;
+    if (described.SinceMs !== undefined && one.atMs <= described.SinceMs) return false;
     if (one.nodeKey === '') return described.WasReplicated === true;
     if (one.dataKey === '')
       return one.nodeKey === NodeKey || (Follows && !OtherNodeKeys.includes(one.nodeKey));

@@ -712,6 +712,15 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  'data-deletion': {
+    title: "the deletion of a stack's volumes",
+    usage: '`shoal stack rm --volumes`, and `shoal deploy --expire-volumes`.',
+    since: '0.7.0',
+    // An older manager removes the records of deletions, so the remaining copies stay.
+    detect: {},
+    requiredInLog: false,
+    requiresAllNodes: true,
+  },
   'release-conversions': {
     title: 'conversions as steps of a release',
     usage:

@@ -40,6 +40,11 @@ export function withCoverage(
   const lastBackups = Map.groupBy(parsed, ({ volume }) => volume);
   const silent = facts.reports.filter(({ report }) => !report).map(({ nodeId }) => nodeId);
   const staged = new Set(facts.volumes.flatMap(({ id, stagedFor }) => (stagedFor ? id : [])));
+  const deletedAtMs = new Map(
+    facts.locations.flatMap(({ deletion }) =>
+      deletion ? [[deletion.volume, deletion.atMs] as const] : [],
+    ),
+  );
   return rows.map((row) => {
     const { ID, Name } = row;
     const ownRecords = records.get(Name) ?? [];
@@ -51,13 +56,17 @@ export function withCoverage(
     // A replacement has set this replicated volume aside, or is filling it.
     if (ID !== '' && Users.length === 0 && (staged.has(ID) || nameBeforeSetAside(Name)))
       return { ...row, Users, Backup: { Omitted: 'outdated' } };
+    const SinceMs = deletedAtMs.get(Name);
+    const since = SinceMs === undefined ? {} : { SinceMs };
     const Series =
-      ID === '' ? describeSeries(row, copies.get(Name) ?? [], ownRecords, silent) : undefined;
+      ID === ''
+        ? { ...describeSeries(row, copies.get(Name) ?? [], ownRecords, silent), ...since }
+        : undefined;
     const stored = lastBackups.get(Name) ?? [];
     const clusterId = stored[0]?.clusterId ?? '';
     const { has } = Series
       ? localSeries(clusterId, Name, Series, stored)
-      : clusterSeries(clusterId, Name, row.Labels);
+      : clusterSeries(clusterId, Name, row.Labels, SinceMs);
     const last = stored.findLast(has);
     // A volume that has lost its data is still backed up, so that the check for small backups reports the loss.
     const isUnwritten = row.Unwritten === true && last === undefined;
@@ -68,7 +77,7 @@ export function withCoverage(
     const Backup = {
       ...(Omitted && { Omitted }),
       ...(last && { LastAtMs: last.atMs }),
-      ...(Series && { Series }),
+      ...(Series ? { Series } : since),
     };
     return { ...row, Users, Backup };
   });

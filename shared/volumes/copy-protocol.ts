@@ -11,6 +11,8 @@ export const COPY_PATHS = {
   retire: '/volume-copy/retire',
   discard: '/volume-copy/discard',
   collect: '/volume-copy/collect',
+  /** Deletes the volume if it was created at `createdAtMs`. */
+  delete: '/volume-copy/delete',
   /**
    * Prepares a copy from the archive in the body if there are `labels`, from the volume `from`, or else an empty one. With
    * `into`, it unpacks the archive into the replicated volume with that id instead.

@@ -15,6 +15,17 @@ export const VOLUME_REPORT_PATH = '/volume-report';
 /** `mounted` covers only cluster volumes, `names` adds the host's own volumes, and `sizes` also measures those. */
 export type ReportDetail = 'mounted' | 'names' | 'sizes';
 
+/** Distinguishes a node's volume from an earlier or a later one with the same name. */
+export type VolumeInstance = {
+  /** By the node's clock. It never changes. */
+  createdAtMs: number;
+  /** The time since the creation, which does not depend on the offset between the clocks of two hosts. */
+  ageMs: number;
+  copyId: string;
+  /** The name that the volume had before it was set aside, or an empty string. */
+  setAsideFrom: string;
+  hasStandaloneUser: boolean;
+};
 export type HostVolume = {
   name: string;
   driver: string;
@@ -28,6 +39,8 @@ export type HostVolume = {
   isExternal?: boolean | undefined;
   /** Set for a bind that has only its shipped files, and for an empty volume of an image. */
   isUnwritten?: boolean | undefined;
+  /** Nodes before 0.7.0 omit this field. */
+  instance?: VolumeInstance | undefined;
 };
 export type MountedVolume = {
   id: string;
@@ -60,6 +73,18 @@ export const volumeReportJson = struct<VolumeReport>({
         isOutdated: ['Outdated', maybe(flag)],
         isExternal: ['External', maybe(flag)],
         isUnwritten: ['Unwritten', maybe(flag)],
+        instance: [
+          'Instance',
+          maybe(
+            struct<VolumeInstance>({
+              createdAtMs: ['CreatedAtMs', int64],
+              ageMs: ['AgeMs', int64],
+              copyId: ['CopyID', text],
+              setAsideFrom: ['SetAsideFrom', text],
+              hasStandaloneUser: ['StandaloneUser', flag],
+            }),
+          ),
+        ],
       }),
     ),
   ],

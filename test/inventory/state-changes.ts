@@ -89,7 +89,9 @@ export const STATE_CHANGES: Readonly<Record<string, StateChange>> = {
   },
   'remove a service or a stack': {
     commands: list('service rm, stack rm'),
-    routes: list('DELETE /services/{id}, DELETE /stacks/{name}/releases'),
+    routes: list(
+      'DELETE /services/{id}, DELETE /stacks/{name}/releases, DELETE /stacks/{name}/volumes',
+    ),
     gates: ['stop'],
     reason: 'Volumes stay, unless the operator asks for their removal.',
     searched: ['service rm'],

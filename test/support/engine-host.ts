@@ -806,6 +806,8 @@ export class EngineHost {
       listReleases: (request) => releases.list(request),
       checkDeployment: (request) => releases.check(request),
       cancelRelease: (stack) => releases.cancel({ stack }),
+      listStackData: (request) => releases.listData(request),
+      deleteStackData: (request) => releases.deleteData(request),
       pruneReleases: (request) => releases.prune(request),
       removeReleases: (stack) => releases.remove({ stack }),
       planService: (change) => this.control.planService({ change }),

@@ -1,5 +1,6 @@
 // Reads cluster volumes for the routes that also serve local volumes. Those routes must keep working on a manager that
 // has lost its quorum.
+
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Volume } from '../../../shared/gen/shoal/v1/objects.ts';
 import { REPLICATED_DRIVER } from '../../../shared/model/volume/cluster-mounts.ts';

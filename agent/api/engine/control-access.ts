@@ -136,6 +136,8 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     checkDeployment: (request, signal) => client.checkDeployment(request, signal).catch(raise),
     cancelRelease: (stack, signal) => client.cancelRelease(stack, signal).catch(raise),
     pruneReleases: (request, signal) => client.pruneReleases(request, signal).catch(raise),
+    listStackData: (request, signal) => client.listStackData(request, signal).catch(raise),
+    deleteStackData: (request, signal) => client.deleteStackData(request, signal).catch(raise),
     removeReleases: (stack, signal) => client.removeReleases(stack, signal).catch(raise),
     planService: (change, signal) => client.planService(change, signal).catch(raise),
     metrics: (signal) => client.metrics(signal).catch(raise),

@@ -91,6 +91,8 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'POST /stacks/{name}/cancel',
   'POST /stacks/{name}/prune',
   'DELETE /stacks/{name}/releases',
+  'GET /stacks/{name}/volumes',
+  'DELETE /stacks/{name}/volumes',
   'GET /autoscale',
   'GET /routes',
   'GET /routes/logs',

@@ -79,10 +79,13 @@ import type {
   CheckDeploymentResponse,
   CreateReleaseRequest,
   CreateReleaseResponse,
+  DeleteStackDataRequest,
   ListReleasesRequest,
   ListReleasesResponse,
+  ListStackDataRequest,
   PruneReleasesRequest,
   RemoveReleasesResponse,
+  StackData,
 } from '../../../shared/gen/shoal/v1/releases.ts';
 import type {
   FindAccessLogsResponse,
@@ -345,6 +348,8 @@ export interface ControlClient {
     request: PruneReleasesRequest,
     signal?: AbortSignal,
   ): Promise<RemoveReleasesResponse>;
+  listStackData(request: ListStackDataRequest, signal?: AbortSignal): Promise<StackData>;
+  deleteStackData(request: DeleteStackDataRequest, signal?: AbortSignal): Promise<StackData>;
   removeReleases(stack: string, signal?: AbortSignal): Promise<RemoveReleasesResponse>;
   /** Dry run that returns the effect that creating or updating a service would have on its tasks. */
   planService(

@@ -48,6 +48,13 @@ export function volumeCopyRoutes(deps: VolumeCopyDeps): Route[] {
       (call) => copies.retire(keyOf(call), parameter(call, 'movedTo')).then(() => empty()),
     ],
     [`POST ${COPY_PATHS.discard}`, (call) => copies.discard(keyOf(call)).then(() => empty())],
+    [
+      `POST ${COPY_PATHS.delete}`,
+      async (call) => {
+        await copies.delete(keyOf(call).name, Number.parseInt(parameter(call, 'createdAtMs'), 10));
+        return empty();
+      },
+    ],
     [`POST ${COPY_PATHS.collect}`, (call) => copies.collect(keyOf(call).name).then(() => empty())],
   ];
 }

@@ -69,6 +69,7 @@ export async function readVolumeOverview(
     Volumes,
     Warnings: [...notes, ...Warnings],
     ...(NodeWarnings && { NodeWarnings }),
+    ...(!usesHosts(call.caller) && { OmitsLocal: true as const }),
   };
   if (backupFacts === undefined) return overview;
   return {

@@ -34,9 +34,7 @@ export function chooseCopy(
   const unlessRetired = (volume: Volume | undefined, choice: CopyChoice) =>
     volume?.movedTo === undefined || start === CopyStart.ADOPT
       ? choice
-      : refuse(
-          `volume ${name} on this node is outdated, because its data moved to ${volume.movedTo === CONVERTED ? CONVERTED : `node ${volume.movedTo}`}`,
-        );
+      : refuse(outdatedText(name, volume.movedTo));
 
   if (present?.copyId === copyId) return unlessRetired(present, { kind: 'present' });
   if (staged === 'finished') return { kind: 'staged' };
@@ -58,4 +56,8 @@ export function chooseCopy(
 
 export function isOutdated({ movedTo, setAsideFrom }: CopyMarks): boolean {
   return movedTo !== undefined || setAsideFrom !== undefined;
+}
+
+export function outdatedText(name: string, movedTo: string): string {
+  return `volume ${name} on this node is outdated, because its data moved to ${movedTo === CONVERTED ? CONVERTED : `node ${movedTo}`}`;
 }

@@ -13,6 +13,7 @@ import { explainOldVersion } from '../../volume/io/replace.ts';
 import {
   affectedServices,
   foreignRestores,
+  groupWarnings,
   restoreLines,
   type VolumeRestore,
 } from '../restore-plan.ts';
@@ -56,7 +57,7 @@ export async function reviewRestore(
     const node = nodes.find(({ ID }) => ID === one.Node);
     return node ? { ...one, Node: hostnameOf(node) } : one;
   });
-  const lines = restoreLines(named, services, replaces);
+  const lines = [...restoreLines(named, services, replaces), ...groupWarnings(wanted, facts)];
   printNote(`${[heading, ...lines].map(printable).join('\n')}\n`);
   const refusals = consent['allow-shared-volumes'] ? [] : foreignRestores(restores, facts);
   if (refusals.length > 0)

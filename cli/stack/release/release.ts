@@ -50,15 +50,16 @@ async function recordRelease(
   options.signal.throwIfAborted();
   const { Release, Warnings } = await startDeployment(engine, stack, newest?.Number ?? 0, {
     ...{ steps, services, needs, source, note, atomic, expiresInMs, allowDowntime, timeoutMs },
+    expiresVolumes: options.expiresVolumes,
     allowSharedVolumes,
     conversions: change.hasReleaseConversions ? change.conversions : [],
     plan: planFields(change, options.consent, findings),
     loginFor: (image) => engine.loginFor(image),
   });
   for (const warning of Warnings) warn(warning);
-  const { ExpiresAt } =
+  const { ExpiresAt, ExpiresVolumes } =
     Release ?? (expiresInMs === undefined ? newest : (await releasesOf(engine, stack))[0]) ?? {};
-  const when = ExpiresAt && expiryText(ExpiresAt, Date.now());
+  const when = ExpiresAt && expiryText(ExpiresAt, Date.now(), ExpiresVolumes);
   if (when && expiresInMs) printLine(`Stack ${stack} expires ${when}`);
   else if (when) warn(`stack ${stack} expires ${when}: to keep it, deploy with --expires never`);
   return Release;

@@ -66,6 +66,9 @@ const DEPLOYMENT = object({
     "Marks a deployment that edits the stored files, which the users' own files then lack.",
   ),
   'ExpiresInMs?': integer('The time until the stack is removed. 0 makes it permanent.'),
+  'ExpiresVolumes?': boolean(
+    "With `ExpiresInMs`, the expiry also deletes the stack's own volumes. Send it only if the cluster has the feature `data-deletion`.",
+  ),
   ...COMMON,
 });
 const CREATED = returns(
@@ -155,6 +158,27 @@ export const RELEASES: Section = {
         'The releases were removed.',
         object({ Removed: integer('Number of releases.') }),
       ),
+    },
+    'GET /stacks/{name}/volumes': {
+      id: 'StackVolumeList',
+      summary: 'List the volumes of a stack on all nodes',
+      description: 'The stack can already be removed.',
+      ...READS,
+      query: {
+        'detail?': string(
+          '`names` (the default) lists the volumes, `sizes` also measures them, and `pending` returns only the unfinished deletions.',
+        ),
+      },
+      responses: returns('The volumes.', ref('StackData')),
+    },
+    'DELETE /stacks/{name}/volumes': {
+      id: 'StackVolumeDelete',
+      summary: 'Remove the services of a stack, and delete its own volumes',
+      description:
+        'Also removes the history. The leader deletes the copies on each node when that node is up. Secrets, configs and networks are kept.',
+      ...CHANGES,
+      query: { fingerprint: string('The `Fingerprint` of the list that was confirmed.') },
+      responses: returns('The deletion has begun.', ref('StackData')),
     },
     'DELETE /stacks/{name}/releases': {
       id: 'ReleaseDeleteAll',

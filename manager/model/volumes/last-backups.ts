@@ -7,6 +7,7 @@ import {
 import type { VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
 import { formerVolumes } from '../../../shared/volumes/retired-copies.ts';
 import type { ReadView } from '../../store/types.ts';
+import { deletionOf } from './locations/deletions.ts';
 import { identityOf } from './locations/identity.ts';
 
 /** The backups by volume, for each stored list of names. Every volume's rules search that list. */
@@ -37,7 +38,7 @@ export function lastBackupOf(
     .sort((a, b) => b.atMs - a.atMs)[0];
 }
 
-/** Returns the last backups of the volumes with this name, on any node. */
+/** Returns the last backups of the volumes with this name, on any node. Those of a deleted volume are omitted. */
 export function lastBackupsNamed(view: ReadView, volume: string): readonly NamedBackup[] {
   const names = view.cluster()?.backupStatus?.lastOfVolumes;
   if (names === undefined) return [];
@@ -48,5 +49,6 @@ export function lastBackupsNamed(view: ReadView, volume: string): readonly Named
       (backup) => backup.volume,
     );
   parsedBackups.set(names, byVolume);
-  return byVolume.get(volume) ?? [];
+  const deletedAtMs = deletionOf(view, volume)?.atMs ?? Number.NEGATIVE_INFINITY;
+  return (byVolume.get(volume) ?? []).filter(({ atMs }) => atMs > deletedAtMs);
 }

@@ -75,7 +75,7 @@ export async function readVolumeSeries(
   const listing = await list(store, prefix, signal);
   const series = local
     ? localSeries(clusterId, Name, local, backupsIn(listing))
-    : clusterSeries(clusterId, Name, Labels);
+    : clusterSeries(clusterId, Name, Labels, Backup?.SinceMs);
   return { ...series, ...listing, id };
 }
 

@@ -1,6 +1,7 @@
 import type {
   CopyCleanup,
   DataIdentity,
+  VolumeDeletion,
   VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
@@ -14,13 +15,16 @@ import { identityRecord } from '../../model/volumes/locations/identity.ts';
 import { locationActions, withLeft } from '../../model/volumes/locations/records.ts';
 import { activeTasks, isActive, mounters } from '../../model/volumes/locations/volume-set.ts';
 import { mountsSource, reinstated, retiredMounts, waitsAt } from '../../safety/retired-data.ts';
-import { removeAction, updateAction } from '../../store/tables.ts';
+import { updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { deletedCopies } from '../releases/deleted-copies.ts';
+import { forgetActions, isInUse } from '../releases/removed-volumes.ts';
 import type { SourceDeps } from '../releases/sources.ts';
 import type { VolumeFacts } from './copier.ts';
 import type { MoverDeps } from './move.ts';
 import type { Outcome } from './transfer.ts';
+
+const DELETION_MEMORY_MS = 400 * 86_400_000;
 
 /** Whether a copy that was reported as unwritten before a failover has received data since. */
 type Verdict = 'written' | 'unwritten';
@@ -53,11 +57,12 @@ export async function cleanUp(deps: MoverDeps, id: string, signal: AbortSignal):
  * anonymous volume or an image's volume itself if that is empty.
  */
 export async function forgetIfRemoved(
-  { store, writer, copier }: MoverDeps,
+  { store, writer, copier, clock }: MoverDeps,
   location: VolumeLocation,
   signal: AbortSignal,
 ): Promise<void> {
-  const { id, meta, volume, nodeId, cleanups, left, move } = location;
+  const { volume, nodeId, cleanups, left, move } = location;
+  if (location.deletion !== undefined && isRelevant(store, location.deletion, clock.now())) return;
   if (location.identity !== undefined && isReferenced(store, location.identity)) return;
   if (move || cleanups.length + left.length > 0 || mounters(store, location).length > 0) return;
   if (nodeId !== '') {
@@ -70,7 +75,19 @@ export async function forgetIfRemoved(
     }
     if (facts.isPresent) return;
   }
-  await writer.write([removeAction('location', id, meta?.version)], signal);
+  await writer.write(forgetActions(store, [location], clock.now()), signal);
+}
+
+/** Reports whether a deletion is unfinished, or separates old backups from those of a volume that exists or can return. */
+function isRelevant(view: ReadView, deletion: VolumeDeletion, nowMs: number): boolean {
+  const { volume, pending, atMs } = deletion;
+  if (pending.length > 0) return true;
+  if (!view.cluster()?.spec?.backupSchedule?.target) return false;
+  return (
+    nowMs - atMs < DELETION_MEMORY_MS ||
+    isInUse(view, volume) ||
+    view.countByKey('location', 'volume', volume) > 0
+  );
 }
 
 /**

@@ -30,6 +30,8 @@ export interface VolumeCopier {
   retire(copy: CopyReference & Readonly<{ movedTo: string }>, signal: AbortSignal): Promise<void>;
   /** Removes a staged copy. It never removes a volume that is in place. */
   discard(copy: CopyReference, signal: AbortSignal): Promise<void>;
+  /** Deletes a volume with its data, unless it was created at another time. Fails while a container uses it. */
+  delete(nodeId: string, volume: string, createdAtMs: number, signal: AbortSignal): Promise<void>;
   /** Removes an anonymous volume of a stack, or the volume of an image, if it is empty and no container mounts it. */
   collect(nodeId: string, volume: string, signal: AbortSignal): Promise<void>;
 }

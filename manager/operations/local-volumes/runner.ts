@@ -16,17 +16,18 @@ import { retiredMounts } from '../../safety/retired-data.ts';
 import type { Change } from '../../store/types.ts';
 import { type CarryDeps, CarryDriver } from './carry.ts';
 import { cleanUp, forgetIfRemoved, reinstateIfDeleted } from './cleanup.ts';
+import { type DeletionDeps, deleteCopies, nodesWithDeletions } from './deletion.ts';
 import type { MoverDeps } from './move.ts';
 import { Mover } from './mover.ts';
 import { runRecorder } from './recorder.ts';
 import { type ReplacementDeps, ReplacementDriver } from './replace/driver.ts';
 import { advance, type Failures, type Outcome, type StoredDriver } from './transfer.ts';
 
-export type LocalVolumeDeps = MoverDeps & ReplacementDeps & CarryDeps;
+export type LocalVolumeDeps = MoverDeps & ReplacementDeps & CarryDeps & DeletionDeps;
 
 const FORGET_INTERVAL_MS = 600_000;
 const RETRY_PAUSES = { firstMs: 2_000, lastMs: 120_000 };
-/** Somebody waits for a carry or a replacement. */
+/** Somebody waits for a carry, a replacement or a deletion. */
 const SHORT_PAUSES = { firstMs: 1_000, lastMs: 5_000 };
 /** How often a carry checks whether its release has requested the switch. */
 const IDLE_MS = 100;
@@ -60,16 +61,20 @@ export async function runLocalVolumes(deps: LocalVolumeDeps, signal: AbortSignal
     return 'done';
   });
   const waiting = workersOf(deps, signal, (id) => reinstateIfDeleted(deps, id, signal));
+  const deletions = workersOf(deps, signal, (id) => deleteCopies(deps, id, signal), SHORT_PAUSES);
   const recorded = new WakeSignal();
   const onChange = (change: Change) => {
     if (change.table === 'location') {
       const { object, previous } = change;
       recorded.notify();
-      if (object.identity !== undefined) return;
+      for (const { nodeId } of object.deletion?.pending ?? []) deletions.request(nodeId);
+      if ((object.identity ?? object.deletion) !== undefined) return;
       if (object.cleanups.length > 0) cleanups.request(object.id);
       const isRequest = object.move?.isRequested === true && object.move.id !== previous?.move?.id;
       moves.request(object.id, isRequest ? 'now' : 'soon');
     } else if (change.table === 'node' && isRelevant(change)) {
+      if (nodesWithDeletions(store).has(change.object.id))
+        deletions.request(change.object.id, 'now');
       const own = store.byKey('location', 'node', change.object.id);
       const moving = store.byKey('location', 'state', 'moving');
       // A node that joins or gets a label can take a set whose constraints have kept it on a drained node.
@@ -114,6 +119,7 @@ export async function runLocalVolumes(deps: LocalVolumeDeps, signal: AbortSignal
     for (const { id } of store.byKey('location', 'state', 'cleanup')) cleanups.request(id);
     for (const { id, spec } of store.all('service'))
       if (retiredMounts(store, spec).length > 0) waiting.request(id);
+    for (const id of nodesWithDeletions(store)) deletions.request(id);
     startTransfers();
     await Promise.all([
       requestAll(deps, moves, signal),
@@ -122,7 +128,7 @@ export async function runLocalVolumes(deps: LocalVolumeDeps, signal: AbortSignal
     ]);
   } finally {
     unsubscribe();
-    await Promise.all([moves.exited(), cleanups.exited(), waiting.exited(), transfers.exited()]);
+    await Promise.all([moves, cleanups, waiting, deletions, transfers].map((one) => one.exited()));
   }
 }
 
@@ -168,11 +174,12 @@ function transferWorker(deps: MoverDeps, driver: StoredDriver, signal: AbortSign
   };
 }
 
-/** Returns workers that repeat `step` for a location or a service until it is done, with a backoff after each failure. */
+/** Returns workers that repeat `step` for a location, a service or a node until it is done, with a backoff after each failure. */
 function workersOf(
   { clock, log }: MoverDeps,
   signal: AbortSignal,
   step: (id: string) => Promise<Outcome>,
+  pauses = RETRY_PAUSES,
 ): Workers {
   const workers = new KeyedWorkers(clock, signal);
   const newWorker = (key: string): Worker => {
@@ -183,7 +190,7 @@ function workersOf(
           if (!signal.aborted) log.warn('retrying a volume', { key, error: messageOf(error) });
           return 'later';
         });
-        if (outcome === 'later') return doubledMs(++failures, RETRY_PAUSES);
+        if (outcome === 'later') return doubledMs(++failures, pauses);
         return outcome === 'again' ? 0 : undefined;
       },
     };

@@ -25,6 +25,7 @@ import {
   readableEntries,
   sourcesInQuestion,
 } from './plan-facts.ts';
+import { removedVolumes, removedVolumeWarnings } from './removed-volumes.ts';
 import { retiredRefusals, withoutRetiredData } from './retirement.ts';
 import { localSources, type SourceDeps, storageStates } from './sources.ts';
 
@@ -75,10 +76,12 @@ export async function checkDeployment(
   const leftOver = leftOverAmong(readable, watched);
   const sources = sourcesInQuestion(readable, { leftOver }).filter((one) => known.has(one));
   const specs = allowed.flatMap(({ action, spec }) => (action === 'keep' ? [] : spec));
-  const [states, deleted] = await Promise.all([
+  const [states, deleted, removed] = await Promise.all([
     storageStates(deps, sources, signal),
     deletedCopies(deps, specs, signal),
+    removedVolumes(deps, caller, request.keepData ? [] : specs, signal),
   ]);
+  warnings.push(...removedVolumeWarnings(removed));
   const storage = withoutRetiredData(store, entries, states);
   const carryFacts = request.keepData ? { storage, leftOver } : undefined;
   const retired = request.allowDestructive

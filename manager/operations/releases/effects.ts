@@ -210,7 +210,7 @@ export async function fail(
   found: FoundSources,
 ): Promise<void> {
   const { store, writer, clock, random } = deps;
-  const { stack, number, author, expiresAtMs, allowDowntime } = release;
+  const { stack, number, author, expiresAtMs, expiresVolumes, allowDowntime } = release;
   const ended = {
     ...release,
     failedService: failure.service,
@@ -235,6 +235,7 @@ export async function fail(
     note: '',
     timeoutMs,
     expiresAtMs,
+    expiresVolumes,
     allowDowntime,
   });
   await recorder.write(writer, files.actions, [failed, createAction('release', undo)]);

@@ -22,7 +22,7 @@ export type ReleaseFields = Pick<
   Release,
   'number' | 'author' | 'note' | 'timeoutMs' | 'expiresAtMs'
 > &
-  Partial<Pick<Release, 'allowDowntime' | 'isReviewed'>>;
+  Partial<Pick<Release, 'allowDowntime' | 'isReviewed' | 'expiresVolumes'>>;
 
 export const releaseId = (stack: string, number: number): string => `${stack}/${number}`;
 /** Returns the id of the record with the copy of a config or a network. */

@@ -9,14 +9,17 @@ import {
   type CheckDeploymentResponse,
   type CreateReleaseRequest,
   type CreateReleaseResponse,
+  type DeleteStackDataRequest,
   type Deployment,
   type ListReleasesRequest,
   type ListReleasesResponse,
+  type ListStackDataRequest,
   type PruneReleasesRequest,
   type ReleaseStatus,
   type RemoveReleasesRequest,
   type RemoveReleasesResponse,
   Rollback,
+  type StackData,
 } from '../../../shared/gen/shoal/v1/releases.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { preStartSteps, stepTimeoutMs } from '../../../shared/model/service/pre-start.ts';
@@ -25,6 +28,7 @@ import { refusalText as destructiveText, findingText } from '../../../shared/pro
 import { MAX_EXPIRY_MS, noteProblem } from '../../../shared/project/steps/release-limits.ts';
 import { blockingNode, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import type { Feature } from '../../../shared/version-gates/table.ts';
+import type { NodeReport } from '../../../shared/volumes/node-report.ts';
 import type { AuditTrail } from '../../api/audit/audit-log.ts';
 import type { Control } from '../../api/control/control.ts';
 import type { ControlDeps } from '../../api/control/deps.ts';
@@ -32,12 +36,22 @@ import { checkPermission, subjectOf } from '../../api/control/permissions/method
 import type { NodeListeners } from '../../api/control/permissions/rules.ts';
 import { invalid, precondition } from '../../model/errors.ts';
 import { isRunning, kindOf, stateOf } from '../../model/services/releases.ts';
-import { recordsIdentities } from '../../model/volumes/locations/identity.ts';
+import { identityRecord, recordsIdentities } from '../../model/volumes/locations/identity.ts';
+import { locationActions } from '../../model/volumes/locations/records.ts';
 import { createAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
+import { splitActions } from '../../store/writer.ts';
 import { REQUIRE_CARRIES, requestedCarries } from './carries.ts';
 import { carryRefusals } from './carry-client.ts';
-import { type Actor, authorOf, canChange, type Draft, draftOf, subjectOfSpec } from './changes.ts';
+import {
+  type Actor,
+  applyChange,
+  authorOf,
+  canChange,
+  type Draft,
+  draftOf,
+  subjectOfSpec,
+} from './changes.ts';
 import { checkDeployment } from './check.ts';
 import { checkSource, storeSource } from './compose-files.ts';
 import { deletedCopies } from './deleted-copies.ts';
@@ -63,6 +77,13 @@ import {
   sourcesInQuestion,
 } from './plan-facts.ts';
 import { Recorder } from './record.ts';
+import {
+  forgetActions,
+  isInUse,
+  type RemovedVolume,
+  removedVolumes,
+  removedVolumeWarnings,
+} from './removed-volumes.ts';
 import { collect, historyRemoval } from './retention.ts';
 import { retiredRefusals, retiredReturns, withoutRetiredData } from './retirement.ts';
 import { planRollback, type RollbackRequest } from './rollback.ts';
@@ -73,6 +94,8 @@ import {
   type StorageStates,
   storageStates,
 } from './sources.ts';
+import { dataDeletion, disowned, stackDataOf, surveyNodes } from './stack-data.ts';
+import { stackVolumes } from './stack-volumes.ts';
 import { statusOf } from './status.ts';
 import { isConverted, plannedConversions } from './transfers.ts';
 
@@ -132,11 +155,15 @@ export class Releases {
         ? plan.value.changes.map(({ spec }) => spec)
         : store.byKey('releaseSpec', 'stack', stack).map(({ service }) => service);
     const deleted = await deletedCopies(this.#deps, specs, signal);
+    const removed =
+      rollback || request.keepData ? [] : await removedVolumes(this.#deps, caller, specs, signal);
+    await this.#forget(removed, signal);
     const listeners = caller.role === 'operator' ? await readListeners?.() : undefined;
     const action = rollback ? 'rollback' : 'deploy';
     const attempt = (storage?: StorageStates) =>
       control.exclusively(
-        (deps) => create(deps, { caller, listeners }, request, { found, deleted, storage }),
+        (deps) =>
+          create(deps, { caller, listeners }, request, { found, deleted, removed, storage }),
         signal,
       );
     const record = async (): Promise<CreateReleaseResponse> => {
@@ -224,7 +251,9 @@ export class Releases {
     const remove = async ({ writer }: ControlDeps) => {
       const history = historyOf(store, stack);
       if (history[0]) checkOwner(store, this.#caller, history[0]);
-      await writer.write(historyRemoval(store, stack));
+      const external = recordsIdentities(store) ? disowned(store, stack) : [];
+      const records = locationActions(external.map((one) => identityRecord(store, one)));
+      await writer.write([...historyRemoval(store, stack), ...records]);
       return { removed: history.length };
     };
     return audit.follow(
@@ -232,6 +261,77 @@ export class Releases {
       () => ({ action: 'remove', kind: 'stack', name: stack, id: '' }),
       () => control.exclusively(remove, signal),
     );
+  }
+
+  async listData(
+    { stack, detail }: ListStackDataRequest,
+    signal?: AbortSignal,
+  ): Promise<StackData> {
+    const { store, consensus } = this.#deps;
+    checkStackName(stack);
+    if (detail !== 'pending' && detail !== 'names' && detail !== 'sizes')
+      throw invalid(`invalid detail ${JSON.stringify(detail)}: expected names, sizes or pending`);
+    await consensus.readBarrier(signal);
+    if (detail === 'pending') return stackDataOf(store, this.#caller, stack, [], []);
+    const reports = await surveyNodes(this.#deps, detail, signal);
+    const volumes = stackVolumes(store, this.#caller, stack, reports);
+    return stackDataOf(store, this.#caller, stack, volumes, reports);
+  }
+
+  /**
+   * Removes a stack's history and services, and records the deletion of its own volumes. This requires the permission to
+   * change all of those services. A volume that the caller is not allowed to change is kept.
+   */
+  async deleteData(
+    { stack, fingerprint }: DeleteStackDataRequest,
+    signal?: AbortSignal,
+  ): Promise<StackData> {
+    const { store, control, consensus, audit } = this.#deps;
+    const caller = this.#caller;
+    checkStackName(stack);
+    await consensus.readBarrier(signal);
+    const remove = async (deps: ControlDeps, reports: readonly NodeReport[]) => {
+      const [newest] = historyOf(store, stack);
+      if (newest) checkOwner(store, caller, newest);
+      const draft = draftOf(deps);
+      await draft.writer.write(historyRemoval(store, stack));
+      for (const before of servicesOf(store, stack).values())
+        await applyChange(
+          draft,
+          { caller },
+          { before, spec: undefined, isRollback: false, isComplete: false },
+        );
+      const volumes = stackVolumes(store, caller, stack, reports);
+      const data = stackDataOf(store, caller, stack, volumes, reports);
+      if (data.fingerprint !== fingerprint)
+        throw precondition(
+          `the services or the volumes of stack ${stack} have changed since they were listed, so nothing was removed: run the command again`,
+        );
+      const deletion = dataDeletion(store, stack, volumes, reports, deps.clock.now());
+      // The services go first. If a later transaction fails, the remaining volumes are kept.
+      for (const batch of splitActions([...draft.actions, ...deletion]))
+        await deps.writer.write(batch);
+      return { ...data, pending: stackDataOf(store, caller, stack, [], []).pending };
+    };
+    const record = async () => {
+      checkGate(store, 'data-deletion');
+      const reports = await surveyNodes(this.#deps, 'names', signal);
+      return control.exclusively((deps) => remove(deps, reports), signal);
+    };
+    const subject = { action: 'remove-with-volumes', kind: 'stack', name: stack, id: '' };
+    return audit.follow(caller, () => subject, record);
+  }
+
+  /** Drops the records of the volumes that were removed from their nodes, so that new volumes do not continue them. */
+  async #forget(removed: readonly RemovedVolume[], signal?: AbortSignal): Promise<void> {
+    const { store, control } = this.#deps;
+    for (const { volume, records } of removed) {
+      await control.exclusively(async ({ writer, clock }) => {
+        const isUnchanged = records.every((one) => store.get('location', one.id) === one);
+        if (records.length > 0 && isUnchanged && !isInUse(store, volume))
+          await writer.write(forgetActions(store, records, clock.now()));
+      }, signal);
+    }
   }
 
   async #dryRun(
@@ -313,6 +413,7 @@ function withNewNetworksNamed(entry: Entry, view: ReadView, draft: ReadView): En
 type NodeReports = Readonly<{
   found: FoundSources;
   deleted: ReadonlySet<string>;
+  removed: readonly RemovedVolume[];
   storage: StorageStates | undefined;
 }>;
 
@@ -323,7 +424,7 @@ async function create(
   deps: ControlDeps,
   actor: Actor,
   request: CreateReleaseRequest,
-  { found, deleted, storage: states }: NodeReports,
+  { found, deleted, removed, storage: states }: NodeReports,
 ): Promise<Outcome> {
   const { stack, note, allowDowntime, keepData, plan: wanted } = request;
   const { store, writer, clock, random } = deps;
@@ -339,6 +440,10 @@ async function create(
   if (newest === undefined) await files.writer.write(historyRemoval(store, stack));
   const deployment = wanted?.$case === 'deployment' ? wanted.value : undefined;
   const expiresAtMs = expiryOf(deps, stack, newest, deployment);
+  // Each new period of the expiry needs its own consent.
+  const deletes = deployment?.expiresInMs === undefined ? newest : deployment;
+  const expiresVolumes = (expiresAtMs > 0 && deletes?.expiresVolumes) || undefined;
+  if (deployment?.expiresVolumes) checkGate(store, 'data-deletion');
   const rollback = wanted?.$case === 'rollback' ? wanted.value : Rollback.create();
   const facts = {
     stack,
@@ -363,6 +468,7 @@ async function create(
     : [];
   const warnings = [
     ...(planned.warnings ?? []),
+    ...removedVolumeWarnings(removed),
     ...returns.map(({ entry, text }) => `${entry.name}: ${text}`),
   ];
   const warned = { ...planned, warnings };
@@ -399,13 +505,20 @@ async function create(
     const isFromFiles =
       deployment && request.allowDestructive !== undefined && ownsAll(caller, plan);
     const { ownVolumes = [], envFiles } = isFromFiles ? plan : newest;
-    const updated = { ...newest, expiresAtMs, sourceId, ownVolumes, envFiles };
+    const updated = { ...newest, expiresAtMs, expiresVolumes, sourceId, ownVolumes, envFiles };
     if (!sameValue(updated, newest))
       await recorder.write(writer, files.actions, [updateAction('release', updated)]);
     return { release: isRunning(newest) ? statusFor(newest.id) : undefined };
   }
   const baseline = newest === undefined ? baselineOf(plan) : undefined;
-  const fields = { author: authorOf(caller), note, timeoutMs, expiresAtMs, allowDowntime };
+  const fields = {
+    author: authorOf(caller),
+    note,
+    timeoutMs,
+    expiresAtMs,
+    expiresVolumes,
+    allowDowntime,
+  };
   const isReviewed = request.allowDestructive !== undefined && recordsIdentities(store);
   const number = (newest?.number ?? (baseline ? 1 : 0)) + 1;
   const release = recorder.release(plan, { ...fields, number, ...(isReviewed && { isReviewed }) });
@@ -486,9 +599,13 @@ function stepsTimeoutMs({ kind, entries }: Plan): number {
   return kind === 'deploy' ? Math.max(0, ...entries.map(totalMs)) : 0;
 }
 
-function checkRequest({ stack, note, timeoutMs, plan, source }: CreateReleaseRequest): void {
+function checkStackName(stack: string): void {
   if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$/.test(stack))
     throw invalid('invalid stack name: use up to 128 letters, digits, ".", "-" and "_"');
+}
+
+function checkRequest({ stack, note, timeoutMs, plan, source }: CreateReleaseRequest): void {
+  checkStackName(stack);
   const problem = noteProblem(note);
   if (problem !== undefined) throw invalid(problem);
   if (timeoutMs < 0) throw invalid('the timeout cannot be negative');
@@ -497,6 +614,8 @@ function checkRequest({ stack, note, timeoutMs, plan, source }: CreateReleaseReq
   const expiresInMs = plan.$case === 'deployment' ? (plan.value.expiresInMs ?? 0) : 0;
   if (expiresInMs < 0 || expiresInMs > MAX_EXPIRY_MS)
     throw invalid('the expiry must be in the future, and at most ten years away');
+  if (plan.$case === 'deployment' && plan.value.expiresVolumes && expiresInMs === 0)
+    throw invalid('the volumes can expire only together with the stack');
 }
 
 /** Like the dry run of a deployment, ignores a node that has not reported its features yet. */

@@ -2,6 +2,7 @@ import { sleepOrAbort } from '../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { Release } from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import type { NodeReport } from '../../../shared/volumes/node-report.ts';
 import type { AuditTrail } from '../../api/audit/audit-log.ts';
 import type { Control } from '../../api/control/control.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
@@ -13,8 +14,10 @@ import {
   REQUIRE_RELEASES,
   runningReleases,
 } from '../../model/services/releases.ts';
+import { recordsIdentities } from '../../model/volumes/locations/identity.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
+import { splitActions } from '../../store/writer.ts';
 import { callerOfAuthor, draftOf } from './changes.ts';
 import {
   applyEntry,
@@ -26,11 +29,13 @@ import {
 } from './effects.ts';
 import { withRepairsFirst } from './group-repairs.ts';
 import { handoversIn } from './handovers.ts';
-import { historyOf } from './history.ts';
+import { historyOf, servicesOf } from './history.ts';
 import { observe } from './observe.ts';
 import { refusalText } from './plan.ts';
 import { collect, removeExpired } from './retention.ts';
 import { lookUpSources, type SourceDeps } from './sources.ts';
+import { dataDeletion, surveyNodes } from './stack-data.ts';
+import { stackVolumes } from './stack-volumes.ts';
 import {
   type Effect,
   type Failure,
@@ -180,8 +185,12 @@ class Runner {
     }
     const [release] = historyOf(store, stack);
     if (release === undefined) return;
-    if (release.expiresAtMs > 0 && release.expiresAtMs <= clock.now())
-      return this.#locked((deps) => this.#expire(deps, release));
+    if (release.expiresAtMs > 0 && release.expiresAtMs <= clock.now()) {
+      const reports = release.expiresVolumes
+        ? await surveyNodes(this.#deps, 'names', this.#signal)
+        : undefined;
+      return this.#locked((deps) => this.#expire(deps, release, reports));
+    }
     if (!isRunning(release)) return;
     const visits =
       this.#visits.get(instanceOf(release)) ?? new ReleaseVisits(this.#deps, this.#wake);
@@ -299,16 +308,34 @@ class Runner {
     return { kind: 'fail', message, service: name, taskId: '', undoes: release.atomic };
   }
 
-  async #expire(deps: EffectDeps, release: Release): Promise<void> {
+  /** With `reports`, the stack's own volumes are deleted too. */
+  async #expire(
+    deps: EffectDeps,
+    release: Release,
+    reports: readonly NodeReport[] | undefined,
+  ): Promise<void> {
     const { stack, author } = release;
     // A deployment can have extended the expiry while this call waited for the lock.
     if (historyOf(deps.store, stack)[0] !== release) return;
     const draft = draftOf(deps);
     const kept = await removeExpired(draft, release);
+    // The author can lack the permission to remove a service, which then still uses its volumes.
+    const isRemoved = servicesOf(draft.store, stack).size === 0;
+    const volumes =
+      reports && isRemoved ? stackVolumes(deps.store, callerOfAuthor(author), stack, reports) : [];
+    const deletion = recordsIdentities(deps.store)
+      ? dataDeletion(deps.store, stack, volumes, reports ?? [], deps.clock.now())
+      : [];
+    for (const { name, keptBecause } of volumes)
+      if (keptBecause) kept.push(`volume ${name}: ${keptBecause}`);
     await deps.audit.follow(
       callerOfAuthor(author),
       () => ({ action: 'expire', kind: 'stack', name: stack, id: '' }),
-      () => deps.writer.write(draft.actions),
+      async () => {
+        const [first = [], ...rest] = splitActions(deletion);
+        await deps.writer.write([...draft.actions, ...first]);
+        for (const batch of rest) await deps.writer.write(batch);
+      },
     );
     deps.log.info('removed an expired stack', { stack, kept: kept.join('; ') });
   }

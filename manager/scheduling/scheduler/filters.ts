@@ -30,6 +30,7 @@ import { isJoining, takesNewTasks } from '../../model/nodes/node-state.ts';
 import { isOutwardOnly } from '../../model/nodes/outward-only.ts';
 import type { StorageView } from '../../model/volumes/claims.ts';
 import { type AffinityRule, affinityFilter } from './affinity.ts';
+import { type DeletingNodes, deletionFilter } from './deletion-filter.ts';
 import { type Filter, type NodeInfo, unmet } from './filter.ts';
 import { reservedNames } from './generic.ts';
 import { inventoryFilters } from './inventory-filters.ts';
@@ -68,6 +69,8 @@ export type FilterOptions = Readonly<{
   settledTasks?: SettledTasks | undefined;
   /** Why a recovery keeps the task from starting on any node. */
   hold?: string | undefined;
+  /** The nodes that still have a deleted copy of one of the task's volumes. */
+  deleting?: DeletingNodes | undefined;
   /** Returns the filters that follow from the task's local volumes and placement group. */
   setFilters?: (options: FilterOptions) => Filter[];
 }> &
@@ -104,6 +107,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   if (maxReplicasPerNode > 0) filters.push(maxReplicasFilter(task.serviceId, maxReplicasPerNode));
   const ledger = options.storage && (options.ledger ?? new VolumeLedger(options.storage));
   if (ledger !== undefined) filters.push(volumeFilter(task, ledger));
+  if (options.deleting !== undefined) filters.push(deletionFilter(options.deleting));
   if (options.needsRoom) filters.push(roomFilter(task, options.settledTasks));
   if (options.needsIdleCpu) filters.push(idleCpuFilter);
   if (options.setFilters !== undefined) filters.push(...options.setFilters(options));

@@ -33,6 +33,7 @@ import { holdingTransfers, outdatedHoldOf } from '../../safety/transfers.ts';
 import { labelFilterKey } from '../../store/indexes.ts';
 import type { ReadView } from '../../store/types.ts';
 import { affinityRulesOf } from './affinity.ts';
+import { deletingNodesOf } from './deletion-filter.ts';
 import { failoverNodes } from './failover-nodes.ts';
 import type { FilterOptions } from './filters.ts';
 import type { Mirror } from './mirror.ts';
@@ -144,6 +145,7 @@ export function separateGroupOf(
         .map((task) => oneOffHoldOf(store, task))
         .find(Boolean) ??
       retiredHoldOf(store, tasks),
+    deleting: deletingNodesOf(store, tasks),
     idleCopies: service && idleCopiesFor(store, service, tasks),
     heldAtVolume: new Set(tasks.filter((task) => isHeld(store, task)).map(({ id }) => id)),
     relievedNodeIds: relievedNodes(store, tasks),

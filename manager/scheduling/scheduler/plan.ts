@@ -73,6 +73,7 @@ export type Group = Readonly<{
     FilterOptions,
     | 'ignoresDrain'
     | 'ignoresPressureOn'
+    | 'deleting'
     | 'setFilters'
     | 'hold'
     | 'needsInbound'

@@ -31,6 +31,8 @@ export type ReleaseJson = Readonly<{
   FinishedAt?: string;
   /** When the stack is removed. Only the newest release's value applies. */
   ExpiresAt?: string;
+  /** Set if the expiry also deletes the stack's own volumes. */
+  ExpiresVolumes?: true;
   /** The number of the release that a rollback returns to. */
   RollbackTo?: Integer;
   FailedService?: string;

@@ -43,6 +43,8 @@ export type VolumeSeriesJson = Readonly<{
   OtherDataKeys: readonly string[];
   /** The nodes on which a failover left data of this volume behind. */
   LeftNodeKeys: readonly string[];
+  /** The Unix time in milliseconds at which an earlier volume with this name was deleted. Its backups form another series. */
+  SinceMs?: Integer;
   /** Set if the volume continues the series of the replicated volume that it was converted from. */
   WasReplicated?: true;
   /** The nodes whose copy a move has outdated. Older managers omit this field and the next one. */
@@ -91,6 +93,8 @@ export type VolumeRowJson = Readonly<{
     Omitted?: Omission;
     /** Unix time of the last scheduled backup, in milliseconds. */
     LastAtMs?: Integer;
+    /** For a cluster volume, as in `Series`. */
+    SinceMs?: Integer;
     Series?: VolumeSeriesJson;
   }>;
 }>;
@@ -103,6 +107,8 @@ export type VolumeOverviewJson = Readonly<{
   HostPaths?: readonly VolumeUserJson[];
   /** Why the list can be incomplete, such as a node that did not respond. */
   Warnings: readonly string[];
+  /** Set if the caller lacks the permission to use hosts, without which no local volume is listed. */
+  OmitsLocal?: true;
   /** The entries of `Warnings` that concern one node, if there are any. */
   NodeWarnings?: readonly Readonly<{ NodeID: string; Warning: string }>[];
 }>;

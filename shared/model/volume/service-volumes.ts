@@ -53,7 +53,9 @@ export function usesOfVolume(
     record.nodeId !== '' && !all.some(({ spec }) => record.services.includes(spec?.name ?? ''));
   for (const service of all) {
     const { spec } = service;
-    const mount = spec?.task?.container?.mounts.find((one) => selects(service, one, volume, node));
+    const mount = spec?.task?.container?.mounts.find((one) =>
+      mountsVolume(service, one, volume, node),
+    );
     if (spec === undefined || mount === undefined) continue;
     const own = ofVolume.filter((one) => one.services.includes(spec.name));
     // A renamed service takes over the only record of a removed one when its first task is scheduled.
@@ -75,7 +77,13 @@ export function volumeKindOf({ source, volume }: Mount): VolumeKind {
   return isBindVolumeName(source) ? 'bind' : 'named';
 }
 
-function selects(service: Service, mount: Mount, volume: string, node: Node | undefined): boolean {
+/** Reports whether a mount of a service refers to a local volume. Without `node`, a name that depends on the node never matches. */
+export function mountsVolume(
+  service: Service,
+  mount: Mount,
+  volume: string,
+  node: Node | undefined,
+): boolean {
   if (mount.type !== 'volume' || isClusterMount(mount)) return false;
   if (!mount.source.includes('{{')) return mount.source === volume;
   const source = mount.source.replace(/\{\{\s*\.Node\.(ID|Hostname)\s*\}\}/g, (text, field) =>

@@ -36,6 +36,8 @@ export type ReleaseRequest = Readonly<{
   timeoutMs?: number | undefined;
   /** 0 makes the stack permanent. If undefined, the stack keeps its expiry. */
   expiresInMs?: number | undefined;
+  /** With `expiresInMs`, the expiry also deletes the stack's own volumes. The cluster must have the feature `data-deletion`. */
+  expiresVolumes?: boolean | undefined;
   /** Returns the credentials for an image's registry. */
   loginFor?: (image: string) => Promise<string | undefined>;
 }>;
@@ -138,6 +140,7 @@ async function bodyOf(
     Atomic: options.atomic,
     TimeoutMs: options.timeoutMs,
     ExpiresInMs: options.expiresInMs,
+    ...(options.expiresVolumes && { ExpiresVolumes: true }),
     ...(options.conversions?.length && { Conversions: options.conversions }),
     ...(options.allowDowntime && { AllowDowntime: true }),
     ...(options.allowSharedVolumes && { AllowSharedVolumes: true }),

@@ -2,13 +2,18 @@ import test from 'ava';
 import {
   affectedServices,
   foreignRestores,
+  groupWarnings,
   restoreLines,
   type VolumeRestore,
 } from '../../../cli/backup/restore-plan.ts';
 import { backupName, type NamedBackup, parseBackupName } from '../../../shared/backups/names.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import type { VolumeRowJson } from '../../../shared/docker/api/volume-overview.ts';
-import { SHARED_MOUNTS_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
+import {
+  AVAILABILITY_GROUP_LABEL,
+  SHARED_MOUNTS_LABEL,
+  STACK_LABEL,
+} from '../../../shared/labels/names.ts';
 
 const RUN_MS = Date.parse('2026-01-05T03:00:00Z');
 
@@ -80,4 +85,24 @@ test("the plan does not present the start of a run as a volume's time", (t) => {
   const lines = restoreLines([restore('prod_db'), restore('files')], [], true).join('\n');
   t.regex(lines, /the backup run that began at 2026-01-05T03:00:00Z/);
   t.regex(lines, /Warning: the volumes were backed up one after the other, so/);
+});
+
+test('a restore warns if only some members of an availability group get old data', (t) => {
+  const names = ['a', 'b', 'c'];
+  const services = names.map((key) =>
+    service('shop', key, key, false, { [AVAILABILITY_GROUP_LABEL]: 'etcd' }),
+  );
+  const facts = { stack: undefined, services, rows: [] };
+  t.regex(
+    groupWarnings([restore('a')], facts).join(),
+    /group etcd gets old data in shop_a, and keeps its current data in shop_b, shop_c/,
+  );
+  t.deepEqual(
+    groupWarnings(
+      names.map((name) => restore(name)),
+      facts,
+    ),
+    [],
+  );
+  t.deepEqual(groupWarnings([restore('other')], facts), []);
 });

@@ -157,6 +157,10 @@ function controlClient(
       link.unary(ControlService.cancelRelease, { stack }, write(signal)),
     pruneReleases: (request, signal) =>
       link.unary(ControlService.pruneReleases, request, write(signal)),
+    listStackData: (request, signal) =>
+      link.unary(ControlService.listStackData, request, write(signal)),
+    deleteStackData: (request, signal) =>
+      link.unary(ControlService.deleteStackData, request, write(signal)),
     removeReleases: (stack, signal) =>
       link.unary(ControlService.removeReleases, { stack }, write(signal)),
     planService: (change, signal) =>

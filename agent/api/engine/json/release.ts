@@ -117,6 +117,7 @@ export const deploymentBody = exact<
     isEdit: boolean;
     envFiles: EnvFileNames | undefined;
     expiresInMs: number | undefined;
+    expiresVolumes: boolean | undefined;
     source: SourceBody | undefined;
   }
 >({
@@ -146,6 +147,7 @@ export const deploymentBody = exact<
   keepData: ['KeepData', flag],
   source: ['Source', maybe(sourceBody)],
   expiresInMs: ['ExpiresInMs', maybe(uint64)],
+  expiresVolumes: ['ExpiresVolumes', maybe(flag)],
   allowDowntime: ['AllowDowntime', flag],
   note: ['Note', text],
   timeoutMs: ['TimeoutMs', maybe(uint64)],
@@ -187,6 +189,7 @@ export function releaseJson(status: ReleaseStatus): ReleaseJson {
     CreatedAt: rfc3339(release.meta?.createdAtMs ?? 0),
     ...(finishedAtMs > 0 && { FinishedAt: rfc3339(finishedAtMs) }),
     ...(expiresAtMs > 0 && { ExpiresAt: rfc3339(expiresAtMs) }),
+    ...(release.expiresVolumes && { ExpiresVolumes: true }),
     ...(rollbackTo > 0 && { RollbackTo: rollbackTo }),
     ...(failedService !== '' && { FailedService: failedService }),
     ...(failedTaskId !== '' && { FailedTaskID: failedTaskId }),

@@ -6,9 +6,13 @@ import { checkLocalVolumes } from '../cluster-volumes.ts';
 import { bodyWithoutOldMacs } from '../containers/endpoint-mac.ts';
 import type { EngineDeps } from '../deps.ts';
 import { orNull } from '../json/meta.ts';
+import { outdatedCopyWarnings } from '../outdated-copies.ts';
 import { findContainer } from './find-container.ts';
 
-type Deps = Pick<EngineDeps, 'lifecycle' | 'membership' | 'runtime' | 'standalone' | 'volumes'>;
+type Deps = Pick<
+  EngineDeps,
+  'clock' | 'lifecycle' | 'membership' | 'runtime' | 'standalone' | 'volumes'
+>;
 
 /** Routes that change local containers. A task's container can also be stopped or restarted, and its service then replaces it. */
 export function containerLifecycleRoutes(deps: Deps): Route[] {
@@ -109,7 +113,10 @@ async function create(deps: Deps, call: Call): Promise<Reply> {
     name ?? '',
     await bodyWithoutOldMacs(call, ['NetworkingConfig', 'EndpointsConfig', '*']),
     platform,
-    (volumes) => checkLocalVolumes(deps, volumes),
+    async (volumes) => [
+      ...(await checkLocalVolumes(deps, volumes)),
+      ...(await outdatedCopyWarnings(deps, volumes)),
+    ],
   );
   return json({ Id: createdContainer.id, Warnings: createdContainer.warnings }, 201);
 }

@@ -20,6 +20,7 @@ import { addedHostNames } from '../services/host-name-warnings.ts';
 import { dnsWarnings } from './dns-warnings.ts';
 import { proxyWarnings } from './proxy-warnings.ts';
 import { preparedSpec } from './services.ts';
+import { stackDataRoutes } from './stack-data.ts';
 
 type Deps = Pick<EngineDeps, 'resolveName' | 'access' | 'clock' | 'images' | 'log' | 'membership'>;
 
@@ -34,6 +35,7 @@ export function releaseRoutes(deps: Deps): Route[] {
     ['POST /stacks/{name}/cancel', (call) => cancel(deps, call)],
     ['POST /stacks/{name}/prune', (call) => prune(deps, call)],
     ['DELETE /stacks/{name}/releases', (call) => remove(deps, call)],
+    ...stackDataRoutes(deps),
   ];
 }
 

@@ -199,6 +199,29 @@ export class VolumeCopies {
     });
   }
 
+  /**
+   * Deletes a volume with its data. A volume that was created at another time is a different one, and stays. Throws if a
+   * container uses the volume or can be started with it.
+   */
+  delete(name: string, createdAtMs: number): Promise<void> {
+    const { volumes, isClaimed, log } = this.#deps;
+    return this.#withLock(name, async () => {
+      const volume = await volumes.recorded(name);
+      if (volume === undefined || !isPlainDirectory(volume)) return;
+      if (Math.floor(volume.createdAtMs) !== createdAtMs) return;
+      const users = (await this.usersOf(name)).filter((one) => !isFinishedTask(one));
+      if (users.some(({ config }) => config.standalone !== undefined))
+        throw new ShoalError(
+          'failed-precondition',
+          `a standalone container uses it: on that node, find the container with "docker ps -a --filter volume=${name}", and remove it`,
+        );
+      if (users.length > 0 || isClaimed?.(name))
+        throw new ShoalError('failed-precondition', 'a task that uses it has not stopped yet');
+      await volumes.remove(name, { force: true, users: [] });
+      log.info('deleted a volume of a removed stack', { volume: name });
+    });
+  }
+
   /** Removes abandoned staged copies periodically, until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#deps;
@@ -268,8 +291,6 @@ export class VolumeCopies {
   /** Removes a volume that meets a condition, unless a container uses it or can be started with it. */
   #removeIf(name: string, condition: (volume: Volume) => Promise<boolean>): Promise<void> {
     const { volumes, isClaimed, log } = this.#deps;
-    const isFinishedTask = ({ config, state }: Container) =>
-      config.standalone === undefined && ['exited', 'dead'].includes(state.status);
     return this.#withLock(name, async () => {
       const volume = await volumes.recorded(name);
       if (volume === undefined || !isPlainDirectory(volume) || isClaimed?.(name)) return;
@@ -353,6 +374,10 @@ export class VolumeCopies {
 
 async function isEmptyAnonymous({ name, setAsideFrom = name, mountpoint }: Volume) {
   return isAnonymousVolumeName(setAsideFrom) && (await isEmptyDirectory(mountpoint));
+}
+
+function isFinishedTask({ config, state }: Container): boolean {
+  return config.standalone === undefined && ['exited', 'dead'].includes(state.status);
 }
 
 export function isRunning({ state }: Container): boolean {

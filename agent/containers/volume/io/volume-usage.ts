@@ -14,6 +14,7 @@ import type { Volumes } from '../types.ts';
 import { isPlainDirectory } from './local-volumes.ts';
 import { requireMount } from './published-mount.ts';
 import type { UnwrittenVolumes } from './unwritten-volumes.ts';
+import { mountsLocalVolume } from './volume-copies.ts';
 
 type Deps = Readonly<{
   volumes: Pick<Volumes, 'list' | 'warnings'>;
@@ -42,7 +43,10 @@ export class VolumeUsage {
 
   async report(detail: ReportDetail): Promise<VolumeReport> {
     const containers = await this.#deps.runtime.list();
-    const [mounted, own] = await Promise.all([this.#mounted(containers), this.#own(detail)]);
+    const [mounted, own] = await Promise.all([
+      this.#mounted(containers),
+      this.#own(detail, containers),
+    ]);
     const warnings = detail === 'mounted' ? [] : [...this.#deps.volumes.warnings];
     return { mounted, own, warnings, writtenTogether: writtenTogether(containers) };
   }
@@ -73,7 +77,7 @@ export class VolumeUsage {
     };
   }
 
-  async #own(detail: ReportDetail): Promise<VolumeReport['own']> {
+  async #own(detail: ReportDetail, containers: readonly Container[]): Promise<VolumeReport['own']> {
     if (detail === 'mounted') return [];
     const volumes = await this.#deps.volumes.list();
     const paths = volumes
@@ -83,6 +87,8 @@ export class VolumeUsage {
     const unwritten = new Set<string>();
     for (const volume of volumes)
       if (await this.#deps.unwritten?.isUnwritten(volume)) unwritten.add(volume.name);
+    const standalone = containers.filter(({ config }) => config.standalone !== undefined);
+    const nowMs = this.#deps.clock.now();
     return volumes.map(({ name, driver, labels, mountpoint, damage, driverProblem, ...marks }) => ({
       name,
       driver,
@@ -92,6 +98,13 @@ export class VolumeUsage {
       ...(isOutdated(marks) && { isOutdated: true }),
       ...(!isPlainDirectory({ driver, options: marks.options }) && { isExternal: true }),
       ...(unwritten.has(name) && { isUnwritten: true }),
+      instance: {
+        createdAtMs: Math.floor(marks.createdAtMs),
+        ageMs: Math.floor(nowMs - marks.createdAtMs),
+        copyId: marks.copyId ?? '',
+        setAsideFrom: marks.setAsideFrom ?? '',
+        hasStandaloneUser: standalone.some((one) => mountsLocalVolume(one, name)),
+      },
     }));
   }
 }

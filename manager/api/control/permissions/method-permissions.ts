@@ -50,6 +50,8 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/CheckDeployment': 'by-object',
   '/shoal.v1.Control/CancelRelease': 'by-object',
   '/shoal.v1.Control/RemoveReleases': 'by-object',
+  '/shoal.v1.Control/ListStackData': 'by-object',
+  '/shoal.v1.Control/DeleteStackData': 'by-object',
   '/shoal.v1.Control/PruneReleases': 'by-object',
   '/shoal.v1.Control/GetTaskSummary': 'by-object',
   '/shoal.v1.Control/GetTaskPage': 'by-object',
@@ -134,7 +136,7 @@ export function subjectOf(view: Pick<ReadView, 'get'>, object: StoreObject): Acc
       return { kind: 'volume', name: spec?.name ?? '', labels: spec?.labels ?? {} };
     }
     case 'location':
-      return { kind: 'volume', name: kind.value.volume, labels: {} };
+      return { kind: 'volume', name: kind.value.deletion?.volume ?? kind.value.volume, labels: {} };
     case 'task': {
       // Use the service's current labels. The task's own copy of the labels dates from the task's creation.
       const labels = view.get('service', kind.value.serviceId)?.spec?.labels ?? {};

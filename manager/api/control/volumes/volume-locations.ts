@@ -22,6 +22,7 @@ import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
 import { checkFeature } from '../../../model/version-gates.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
+import { deletingNodes, deletingText } from '../../../model/volumes/locations/deletions.ts';
 import { identityOf, identityRecord } from '../../../model/volumes/locations/identity.ts';
 import { needOf, sourceObstacle } from '../../../model/volumes/locations/need.ts';
 import { placedLocations } from '../../../model/volumes/locations/placed.ts';
@@ -54,7 +55,7 @@ export function listVolumeLocations(
 ): LocationStatus[] {
   const found = volume === '' ? view.all('location') : view.byKey('location', 'volume', volume);
   return [...found]
-    .filter(({ identity }) => withIdentities || identity === undefined)
+    .filter(({ identity, deletion }) => withIdentities || (identity ?? deletion) === undefined)
     .filter((location) => nodeId === '' || location.nodeId === nodeId)
     .sort((a, b) => (a.id < b.id ? -1 : 1))
     .map((location) => statusOf(view, location));
@@ -114,6 +115,10 @@ function changesOf(
   if (action === 'use' || action === 'restored') {
     const node = find(view, 'node', request.node);
     if (isDown(node)) throw precondition(`node ${hostnameOf(view, node.id)} is down`);
+    if (deletingNodes(view, volume).includes(node.id))
+      throw precondition(
+        `${deletingText(volume)} from ${hostnameOf(view, node.id)}: try again when it is gone`,
+      );
     const stored = location ?? newLocation(view, { volume, service: '', nodeId: '' });
     const set = setOfLocation(view, stored);
     const isInUse =

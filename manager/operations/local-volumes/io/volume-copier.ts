@@ -77,6 +77,11 @@ export function openVolumeCopier({ store, getFromNode }: VolumeCopierDeps): Volu
       await bodyOf(await call(nodeId, COPY_PATHS.retire, { volume, copyId, movedTo }, signal));
     },
 
+    async delete(nodeId, volume, createdAtMs, signal) {
+      const query = { volume, createdAtMs: String(createdAtMs) };
+      await bodyOf(await call(nodeId, COPY_PATHS.delete, query, signal));
+    },
+
     async collect(nodeId, volume, signal) {
       await bodyOf(await call(nodeId, COPY_PATHS.collect, { volume }, signal));
     },

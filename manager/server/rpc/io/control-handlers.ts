@@ -324,6 +324,16 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         deps.releasesFor(caller).cancel(request, signal),
       ),
     ),
+    listStackData: handleUnary(
+      methods.onLeader(ControlService.listStackData, (request, signal, caller) =>
+        deps.releasesFor(caller).listData(request, signal),
+      ),
+    ),
+    deleteStackData: handleUnary(
+      methods.onLeader(ControlService.deleteStackData, (request, signal, caller) =>
+        deps.releasesFor(caller).deleteData(request, signal),
+      ),
+    ),
     pruneReleases: handleUnary(
       methods.onLeader(ControlService.pruneReleases, (request, signal, caller) =>
         deps.releasesFor(caller).prune(request, signal),

@@ -17,7 +17,7 @@ import { copySources, imageSources } from '../../../nodes/dispatcher/image-sourc
 import { probeOverlay, reachesNode } from '../../../nodes/dispatcher/io/reach-node.ts';
 import { standbyTasks } from '../../../nodes/dispatcher/standby-tasks.ts';
 import type { Consensus } from '../../../raft/client/consensus.ts';
-import { isNeededCopy, usesOfCopy } from '../../../safety/needed-copies.ts';
+import { currentCopyOf, isNeededCopy, usesOfCopy } from '../../../safety/needed-copies.ts';
 import { renewLeases, reportVolume } from '../../../scheduling/volumes/node-calls.ts';
 import { proposeReplication } from '../../../scheduling/volumes/replicated/proposals.ts';
 import type { WatchableStore, Writer } from '../../../store/types.ts';
@@ -99,6 +99,7 @@ export function dispatcherHandlers(methods: Methods, deps: DispatcherHandlerDeps
       methods.here(DispatcherService.listVolumeUsers.path, ({ volume }, _signal, { nodeId }) => ({
         services: usesOfCopy(store, volume, nodeId).map(({ service }) => service),
         isNeeded: isNeededCopy(store, volume, nodeId),
+        currentCopy: currentCopyOf(store, volume, nodeId),
       })),
     ),
     locateImage: handleUnary(

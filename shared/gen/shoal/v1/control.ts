@@ -74,11 +74,14 @@ import {
   CheckDeploymentResponse,
   CreateReleaseRequest,
   CreateReleaseResponse,
+  DeleteStackDataRequest,
   ListReleasesRequest,
   ListReleasesResponse,
+  ListStackDataRequest,
   PruneReleasesRequest,
   RemoveReleasesRequest,
   RemoveReleasesResponse,
+  StackData,
 } from "./releases.ts";
 import {
   FindAccessLogsRequest,
@@ -6967,6 +6970,27 @@ export const ControlService = {
       Buffer.from(RemoveReleasesResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RemoveReleasesResponse => RemoveReleasesResponse.decode(value),
   },
+  /** Lists the volumes of a stack, which can already be removed. */
+  listStackData: {
+    path: "/shoal.v1.Control/ListStackData" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListStackDataRequest): Buffer => Buffer.from(ListStackDataRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ListStackDataRequest => ListStackDataRequest.decode(value),
+    responseSerialize: (value: StackData): Buffer => Buffer.from(StackData.encode(value).finish()),
+    responseDeserialize: (value: Buffer): StackData => StackData.decode(value),
+  },
+  /** Removes the releases and services of a stack, and starts the deletion of its own volumes. */
+  deleteStackData: {
+    path: "/shoal.v1.Control/DeleteStackData" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: DeleteStackDataRequest): Buffer =>
+      Buffer.from(DeleteStackDataRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): DeleteStackDataRequest => DeleteStackDataRequest.decode(value),
+    responseSerialize: (value: StackData): Buffer => Buffer.from(StackData.encode(value).finish()),
+    responseDeserialize: (value: Buffer): StackData => StackData.decode(value),
+  },
   /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
   findTaskContainer: {
     path: "/shoal.v1.Control/FindTaskContainer" as const,
@@ -7183,6 +7207,10 @@ export interface ControlServer extends UntypedServiceImplementation {
   removeReleases: handleUnaryCall<RemoveReleasesRequest, RemoveReleasesResponse>;
   /** Removes the older releases of a stack, with the files that only they use. */
   pruneReleases: handleUnaryCall<PruneReleasesRequest, RemoveReleasesResponse>;
+  /** Lists the volumes of a stack, which can already be removed. */
+  listStackData: handleUnaryCall<ListStackDataRequest, StackData>;
+  /** Removes the releases and services of a stack, and starts the deletion of its own volumes. */
+  deleteStackData: handleUnaryCall<DeleteStackDataRequest, StackData>;
   /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
   findTaskContainer: handleUnaryCall<FindTaskContainerRequest, TaskContainer>;
   /**
@@ -7745,6 +7773,38 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RemoveReleasesResponse) => void,
+  ): ClientUnaryCall;
+  /** Lists the volumes of a stack, which can already be removed. */
+  listStackData(
+    request: ListStackDataRequest,
+    callback: (error: ServiceError | null, response: StackData) => void,
+  ): ClientUnaryCall;
+  listStackData(
+    request: ListStackDataRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: StackData) => void,
+  ): ClientUnaryCall;
+  listStackData(
+    request: ListStackDataRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: StackData) => void,
+  ): ClientUnaryCall;
+  /** Removes the releases and services of a stack, and starts the deletion of its own volumes. */
+  deleteStackData(
+    request: DeleteStackDataRequest,
+    callback: (error: ServiceError | null, response: StackData) => void,
+  ): ClientUnaryCall;
+  deleteStackData(
+    request: DeleteStackDataRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: StackData) => void,
+  ): ClientUnaryCall;
+  deleteStackData(
+    request: DeleteStackDataRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: StackData) => void,
   ): ClientUnaryCall;
   /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
   findTaskContainer(

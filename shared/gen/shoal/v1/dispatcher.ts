@@ -124,7 +124,11 @@ export interface VolumeUsersRequest {
 export interface VolumeUsers {
   services: string[];
   /** True if a prune must keep the node's copy. Managers before 0.6.0 omit it. */
-  isNeeded?: boolean | undefined;
+  isNeeded?:
+    | boolean
+    | undefined;
+  /** Where the current data is, such as `the copy on node h2`, if services have continued without the node's copy. */
+  currentCopy?: string | undefined;
 }
 
 export interface InboundCheck {
@@ -1601,7 +1605,7 @@ export const VolumeUsersRequest: MessageFns<VolumeUsersRequest> = {
 };
 
 function createBaseVolumeUsers(): VolumeUsers {
-  return { services: [], isNeeded: undefined };
+  return { services: [], isNeeded: undefined, currentCopy: undefined };
 }
 
 export const VolumeUsers: MessageFns<VolumeUsers> = {
@@ -1611,6 +1615,9 @@ export const VolumeUsers: MessageFns<VolumeUsers> = {
     }
     if (message.isNeeded !== undefined) {
       writer.uint32(16).bool(message.isNeeded);
+    }
+    if (message.currentCopy !== undefined) {
+      writer.uint32(82).string(message.currentCopy);
     }
     return writer;
   },
@@ -1644,6 +1651,14 @@ export const VolumeUsers: MessageFns<VolumeUsers> = {
             message.isNeeded = reader.bool();
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.currentCopy = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1663,6 +1678,7 @@ export const VolumeUsers: MessageFns<VolumeUsers> = {
     const message = createBaseVolumeUsers();
     message.services = object.services?.map((e) => e) || [];
     message.isNeeded = object.isNeeded ?? undefined;
+    message.currentCopy = object.currentCopy ?? undefined;
     return message;
   },
 };

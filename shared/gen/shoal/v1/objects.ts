@@ -1543,7 +1543,11 @@ export interface VolumeLocation {
     | boolean
     | undefined;
   /** Set in the one record of the data itself, whose other fields are empty. The other records describe its copies on nodes. */
-  identity?: DataIdentity | undefined;
+  identity?:
+    | DataIdentity
+    | undefined;
+  /** Set in the one record of a deleted volume, whose other fields are empty. */
+  deletion?: VolumeDeletion | undefined;
 }
 
 /** What stays the same when data changes its name, its node, its driver or its number of replicas. */
@@ -2244,6 +2248,8 @@ export interface Release {
   conversions: VolumeConversion[];
   /** The keys of the routes and ports that worked just before the first change. The release fails if it breaks one. */
   workingAddresses: string[];
+  /** If true, the expiry also deletes the stack's own volumes. */
+  expiresVolumes?: boolean | undefined;
 }
 
 export interface VolumeConversion {
@@ -2531,6 +2537,29 @@ export interface StoreObject {
     | { $case: "release"; value: Release }
     | { $case: "releaseSpec"; value: ReleaseSpec }
     | undefined;
+}
+
+/** Separates a deleted volume from a later one with the same name. */
+export interface VolumeDeletion {
+  volume: string;
+  /** The backups up to this time have the deleted data. */
+  atMs: number;
+  /** The name of the data's last scheduled backup. Empty if none is known. */
+  lastBackup: string;
+  /** The nodes that have not confirmed the deletion yet. */
+  pending: PendingDeletion[];
+}
+
+export interface PendingDeletion {
+  nodeId: string;
+  stack: string;
+  /** A node that has not listed its copies deletes those that it had at this time. */
+  requestedAtMs: number;
+  /** The ids of the recorded copies, and the creation times of the copies that the node has listed. */
+  copyIds: string[];
+  creationTimesMs: number[];
+  /** Why the last attempt has failed. */
+  problem: string;
 }
 
 function createBaseMeta(): Meta {
@@ -14472,6 +14501,7 @@ function createBaseVolumeLocation(): VolumeLocation {
     abandoned: [],
     wasReplicated: undefined,
     identity: undefined,
+    deletion: undefined,
   };
 }
 
@@ -14524,6 +14554,9 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
     }
     if (message.identity !== undefined) {
       DataIdentity.encode(message.identity, writer.uint32(130).fork()).join();
+    }
+    if (message.deletion !== undefined) {
+      VolumeDeletion.encode(message.deletion, writer.uint32(242).fork()).join();
     }
     return writer;
   },
@@ -14669,6 +14702,14 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
             message.identity = DataIdentity.decode(reader, reader.uint32());
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.deletion = VolumeDeletion.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -14705,6 +14746,9 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
     message.wasReplicated = object.wasReplicated ?? undefined;
     message.identity = (object.identity !== undefined && object.identity !== null)
       ? DataIdentity.fromPartial(object.identity)
+      : undefined;
+    message.deletion = (object.deletion !== undefined && object.deletion !== null)
+      ? VolumeDeletion.fromPartial(object.deletion)
       : undefined;
     return message;
   },
@@ -19693,6 +19737,7 @@ function createBaseRelease(): Release {
     omission: undefined,
     conversions: [],
     workingAddresses: [],
+    expiresVolumes: undefined,
   };
 }
 
@@ -19784,6 +19829,9 @@ export const Release: MessageFns<Release> = {
     }
     for (const v of message.workingAddresses) {
       writer.uint32(322).string(v!);
+    }
+    if (message.expiresVolumes !== undefined) {
+      writer.uint32(360).bool(message.expiresVolumes);
     }
     return writer;
   },
@@ -20033,6 +20081,14 @@ export const Release: MessageFns<Release> = {
             message.workingAddresses.push(reader.string());
             continue;
           }
+          case 45: {
+            if (tag !== 360) {
+              break;
+            }
+
+            message.expiresVolumes = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -20083,6 +20139,7 @@ export const Release: MessageFns<Release> = {
     message.omission = object.omission ?? undefined;
     message.conversions = object.conversions?.map((e) => VolumeConversion.fromPartial(e)) || [];
     message.workingAddresses = object.workingAddresses?.map((e) => e) || [];
+    message.expiresVolumes = object.expiresVolumes ?? undefined;
     return message;
   },
 };
@@ -22714,6 +22771,226 @@ export const StoreObject: MessageFns<StoreObject> = {
         break;
       }
     }
+    return message;
+  },
+};
+
+function createBaseVolumeDeletion(): VolumeDeletion {
+  return { volume: "", atMs: 0, lastBackup: "", pending: [] };
+}
+
+export const VolumeDeletion: MessageFns<VolumeDeletion> = {
+  encode(message: VolumeDeletion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.volume !== "") {
+      writer.uint32(10).string(message.volume);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(16).int64(message.atMs);
+    }
+    if (message.lastBackup !== "") {
+      writer.uint32(26).string(message.lastBackup);
+    }
+    for (const v of message.pending) {
+      PendingDeletion.encode(v!, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeDeletion {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeDeletion();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volume = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.atMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.lastBackup = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.pending.push(PendingDeletion.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeDeletion>): VolumeDeletion {
+    return VolumeDeletion.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeDeletion>): VolumeDeletion {
+    const message = createBaseVolumeDeletion();
+    message.volume = object.volume ?? "";
+    message.atMs = object.atMs ?? 0;
+    message.lastBackup = object.lastBackup ?? "";
+    message.pending = object.pending?.map((e) => PendingDeletion.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBasePendingDeletion(): PendingDeletion {
+  return { nodeId: "", stack: "", requestedAtMs: 0, copyIds: [], creationTimesMs: [], problem: "" };
+}
+
+export const PendingDeletion: MessageFns<PendingDeletion> = {
+  encode(message: PendingDeletion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.stack !== "") {
+      writer.uint32(18).string(message.stack);
+    }
+    if (message.requestedAtMs !== 0) {
+      writer.uint32(24).int64(message.requestedAtMs);
+    }
+    for (const v of message.copyIds) {
+      writer.uint32(34).string(v!);
+    }
+    if (message.creationTimesMs.length !== 0) {
+      writer.uint32(42).fork();
+      for (const v of message.creationTimesMs) {
+        writer.int64(v);
+      }
+      writer.join();
+    }
+    if (message.problem !== "") {
+      writer.uint32(50).string(message.problem);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PendingDeletion {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePendingDeletion();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.requestedAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.copyIds.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag === 40) {
+              message.creationTimesMs.push(longToNumber(reader.int64()));
+
+              continue;
+            }
+
+            if (tag === 42) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.creationTimesMs.push(longToNumber(reader.int64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.problem = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PendingDeletion>): PendingDeletion {
+    return PendingDeletion.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PendingDeletion>): PendingDeletion {
+    const message = createBasePendingDeletion();
+    message.nodeId = object.nodeId ?? "";
+    message.stack = object.stack ?? "";
+    message.requestedAtMs = object.requestedAtMs ?? 0;
+    message.copyIds = object.copyIds?.map((e) => e) || [];
+    message.creationTimesMs = object.creationTimesMs?.map((e) => e) || [];
+    message.problem = object.problem ?? "";
     return message;
   },
 };

@@ -63,6 +63,10 @@ export interface Deployment {
   expiresInMs?:
     | number
     | undefined;
+  /** With `expires_in_ms`, the expiry also deletes the stack's own volumes. */
+  expiresVolumes?:
+    | boolean
+    | undefined;
   /** If true, a service can start to write a volume that another stack writes, although the volume is not external. */
   allowSharedVolumes: boolean;
   /** As in `Release`. */
@@ -253,6 +257,53 @@ export interface PruneReleasesRequest {
 
 export interface RemoveReleasesResponse {
   removed: number;
+}
+
+export interface ListStackDataRequest {
+  stack: string;
+  /** `pending` returns only the unfinished deletions, and asks no node. `names` adds the volumes, and `sizes` also measures them. */
+  detail: string;
+}
+
+export interface DeleteStackDataRequest {
+  stack: string;
+  /** The `StackData.fingerprint` of the list that the user has confirmed. */
+  fingerprint: string;
+}
+
+export interface StackData {
+  services: string[];
+  volumes: StackVolume[];
+  /** The host paths with data that the services write. They are never deleted. */
+  hostPaths: string[];
+  /** The names of the nodes that have not listed their volumes. */
+  silentNodes: string[];
+  pending: UnfinishedDeletion[];
+  /** Changes with the identity of the services, and with the set of volumes that would be deleted. */
+  fingerprint: string;
+}
+
+export interface StackVolume {
+  name: string;
+  /** Why a deletion keeps the volume. Empty for the stack's own data. */
+  keptBecause: string;
+  copies: StackVolumeCopy[];
+}
+
+export interface StackVolumeCopy {
+  /** Differs from the volume's name if the copy was set aside. */
+  name: string;
+  /** Empty for a CSI volume. */
+  nodeName: string;
+  usedBytes?: number | undefined;
+}
+
+export interface UnfinishedDeletion {
+  volume: string;
+  /** Empty for a CSI volume. */
+  nodeName: string;
+  isNodeDown: boolean;
+  problem: string;
 }
 
 function createBaseCreateReleaseRequest(): CreateReleaseRequest {
@@ -688,6 +739,7 @@ function createBaseDeployment(): Deployment {
     needs: [],
     atomic: false,
     expiresInMs: undefined,
+    expiresVolumes: undefined,
     allowSharedVolumes: false,
     ownVolumes: [],
     isEdit: false,
@@ -713,6 +765,9 @@ export const Deployment: MessageFns<Deployment> = {
     }
     if (message.expiresInMs !== undefined) {
       writer.uint32(40).int64(message.expiresInMs);
+    }
+    if (message.expiresVolumes !== undefined) {
+      writer.uint32(200).bool(message.expiresVolumes);
     }
     if (message.allowSharedVolumes !== false) {
       writer.uint32(48).bool(message.allowSharedVolumes);
@@ -788,6 +843,14 @@ export const Deployment: MessageFns<Deployment> = {
             message.expiresInMs = longToNumber(reader.int64());
             continue;
           }
+          case 25: {
+            if (tag !== 200) {
+              break;
+            }
+
+            message.expiresVolumes = reader.bool();
+            continue;
+          }
           case 6: {
             if (tag !== 48) {
               break;
@@ -858,6 +921,7 @@ export const Deployment: MessageFns<Deployment> = {
     message.needs = object.needs?.map((e) => ReleaseNeed.fromPartial(e)) || [];
     message.atomic = object.atomic ?? false;
     message.expiresInMs = object.expiresInMs ?? undefined;
+    message.expiresVolumes = object.expiresVolumes ?? undefined;
     message.allowSharedVolumes = object.allowSharedVolumes ?? false;
     message.ownVolumes = object.ownVolumes?.map((e) => e) || [];
     message.isEdit = object.isEdit ?? false;
@@ -2585,6 +2649,504 @@ export const RemoveReleasesResponse: MessageFns<RemoveReleasesResponse> = {
   fromPartial(object: DeepPartial<RemoveReleasesResponse>): RemoveReleasesResponse {
     const message = createBaseRemoveReleasesResponse();
     message.removed = object.removed ?? 0;
+    return message;
+  },
+};
+
+function createBaseListStackDataRequest(): ListStackDataRequest {
+  return { stack: "", detail: "" };
+}
+
+export const ListStackDataRequest: MessageFns<ListStackDataRequest> = {
+  encode(message: ListStackDataRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stack !== "") {
+      writer.uint32(10).string(message.stack);
+    }
+    if (message.detail !== "") {
+      writer.uint32(18).string(message.detail);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListStackDataRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListStackDataRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.detail = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListStackDataRequest>): ListStackDataRequest {
+    return ListStackDataRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ListStackDataRequest>): ListStackDataRequest {
+    const message = createBaseListStackDataRequest();
+    message.stack = object.stack ?? "";
+    message.detail = object.detail ?? "";
+    return message;
+  },
+};
+
+function createBaseDeleteStackDataRequest(): DeleteStackDataRequest {
+  return { stack: "", fingerprint: "" };
+}
+
+export const DeleteStackDataRequest: MessageFns<DeleteStackDataRequest> = {
+  encode(message: DeleteStackDataRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stack !== "") {
+      writer.uint32(10).string(message.stack);
+    }
+    if (message.fingerprint !== "") {
+      writer.uint32(18).string(message.fingerprint);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DeleteStackDataRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDeleteStackDataRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.fingerprint = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DeleteStackDataRequest>): DeleteStackDataRequest {
+    return DeleteStackDataRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DeleteStackDataRequest>): DeleteStackDataRequest {
+    const message = createBaseDeleteStackDataRequest();
+    message.stack = object.stack ?? "";
+    message.fingerprint = object.fingerprint ?? "";
+    return message;
+  },
+};
+
+function createBaseStackData(): StackData {
+  return { services: [], volumes: [], hostPaths: [], silentNodes: [], pending: [], fingerprint: "" };
+}
+
+export const StackData: MessageFns<StackData> = {
+  encode(message: StackData, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.services) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.volumes) {
+      StackVolume.encode(v!, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.hostPaths) {
+      writer.uint32(26).string(v!);
+    }
+    for (const v of message.silentNodes) {
+      writer.uint32(34).string(v!);
+    }
+    for (const v of message.pending) {
+      UnfinishedDeletion.encode(v!, writer.uint32(42).fork()).join();
+    }
+    if (message.fingerprint !== "") {
+      writer.uint32(50).string(message.fingerprint);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StackData {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStackData();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.services.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.volumes.push(StackVolume.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.hostPaths.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.silentNodes.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.pending.push(UnfinishedDeletion.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.fingerprint = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StackData>): StackData {
+    return StackData.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StackData>): StackData {
+    const message = createBaseStackData();
+    message.services = object.services?.map((e) => e) || [];
+    message.volumes = object.volumes?.map((e) => StackVolume.fromPartial(e)) || [];
+    message.hostPaths = object.hostPaths?.map((e) => e) || [];
+    message.silentNodes = object.silentNodes?.map((e) => e) || [];
+    message.pending = object.pending?.map((e) => UnfinishedDeletion.fromPartial(e)) || [];
+    message.fingerprint = object.fingerprint ?? "";
+    return message;
+  },
+};
+
+function createBaseStackVolume(): StackVolume {
+  return { name: "", keptBecause: "", copies: [] };
+}
+
+export const StackVolume: MessageFns<StackVolume> = {
+  encode(message: StackVolume, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.keptBecause !== "") {
+      writer.uint32(18).string(message.keptBecause);
+    }
+    for (const v of message.copies) {
+      StackVolumeCopy.encode(v!, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StackVolume {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStackVolume();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.keptBecause = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.copies.push(StackVolumeCopy.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StackVolume>): StackVolume {
+    return StackVolume.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StackVolume>): StackVolume {
+    const message = createBaseStackVolume();
+    message.name = object.name ?? "";
+    message.keptBecause = object.keptBecause ?? "";
+    message.copies = object.copies?.map((e) => StackVolumeCopy.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseStackVolumeCopy(): StackVolumeCopy {
+  return { name: "", nodeName: "", usedBytes: undefined };
+}
+
+export const StackVolumeCopy: MessageFns<StackVolumeCopy> = {
+  encode(message: StackVolumeCopy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.nodeName !== "") {
+      writer.uint32(18).string(message.nodeName);
+    }
+    if (message.usedBytes !== undefined) {
+      writer.uint32(24).int64(message.usedBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StackVolumeCopy {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStackVolumeCopy();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nodeName = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.usedBytes = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StackVolumeCopy>): StackVolumeCopy {
+    return StackVolumeCopy.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StackVolumeCopy>): StackVolumeCopy {
+    const message = createBaseStackVolumeCopy();
+    message.name = object.name ?? "";
+    message.nodeName = object.nodeName ?? "";
+    message.usedBytes = object.usedBytes ?? undefined;
+    return message;
+  },
+};
+
+function createBaseUnfinishedDeletion(): UnfinishedDeletion {
+  return { volume: "", nodeName: "", isNodeDown: false, problem: "" };
+}
+
+export const UnfinishedDeletion: MessageFns<UnfinishedDeletion> = {
+  encode(message: UnfinishedDeletion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.volume !== "") {
+      writer.uint32(10).string(message.volume);
+    }
+    if (message.nodeName !== "") {
+      writer.uint32(18).string(message.nodeName);
+    }
+    if (message.isNodeDown !== false) {
+      writer.uint32(24).bool(message.isNodeDown);
+    }
+    if (message.problem !== "") {
+      writer.uint32(34).string(message.problem);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UnfinishedDeletion {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUnfinishedDeletion();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volume = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nodeName = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isNodeDown = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.problem = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<UnfinishedDeletion>): UnfinishedDeletion {
+    return UnfinishedDeletion.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<UnfinishedDeletion>): UnfinishedDeletion {
+    const message = createBaseUnfinishedDeletion();
+    message.volume = object.volume ?? "";
+    message.nodeName = object.nodeName ?? "";
+    message.isNodeDown = object.isNodeDown ?? false;
+    message.problem = object.problem ?? "";
     return message;
   },
 };

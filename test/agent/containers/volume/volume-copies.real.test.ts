@@ -3,6 +3,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import test from 'ava';
 import { volumeJson } from '../../../../agent/api/engine/json/volume.ts';
+import { outdatedCopyWarnings } from '../../../../agent/api/engine/outdated-copies.ts';
 import { VolumeArchives } from '../../../../agent/containers/volume/io/volume-archives.ts';
 import type { CopyMarks } from '../../../../agent/containers/volume/types.ts';
 import { CopyStart } from '../../../../shared/gen/shoal/v1/objects.ts';
@@ -175,4 +176,34 @@ test.serial('a crash at any step of switching between copies loses no data', asy
     t.regex((await contents(node)).join(), /^data c1 old,data-outdated-[\d-]+ c2 moved$/);
   }
   t.true(crashes > 6);
+});
+
+test('delete() removes only the volume with the given creation time, and never one in use', async (t) => {
+  const node = await volumeNode(t);
+  await create(node, { copyId: 'c1' });
+  const { createdAtMs } = await node.volumes.get('data');
+  await node.copies.delete('data', createdAtMs - 1);
+  node.containers.push(volumeUser('running'));
+  await t.throwsAsync(node.copies.delete('data', createdAtMs), { message: /has not stopped yet/ });
+  t.deepEqual(await contents(node), ['data c1 old']);
+  node.containers.splice(0, 1, volumeUser('exited'));
+  await node.copies.delete('data', createdAtMs);
+  t.deepEqual(await contents(node), []);
+});
+
+test('a standalone container gets a warning for an outdated copy', async (t) => {
+  const node = await volumeNode(t);
+  const warnings = (currentCopy?: string) =>
+    outdatedCopyWarnings(
+      { ...node, membership: { servicesOfVolume: async () => ({ services: [], currentCopy }) } },
+      [{ name: 'data' }, { name: 'new' }],
+    );
+  await create(node, { copyId: 'c1' });
+  t.deepEqual(await warnings(), []);
+  t.regex((await warnings('data2')).join(), /outdated, because services have continued with data2/);
+  await create(node, RETIRED);
+  t.regex(
+    (await warnings()).join(),
+    /^volume data on this node is outdated, because its data moved to node h2/,
+  );
 });

@@ -269,3 +269,15 @@ test('an incomplete group displaces no backup, and a new leader copies all of it
   t.deepEqual((await backUp({ ...day, continues: true })).requests, ['a+b+c']);
   t.is(stored(), 'd@h1/2 a@h1/3 b@h1/3 c@h1/3');
 });
+
+test('a volume does not expire the backups of a deleted volume with the same name', async (t) => {
+  const { backUp, stored } = target({ all: true }, 1);
+  await backUp(movedTo('h1'));
+  const deleted = VolumeLocation.fromPartial({
+    id: 'deleted:data',
+    deletion: { volume: 'data', atMs: 1.5 * DAY_MS },
+  });
+  for (let day = 2; day <= 3; day++)
+    await backUp(movedTo('h1', { records: [record('h1'), deleted] }));
+  t.is(stored(), 'h1/1 h1/3');
+});

@@ -69,6 +69,8 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Control/CheckDeployment': '                        no  no  yes yes',
   'Control/CancelRelease': '                          no  no  yes yes',
   'Control/RemoveReleases': '                         no  no  yes yes',
+  'Control/ListStackData': '                          no  no  yes yes',
+  'Control/DeleteStackData': '                        no  no  yes yes',
   'Control/PruneReleases': '                          no  no  yes yes',
   'Control/PlanService': '                            no  no  yes yes',
   'Control/ListCertificates': '                       no  no  yes yes',

@@ -128,13 +128,20 @@ export class Backups {
 
 function reportOf({ disk }: Machine): string {
   const volumes = [...disk.volumes].filter(([name]) => !name.startsWith('/'));
-  const own = volumes.map(([name, { movedTo }]) => ({
+  const own = volumes.map(([name, copy]) => ({
     name,
     driver: 'local',
     labels: { 'shoal.backup': 'live' },
     usedBytes: undefined,
     problem: '',
-    isOutdated: movedTo !== '',
+    isOutdated: copy.movedTo !== '',
+    instance: {
+      createdAtMs: disk.serialOf(copy),
+      ageMs: 0,
+      copyId: copy.id,
+      setAsideFrom: '',
+      hasStandaloneUser: false,
+    },
   }));
   return JSON.stringify(volumeReportJson.encode({ own, mounted: [], warnings: [] }));
 }

@@ -126,6 +126,14 @@ export function modelCopier(world: Environment): VolumeCopier {
         const copy = reach(nodeId).disk.volumes.get(volume);
         if (copy && [copyId, ''].includes(copy.id)) copy.movedTo = movedTo;
       }),
+    delete: (nodeId, volume, createdAtMs, signal) =>
+      call('delete', signal, () => {
+        const { disk, tasks } = reach(nodeId);
+        const copy = disk.volumes.get(volume);
+        if (copy === undefined || disk.serialOf(copy) !== createdAtMs) return;
+        if (tasks.usersOf(volume).length > 0) throw new Error('a task uses the volume');
+        disk.volumes.delete(volume);
+      }),
     collect: (nodeId, volume, signal) =>
       call('collect', signal, () => {
         const { volumes } = reach(nodeId).disk;

@@ -16,6 +16,14 @@ export class Disk {
   readonly missingPaths = new Set<string>();
   freeBytes = 1000;
 
+  readonly #serials = new Map<Copy, number>();
+
+  /** Returns a number that identifies a copy, as its creation time does on a real node. */
+  serialOf(copy: Copy): number {
+    if (!this.#serials.has(copy)) this.#serials.set(copy, this.#serials.size + 1);
+    return this.#serials.get(copy) ?? 0;
+  }
+
   /** Reports whether a volume or the source of a bind exists. */
   has(source: string): boolean {
     return source.startsWith('/') ? !this.missingPaths.has(source) : this.volumes.has(source);

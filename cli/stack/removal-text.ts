@@ -1,0 +1,77 @@
+// Describes the data that the removal of a stack deletes or keeps.
+import type { StackDataJson, StackVolumeJson } from '../../shared/docker/api/stack-data.ts';
+import { formatBinarySize } from '../../shared/docker/size.ts';
+
+export function ownVolumes({ Volumes }: StackDataJson): StackVolumeJson[] {
+  return Volumes.filter(({ KeptBecause }) => KeptBecause === undefined);
+}
+
+/** Returns the list that the user confirms before `stack rm --volumes`. */
+export function deletionLines(stack: string, data: StackDataJson): string[] {
+  const own = ownVolumes(data);
+  if (own.length === 0)
+    return [
+      `Stack ${stack} has no volumes of its own.`,
+      ...sparedLines(data),
+      ...unaskedLines(data),
+    ];
+  return [
+    `These volumes of stack ${stack} are deleted with all their data. Their backups are kept.`,
+    ...own.flatMap(copyLines),
+    ...data.SilentNodes.map(
+      (node) =>
+        `Node ${node} does not respond. Its copies of these volumes are deleted when it returns.`,
+    ),
+    ...sparedLines(data),
+  ];
+}
+
+/** Returns what a removal without `--volumes` has left. */
+export function keptLines(stack: string, data: StackDataJson): string[] {
+  const own = ownVolumes(data);
+  const heading = `These volumes of stack ${stack} are kept. To delete them, run "shoal stack rm --volumes ${stack}".`;
+  return [
+    ...(own.length > 0 ? [heading, ...own.flatMap(copyLines)] : []),
+    ...sparedLines(data),
+    ...(data.Volumes.length > 0 ? unaskedLines(data) : []),
+  ];
+}
+
+/** Returns one line for each node that is down and has not deleted its copies. */
+export function postponedLines({ Pending }: StackDataJson): string[] {
+  const down = Map.groupBy(
+    Pending.filter(({ NodeDown }) => NodeDown),
+    ({ Node }) => Node,
+  );
+  return [...down].map(
+    ([node, all]) =>
+      `node ${node} is down, and deletes its copies of ${all.map(({ Volume }) => Volume).join(', ')} when it returns. If you remove the node before that, they stay on its disk`,
+  );
+}
+
+export function pendingText({ Volume, Node, Problem }: StackDataJson['Pending'][number]): string {
+  return `volume ${Volume}${Node && ` on ${Node}`}${Problem && `: ${Problem}`}`;
+}
+
+function copyLines({ Name, Copies }: StackVolumeJson): string[] {
+  if (Copies.length === 0) return [`  ${Name} (no responding node has a copy)`];
+  return Copies.map(({ Name, Node, UsedBytes }) => {
+    const size = UsedBytes === undefined ? '' : ` (${formatBinarySize(UsedBytes, ' ')})`;
+    return `  ${Name}${Node && ` on ${Node}`}${size}`;
+  });
+}
+
+function sparedLines({ Volumes, HostPaths }: StackDataJson): string[] {
+  return [
+    ...Volumes.flatMap(({ Name, KeptBecause }) =>
+      KeptBecause === undefined ? [] : `Volume ${Name} is kept, because ${KeptBecause}.`,
+    ),
+    ...HostPaths.map((path) => `Host path ${path} is kept.`),
+  ];
+}
+
+function unaskedLines({ SilentNodes }: StackDataJson): string[] {
+  return SilentNodes.map(
+    (node) => `Node ${node} does not respond, and can have more volumes of the stack.`,
+  );
+}
