@@ -75,7 +75,7 @@ export async function forgetIfRemoved(
     }
     if (facts.isPresent) return;
   }
-  await writer.write(forgetActions(store, [location], clock.now()), signal);
+  await writer.write(forgetActions(store, volume, [location], clock.now()), signal);
 }
 
 /** Reports whether a deletion is unfinished, or separates old backups from those of a volume that exists or can return. */

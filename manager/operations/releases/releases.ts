@@ -322,14 +322,15 @@ export class Releases {
     return audit.follow(caller, () => subject, record);
   }
 
-  /** Drops the records of the volumes that were removed from their nodes, so that new volumes do not continue them. */
+  /** Records that volumes were removed from their nodes, so that new volumes continue neither their records nor their backups. */
   async #forget(removed: readonly RemovedVolume[], signal?: AbortSignal): Promise<void> {
     const { store, control } = this.#deps;
     for (const { volume, records } of removed) {
       await control.exclusively(async ({ writer, clock }) => {
         const isUnchanged = records.every((one) => store.get('location', one.id) === one);
-        if (records.length > 0 && isUnchanged && !isInUse(store, volume))
-          await writer.write(forgetActions(store, records, clock.now()));
+        const actions = forgetActions(store, volume, records, clock.now());
+        if (actions.length > 0 && isUnchanged && !isInUse(store, volume))
+          await writer.write(actions);
       }, signal);
     }
   }

@@ -1,4 +1,5 @@
 // Finds the volumes that a deployment mounts again after their data was removed, as by a prune after `stack rm`.
+
 import type { Caller } from '../../../shared/access/caller.ts';
 import { can } from '../../../shared/access/can.ts';
 import type { ServiceSpec, VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -8,10 +9,10 @@ import { usesOfVolume } from '../../../shared/model/volume/service-volumes.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
 import {
   deletionActions,
-  deletionOf,
   lastBackupName,
   recordsDeletions,
 } from '../../model/volumes/locations/deletions.ts';
+import { transferredData } from '../../model/volumes/locations/identity.ts';
 import { removeAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { localSources, type SourceDeps, storageStates } from './sources.ts';
@@ -40,10 +41,7 @@ export async function removedVolumes(
       records: store.byKey('location', 'volume', volume),
       lastBackup: lastBackupName(store, volume),
     }))
-    .filter(
-      ({ volume, records, lastBackup }) =>
-        records.length > 0 || (lastBackup && deletionOf(store, volume)),
-    )
+    .filter(({ records, lastBackup }) => records.length > 0 || lastBackup !== '')
     .filter(({ records }) => records.every(isSettled))
     .filter(({ volume }) => !isInUse(store, volume));
   const states = await storageStates(
@@ -69,12 +67,17 @@ export function removedVolumeWarnings(removed: readonly RemovedVolume[]): string
 /** Returns the actions that remove records of one name. If no copy remains, a later volume starts a new series of backups. */
 export function forgetActions(
   view: ReadView,
+  volume: string,
   records: readonly VolumeLocation[],
   nowMs: number,
 ): StoreAction[] {
-  const volume = records[0]?.volume ?? '';
+  // The backups of a retired volume still protect the data, which has another name now.
+  const isRetired = transferredData(view).some(({ retired }) =>
+    retired.some(({ source }) => source === volume),
+  );
   const isLast =
     volume !== '' &&
+    !isRetired &&
     view.countByKey('location', 'volume', volume) === records.length &&
     !isInUse(view, volume);
   const hasBackups = isLast && view.cluster()?.spec?.backupSchedule?.target;
