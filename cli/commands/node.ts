@@ -27,6 +27,9 @@ import {
 import { nodeAdd, nodeReplace } from './provision.ts';
 import { nodeJoin, nodeLeave, nodeUnlock } from './swarm.ts';
 
+/** How long a drain waits for the node's list of its data. */
+const INVENTORY_MS = 3_000;
+
 const ls = command({
   name: 'ls',
   about: 'List the nodes in the cluster (* marks the current node)',
@@ -83,7 +86,11 @@ const drain = command({
     // A daemon of an earlier release would ignore the field.
     if (allowsDowntime && !(await previewRemoval(engine, ID)))
       throw unsupportedFlag('--allow-downtime');
-    await warnAboutMemory(engine, { Kind: 'removal', Nodes: [ID] });
+    const [preview] = await warnAboutMemory(engine, {
+      Kind: 'removal',
+      Nodes: [ID],
+      TimeoutMs: INVENTORY_MS,
+    });
     // Overriding the availability rule for a drain in progress keeps the other settings of that drain.
     const kept = allowsDowntime && Spec.Availability === 'drain' ? Spec : undefined;
     const keptUntil = flags.deadline === undefined ? kept?.DrainUntil : undefined;
@@ -96,7 +103,11 @@ const drain = command({
     await updateOnce<NodeJson>(engine, `/nodes/${ID}`, {
       change: (current) => ({ ...current.Spec, ...changes }),
     });
-    for (const location of await readLocations(engine, { node: ID })) {
+    const locations = await readLocations(engine, { node: ID });
+    const { drainLines } = await import('../provision/staying-data.ts');
+    const { Inventory = { Items: [] } } = preview?.Loss ?? {};
+    for (const line of drainLines(Inventory, { hostname: name, locations })) printLine(line);
+    for (const location of locations) {
       if (location.Move === undefined) printLine(stayingLine(location, keepsVolumes));
       else if (!flags.wait)
         printLine(

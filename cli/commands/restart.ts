@@ -7,6 +7,7 @@ import { longRunning } from '../service/restart.ts';
 
 const FLAGS = {
   detach: { short: 'd', about: 'Restart all services at once, and do not wait for the result' },
+  yes: { short: 'y', about: 'Do not ask before files outside of volumes are deleted' },
 } as const satisfies Flags;
 
 export const restart = command({
@@ -17,13 +18,12 @@ export const restart = command({
   waits: true,
   examples: ['shoal restart', 'shoal restart web worker', 'shoal restart --stack shop web'],
   async run({ engine, flags, rest }) {
-    const detach = flags.detach ?? false;
     if (rest.length > 0)
-      return restartServices(engine, await resolveServices(engine, flags, rest), detach);
+      return restartServices(engine, await resolveServices(engine, flags, rest), flags);
     const stack = await requireStack(engine, flags);
     const services = longRunning(await stackServices(engine, stack));
     if (services.length === 0) throw new Error(`stack ${stack} has no running services`);
-    await restartServices(engine, services, detach);
+    await restartServices(engine, services, flags);
   },
 });
 
@@ -36,6 +36,6 @@ export const serviceRestart = command({
   examples: ['shoal service restart shop_web'],
   async run({ engine, flags, rest }) {
     const services = await resolveServices(engine, {}, requireArguments(rest, 'a service'));
-    await restartServices(engine, services, flags.detach ?? false);
+    await restartServices(engine, services, flags);
   },
 });

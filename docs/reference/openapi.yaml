@@ -2128,7 +2128,7 @@ paths:
                       description: '`upgrade` or `reboot`. `preview` takes `reboot`, or `removal` for what delays the removal of `Nodes`.'
                       type: string
                     TimeoutMs:
-                      description: The time for each node to come back. 0 selects the default.
+                      description: The time for each node to come back. 0 selects the default. In the preview of a removal, the time for each node to list its present data. With 0, its last report is used.
                       type: integer
                       format: int64
                       minimum: 0
@@ -2174,7 +2174,7 @@ paths:
                       description: IANA time zone. The default is UTC.
                       type: string
                     TimeoutMs:
-                      description: The time for each node to come back. 0 selects the default.
+                      description: The time for each node to come back. 0 selects the default. In the preview of a removal, the time for each node to list its present data. With 0, its last report is used.
                       type: integer
                       format: int64
                       minimum: 0
@@ -9726,6 +9726,11 @@ components:
           type: array
           items:
             type: string
+        EmptyVolumes:
+          description: The entries of `Volumes` that are empty or have only disposable files. Absent if there is none, and before version 0.7.0.
+          type: array
+          items:
+            type: string
         Complete:
           description: False if the search has reached its limit, so that further files can exist.
           type: boolean
@@ -10355,6 +10360,9 @@ components:
           type: array
           items:
             type: string
+        Inventory:
+          description: Absent if the leader or the node runs 0.6.0 or earlier.
+          $ref: '#/components/schemas/Inventory'
       required:
         - Data
         - Doubts
@@ -10614,6 +10622,19 @@ components:
         - RequestsPerSecond
         - ErrorsPerSecond
         - Concurrent
+    Inventory:
+      description: The storage of a node that holds data or can hold it.
+      type: object
+      properties:
+        Items:
+          type: array
+          items:
+            $ref: '#/components/schemas/InventoryItem'
+        Unknown:
+          description: Why the node can have further data.
+          type: string
+      required:
+        - Items
     VolumeSeries:
       description: Identifies the backups of a local volume by the keys in their names (see `shared/backups/series.ts`).
       type: object
@@ -10709,6 +10730,66 @@ components:
         - Disks
         - Stores
         - Volumes
+    InventoryItem:
+      type: object
+      properties:
+        Kind:
+          description: '`anonymous` is an anonymous volume, `path` a host path, and `files` a directory outside a container''s mounts.'
+          type: string
+          enum:
+            - volume
+            - anonymous
+            - path
+            - replicated
+            - files
+        NodeID:
+          type: string
+        Name:
+          type: string
+        Content:
+          description: '`unknown` counts as data.'
+          type: string
+          enum:
+            - data
+            - unknown
+        Role:
+          description: '`current` is the recorded copy of its services, and `own` is in use without a record. The services of a `left` copy use another one.'
+          type: string
+          enum:
+            - current
+            - own
+            - left
+            - set-aside
+            - unused
+        Services:
+          type: array
+          items:
+            type: string
+        Container:
+          description: The name of a standalone container that uses it.
+          type: string
+        OtherNodeIDs:
+          description: The other nodes that are up and have the same content.
+          type: array
+          items:
+            type: string
+        BackupAtMs:
+          description: The time of the last backup, or 0.
+          type: number
+        BackupIsCurrent:
+          description: Whether the node has confirmed that no file has changed since that backup.
+          type: boolean
+      required:
+        - Kind
+        - NodeID
+        - Name
+        - Content
+        - Role
+        - Services
+        - Container
+        - OtherNodeIDs
+        - BackupAtMs
+        - BackupIsCurrent
     Disk:
       type: object
       properties:

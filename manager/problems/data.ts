@@ -3,6 +3,7 @@
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import type { Service, Volume } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { isDataMount } from '../../shared/model/volume/classify.ts';
 import { clusterMounts, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
 import { leftDataCause } from '../../shared/model/volume/left-data.ts';
 import { useOf, usesOfVolume, volumeKindOf } from '../../shared/model/volume/service-volumes.ts';
@@ -10,12 +11,14 @@ import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
 import { isTrusted, peerOf } from '../../shared/replication/record.ts';
 import { isUnselected } from '../../shared/volumes/backup-coverage.ts';
 import { volumeHealth } from '../../shared/volumes/health.ts';
+import { holdsNothing } from '../../shared/volumes/inventory.ts';
 import { NEARLY_FULL_PERCENT } from '../../shared/volumes/row-text.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { lastBackupsNamed } from '../model/volumes/last-backups.ts';
 import { moveText } from '../model/volumes/locations/placed.ts';
-import { type LocationView, nameOf } from '../model/volumes/locations/volume-set.ts';
+import { hasStarted, type LocationView, nameOf } from '../model/volumes/locations/volume-set.ts';
+import { volumesOfTask } from '../safety/written-data.ts';
 import { growthObstacle } from '../scheduling/volumes/replicated/growth-obstacle.ts';
 import type { ReadView } from '../store/types.ts';
 import { allVolumesCommand } from './backup-advice.ts';
@@ -168,14 +171,23 @@ function localRows(view: ReadView, service: Service): VolumeRowJson[] {
   const names = new Set(unrecorded.map(({ source }) => source));
   for (const { volume, nodeId, copyId } of records)
     if (nodeId !== '' && !unwrittenOn(view.get('node', nodeId), volume, copyId)) names.add(volume);
+  const started = [...view.tasksOfService(service.id)].filter(hasStarted);
   return [...names].flatMap((name) => {
+    const tasks = started.filter((task) => volumesOfTask(task).includes(name));
     const [use] = usesOfVolume({ services: [service], locations: [] }, name);
     const mount =
       mounts.find(({ source }) => source === name) ??
+      mounts.find(({ source, target }) => isTemplate(source) && target === use?.nameInFile) ??
       mounts.find(({ source }) => isTemplate(source));
     const { driver = '', driverOptions = {}, labels = {} } = mount?.volume ?? {};
     const isExternal = !['', 'local'].includes(driver) || Object.keys(driverOptions).length > 0;
-    if (use === undefined || mount?.readOnly || isExternal) return [];
+    if (use === undefined || isExternal) return [];
+    if (mount && !isDataMount(mount, service.spec?.labels)) return [];
+    const holders = [...records.filter(({ volume }) => volume === name), ...tasks];
+    const nodes = holders.flatMap(({ nodeId }) =>
+      nodeId === '' ? [] : [view.get('node', nodeId)],
+    );
+    if (nodes.length > 0 && nodes.every((node) => holdsNothing(node, name))) return [];
     return rowOf(service, name, labels, use.nameInFile);
   });
 }

@@ -16,8 +16,6 @@ import {
 
 export type ContentsDeps = Readonly<{ clock: Clock; getFromNode: NodeGet }>;
 
-const TIMEOUT_MS = 30_000;
-
 /**
  * Asks a node what its storage holds now. The stored report can be seconds old, which is too old for a deletion. If the node
  * does not respond, the result is its stored report with the reason as its `problem`. The function never rejects.
@@ -25,11 +23,11 @@ const TIMEOUT_MS = 30_000;
 export async function askContents(
   { clock, getFromNode }: ContentsDeps,
   node: Node,
-  query: ContentsQuery,
+  { timeoutMs, ...query }: ContentsQuery & Readonly<{ timeoutMs: number }>,
   signal?: AbortSignal,
 ): Promise<NodeContents> {
   const late = new AbortController();
-  const timer = clock.after(TIMEOUT_MS, () => late.abort(new Error('no response in time')));
+  const timer = clock.after(timeoutMs, () => late.abort(new Error('no response in time')));
   const within = AbortSignal.any([late.signal, ...(signal ? [signal] : [])]);
   try {
     const response = await getFromNode(locationOf(node), contentsTarget(query), within);

@@ -2,6 +2,7 @@
 import type { ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { isWithin } from '../../shared/model/volume/bind-paths.ts';
+import { isDataPath, isSystemPath } from '../../shared/model/volume/classify.ts';
 import { REPLICATED_DRIVER } from '../../shared/model/volume/cluster-mounts.ts';
 import { isSharedMount } from '../../shared/model/volume/shared-mounts.ts';
 import type { Reason } from '../../shared/reasons/codes.ts';
@@ -107,7 +108,10 @@ function sameStorage(
 function storageWritesOf(spec: ServiceSpec): StorageWrite[] {
   return writesOf(spec).flatMap((write) => {
     const storage = outsideStorageOf(write);
-    return storage ? { ...storage, spec, write } : [];
+    if (storage === undefined) return [];
+    // A directory that every host has, such as /srv, can hold data but belongs to no stack.
+    const isCommon = storage.isPerNode && isSystemPath(storage.name) && isDataPath(storage.name);
+    return isCommon ? [] : { ...storage, spec, write };
   });
 }
 

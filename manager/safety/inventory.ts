@@ -71,7 +71,7 @@ function storageOfTask(view: ReadView, task: Task) {
   return writesOfTask(task).flatMap(({ mount, source }) => {
     const { kind, name } = storageOf({ ...mount, source });
     const isDisposable = classifyMount({ ...mount, source }, labels) === 'disposable';
-    return kind === 'volume' || kind === 'path' ? [{ kind, name, isDisposable }] : [];
+    return kind === 'volume' || kind === 'path' ? [{ kind, name, source, isDisposable }] : [];
   });
 }
 
@@ -97,11 +97,12 @@ function candidatesOf(
   }
   for (const task of tasks) {
     if (!hasStarted(task)) continue;
-    for (const { kind, name, isDisposable } of storageOfTask(view, task)) {
+    for (const { kind, name, source, isDisposable } of storageOfTask(view, task)) {
       // A record that names another node shows that the volume has moved since the task has exited.
       const isTracked = task.localVolumes?.uses.some((use) => use.name === name);
       if (isTracked && !isActive(task) && !found.has(`${kind} ${name} `)) continue;
-      const one = candidate(kind, name);
+      // A node reports a volume with the option `bind` under the volume's name.
+      const one = found.get(`volume ${source} `) ?? candidate(kind, name);
       one.services.add(task.serviceName);
       one.isMounted ||= isActive(task);
       one.isDisposable = isDisposable && one.isDisposable !== false;

@@ -11,6 +11,7 @@ import { isDataMount } from '../model/volume/classify.ts';
 import { clusterMounts, sourceOfGroup } from '../model/volume/cluster-mounts.ts';
 import { useOf, usesOfVolume } from '../model/volume/service-volumes.ts';
 import { nameBeforeSetAside } from '../model/volume/volume-name.ts';
+import { holdsNothing } from './inventory.ts';
 import type { NodeReport } from './node-report.ts';
 import type { VolumeObjects } from './overview.ts';
 import { isSuperseded } from './retired-copies.ts';
@@ -70,10 +71,14 @@ export function withCoverage(
     const last = stored.findLast(has);
     // A volume that has lost its data is still backed up, so that the check for small backups reports the loss.
     const isUnwritten = row.Unwritten === true && last === undefined;
-    const Omitted = omissionOf({ ...row, Users }, facts.settings, {
+    const omission = omissionOf({ ...row, Users }, facts.settings, {
       isNamed: named.has(Name),
       isUnwritten,
     });
+    // An empty volume that the schedule selects is backed up, because the node's report can be seconds old.
+    const node = ID === '' ? facts.nodes.find(({ id }) => id === row.Nodes[0]?.ID) : undefined;
+    const Omitted =
+      omission === 'not selected' && holdsNothing(node, Name) ? 'unwritten' : omission;
     const Backup = {
       ...(Omitted && { Omitted }),
       ...(last && { LastAtMs: last.atMs }),

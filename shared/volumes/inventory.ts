@@ -1,5 +1,9 @@
 // The inventory of a node or a task, which `manager/safety/inventory.ts` derives. It lists only storage that holds data or can hold it.
 
+import type { InventoryItemJson } from '../docker/api/maintenance.ts';
+import type { Node } from '../gen/shoal/v1/objects.ts';
+import { isDown } from '../model/node/down.ts';
+
 export type InventoryItem = Readonly<{
   /** `anonymous` is an anonymous volume, `path` a host path, and `files` a directory outside a container's mounts. */
   kind: 'volume' | 'anonymous' | 'path' | 'replicated' | 'files';
@@ -47,4 +51,29 @@ export function itemText({ kind, name, services, container }: InventoryItem): st
   }[kind];
   const users = [...services, ...(container === '' ? [] : [`container ${container}`])];
   return `${subject} ${name}${users.length > 0 ? ` of ${users.join(', ')}` : ''}`;
+}
+
+export function itemOfJson(json: InventoryItemJson): InventoryItem {
+  return {
+    kind: json.Kind,
+    nodeId: json.NodeID,
+    name: json.Name,
+    content: json.Content,
+    role: json.Role,
+    services: json.Services,
+    container: json.Container,
+    elsewhere: {
+      nodeIds: json.OtherNodeIDs,
+      backupAtMs: json.BackupAtMs,
+      isBackupCurrent: json.BackupIsCurrent,
+    },
+  };
+}
+
+/** Reports whether a node's last report shows that a volume or a host path is empty, or has only disposable files. */
+export function holdsNothing(node: Node | undefined, name: string): boolean {
+  const held = node?.description?.contents?.storage.find((one) => one.name === name);
+  // A node that is down can have received writes after its last report.
+  if (node === undefined || held === undefined || (held.isOpen && isDown(node))) return false;
+  return held.content === 'empty' || held.content === 'disposable';
 }

@@ -12,7 +12,6 @@ import { Laptop } from './support/laptop.ts';
 
 const WORKERS = 'guest@198.51.100.1:2204 root@198.51.100.2:2205';
 const WITH_UUTILS = ['h1', 'h2', 'h4'];
-const CLOSED_PORT = 'ssh://root@203.0.113.3:23';
 const FORWARD_SSH = `
 add rule ip site pre ip daddr 198.51.100.1 tcp dport 2204 dnat to 10.0.5.4:22
 add rule ip site pre ip daddr 198.51.100.2 tcp dport 2205 dnat to 10.0.6.5:22
@@ -176,10 +175,11 @@ test.serial('node remove moves the data off the manager that the client uses', a
     first,
     'service update -q --constraint-rm node.hostname==h1 --constraint-add node.role==manager db',
   );
-  await cluster.ok(first, 'volume create forgotten');
+  await cluster.ok(first, 'volume create empty');
+  await cluster.ok(first, `run --rm -v forgotten:/old ${IMAGE} touch /old/row`);
 
   const { stdout } = await laptop.run('shoal node rm h1');
-  t.regex(stdout, /would lose data:\n {2}volume forgotten does not move with a task\nMove/);
+  t.regex(stdout, /would lose data:\n {2}volume forgotten is not used by any service.*\nMove/);
   t.is(await cluster.ok(first, 'node inspect -f {{.Spec.Availability}} h1'), 'active');
 
   await cluster.ok(first, 'volume rm forgotten');
@@ -194,42 +194,37 @@ test.serial('node remove moves the data off the manager that the client uses', a
   await until('h1 to leave', async () => (await stateOf(1)) === 'inactive');
 });
 
-test.serial(
-  'node remove needs --force for anonymous volumes and unchecked containers',
-  async (t) => {
-    const [manager, worker] = [cluster.host(2), cluster.host(4)];
-    // Unlike the context, this has no address of h4.
-    const colleague = 'shoal --host ssh://root@203.0.113.2';
-    const refusal = async (shoal = colleague) => {
-      const { code, stdout } = await laptop.run(`${shoal} node remove h4`);
-      t.is(code, 1);
-      t.is(await cluster.ok(manager, 'node inspect -f {{.Spec.Availability}} h4'), 'active');
-      return stdout;
-    };
-    await cluster.ok(worker, `run --name solo -v /db ${IMAGE} sh -c`, 'echo kept >/db/row');
-    await cluster.create(manager, 'cache', '--constraint node.hostname==h4 --mount target=/cache');
-    await cluster.running(manager, 'cache', 1);
-    const listed = [
-      /anonymous volume \w{64} belongs to container solo/,
-      /anonymous volume \w{64} is deleted with task cache\.1/,
-    ];
-    const stdout = await refusal();
-    for (const line of listed) t.regex(stdout, line);
+test.serial('node remove needs --force for anonymous volumes with files', async (t) => {
+  const [manager, worker] = [cluster.host(2), cluster.host(4)];
+  // Unlike the context, this has no address of h4.
+  const colleague = 'shoal --host ssh://root@203.0.113.2';
+  const refusal = async () => {
+    const { code, stdout } = await laptop.run(`${colleague} node remove h4`);
+    t.is(code, 1);
+    t.is(await cluster.ok(manager, 'node inspect -f {{.Spec.Availability}} h4'), 'active');
+    return stdout;
+  };
+  await cluster.ok(worker, `run --name solo -v /db ${IMAGE} sh -c`, 'echo kept >/db/row');
+  await cluster.create(manager, 'cache', '--constraint node.hostname==h4 --mount target=/cache');
+  const [task] = await cluster.running(manager, 'cache', 1);
+  await cluster.ok(worker, `exec ${task?.Status.ContainerStatus?.ContainerID} touch /cache/row`);
+  const listed = [
+    /anonymous volume \w{64} of container solo does not move/,
+    /anonymous volume \w{64} of cache is deleted with its task/,
+  ];
+  const stdout = await refusal();
+  for (const line of listed) t.regex(stdout, line);
 
-    await cluster.ok(manager, 'node update --label-rm', SSH_ADDRESS_LABEL, 'h4');
-    t.regex(await refusal(), /containers cannot be checked for data:\n.*no known SSH address/);
-    t.regex(await refusal('shoal'), /belongs to container solo/);
-    await cluster.ok(manager, `node update --label-add ${SSH_ADDRESS_LABEL}=${CLOSED_PORT} h4`);
-    t.regex(await refusal(), /containers cannot be checked for data:\n.*:23: ssh failed/);
+  await cluster.ok(manager, 'node update --label-rm', SSH_ADDRESS_LABEL, 'h4');
+  t.regex(await refusal(), /of container solo/);
 
-    const forced = await laptop.ok(`${colleague} node remove --force --deadline 3s h4`);
-    t.log(forced);
-    t.regex(forced, /check the standalone containers on h4.*anonymous volume.*h4 was removed/s);
-    t.regex(forced, /task cache\.1 is pending/);
-    await until('h4 to leave', async () => (await stateOf(4)) === 'inactive');
-    t.is(await cluster.ok(worker, `run --rm --volumes-from solo ${IMAGE} cat /db/row`), 'kept');
-  },
-);
+  const forced = await laptop.ok(`${colleague} node remove --force --deadline 3s h4`);
+  t.log(forced);
+  t.regex(forced, /does not move off h4.*anonymous volume.*h4 was removed/s);
+  t.regex(forced, /task cache\.1 is pending/);
+  await until('h4 to leave', async () => (await stateOf(4)) === 'inactive');
+  t.is(await cluster.ok(worker, `run --rm --volumes-from solo ${IMAGE} cat /db/row`), 'kept');
+});
 
 test.serial('node remove needs --force for a node that is down', async (t) => {
   await cluster.local('kill', '--host', 'h5');

@@ -1,5 +1,7 @@
 import { denialReason } from '../../../shared/access/can.ts';
 import type {
+  InventoryItemJson,
+  InventoryJson,
   MaintenanceJson,
   MaintenanceNodeJson,
   NodePreviewJson,
@@ -9,6 +11,7 @@ import type {
   ChangeMaintenanceRequest,
   MaintenancePlan,
   MaintenanceSpec,
+  NodeInventory,
   NodePreview,
   RebootWindow,
 } from '../../../shared/gen/shoal/v1/maintenance.ts';
@@ -161,6 +164,22 @@ async function change({ access, packages, nodeId }: Deps, call: Call): Promise<R
   });
 }
 
+function inventoryJson(NodeID: string, { items, unknown }: NodeInventory): InventoryJson {
+  const Items = items.map((item) => ({
+    Kind: item.kind as InventoryItemJson['Kind'],
+    NodeID,
+    Name: item.name,
+    Content: item.content as InventoryItemJson['Content'],
+    Role: item.role as InventoryItemJson['Role'],
+    Services: item.services,
+    Container: item.container,
+    OtherNodeIDs: item.otherNodeIds,
+    BackupAtMs: item.backupAtMs,
+    BackupIsCurrent: item.isBackupCurrent,
+  }));
+  return { Items, ...(unknown !== '' && { Unknown: unknown }) };
+}
+
 function previewJson(preview: NodePreview): NodePreviewJson {
   return {
     ID: preview.nodeId,
@@ -172,6 +191,9 @@ function previewJson(preview: NodePreview): NodePreviewJson {
       Loss: {
         Data: preview.loss.data.map(({ kind, name }) => ({ Kind: kind, Name: name })),
         Doubts: preview.loss.doubts,
+        ...(preview.loss.inventory && {
+          Inventory: inventoryJson(preview.nodeId, preview.loss.inventory),
+        }),
       },
     }),
     Interruptions: preview.interruptions.map((interruption) => ({

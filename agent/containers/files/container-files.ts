@@ -11,6 +11,7 @@ import { splitOnNul } from '../../host/file-tool/split-on-nul.ts';
 import { resolveDirectoryIn, runningUserFiles } from '../runtime/spec/io/user-files.ts';
 import { resolveUser } from '../runtime/spec/user.ts';
 import type { ContainerConfig, Runtime } from '../runtime/types.ts';
+import { emptyVolumesOf } from '../volume/io/empty-volumes.ts';
 import { type Change, parseChanges } from './changes.ts';
 import { absolutePath, baseName } from './container-path.ts';
 import { parseImageSearch } from './image-search.ts';
@@ -126,7 +127,12 @@ export class ContainerFiles {
     const limits = [String(MAX_SEARCHED_ENTRIES), skipped.join(':')];
     const args = ['written', ...limits, ...(await this.#layers.directories(id))];
     const output = await this.#search(args, signal);
-    return { ...summarizeWritten(output, container.state.startedAtMs, readyAtMs), Volumes };
+    const EmptyVolumes = await emptyVolumesOf(container, signal);
+    return {
+      ...summarizeWritten(output, container.state.startedAtMs, readyAtMs),
+      Volumes,
+      ...(EmptyVolumes.length > 0 && { EmptyVolumes }),
+    };
   }
 
   /** Compares the mounts of a container with the directories of its image that they cover. The work is bounded. */

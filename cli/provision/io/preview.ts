@@ -16,25 +16,27 @@ export async function previewPlan(api: Api, Plan: object): Promise<readonly Node
   return (await repeat(preview)).Previews;
 }
 
-/** Prints the warnings of a plan's preview. If the managers refuse the preview, the operation itself reports why. */
-export async function warnAboutMemory(api: Api, Plan: object): Promise<void> {
+/** Prints the warnings of a plan's preview, and returns the preview. If the managers refuse the preview, the operation itself reports why. */
+export async function warnAboutMemory(api: Api, Plan: object): Promise<readonly NodePreviewJson[]> {
   const previews = await previewPlan(api, Plan).catch((error: unknown) => {
     if (error instanceof EngineError) return [];
     throw error;
   });
   for (const { Warning } of previews) if (Warning) warn(Warning);
+  return previews;
 }
 
 /**
  * Returns what delays the removal of a node, and what its loss would do. Returns undefined if the managers are too old to have blockers and the
- * availability rule, which were added together.
+ * availability rule, which were added together. With `TimeoutMs`, the leader asks the node for its present data.
  */
 export async function previewRemoval(
   api: Api,
   nodeId: string,
+  TimeoutMs?: number,
 ): Promise<Readonly<{ obstacle: string; loss?: NodeLossJson | undefined }> | undefined> {
   try {
-    const [preview] = await previewPlan(api, { Kind: 'removal', Nodes: [nodeId] });
+    const [preview] = await previewPlan(api, { Kind: 'removal', Nodes: [nodeId], TimeoutMs });
     return { obstacle: preview?.Obstacle ?? '', loss: preview?.Loss };
   } catch (error) {
     if (!(error instanceof EngineError)) throw error;

@@ -34,6 +34,7 @@ import {
   writtenPaths,
 } from '../removal.ts';
 import { sharedTarget } from '../shared-target.ts';
+import { removalLoss } from '../staying-data.ts';
 import { awaitCopies } from './copies.ts';
 import { updateNode, waitFor } from './nodes.ts';
 import { previewRemoval, warnAboutMemory } from './preview.ts';
@@ -43,6 +44,8 @@ import { updateContext } from './stored-addresses.ts';
 /** A replacement that has waited for this long is reported, because the wait can last until the drain's deadline. */
 const QUIET_MS = 5_000;
 const LOST_POLL_MS = 1_000;
+/** How long the leader waits for a node's list of its data. A forced removal is often that of a node that has just failed. */
+const [INVENTORY_MS, FORCED_INVENTORY_MS] = [20_000, 5_000];
 
 export type RemoveOptions = Readonly<{
   force: boolean;
@@ -126,9 +129,32 @@ async function checkBeforeDrain(
   { force, allowDowntime }: Pick<RemoveOptions, 'force' | 'allowDowntime'>,
   isReplaceable: (replicatedVolume: string) => boolean,
 ): Promise<() => Promise<string[]>> {
-  const preview = await previewRemoval(engine, node.ID);
+  const preview = await previewRemoval(engine, node.ID, force ? FORCED_INVENTORY_MS : INVENTORY_MS);
   // A daemon of an earlier release would ignore the field.
   if (allowDowntime && preview === undefined) throw unsupportedFlag('--allow-downtime');
+  const inventory = preview?.loss?.Inventory;
+  if (inventory !== undefined) {
+    const facts = { hostname: hostnameOf(node), isReplaceable };
+    const locations = await readLocations(engine, { node: node.ID });
+    const { refusals, warnings } = removalLoss(inventory, { ...facts, locations });
+    checkData(facts.hostname, refusals, force);
+    warnings.forEach(warn);
+    return async () => {
+      const after = await previewRemoval(
+        engine,
+        node.ID,
+        force ? FORCED_INVENTORY_MS : INVENTORY_MS,
+      );
+      const left = after?.loss?.Inventory ?? {
+        Items: [],
+        Unknown: 'the leader has not listed the data',
+      };
+      return removalLoss(left, { ...facts, locations: [] }).refusals.filter(
+        (line) => !refusals.includes(line),
+      );
+    };
+  }
+  // Before version 0.7.0, nodes do not report their data.
   const tasks = preview?.loss ? [] : await engine.get<TaskJson[]>('/tasks', { node: [node.ID] });
   const containers = await containersOf(connected, node, candidates, force);
   const volumes = async (moving: readonly VolumeLocationJson[]) => {

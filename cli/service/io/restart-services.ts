@@ -4,9 +4,11 @@ import { interruptible } from '../../follow/io/interruptible.ts';
 import { hasSchedule, withForceUpdate } from '../../jobs/cron.ts';
 import { printLine, warn } from '../../output/io/output.ts';
 import { InterruptedError } from '../../terminal/interrupted-error.ts';
+import { confirmOnTerminal } from '../../terminal/io/confirm.ts';
 import { restartRefusal } from '../restart.ts';
 import { updateService } from './change-service.ts';
 import { followChange } from './converge.ts';
+import { deletedFilesWarnings } from './deleted-files.ts';
 import { incompleteDataWarnings } from './initializing-tasks.ts';
 
 /**
@@ -16,10 +18,17 @@ import { incompleteDataWarnings } from './initializing-tasks.ts';
 export async function restartServices(
   engine: Engine,
   services: readonly ServiceJson[],
-  detach: boolean,
+  {
+    detach = false,
+    yes = false,
+  }: Readonly<{ detach?: boolean | undefined; yes?: boolean | undefined }>,
 ): Promise<void> {
   const waiting = [...new Map(services.map((service) => [service.ID, service])).values()];
   waiting.forEach(checkRestart);
+  const deleted = await deletedFilesWarnings(engine, waiting);
+  deleted.forEach(warn);
+  if (deleted.length > 0 && !yes && (await confirmOnTerminal('Restart anyway?')) === false)
+    throw new Error('cancelled: nothing was restarted');
   try {
     await interruptible(engine, async () => {
       for (let next = waiting.shift(); next !== undefined; next = waiting.shift())

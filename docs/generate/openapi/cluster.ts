@@ -261,7 +261,8 @@ export const CLUSTER: Section = {
             'An optional random ID for the new plan, of 25 digits and lowercase letters. A request that repeats the ID of the current plan changes nothing.',
           Plan: 'The plan to start or to preview.',
           Kind: '`upgrade` or `reboot`. `preview` takes `reboot`, or `removal` for what delays the removal of `Nodes`.',
-          TimeoutMs: 'The time for each node to come back. 0 selects the default.',
+          TimeoutMs:
+            'The time for each node to come back. 0 selects the default. In the preview of a removal, the time for each node to list its present data. With 0, its last report is used.',
           Force: 'Whether to include nodes that already run the version, or that need no reboot.',
           Nodes: 'If not empty, the names or IDs of the only nodes to include.',
           AllowDowntime:

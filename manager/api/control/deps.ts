@@ -1,6 +1,7 @@
 import type { Clock } from '../../../shared/clock.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Random } from '../../../shared/random.ts';
+import type { NodeGet } from '../../../shared/volumes/node-report.ts';
 import type { ExternalDeps } from '../../model/nodes/external-signer.ts';
 import type { SigningRoot } from '../../model/nodes/trust.ts';
 import type { BundleReader } from '../../model/routes/certificate-secret.ts';
@@ -17,6 +18,8 @@ export type ControlDeps = Readonly<{
   /** Returns the digest of a PEM root certificate, as used in join tokens. See `shared/pki/io/x509.ts`. */
   rootDigest(certificatePem: string): string;
   roots: RootFactory;
+  /** If absent, the preview of a removal uses the nodes' stored reports. */
+  getFromNode?: NodeGet;
 }> &
   ExternalDeps;
 

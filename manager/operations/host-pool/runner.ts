@@ -8,6 +8,7 @@ import {
   HostPool,
   type Node,
   NodeAvailability,
+  type NodeContents,
   NodeState,
   type PoolHost,
   type Task,
@@ -17,6 +18,8 @@ import { POOL_HOST_LABEL } from '../../../shared/labels/names.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import { newJoinSecret } from '../../../shared/pki/join-token.ts';
+import { isLastCopy, itemText } from '../../../shared/volumes/inventory.ts';
+import type { NodeGet } from '../../../shared/volumes/node-report.ts';
 import {
   type LeaderDeps,
   type LoopBody,
@@ -26,8 +29,10 @@ import {
 } from '../../model/loop/loop.ts';
 import { TaskScan } from '../../model/loop/task-scan.ts';
 import { isDown, isJoining } from '../../model/nodes/node-state.ts';
+import { askContents } from '../../safety/ask-contents.ts';
 import { isReady as isReadyTask } from '../../safety/availability.ts';
 import { Blockers } from '../../safety/blockers.ts';
+import { nodeInventory } from '../../safety/inventory.ts';
 import { hypotheticalReplacement } from '../../scheduling/orchestrator/next-task.ts';
 import type { Account } from '../../scheduling/scheduler/account.ts';
 import { isPending, type Mirror } from '../../scheduling/scheduler/mirror.ts';
@@ -51,6 +56,7 @@ const MAX_SLEEP_MS = 3600_000;
 const LOAD_PERIOD_MS = 10_000;
 /** Time for the tasks of a drained host to become ready elsewhere. */
 const DRAIN_TIMEOUT_MS = 600_000;
+const CHECK_TIMEOUT_MS = 30_000;
 const NO_DEMAND: Demand = { hosts: 0, reason: '', note: '' };
 const NO_PROGRAM =
   'host-program is not configured on the leader: set it in the shoald.yaml of each manager';
@@ -63,6 +69,7 @@ export type HostPoolDeps = LeaderDeps &
     program: HostProgram | undefined;
     rootDigest: (certificatePem: string) => string;
     account: Account;
+    getFromNode: NodeGet;
     /** Returns the current loads by node id. Without it, every node counts as idle. */
     loads?: () => Readonly<Record<string, NodeLoad>>;
   }>;
@@ -94,6 +101,8 @@ class PoolLoop implements LoopBody {
   /** Running invocations of the provisioning executable, by host name. */
   readonly #calls: KeyedWorkers;
   #results: ProgramResult[] = [];
+  /** The responses of drained nodes since the last decision, by `checkKey`. */
+  readonly #checked = new Map<string, NodeContents>();
   /** Number of results of the provisioning executable (`#results`) that the current pass of the loop has processed. */
   #consumedResults = 0;
   #reports: PoolEffect[] = [];
@@ -168,6 +177,10 @@ class PoolLoop implements LoopBody {
       newName: () => `shoal-${newId(random).slice(0, 10)}`,
       newSecret: () => newJoinSecret(random),
     });
+    this.#checked.clear();
+    for (const host of pool.hosts)
+      if (effects.some((one) => one.kind === 'check' && one.nodeId === host.nodeId))
+        this.#check(host);
     this.#reports = effects.filter(({ kind }) => kind === 'report');
     const callsAtMs = dueCalls(pool, nowMs, this.#steps.adjust).atMs;
     const loadsAtMs =
@@ -226,6 +239,17 @@ class PoolLoop implements LoopBody {
       };
       this.#calls.request(host.name, () => ({ step, onExit: () => this.#wake() }));
     }
+  }
+
+  #check(host: PoolHost): void {
+    const [key, node] = [checkKey(host), this.#deps.store.get('node', host.nodeId)];
+    if (node === undefined || this.#calls.has(key)) return;
+    const step = async () => {
+      const query = { timeoutMs: CHECK_TIMEOUT_MS };
+      this.#checked.set(key, await askContents(this.#deps, node, query, this.#signal));
+      return undefined;
+    };
+    this.#calls.request(key, () => ({ step, onExit: () => this.#wake() }));
   }
 
   #hasPool(): boolean {
@@ -309,13 +333,14 @@ class PoolLoop implements LoopBody {
     const nodes = new Map<string, PoolNode>();
     const blockers = new Blockers(store, []);
     const keepReasons = new Map(
-      pool.hosts.map(({ nodeId }) => [nodeId, this.#keepReason(nodeId, blockers)]),
+      pool.hosts.map((host) => [host.nodeId, this.#keepReason(host, blockers)]),
     );
     const removable = pool.hosts.filter(
       ({ state, nodeId }) => state === 'joined' && !keepReasons.get(nodeId),
     );
     const spare = this.#spare(canMove ? removable.map(({ nodeId }) => nodeId) : []);
-    for (const { nodeId } of pool.hosts) {
+    for (const host of pool.hosts) {
+      const { nodeId } = host;
       const node = nodeId === '' ? undefined : store.get('node', nodeId);
       if (node === undefined) continue;
       const tasks = [...store.tasksOfNode(nodeId)].filter(
@@ -335,6 +360,7 @@ class PoolLoop implements LoopBody {
         tasks: tasks.length,
         servingTasks: moving.filter((task) => isReadyTask(store, task)).length,
         keepReason,
+        isChecked: this.#checked.has(checkKey(host)),
       });
     }
     // Idle times are kept only in memory. A new leader starts them from zero, so an idle host may be removed a little
@@ -361,12 +387,19 @@ class PoolLoop implements LoopBody {
     });
   }
 
-  #keepReason(nodeId: string, blockers: Blockers): string | undefined {
-    const node = this.#deps.store.get('node', nodeId);
-    if (this.#hasVolumes(nodeId)) return 'the node has a volume';
-    return node && blockers.of(node, 'removal')?.reason;
+  #keepReason(host: PoolHost, blockers: Blockers): string | undefined {
+    const { store } = this.#deps;
+    const node = store.get('node', host.nodeId);
+    if (node === undefined) return undefined;
+    const { items, unknown } = nodeInventory(store, node.id, this.#checked.get(checkKey(host)));
+    const last = items.find(isLastCopy);
+    if (last !== undefined)
+      return `the node ${last.content === 'data' ? 'has' : 'can have'} the only copy of ${itemText(last)}`;
+    if (this.#hasVolumes(node.id)) return 'the node has a volume';
+    return unknown ?? blockers.of(node, 'removal')?.reason;
   }
 
+  /** Reports whether services depend on the node for a volume, even for an empty one. */
   #hasVolumes(nodeId: string): boolean {
     const { store } = this.#deps;
     return (
@@ -382,7 +415,7 @@ class PoolLoop implements LoopBody {
 
   #onNodes(effects: readonly PoolEffect[]): Unit {
     return effects.flatMap((effect) => {
-      if (effect.kind === 'report') return [];
+      if (effect.kind === 'report' || effect.kind === 'check') return [];
       const node = this.#deps.store.get('node', effect.nodeId);
       if (node?.spec === undefined) return [];
       if (effect.kind === 'forget') return [removeAction('node', node.id)];
@@ -406,6 +439,9 @@ function withNote(cluster: Cluster, note: string): Round {
   if (pool.note === note) return { units: [] };
   return { units: [[updateAction('cluster', { ...cluster, hostPool: { ...pool, note } })]] };
 }
+
+/** Identifies one drain of a host. */
+const checkKey = ({ name, sinceMs }: PoolHost) => `${name} ${sinceMs}`;
 
 function isReady(node: Node): boolean {
   return node.status?.state === NodeState.READY && !isJoining(node);

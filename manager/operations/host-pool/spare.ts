@@ -3,6 +3,7 @@ import type { NodeLoad } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { nanoCpusOf } from '../../../shared/model/node/size.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { isDataMount } from '../../../shared/model/volume/classify.ts';
 import { type LossSource, nodeLossesOf } from '../../problems/server-loss.ts';
 import type { Mirror } from '../../scheduling/scheduler/mirror.ts';
 import { Overlay } from '../../scheduling/scheduler/overlay.ts';
@@ -118,7 +119,10 @@ const isMovable = ({ spec }: Service) => spec?.mode?.$case !== 'global';
 function hasAnonymousVolume({ spec }: Task): boolean {
   return (
     spec?.container?.mounts.some(
-      ({ type, source }) => type === 'volume' && (source === '' || source.includes('{{')),
+      (mount) =>
+        mount.type === 'volume' &&
+        (mount.source === '' || mount.source.includes('{{')) &&
+        isDataMount(mount),
     ) ?? false
   );
 }

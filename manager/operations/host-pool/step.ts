@@ -21,8 +21,10 @@ export type PoolNode = Readonly<{
   tasks: number;
   /** Number of the tasks that would have to move and are still ready. */
   servingTasks: number;
-  /** Why the node cannot be removed, which is a volume or a blocker. Such a node is never idle. */
+  /** Why the node cannot be removed, which is its data or a blocker. Such a node is never idle. */
   keepReason: string | undefined;
+  /** Whether `keepReason` includes the node's response to a `check` effect of its present drain. */
+  isChecked: boolean;
 }>;
 
 export type ProgramAction = 'add' | 'remove';
@@ -48,7 +50,7 @@ export type PoolView = Readonly<{
 }>;
 
 export type PoolEffect =
-  | Readonly<{ kind: 'drain' | 'activate' | 'forget'; nodeId: string }>
+  | Readonly<{ kind: 'drain' | 'activate' | 'check' | 'forget'; nodeId: string }>
   | Readonly<{ kind: 'report'; level: 'info' | 'warn'; host: string; message: string }>;
 
 /**
@@ -158,6 +160,9 @@ class Step {
         if (this.#hasPassed(seen.idleSinceMs + nsToMs(spec.idleNs))) {
           this.#move(host, 'removing', 'the node is down');
         }
+      } else {
+        const reason = seen.keepReason ? `kept, because ${seen.keepReason}` : '';
+        if (reason !== host.reason) this.#hosts.set(host.name, { ...host, reason });
       }
     } else if (host.state === 'draining') {
       // A volume can be placed on the node between the decision to drain it and the commit of that decision.
@@ -166,13 +171,13 @@ class Step {
         // The node can receive tasks again, so it has to become idle before it is drained again.
         this.#move(host, 'joined', '');
         this.#report('info', host, 'host kept: an operator has ended its drain');
-      } else if (seen === undefined || seen.tasks === 0) this.#move(host, 'removing', host.reason);
+      } else if (seen === undefined || seen.tasks === 0) this.#removeDrained(host, seen);
       else if (demand.hosts > this.#reactivated && seen.isReady) {
         this.#reactivated += 1;
         this.#reactivate(host, 'tasks are waiting for capacity');
       } else if (this.#hasPassed(this.#view.adjust(host.sinceMs) + DRAIN_TIMEOUT_MS)) {
         if (seen.servingTasks > 0) this.#reactivate(host, 'its tasks could not move');
-        else this.#move(host, 'removing', host.reason);
+        else this.#removeDrained(host, seen);
       }
     }
   }
@@ -262,6 +267,13 @@ class Step {
     this.#pool = { ...this.#pool, lastGivenUpAtMs: nowMs, givenUp };
     this.#move(host, 'removing', reason);
     this.#report('warn', host, reason);
+  }
+
+  /** A task can write its data while it stops, so the node is asked again before its host is deleted. */
+  #removeDrained(host: PoolHost, seen: PoolNode | undefined): void {
+    if (seen === undefined || seen.isDown || seen.isChecked)
+      this.#move(host, 'removing', host.reason);
+    else this.#effects.push({ kind: 'check', nodeId: host.nodeId });
   }
 
   #reactivate(host: PoolHost, reason: string): void {

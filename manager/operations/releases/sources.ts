@@ -22,6 +22,7 @@ import {
   type NodeGet,
 } from '../../../shared/volumes/node-report.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
+import { askContents } from '../../safety/ask-contents.ts';
 import { sourcesOf } from '../../safety/written-data.ts';
 import type { ReadView } from '../../store/types.ts';
 
@@ -71,17 +72,42 @@ export async function storageStates(
   signal?: AbortSignal,
 ): Promise<StorageStates> {
   const found = await askNodes(deps, sources, signal);
+  const empty = await emptyVolumes(deps, found, signal);
   return new Map(
     sources.flatMap((source) => {
-      const state = found.size === 0 ? undefined : storageState(deps.store, found, source);
+      const state = found.size === 0 ? undefined : storageState(deps.store, found, empty, source);
       return state ? [[source, state] as const] : [];
     }),
   );
 }
 
+/**
+ * Returns the sources that are empty, and that no running container can write to, by node id. It asks only the nodes whose
+ * last report suggests one.
+ */
+async function emptyVolumes(
+  { store, clock, getFromNode }: SourceDeps,
+  found: FoundSources,
+  signal?: AbortSignal,
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  const ask = async ([nodeId, states]: readonly [string, SourceStatesJson]) => {
+    const node = store.get('node', nodeId);
+    const isLikely = node?.description?.contents?.storage.some(
+      ({ name, content }) => states[name] === 'present' && ['empty', 'unknown'].includes(content),
+    );
+    if (node === undefined || getFromNode === undefined || !isLikely) return [nodeId, []] as const;
+    const query = { timeoutMs: TIMEOUT_MS };
+    const { storage, problem } = await askContents({ clock, getFromNode }, node, query, signal);
+    const empty = storage.filter(({ content, isOpen }) => content === 'empty' && !isOpen);
+    return [nodeId, problem === '' ? empty.map(({ name }) => name) : []] as const;
+  };
+  return new Map<string, readonly string[]>(await Promise.all([...found].map(ask)));
+}
+
 function storageState(
   view: ReadView,
   found: FoundSources,
+  empty: ReadonlyMap<string, readonly string[]>,
   source: string,
 ): StorageState | undefined {
   if (view.byName('volume', source) !== undefined) return 'written';
@@ -90,7 +116,7 @@ function storageState(
     if (state !== 'present') return state === 'unknown' ? undefined : state;
     // A node reports `written` only for the volume of a bind or, from 0.5.0, of an image.
     const isUnwritten = isBindVolumeName(source) || unwrittenOn(view.get('node', nodeId), source);
-    return isUnwritten ? 'unwritten' : 'written';
+    return isUnwritten || empty.get(nodeId)?.includes(source) ? 'unwritten' : 'written';
   };
   const responses = [...found.keys()].map(stateOn);
   if (responses.includes('written')) return 'written';

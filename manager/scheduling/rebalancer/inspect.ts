@@ -48,10 +48,12 @@ const directoryJson = struct<{ Path: string; Files: number; SizeBytes: number }>
 const filesJson = struct<{
   Directories: ReturnType<typeof directoryJson.decode>[];
   Volumes: string[];
+  EmptyVolumes: string[];
   Complete: boolean;
 }>({
   Directories: ['Directories', list(directoryJson)],
   Volumes: ['Volumes', texts],
+  EmptyVolumes: ['EmptyVolumes', texts],
   Complete: ['Complete', flag],
 });
 

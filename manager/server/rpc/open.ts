@@ -7,6 +7,7 @@ import { RpcServer } from '../../../shared/rpc/io/server.ts';
 import { AuditLog } from '../../api/audit/audit-log.ts';
 import { auditFile } from '../../api/audit/io/audit-file.ts';
 import { Control } from '../../api/control/control.ts';
+import { nodeClient } from '../../integrations/outbound/io/node-get.ts';
 import type { ExternalSigner } from '../../model/nodes/external-signer.ts';
 import { localRoots } from '../../nodes/ca/io/roots.ts';
 import { announceAddresses } from '../../nodes/members/announce.ts';
@@ -38,7 +39,12 @@ export function openRpc({ start, log }: ManagerContext) {
     return cfssl;
   };
   const deps = { store, writer, consensus, clock, random, log, external };
-  const control = new Control({ ...deps, rootDigest, roots: localRoots });
+  const control = new Control({
+    ...deps,
+    rootDigest,
+    roots: localRoots,
+    getFromNode: nodeClient(identity),
+  });
   const audit = new AuditLog(auditFile(join(start.stateDir, 'audit'), log), clock, log);
   const services = createManagerServices({
     ...deps,

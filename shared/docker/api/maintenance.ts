@@ -89,4 +89,33 @@ export type NodeLossJson = Readonly<{
   Data: readonly Readonly<{ Kind: string; Name: string }>[];
   /** What is not known about the mounts of the node's services. */
   Doubts: readonly string[];
+  /** Absent if the leader or the node runs 0.6.0 or earlier. */
+  Inventory?: InventoryJson;
+}>;
+
+/** The storage of a node that holds data or can hold it. */
+export type InventoryJson = Readonly<{
+  Items: readonly InventoryItemJson[];
+  /** Why the node can have further data. */
+  Unknown?: string;
+}>;
+
+export type InventoryItemJson = Readonly<{
+  /** `anonymous` is an anonymous volume, `path` a host path, and `files` a directory outside a container's mounts. */
+  Kind: 'volume' | 'anonymous' | 'path' | 'replicated' | 'files';
+  NodeID: string;
+  Name: string;
+  /** `unknown` counts as data. */
+  Content: 'data' | 'unknown';
+  /** `current` is the recorded copy of its services, and `own` is in use without a record. The services of a `left` copy use another one. */
+  Role: 'current' | 'own' | 'left' | 'set-aside' | 'unused';
+  Services: readonly string[];
+  /** The name of a standalone container that uses it. */
+  Container: string;
+  /** The other nodes that are up and have the same content. */
+  OtherNodeIDs: readonly string[];
+  /** The time of the last backup, or 0. */
+  BackupAtMs: number;
+  /** Whether the node has confirmed that no file has changed since that backup. */
+  BackupIsCurrent: boolean;
 }>;

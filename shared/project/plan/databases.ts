@@ -1,7 +1,13 @@
 // Finds the databases that keep their data in the container.
 
+import { POSTGRES } from '../../model/service/databases.ts';
 import { startsDatabase } from '../../model/service/server-command.ts';
-import { databaseKindOf, databaseOfView, dataDirectoryOf } from './database-kinds.ts';
+import {
+  databaseKindOf,
+  databaseOfView,
+  dataDirectoryOf,
+  postgresMajorOf,
+} from './database-kinds.ts';
 import { replacesTasks } from './differences.ts';
 import { absentFrom, type Transition, updatesOf } from './facts.ts';
 import type { Finding } from './findings.ts';
@@ -24,6 +30,8 @@ export function databaseFindings(transition: Transition): Finding[] {
   ];
   return changed.flatMap(({ before, after }): Finding[] => {
     const { name: service, image } = after;
+    const major = outdatedMountVersion(after);
+    if (major !== undefined) return [{ code: 'postgres-mount-outdated', service, major }];
     if (lacksVolume(after)) {
       const isEmptied = before !== undefined && lacksVolume(before);
       return [{ code: isEmptied ? 'database-emptied' : 'database-without-volume', service, image }];
@@ -34,6 +42,17 @@ export function databaseFindings(transition: Transition): Finding[] {
       ? []
       : [{ code: 'database-outside-volume', service, setting, isEmptied: old !== undefined }];
   });
+}
+
+/** Returns the major version of a PostgreSQL server that has a mount at the directory which only earlier versions use. */
+function outdatedMountVersion(service: ServiceView): number | undefined {
+  const kind = databaseKindOf(service);
+  if (kind !== POSTGRES || isJob(service) || !startsServer(service)) return undefined;
+  const { setting, path } = dataDirectoryOf(service, kind);
+  const old = kind.layout.directory;
+  const isUnused = setting === undefined && path !== old;
+  const isMounted = service.mounts.some(({ target, isOfImage }) => target === old && !isOfImage);
+  return isUnused && isMounted ? postgresMajorOf(service) : undefined;
 }
 
 /** Returns the setting that selects a data directory in the container itself. */

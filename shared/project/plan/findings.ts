@@ -104,6 +104,8 @@ type Fields = {
   'files-deleted': OfService & { directories: readonly WrittenDirectory[]; isComplete: boolean };
   /** `setting` selects a directory that no volume covers. `isEmptied` is set if the release deletes data there. */
   'database-outside-volume': OfService & { setting: string; isEmptied: boolean };
+  /** PostgreSQL 18 or later has a mount at the data directory of earlier versions. */
+  'postgres-mount-outdated': OfService & { major: number };
   'database-relocated': OfDatabase & { setting: string };
   /** RabbitMQ gets another hostname than `hostname`. */
   'database-renamed': OfDatabase & { hostname: string };
@@ -181,6 +183,7 @@ const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
   'database-emptied': 'surprising',
   'files-deleted': 'surprising',
   'database-outside-volume': 'surprising',
+  'postgres-mount-outdated': 'surprising',
   'database-relocated': 'surprising',
   'database-renamed': 'surprising',
   'snapshot-ignored': 'surprising',

@@ -2,7 +2,7 @@
 
 import { withoutDigest } from '../../docker/reference.ts';
 import { formatBinarySize } from '../../docker/size.ts';
-import { SCRIPT_DIRECTORY } from '../../model/service/databases.ts';
+import { POSTGRES, POSTGRES_HOME, SCRIPT_DIRECTORY } from '../../model/service/databases.ts';
 import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { printable } from '../../text/text.ts';
 import { briefFinding } from './brief.ts';
@@ -117,6 +117,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     isEmptied
       ? `${service} loses its data with its task, because ${setting} selects a directory outside its volumes. Dump the database first, and mount a named volume at that directory`
       : `${setting} of ${service} selects a directory outside its volumes, so every new task starts empty. Mount a named volume at that directory`,
+  'postgres-mount-outdated': ({ service, major }) =>
+    `${service} does not start with a mount at ${POSTGRES.layout.directory}, because PostgreSQL ${major} keeps its data in ${POSTGRES_HOME}/${major}/docker. Mount a volume at ${POSTGRES_HOME} instead. The data of an earlier version needs a dump and a restore`,
   'database-relocated': ({ service, setting, data }) =>
     `${service} no longer finds its data in ${storageText(data)}, because ${setting} changes where it looks. Restore the setting, unless you have moved the data`,
   'database-renamed': ({ service, hostname, data }) =>

@@ -3,7 +3,7 @@
 import type { ReleaseJson } from '../../docker/api/release.ts';
 import type { TaskJson } from '../../docker/api/swarm.ts';
 import type { WrittenFilesJson } from '../../docker/api/written-files.ts';
-import { writtenFilesPath } from '../../model/container/written-files.ts';
+import { dataVolumesOf, writtenFilesPath } from '../../model/container/written-files.ts';
 import { isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { isVolumeName } from '../../model/volume/volume-name.ts';
 import type { EarlierSpec, Facts, StorageState, Transition, WrittenFiles } from '../plan/facts.ts';
@@ -55,7 +55,7 @@ export async function readContainerFacts(
 }
 
 /** The result is incomplete if a node is older than 0.6.0 or does not respond. */
-async function readWrittenFiles(
+export async function readWrittenFiles(
   api: FactReader,
   tasks: readonly TaskJson[],
 ): Promise<WrittenFiles> {
@@ -79,7 +79,7 @@ async function readWrittenFiles(
       files: all.reduce((sum, { Files }) => sum + Files, 0),
       sizeBytes: all.reduce((sum, { SizeBytes }) => sum + SizeBytes, 0),
     })),
-    volumes: reports.flatMap(({ Volumes }) => Volumes),
+    volumes: reports.flatMap(dataVolumesOf),
     isComplete: reports.length === tasks.length && reports.every(({ Complete }) => Complete),
   };
 }

@@ -2,10 +2,9 @@ import { within } from '../../../../shared/async/within.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import type { SourceState, SourceStatesJson } from '../../../../shared/docker/api/bind-sources.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
-import { lookUpPath, requireTreeResponding } from '../../../../shared/io/user-paths.ts';
+import { hasFiles, lookUpPath, requireTreeResponding } from '../../../../shared/io/user-paths.ts';
 import { IMAGE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { isWritten } from '../../../containers/shipped/io/seeded-volume.ts';
-import { isEmptyDirectory } from '../../../containers/volume/io/unwritten-volumes.ts';
 import type { Volumes } from '../../../containers/volume/types.ts';
 
 const TIMEOUT_MS = 5_000;
@@ -49,9 +48,7 @@ export class SourceProbe {
       await requireTreeResponding(mountpoint);
       // The node's last report of its empty volumes can be up to a minute old.
       const hasData =
-        IMAGE_VOLUME_LABEL in labels
-          ? !(await isEmptyDirectory(mountpoint))
-          : await isWritten(mountpoint);
+        IMAGE_VOLUME_LABEL in labels ? await hasFiles(mountpoint) : await isWritten(mountpoint);
       return hasData ? 'written' : 'present';
     } catch (error) {
       return isShoalError(error, 'not-found') ? 'missing' : 'unknown';

@@ -32,9 +32,12 @@ import { checkFeature } from '../../../model/version-gates.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
-import { previewReboot, previewRemoval } from './maintenance-preview.ts';
+import { presentContents, previewReboot, previewRemoval } from './maintenance-preview.ts';
 
-type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random' | 'consensus'>;
+type Deps = Pick<
+  ControlDeps,
+  'store' | 'writer' | 'clock' | 'random' | 'consensus' | 'getFromNode'
+>;
 
 const MIN_TIMEOUT_MS = 5_000;
 const MAX_TIMEOUT_MS = 24 * 3_600_000;
@@ -48,7 +51,8 @@ export async function changeMaintenance(
   signal?: AbortSignal,
 ): Promise<ChangeMaintenanceResponse> {
   const { store, writer } = deps;
-  if (request.action === 'preview') return { planId: '', previews: previewsOf(deps, request.spec) };
+  if (request.action === 'preview')
+    return { planId: '', previews: await previewsOf(deps, request.spec, signal) };
   await contendedWrite(deps, signal, async () => {
     const cluster = store.cluster();
     if (cluster === undefined) throw precondition('the cluster has not been created yet');
@@ -58,16 +62,18 @@ export async function changeMaintenance(
   return { planId: store.cluster()?.maintenance?.plan?.id ?? '', previews: [] };
 }
 
-function previewsOf(deps: Deps, given: MaintenanceSpec | undefined): NodePreview[] {
+async function previewsOf(
+  deps: Deps,
+  given: MaintenanceSpec | undefined,
+  signal?: AbortSignal,
+): Promise<NodePreview[]> {
   const { store, consensus, clock } = deps;
   const { members } = consensus.status();
-  if (given?.kind === 'removal')
-    return previewRemoval(
-      store,
-      members,
-      given.nodeIds.map((name) => find(store, 'node', name)),
-      clock.now(),
-    );
+  if (given?.kind === 'removal') {
+    const nodes = given.nodeIds.map((name) => find(store, 'node', name));
+    const fresh = await presentContents(deps, nodes, given.timeoutMs, signal);
+    return previewRemoval(store, members, nodes, clock.now(), fresh);
+  }
   const spec = checkedSpec(store, given);
   if (spec.kind !== 'reboot') throw invalid('only a reboot or a removal has a preview');
   return previewReboot(store, members, spec, clock.now());

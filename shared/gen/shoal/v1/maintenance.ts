@@ -171,6 +171,27 @@ export interface NodeDataLoss {
   data: NodeData[];
   /** What is not known about the mounts of the node's services. */
   doubts: string[];
+  /** Absent if the leader or the node runs 0.6.0 or earlier. */
+  inventory?: NodeInventory | undefined;
+}
+
+export interface NodeInventory {
+  items: NodeInventoryItem[];
+  /** Why the node can have further data. */
+  unknown: string;
+}
+
+/** `InventoryItem` in shared/volumes/inventory.ts describes the fields. */
+export interface NodeInventoryItem {
+  kind: string;
+  name: string;
+  content: string;
+  role: string;
+  services: string[];
+  container: string;
+  otherNodeIds: string[];
+  backupAtMs: number;
+  isBackupCurrent: boolean;
 }
 
 export interface NodeData {
@@ -1588,7 +1609,7 @@ export const NodePreview: MessageFns<NodePreview> = {
 };
 
 function createBaseNodeDataLoss(): NodeDataLoss {
-  return { data: [], doubts: [] };
+  return { data: [], doubts: [], inventory: undefined };
 }
 
 export const NodeDataLoss: MessageFns<NodeDataLoss> = {
@@ -1598,6 +1619,9 @@ export const NodeDataLoss: MessageFns<NodeDataLoss> = {
     }
     for (const v of message.doubts) {
       writer.uint32(18).string(v!);
+    }
+    if (message.inventory !== undefined) {
+      NodeInventory.encode(message.inventory, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -1631,6 +1655,14 @@ export const NodeDataLoss: MessageFns<NodeDataLoss> = {
             message.doubts.push(reader.string());
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.inventory = NodeInventory.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1650,6 +1682,237 @@ export const NodeDataLoss: MessageFns<NodeDataLoss> = {
     const message = createBaseNodeDataLoss();
     message.data = object.data?.map((e) => NodeData.fromPartial(e)) || [];
     message.doubts = object.doubts?.map((e) => e) || [];
+    message.inventory = (object.inventory !== undefined && object.inventory !== null)
+      ? NodeInventory.fromPartial(object.inventory)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseNodeInventory(): NodeInventory {
+  return { items: [], unknown: "" };
+}
+
+export const NodeInventory: MessageFns<NodeInventory> = {
+  encode(message: NodeInventory, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.items) {
+      NodeInventoryItem.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.unknown !== "") {
+      writer.uint32(18).string(message.unknown);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeInventory {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeInventory();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.items.push(NodeInventoryItem.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.unknown = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<NodeInventory>): NodeInventory {
+    return NodeInventory.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodeInventory>): NodeInventory {
+    const message = createBaseNodeInventory();
+    message.items = object.items?.map((e) => NodeInventoryItem.fromPartial(e)) || [];
+    message.unknown = object.unknown ?? "";
+    return message;
+  },
+};
+
+function createBaseNodeInventoryItem(): NodeInventoryItem {
+  return {
+    kind: "",
+    name: "",
+    content: "",
+    role: "",
+    services: [],
+    container: "",
+    otherNodeIds: [],
+    backupAtMs: 0,
+    isBackupCurrent: false,
+  };
+}
+
+export const NodeInventoryItem: MessageFns<NodeInventoryItem> = {
+  encode(message: NodeInventoryItem, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.kind !== "") {
+      writer.uint32(10).string(message.kind);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    if (message.content !== "") {
+      writer.uint32(26).string(message.content);
+    }
+    if (message.role !== "") {
+      writer.uint32(34).string(message.role);
+    }
+    for (const v of message.services) {
+      writer.uint32(42).string(v!);
+    }
+    if (message.container !== "") {
+      writer.uint32(50).string(message.container);
+    }
+    for (const v of message.otherNodeIds) {
+      writer.uint32(58).string(v!);
+    }
+    if (message.backupAtMs !== 0) {
+      writer.uint32(64).int64(message.backupAtMs);
+    }
+    if (message.isBackupCurrent !== false) {
+      writer.uint32(72).bool(message.isBackupCurrent);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeInventoryItem {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeInventoryItem();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.content = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.role = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.services.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.container = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.otherNodeIds.push(reader.string());
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.backupAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.isBackupCurrent = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<NodeInventoryItem>): NodeInventoryItem {
+    return NodeInventoryItem.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodeInventoryItem>): NodeInventoryItem {
+    const message = createBaseNodeInventoryItem();
+    message.kind = object.kind ?? "";
+    message.name = object.name ?? "";
+    message.content = object.content ?? "";
+    message.role = object.role ?? "";
+    message.services = object.services?.map((e) => e) || [];
+    message.container = object.container ?? "";
+    message.otherNodeIds = object.otherNodeIds?.map((e) => e) || [];
+    message.backupAtMs = object.backupAtMs ?? 0;
+    message.isBackupCurrent = object.isBackupCurrent ?? false;
     return message;
   },
 };

@@ -27,6 +27,7 @@ import { nanoCpusOf } from '../../../../shared/model/node/size.ts';
 import { withReplicas } from '../../../../shared/model/service/replicas.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { SimulatedCluster } from '../../../support/leader.ts';
+import { respondingWith, withContents } from '../../../support/node-contents.ts';
 import { nodeFixture, serviceFixture, taskSpecFixture } from '../../../support/objects.ts';
 import { seeds } from '../../../support/sample.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -84,7 +85,7 @@ class Cloud implements HostProgram {
       if (cluster === undefined || machine.hasJoined || machine.joinAtMs > nowMs) continue;
       const host = poolHostOf(cluster, machine.secret);
       if (host === undefined) continue;
-      const pooled = admitted(cluster, nodeFixture(), host);
+      const pooled = admitted(cluster, withContents(nodeFixture()), host);
       const actions = [createAction('node', pooled.node), updateAction('cluster', pooled.cluster)];
       await writer?.write(actions).then(
         () => {
@@ -154,6 +155,7 @@ async function start(
           {
             ...deps,
             program: cloud,
+            getFromNode: respondingWith(),
             rootDigest: () => 'd'.repeat(50),
             loads: () => options.cpus?.loads ?? {},
           },
@@ -460,7 +462,10 @@ test('without a provisioning program the pool does nothing and reports why', asy
   const cluster = await SimulatedCluster.start({
     nodes: 1,
     loop: (deps, signal) =>
-      runHostPool({ ...deps, program: undefined, rootDigest: () => '' }, signal),
+      runHostPool(
+        { ...deps, program: undefined, getFromNode: respondingWith(), rootDigest: () => '' },
+        signal,
+      ),
   });
   t.teardown(() => cluster.stopLeading());
   const stored = cluster.fixture.store.cluster() as Cluster;

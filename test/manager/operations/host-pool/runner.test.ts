@@ -22,6 +22,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
+import { respondingWith, withContents } from '../../../support/node-contents.ts';
 import { clusterFixture, nodeFixture, serviceFixture, taskOf } from '../../../support/objects.ts';
 import { type StoreFixture, storeFixture } from '../../../support/store.ts';
 
@@ -55,6 +56,7 @@ for (const isDeleted of [false, true]) {
       account: idleAccount(fixture),
       log: silentLog,
       program,
+      getFromNode: respondingWith(),
       rootDigest: () => 'd'.repeat(50),
     };
     const ended = runHostPool(deps, stop.signal);
@@ -107,6 +109,7 @@ test("no host is provisioned while one client's abandoned requests may have caus
       account: idleAccount(fixture),
       log: silentLog,
       program,
+      getFromNode: respondingWith(),
       rootDigest: () => 'd'.repeat(50),
     },
     stop.signal,
@@ -133,7 +136,7 @@ for (const [title, state, nodeState] of [
     const spec = { ...(base.spec as ClusterSpec), hostPool };
     const fixture = await storeFixture({
       cluster: [{ ...base, spec, hostPool: HostPool.fromPartial({ hosts }) }],
-      node: ids.map((id) => nodeFixture({ id, status: { state: nodeState } })),
+      node: ids.map((id) => withContents(nodeFixture({ id, status: { state: nodeState } }))),
       volume: [Volume.fromPartial({ id: 'v', replication: { copies: ['copy'] } })],
       claim: [VolumeClaim.fromPartial({ id: 'w/claimant', volumeId: 'w', nodeId: 'claimant' })],
     });
@@ -145,6 +148,7 @@ for (const [title, state, nodeState] of [
       account: idleAccount(fixture),
       log: silentLog,
       program,
+      getFromNode: respondingWith(),
       rootDigest: () => 'd'.repeat(50),
     };
     const ended = runHostPool(deps, stop.signal);
@@ -159,5 +163,45 @@ for (const [title, state, nodeState] of [
     t.deepEqual(await remaining(), []);
     stop.abort();
     await ended;
+  });
+}
+
+const UPLOADS = { kind: 'volume', name: 'uploads', content: 'data' };
+const OPEN = { ...UPLOADS, content: 'empty', isOpen: true };
+const silent = () => Promise.reject(new Error('no route'));
+
+// biome-ignore format: one row per line
+for (const [title, stored, getFromNode, state, reason] of [
+  ['an empty volume', [OPEN], respondingWith([OPEN]), NodeState.READY, undefined],
+  ['files outside mounts', [], respondingWith([{ ...UPLOADS, kind: 'files' }]), NodeState.READY, undefined],
+  ['a volume without a record', [UPLOADS], respondingWith(), NodeState.READY, /has the only copy of volume uploads/],
+  ['a host path', [{ ...UPLOADS, kind: 'path', name: '/srv/x' }], respondingWith(), NodeState.READY, /host path \/srv\/x/],
+  ["a standalone container's volume", [{ ...UPLOADS, kind: 'anonymous', container: 'solo' }], respondingWith(), NodeState.READY, /of container solo/],
+  ['a write after its last report', [OPEN], respondingWith([UPLOADS]), NodeState.READY, /^/],
+  ['no response', [], silent, NodeState.READY, /^/],
+  ['no report', undefined, respondingWith(), NodeState.READY, /has not reported its data/],
+  ['no data when it failed', [], silent, NodeState.DOWN, undefined],
+  ['a mounted empty volume when it failed', [OPEN], silent, NodeState.DOWN, /can have the only copy/],
+] satisfies [string, object[] | undefined, unknown, NodeState, RegExp | undefined][]) {
+  test(`an idle host with ${title} is ${reason ? 'kept' : 'deleted'}`, async (t) => {
+    const base = clusterFixture();
+    const settings = { ...DEFAULT_HOST_POOL, min: 0, max: 1, idleNs: 0, coolDownNs: 0 };
+    const spec = { ...(base.spec as ClusterSpec), hostPool: settings };
+    const hostPool = HostPool.fromPartial({ hosts: [{ name: 'a', nodeId: 'a', state: 'joined' }] });
+    const node = nodeFixture({ id: 'a', status: { state } });
+    const fixture = await storeFixture({
+      cluster: [{ ...base, spec, hostPool }],
+      node: [stored ? withContents(node, stored) : node],
+    });
+    const calls: string[] = [];
+    const program = { call: async (action: string) => void calls.push(action) };
+    const stop = new AbortController();
+    const deps = { ...fixture, account: idleAccount(fixture), log: silentLog, program, getFromNode };
+    const ended = runHostPool({ ...deps, rootDigest: () => '' }, stop.signal);
+    for (let second = 0; second < 10; second++) await fixture.clock.advance(1000);
+    stop.abort();
+    await ended;
+    t.deepEqual(calls, reason ? [] : ['remove']);
+    if (reason) t.regex(fixture.store.cluster()?.hostPool?.hosts[0]?.reason ?? '', reason);
   });
 }

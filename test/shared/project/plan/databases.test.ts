@@ -35,3 +35,25 @@ for (const [title, before, after, expected] of [
     t.deepEqual(findings, expected);
   });
 }
+
+const OLD_MOUNT = { volumes: ['rows:/var/lib/postgresql/data'] };
+
+for (const [service, isReported] of [
+  [{ image: 'postgres:18', ...OLD_MOUNT }, true],
+  [{ image: 'postgis/postgis:18-3.6', ...OLD_MOUNT }, true],
+  [{ image: 'pgvector/pgvector:0.8.1-pg18', ...OLD_MOUNT }, true],
+  [{ image: 'postgres:17', ...OLD_MOUNT }, false],
+  [{ image: 'postgres:18', volumes: ['rows:/var/lib/postgresql'] }, false],
+  [
+    { image: 'postgres:18', ...OLD_MOUNT, environment: { PGDATA: '/var/lib/postgresql/data' } },
+    false,
+  ],
+] as const) {
+  test(`the plan ${isReported ? 'reports' : 'accepts'} the mount of ${JSON.stringify(service)}`, (t) => {
+    const findings = planChanges({ before: [], after: viewsOf(service) });
+    t.is(
+      findings.some(({ code }) => code === 'postgres-mount-outdated'),
+      isReported,
+    );
+  });
+}

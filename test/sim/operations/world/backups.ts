@@ -8,11 +8,16 @@ import { NODE_SOURCES_PATH } from '../../../../shared/docker/api/bind-sources.ts
 import { BackupMessage } from '../../../../shared/gen/shoal/v1/control.ts';
 import { framedArchive, VOLUME_BACKUP_PATH } from '../../../../shared/volumes/backup-stream.ts';
 import {
+  NODE_CONTENTS_PATH,
+  nodeContentsJson,
+} from '../../../../shared/volumes/contents-request.ts';
+import {
   type NodeGet,
   VOLUME_REPORT_PATH,
   volumeReportJson,
 } from '../../../../shared/volumes/node-report.ts';
 import { serveCarry } from './carries.ts';
+import { contentsOf } from './contents.ts';
 import type { BackupPorts, Environment, Machine } from './environment.ts';
 
 /** A larger archive does not count as empty, and is not decompressed. */
@@ -99,6 +104,10 @@ export class Backups {
     const carried = await serveCarry(this.#world, nodeId, target, signal);
     if (carried !== undefined) return carried;
     if (path === VOLUME_REPORT_PATH) return { status: 200, chunks: streamOf([reportOf(host)]) };
+    if (path === NODE_CONTENTS_PATH) {
+      const body = JSON.stringify(nodeContentsJson.encode(contentsOf(host.disk)));
+      return { status: 200, chunks: streamOf([body]) };
+    }
     if (path === NODE_SOURCES_PATH) {
       const sources = new URLSearchParams(query).getAll('source');
       const states = sources.map((one) => [one, host.disk.has(one) ? 'present' : 'missing']);

@@ -84,6 +84,7 @@ export interface Machine {
   readonly hasFailed: boolean;
   readonly description: NodeDescription;
   changedAtMs: number;
+  reportsContents: boolean;
   describe(change: Partial<NodeDescription>): void;
   pull(image: string): boolean;
   wake(): void;

@@ -8,7 +8,9 @@ import { isShoalError } from '../../../../shared/errors.ts';
 import type { NodeMaintenance } from '../../../../shared/gen/shoal/v1/maintenance.ts';
 import { MeshReport, type Node, NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
+import { contentsOf } from './contents.ts';
 import { Disk } from './disk.ts';
 import type { Environment } from './environment.ts';
 import { rootDigest } from './outside.ts';
@@ -58,6 +60,8 @@ export class Host implements MaintainedHost {
   bootMs = 0;
   needsReboot = true;
   refusals: Record<string, string> = {};
+  /** Whether the agent reports what its disk holds. */
+  reportsContents = false;
   readonly #world: Environment;
   readonly #installations = new Map<string, Installation>();
   #hasPackage = false;
@@ -241,6 +245,8 @@ export class Host implements MaintainedHost {
     this.#followed = order;
     this.#applySettings(node);
     const reports = this.tasks.sync();
+    const contents = this.reportsContents ? contentsOf(this.disk) : undefined;
+    if (contents && !sameValue(contents, this.description.contents)) this.describe({ contents });
     const releases = world.storage.releasesOf(this);
     if (this.#isReporting || reports.length + releases.length === 0) return;
     this.#isReporting = true;

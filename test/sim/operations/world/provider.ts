@@ -56,6 +56,8 @@ export class Provider implements HostProgram {
         const joined = admitted(cluster, node, record);
         return [updateAction('cluster', joined.cluster), createAction('node', joined.node)];
       });
+      host.reportsContents = true;
+      host.wake();
       this.machines.set(name, host);
     });
   }

@@ -1,0 +1,84 @@
+// Describes the items of a node's inventory that a drain leaves behind, and those that its removal would lose.
+
+import type { InventoryJson } from '../../shared/docker/api/maintenance.ts';
+import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
+import { printable } from '../../shared/text/text.ts';
+import { type InventoryItem, itemOfJson, itemText } from '../../shared/volumes/inventory.ts';
+import { timeText } from '../backup/recovery/point-in-time.ts';
+
+/** `refusals` need `--force`. `warnings` describe what is lost without a refusal. */
+export type RemovalLoss = Readonly<{ refusals: string[]; warnings: string[] }>;
+
+export type RemovalFacts = Readonly<{
+  hostname: string;
+  /** The node's records before its drain, and none after it. */
+  locations: readonly VolumeLocationJson[];
+  /** Reports whether the copy of a replicated volume gets another node. */
+  isReplaceable(volume: string): boolean;
+}>;
+
+export function removalLoss({ Items, Unknown }: InventoryJson, facts: RemovalFacts): RemovalLoss {
+  const loss: RemovalLoss = { refusals: Unknown ? [Unknown] : [], warnings: [] };
+  for (const item of Items.map(itemOfJson)) {
+    const warning = warningOf(item);
+    const line = warning ?? refusalOf(item, facts);
+    if (line !== undefined) loss[warning ? 'warnings' : 'refusals'].push(printable(line));
+  }
+  return loss;
+}
+
+function warningOf(item: InventoryItem): string | undefined {
+  const { kind, role, elsewhere } = item;
+  const subject = itemText(item);
+  if (kind === 'files') return `the ${subject} are outside of any mount, and do not move`;
+  if (role === 'set-aside')
+    return `${subject} has the content that a restore or a move has replaced`;
+  return role === 'unused' && elsewhere.isBackupCurrent
+    ? `${subject} is not used by any service, and remains only in its backup of ${timeText(elsewhere.backupAtMs)}`
+    : undefined;
+}
+
+function refusalOf(item: InventoryItem, { hostname, locations, isReplaceable }: RemovalFacts) {
+  const { kind, name, role, container, nodeId, elsewhere } = item;
+  const subject = itemText(item);
+  if (kind === 'replicated')
+    return isReplaceable(name)
+      ? undefined
+      : `replicated volume ${name} has one of its copies there`;
+  if (kind === 'path')
+    return `${subject} ${item.content === 'data' ? 'has' : 'can have'} files. Copy them off the server, and delete them there`;
+  if (role === 'left')
+    return `volume ${name} has data there that its services do not use, and that can be newer. To continue with that data, run "shoal node activate ${hostname}" and "shoal volume use ${name} ${hostname}"`;
+  if (role === 'unused') {
+    const backup =
+      elsewhere.backupAtMs > 0
+        ? `, and has changed since its backup of ${timeText(elsewhere.backupAtMs)}. To keep it, run "shoal backup now"`
+        : '';
+    return `${subject} is not used by any service${backup}. To delete it, run "shoal volume rm --node ${hostname} ${name}"`;
+  }
+  if (kind === 'anonymous' && container === '') return `${subject} is deleted with its task`;
+  const record = locations.find(({ Volume, NodeID }) => Volume === name && NodeID === nodeId);
+  if (record === undefined || role !== 'current') return `${subject} does not move with a task`;
+  return ['follow', 'prefer'].includes(record.Policy)
+    ? undefined
+    : `${subject} has the policy "${record.Policy}"`;
+}
+
+/** Returns a line for each item that a drain neither moves nor reports through one of the node's `locations`. */
+export function drainLines(
+  { Items, Unknown }: InventoryJson,
+  { hostname, locations }: Omit<RemovalFacts, 'isReplaceable'>,
+): string[] {
+  const lines = Items.map(itemOfJson).flatMap((item) => {
+    const { kind, name, role, container, nodeId } = item;
+    const isRecorded = locations.some(({ Volume, NodeID }) => Volume === name && NodeID === nodeId);
+    if (kind === 'replicated' || role === 'set-aside' || isRecorded) return [];
+    // A drain does not stop standalone containers.
+    if (kind === 'files') return container ? [] : `the ${itemText(item)} are deleted with its task`;
+    const isDeleted = kind === 'anonymous' && container === '' && role !== 'unused';
+    return `${itemText(item)} ${isDeleted ? 'is deleted with its task' : `stays on ${hostname}`}`;
+  });
+  return [...lines, ...(Unknown ? [`further data can stay on ${hostname}: ${Unknown}`] : [])].map(
+    printable,
+  );
+}

@@ -1,0 +1,34 @@
+import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
+import { readWrittenFiles } from '../../../shared/project/preview/read-facts.ts';
+import { printable } from '../../../shared/text/text.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+
+/** Returns a warning for each service whose tasks have data that their replacements do not get. */
+export async function deletedFilesWarnings(
+  engine: Engine,
+  services: readonly ServiceJson[],
+): Promise<string[]> {
+  const warnings: string[] = [];
+  for (const { ID, Spec } of services) {
+    if (Spec.Mode.ReplicatedJob || Spec.Mode.GlobalJob) continue;
+    const tasks = await engine.get<TaskJson[]>('/tasks', {
+      service: [ID],
+      'desired-state': ['running'],
+    });
+    const replicas = tasks.filter(({ PreStartStep }) => PreStartStep === undefined);
+    const { directories, volumes } = await readWrittenFiles(engine, replicas);
+    const mounts = Spec.TaskTemplate.ContainerSpec?.Mounts ?? [];
+    const named = mounts.flatMap(({ Source, Target }) =>
+      Source ? Target?.replace(/\/+$/, '') : [],
+    );
+    const anonymous = volumes.filter((target) => !named.includes(target.replace(/\/+$/, '')));
+    const paths = [...new Set([...directories.map(({ path }) => path), ...anonymous])];
+    if (paths.length > 0)
+      warnings.push(
+        printable(
+          `a restart deletes the files that ${Spec.Name} has written in ${paths.join(', ')}, because no named volume is mounted there`,
+        ),
+      );
+  }
+  return warnings;
+}
