@@ -52,7 +52,7 @@ function refusalOf(item: InventoryItem, { hostname, locations, isReplaceable }: 
   if (role === 'unused') {
     const backup =
       elsewhere.backupAtMs > 0
-        ? `, and has changed since its backup of ${timeText(elsewhere.backupAtMs)}. To keep it, run "shoal backup now"`
+        ? `, and has changed since its backup of ${timeText(elsewhere.backupAtMs)}. To keep it, run "shoal backup now" with a schedule that selects it`
         : '';
     return `${subject} is not used by any service${backup}. To delete it, run "shoal volume rm --node ${hostname} ${name}"`;
   }

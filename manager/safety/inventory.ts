@@ -1,7 +1,8 @@
 // Lists what would be lost with a node or a task. It combines the node's own report with the records in the store.
 
-import type { NodeContents, Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { classifyMount, storageOf } from '../../shared/model/volume/classify.ts';
+import { type NodeContents, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import { isTerminal } from '../../shared/model/service/task-state.ts';
+import { classifyMount, hasCacheVolumes, storageOf } from '../../shared/model/volume/classify.ts';
 import { usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
 import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
 import { nameBeforeSetAside } from '../../shared/model/volume/volume-name.ts';
@@ -24,6 +25,8 @@ type Candidate = {
   services: Set<string>;
   /** Whether a task mounts it now, so that the node's last report can be too old to list it. */
   isMounted: boolean;
+  /** Set if the node has not reported the end of a task that mounts it, even if the managers have replaced that task. */
+  hasUnendedTask?: boolean;
   /** Undefined if no task on the node writes to it. */
   isDisposable?: boolean;
   held?: NodeContents['storage'][number];
@@ -75,6 +78,11 @@ function storageOfTask(view: ReadView, task: Task) {
   });
 }
 
+function isUnended({ status }: Task): boolean {
+  const state = status?.state ?? TaskState.NEW;
+  return state === TaskState.ORPHANED || !isTerminal(state);
+}
+
 function candidatesOf(
   view: ReadView,
   nodeId: string,
@@ -105,6 +113,7 @@ function candidatesOf(
       const one = found.get(`volume ${source} `) ?? candidate(kind, name);
       one.services.add(task.serviceName);
       one.isMounted ||= isActive(task);
+      one.hasUnendedTask ||= isUnended(task);
       one.isDisposable = isDisposable && one.isDisposable !== false;
     }
   }
@@ -127,7 +136,9 @@ function itemOf(
   const item = { kind, nodeId, name, content, container: held?.container ?? '' };
   if (kind !== 'volume') {
     const services = [...candidate.services].sort();
-    const isUsed = item.container !== '' || services.some((one) => view.byName('service', one));
+    const specs = services.flatMap((one) => view.byName('service', one)?.spec ?? []);
+    if (kind === 'anonymous' && specs.some(({ labels }) => hasCacheVolumes(labels))) return [];
+    const isUsed = item.container !== '' || specs.length > 0;
     const elsewhere = { nodeIds: [], backupAtMs: 0 };
     return [{ ...item, role: isUsed ? 'own' : 'unused', services, elsewhere }];
   }
@@ -146,14 +157,15 @@ function itemOf(
 function contentOf(
   view: ReadView,
   nodeId: string,
-  { kind, name, held, isMounted, isDisposable }: Candidate,
+  { kind, name, held, isMounted, hasUnendedTask, isDisposable }: Candidate,
   contents: NodeContents | undefined,
 ): InventoryItem['content'] | undefined {
   const node = view.get('node', nodeId);
   if (held?.content === 'data' || held?.content === 'unknown') return held.content;
   if (kind === 'volume' && unwrittenOn(node, name) !== undefined) return undefined;
   // A node that is down can have received writes after its last report.
-  if (held) return held.isOpen && isDown(node) ? 'unknown' : undefined;
+  const isOpen = held?.isOpen || (held?.content === 'empty' && hasUnendedTask);
+  if (held) return isOpen && isDown(node) ? 'unknown' : undefined;
   if (kind === 'path' && isDisposable) return undefined;
   return isMounted || isDown(node) || contents?.problem !== '' ? 'unknown' : undefined;
 }

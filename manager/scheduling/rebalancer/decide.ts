@@ -3,6 +3,7 @@ import { conditionOf } from '../../../shared/model/replica/task.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
+import { isLastCopy, itemText } from '../../../shared/volumes/inventory.ts';
 import { isDown, takesNewTasks } from '../../model/nodes/node-state.ts';
 import { placementOf } from '../../model/services/placement-labels.ts';
 import { isRebalancingOff, type RebalancePolicy } from '../../model/services/rebalance-labels.ts';
@@ -12,6 +13,7 @@ import { isSingleNode } from '../../model/volumes/claims.ts';
 import { hasLocalVolume } from '../../model/volumes/local-volume.ts';
 import { hasDataBind, hasWrittenData } from '../../model/volumes/task-data.ts';
 import { volumesOfSource } from '../../model/volumes/volumes.ts';
+import { taskInventory } from '../../safety/inventory.ts';
 import type { ReadView } from '../../store/types.ts';
 import { nextTask } from '../orchestrator/next-task.ts';
 import { hasFollowers } from '../scheduler/affinity.ts';
@@ -174,6 +176,16 @@ function defaultHoldOf(view: RebalanceView, service: Service): string | undefine
   return isUnready ? 'not all tasks are ready' : undefined;
 }
 
+/** Without the default's checks, no node inspects a task before its move, which would delete its anonymous volumes. */
+function dataHoldOf({ store }: RebalanceView, service: Service): string | undefined {
+  for (const task of runningTasks(store, service)) {
+    const last = taskInventory(store, task).find(isLastCopy);
+    if (last?.kind === 'anonymous')
+      return `a move would delete the only copy of ${itemText(last)}: set the label shoal.place-volume to ignore if it is a cache`;
+  }
+  return undefined;
+}
+
 type Options = Pick<Search, 'stays'> &
   Readonly<{
     /** Selects the nearly full nodes to relieve. By default, tasks move only for the spread of their service. */
@@ -191,7 +203,8 @@ export function decideRebalance(
   const goals = relieves && service.automaticRebalancing ? [relief(relieves)] : [];
   if (policy.isDefault && sourcesOf(view, service, goals).length === 0)
     return { kind: 'moves', moves: [] };
-  const hold = holdOf(view, service) ?? (policy.isDefault && defaultHoldOf(view, service));
+  const hold =
+    holdOf(view, service) ?? (policy.isDefault ? defaultHoldOf : dataHoldOf)(view, service);
   if (hold) return { kind: 'held', reason: hold };
   const left = policy.budget - movedTasks(service, nowMs);
   if (left <= 0) {

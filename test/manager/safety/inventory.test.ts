@@ -66,6 +66,8 @@ const ROWS: readonly (readonly [string, World, string[]])[] = [
   ['an empty volume', { held: volume('empty', { isOpen: true }), mount: FILES, home: 'a' }, []],
   ['an empty volume that was in use when its node failed', { held: volume('empty', { isOpen: true }), mount: FILES, isDown: true }, ['volume files unknown own web']],
   ['an empty volume that was not in use when its node failed', { held: volume('empty'), isDown: true }, []],
+  ['an empty volume whose task started just before its node failed', { held: volume('empty'), mount: FILES, isDown: true }, ['volume files unknown own web']],
+  ['an anonymous cache', { held: [{ kind: 'anonymous', name: 'f0', content: 'data', service: 'web' }], mount: { type: 'tmpfs' }, labels: { [PLACE_VOLUME_LABEL]: 'ignore' } }, []],
   ['the source of a move', { held: volume('outdated') }, []],
   ['node_modules', { held: volume('data'), mount: { ...FILES, target: '/app/node_modules' } }, []],
   ['a cache', { held: volume('data'), mount: FILES, labels: { [PLACE_VOLUME_LABEL]: 'ignore' } }, []],

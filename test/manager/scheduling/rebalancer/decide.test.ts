@@ -5,6 +5,7 @@ import {
 } from '../../../../manager/scheduling/rebalancer/decide.ts';
 import { Mirror } from '../../../../manager/scheduling/scheduler/mirror.ts';
 import { NodeState, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { withContents } from '../../../support/node-contents.ts';
 import { nodeFixture, serviceFixture, taskOf } from '../../../support/objects.ts';
 import { storeFixture } from '../../../support/store.ts';
 
@@ -16,6 +17,8 @@ type Case = Readonly<{
   movedInMs?: number;
   movedTasks?: number;
   hasSpareNode?: boolean;
+  /** The content of an anonymous volume of the service. */
+  content?: string;
 }>;
 
 /** Evaluates a service with two tasks on the node `full` and none on the node `free`. */
@@ -30,9 +33,11 @@ async function verdictOf(given: Case) {
   const failed = (failedAgoMs === undefined ? [] : [1, 1]).map((slot) =>
     taskOf(service, { slot, nodeId: 'free', status: { state: TaskState.FAILED } }),
   );
+  const { content = 'empty' } = given;
+  const anonymous = { kind: 'anonymous', name: 'f0', content, service: service.spec?.name ?? '' };
   const { store, clock } = await storeFixture({
     node: [
-      nodeFixture({ id: 'full', status: { state } }),
+      withContents(nodeFixture({ id: 'full', status: { state } }), [anonymous]),
       nodeFixture({ id: 'free' }),
       ...(hasSpareNode ? [nodeFixture({ id: 'a-spare' })] : []),
     ],
@@ -51,6 +56,11 @@ async function verdictOf(given: Case) {
 
 for (const [title, given, expected] of [
   ['moves no task of a node that is down', { state: NodeState.DOWN }, /2 tasks are not running/],
+  [
+    'keeps tasks with files in an anonymous volume',
+    { content: 'data' },
+    /only copy of anonymous volume f0/,
+  ],
   ['reports a node that it avoids', { failedAgoMs: 1_000 }, /failed on host-free/],
   [
     'tries no further node after the replacement of a moved task has failed',
