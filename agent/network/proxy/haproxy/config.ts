@@ -72,6 +72,8 @@ export function baseConfig(
       'log ring@holds format raw daemon debug debug',
       ...logging(ACCESS_LOG_GLOBALS),
       `lua-load ${layout.script}`,
+      // Nothing uses HAProxy's own HTTP client, which would parse all of the system's root certificates at each start and reload.
+      'httpclient.ssl.verify none',
       'ssl-default-bind-options ssl-min-ver TLSv1.2',
       'ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20',
     ]),

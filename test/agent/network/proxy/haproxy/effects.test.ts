@@ -48,6 +48,11 @@ test('the example configuration is current', (t) => {
   t.is(readFileSync(file, 'utf8'), EXAMPLE, 'run "npm run docs"');
 });
 
+test("nothing uses HAProxy's HTTP client, which verifies no certificate", (t) => {
+  // The OCSP updates and HAProxy's ACME client would use it too.
+  t.deepEqual(EXAMPLE.match(/httpclient.*|ocsp-update|^acme /gm), ['httpclient.ssl.verify none']);
+});
+
 test('a route without options takes the direct path', (t) => {
   const tables = tablesOf({});
   t.deepEqual(
