@@ -113,6 +113,8 @@ restore_priority() { # restore_priority VALUE
   { read -r pid <"$out/nice-$1"; } 2>/dev/null && set_nice 0 "$pid"
 }
 count() { echo "$1 $2" >>"$out/counts"; } # count PASSED FAILED
+# Prints the time for which the machine's cores have been idle, in seconds per core.
+idle_seconds() { awk '/^cpu / { ticks = $5 + $6 } /^cpu[0-9]/ { cores++ } END { print int(ticks / 100 / cores) }' /proc/stat 2>/dev/null || echo 0; }
 
 check() { # check NAME COMMAND...: runs one check and prints its output only if it fails
   local name=$1 start=$SECONDS; shift
@@ -126,12 +128,13 @@ check() { # check NAME COMMAND...: runs one check and prints its output only if 
 # Runs the selected files of a suite with ava. test/support/tally.ts records the result of every test, including tests that
 # hang. ava's own output is printed only on failure.
 suite() { # suite SUITE TITLE AVA_ARGUMENTS...
-  local name=$1 title=$2 tally=$out/$1.tally start=$SECONDS files file status ok bad; shift 2
+  local name=$1 title=$2 tally=$out/$1.tally start=$SECONDS idle files file status ok bad; shift 2
   mapfile -t files <"$out/selected/$name"
   [ "${#files[@]}" -gt 0 ] || return 0
   # The batches read their files from $SHOAL_TEST_BATCH_LIST.
   case $name in unit | batched) files=(test/unit/batch-*.ts) ;; esac
   : >"$tally"
+  idle=$(idle_seconds)
   SHOAL_TEST_BATCH_LIST=$out/selected/$name SHOAL_TEST_TALLY=$tally TMPDIR="$out/tmp" supervise ava "$@" "${files[@]}" >"$out/$name.log" 2>&1; status=$?
   sed -n "s/^took \(.*\)/\1 ($name)/p" "$tally" >>"$out/durations"
   for file in "${files[@]}"; do
@@ -142,7 +145,7 @@ suite() { # suite SUITE TITLE AVA_ARGUMENTS...
   if [ "$bad" -eq 0 ] && { [ "$status" -ne 0 ] || ! grep -qE '^(ok|skipped) ' "$tally" || ! grep -qx end "$tally"; }; then bad=1; fi
   count "$ok" "$bad"
   {
-    echo "$([ "$bad" -eq 0 ] && echo 'ok   ' || echo 'FAIL ') $title: $ok passed, $bad failed ($((SECONDS - start)) s)"
+    echo "$([ "$bad" -eq 0 ] && echo 'ok   ' || echo 'FAIL ') $title: $ok passed, $bad failed ($((SECONDS - start)) s, cores idle for $(($(idle_seconds) - idle)) s)"
     # List the tests that cannot run on this machine or in this clone. They do not count as passed.
     grep '^skipped ' "$tally" | sed 's/^/      /'
     if [ "$bad" -ne 0 ]; then
