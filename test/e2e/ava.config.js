@@ -7,6 +7,8 @@ export default {
   extensions: ['ts'],
   files: ['test/e2e/**/*.test.ts'],
   concurrency: 1,
+  // Threads would share one large process, and each command that a test starts would copy its page tables.
+  workerThreads: false,
   require: ['./test/runner/resolve-sources.ts'],
   sortTestFiles: slowestFirst,
   timeout: '10m',

@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { TestCluster, until } from './support/cluster.ts';
-import { machineMounts } from './support/machine-mounts.ts';
+import { nodeMounts } from './support/machine-mounts.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const DRIVER = 'strict.csi.test';
@@ -94,7 +94,7 @@ test.before(async () => {
     cluster.create(
       cluster.host(1),
       name,
-      `-d --no-resolve-image ${flags} --restart-delay 0s --label shoal.csi.id=${DRIVER} --label shoal.csi.type=${type} --mount type=bind,src=${storage},dst=/storage ${machineMounts(process.execPath, ROOT)}`,
+      `-d --no-resolve-image ${flags} --restart-delay 0s --label shoal.csi.id=${DRIVER} --label shoal.csi.type=${type} --mount type=bind,src=${storage},dst=/storage ${nodeMounts(ROOT)}`,
       ...['sh', '-c', `exec ${process.execPath} ${ROOT}test/e2e/support/csi-driver.ts ${args}`],
     );
   await startDriver(

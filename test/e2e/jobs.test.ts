@@ -3,7 +3,7 @@ import test from 'ava';
 import { IMAGE, type TaskView, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-job');
-test.before(() => cluster.up());
+test.before(() => cluster.up(3, 1));
 test.after.always(() => cluster.down());
 
 const list = (name: string) =>

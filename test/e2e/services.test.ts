@@ -3,6 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
+import { askHosts } from './support/ask-hosts.ts';
 import {
   type Host,
   IMAGE,
@@ -124,21 +125,7 @@ test.serial(
   async (t) => {
     const manager = cluster.host(1);
     const before = new Set((await cluster.running(manager, 'web', 3)).map(({ ID }) => ID));
-    let asked = 0;
-    let refused = 0;
-    let updating = true;
-    const asking = (async () => {
-      while (updating) {
-        asked++;
-        if (
-          (await cluster.fetchFrom(
-            cluster.host(3),
-            `http://${cluster.host(2).address}:8080${PAGE}`,
-          )) === undefined
-        )
-          refused++;
-      }
-    })();
+    const stopAsking = await askHosts(cluster, cluster.host(3), [cluster.host(2)], `8080${PAGE}`);
     // Even without a health check, a slow-starting server must receive no traffic until it listens.
     const updated = await cluster.ok(
       manager,
@@ -148,8 +135,7 @@ test.serial(
       "sh -c 'sleep 1; exec serve'",
       'web',
     );
-    updating = false;
-    await asking;
+    const { asked, failed } = await stopAsking();
     t.regex(updated, /converged/);
     const after = await cluster.running(manager, 'web', 3);
     t.true(
@@ -158,7 +144,7 @@ test.serial(
       ),
     );
     t.true(asked > 10);
-    t.is(refused, 0, `${refused} of ${asked} requests were refused during the update`);
+    t.deepEqual(failed, []);
   },
 );
 

@@ -64,8 +64,24 @@ export const SLOWEST = [
   'test/e2e/binds.test.ts',
   'test/e2e/membership.test.ts',
   'test/e2e/services.test.ts',
+  'test/e2e/volume-move.test.ts',
+  'test/e2e/tasks.test.ts',
+  'test/e2e/stack.test.ts',
+  'test/e2e/http-routes.test.ts',
   'test/e2e/dns.test.ts',
   'test/web/page.test.ts',
   'test/web/sign-in.test.ts',
   'test/cli/follow/waiting-commands.real.test.ts',
+];
+
+/** The programs that the long tests start. They are killed or run in a container, so they cannot fill the compile cache themselves. */
+export const PROGRAMS = [
+  'test/agent/network/support/host-process.ts',
+  'test/agent/network/support/launcher-host.ts',
+  'test/e2e/support/csi-driver.ts',
+  'test/e2e/support/http-app.ts',
+  'test/e2e/support/queue.ts',
+  'test/e2e/support/secret-plugin.ts',
+  'test/manager/raft/io/member-process.ts',
+  'test/support/fake-cloud.ts',
 ];

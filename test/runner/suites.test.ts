@@ -1,7 +1,8 @@
+import { existsSync } from 'node:fs';
 import { matchesGlob } from 'node:path';
 import test from 'ava';
 import { type TestFile, testFiles } from '../unit/files.ts';
-import { ALONE, NIGHTLY, PAIRS, SHORT, SLOWEST } from './split.ts';
+import { ALONE, NIGHTLY, PAIRS, PROGRAMS, SHORT, SLOWEST } from './split.ts';
 import {
   filesOfShard,
   needsRoot,
@@ -26,6 +27,13 @@ test('every name in the lists matches a test file', (t) => {
   const patterns = [...NIGHTLY, ...SHORT, ALONE, PAIRS, ...SLOWEST].flatMap(expand);
   t.deepEqual(
     patterns.filter((pattern) => !FILES.some((file) => matchesGlob(file, pattern))),
+    [],
+  );
+});
+
+test('every precompiled program exists', (t) => {
+  t.deepEqual(
+    PROGRAMS.filter((path) => !existsSync(path)),
     [],
   );
 });

@@ -152,15 +152,14 @@ export class TestCluster {
 
   /** Runs a command in a host's namespaces. */
   async exec(host: Host, ...command: string[]): Promise<Output> {
-    return output(LOCAL_CLUSTER, [
-      'exec',
-      '--name',
-      this.name,
-      '--host',
-      host.name,
-      '--',
-      ...command,
-    ]);
+    // Starting `local-cluster` costs more than most commands. Only a stopped host and the machines of a site need it.
+    const pidFile = `${STATE}/${this.name}/${host.name}/init.pid`;
+    const pid = (await readFile(pidFile, 'utf8').catch(() => '')).trim();
+    const where = ['--name', this.name, '--host', host.name];
+    if (pid === '') return output(LOCAL_CLUSTER, ['exec', ...where, '--', ...command]);
+    const namespaces = ['--target', pid, '--net', '--mount', '--pid', '--uts'];
+    const PATH = `/usr/sbin:/sbin:${ROOT}node_modules/.bin:${process.env.PATH}`;
+    return output('nsenter', [...namespaces, '--', ...command], { ...process.env, PATH });
   }
 
   /** Runs the unmodified docker CLI. `command` is split on whitespace, and `args` are passed unchanged. */
@@ -399,9 +398,9 @@ function saidBy(host: Host, words: readonly string[], { code, stdout, stderr }: 
   return stdout.trim();
 }
 
-async function output(file: string, args: readonly string[]): Promise<Output> {
+async function output(file: string, args: readonly string[], env = process.env): Promise<Output> {
   try {
-    const { stdout, stderr } = await run(file, args, BOUNDS);
+    const { stdout, stderr } = await run(file, args, { ...BOUNDS, env });
     return { code: 0, stdout, stderr };
   } catch (error) {
     const { code, stdout, stderr } = error as { code?: number; stdout?: string; stderr?: string };

@@ -1,6 +1,6 @@
 import { join, resolve } from 'node:path';
 import { type Host, IMAGE, type TestCluster } from './cluster.ts';
-import { machineMounts } from './machine-mounts.ts';
+import { nodeMounts } from './machine-mounts.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 
@@ -21,7 +21,7 @@ export function createApp(
   flags = '',
 ): Promise<string> {
   const route = `--label shoal.http.host=${hostName} --label shoal.http.port=8080`;
-  const mounts = machineMounts(ROOT, process.execPath);
+  const mounts = nodeMounts(ROOT);
   const command = [process.execPath, join(import.meta.dirname, 'http-app.ts')];
   return cluster.ok(
     manager,

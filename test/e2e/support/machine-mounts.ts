@@ -6,3 +6,10 @@ export function machineMounts(...paths: string[]): string {
     .map((path) => `--mount type=bind,src=${realpathSync(path)},dst=${path},ro`)
     .join(' ');
 }
+
+/** Like `machineMounts`, for this Node and the sources in `root`. The task reads the run's compile cache. */
+export function nodeMounts(root: string): string {
+  const cache = process.env.NODE_COMPILE_CACHE;
+  if (cache === undefined) return machineMounts(root, process.execPath);
+  return `${machineMounts(root, process.execPath, cache)} --env NODE_COMPILE_CACHE=${cache}`;
+}
