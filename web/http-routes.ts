@@ -52,11 +52,14 @@ function rowOf(
     key: `${ServiceID}/${Name}`,
     serviceId: ServiceID,
     serviceName: ServiceName,
-    addresses: addressesOf(
-      Hosts.map(({ Host }) => Host),
-      route.Path,
-      httpsPort,
-    ),
+    addresses:
+      Hosts.length === 0
+        ? [{ text: '(internal)', url: undefined }]
+        : addressesOf(
+            Hosts.map(({ Host }) => Host),
+            route.Path,
+            httpsPort,
+          ),
     level: problem ? 'bad' : error === '' ? levelOf(route) : 'busy',
     note: notes.filter(Boolean).join(' · '),
     ready: ReadyBackends,

@@ -30,14 +30,15 @@ export function routeRows(routes: readonly RouteJson[], nowMs: number): Listing 
     ],
     rows: routes.flatMap((route) => {
       const { ServiceName, Port, ReadyBackends, DesiredBackends, Traffic, Canary } = route;
+      const served = [`${ServiceName}:${Port}`, `${ReadyBackends}/${DesiredBackends}`];
       const rows = route.Hosts.map((host, index) => {
         const [address, certificate] = [addressText(host, route), certificateText(host, nowMs)];
         if (index > 0) return [` \\_ ${address}`, '', '', certificate];
         if (route.RedirectTo)
           return [address, `${ServiceName} -> ${route.RedirectTo}`, '', certificate];
-        const ready = `${ReadyBackends}/${DesiredBackends}`;
-        return [address, `${ServiceName}:${Port}`, ready, certificate, ...trafficCells(Traffic)];
+        return [address, ...served, certificate, ...trafficCells(Traffic)];
       });
+      if (rows.length === 0) rows.push(['(internal)', ...served, '', ...trafficCells(Traffic)]);
       if (Canary === undefined) return rows;
       const name = ` \\_ canary (${percentText(Canary.Share)})`;
       return [...rows, [name, '', '', '', ...trafficCells(Canary.Traffic)]];

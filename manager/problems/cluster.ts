@@ -10,7 +10,7 @@ import { isDown } from '../model/nodes/node-state.ts';
 import { failingNames } from '../model/routes/dns.ts';
 import { proxyNodeFilter } from '../model/routes/routes.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
-import { ANY_ROUTE } from '../store/route-keys.ts';
+import { PUBLIC_ROUTE } from '../store/route-keys.ts';
 import type { ReadView } from '../store/types.ts';
 import {
   causeIf,
@@ -36,7 +36,7 @@ export function evaluateCluster(facts: Facts, id: string): Evaluation | undefine
   const { spec, maintenance, recovery, rootCa } = cluster;
   const plan = maintenance?.plan;
   const lacksProxy =
-    view.countByKey('service', 'route', ANY_ROUTE) > 0 &&
+    view.countByKey('service', 'route', PUBLIC_ROUTE) > 0 &&
     ![...view.all('node')].some(proxyNodeFilter(view));
   const findings: Findings = {
     'quorum-at-risk': quorumFinding(facts, id),

@@ -24,7 +24,7 @@ const CHECKS: Readonly<Record<string, string>> = {
 /** The ways to divide work among all tasks, by the kind of client that keeps it on a few. */
 const BALANCING = {
   'clients that keep a connection open': (name: string) => [
-    'send their requests through an HTTP route',
+    'give the service an internal route, as in "x-http: {port: 8000, internal: true}"',
     `let them balance over the addresses of "tasks.${name}" or of "endpoint_mode: dnsrr"`,
     'set a maximum connection age in the server',
   ],

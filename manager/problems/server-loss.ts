@@ -11,6 +11,7 @@ import type {
   StackServerLoss,
 } from '../../shared/gen/shoal/v1/operations.ts';
 import { PARTITION_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
+import { isPublic } from '../../shared/model/http/internal-routes.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { type Pause, pauseOf } from '../model/loop/turns.ts';
@@ -23,7 +24,7 @@ import { LINEAR_BUDGET, LossCheck, type LossFit } from '../scheduling/rebalancer
 import { type Shortage, worstOf } from '../scheduling/rebalancer/memory-grade.ts';
 import type { Mirror } from '../scheduling/scheduler/mirror.ts';
 import { labelFilterKey } from '../store/indexes.ts';
-import { ANY_ROUTE } from '../store/route-keys.ts';
+import { PUBLIC_ROUTE } from '../store/route-keys.ts';
 import type { ReadView } from '../store/types.ts';
 import { growthText, ROBUST_MANAGERS, replaceText } from './lost-node.ts';
 import { type ReplicationAdvice, replicationAdviceOf } from './replication-advice.ts';
@@ -177,7 +178,7 @@ function lossOf(
     ),
     ...volumes.flatMap((name) => store.byKey('service', 'volume', name)),
     ...([facts.proxies.length, facts.dns?.nodes.length].includes(1)
-      ? store.byKey('service', 'route', ANY_ROUTE)
+      ? store.byKey('service', 'route', PUBLIC_ROUTE)
       : []),
   ];
   const services = [...new Set(related)].flatMap((one) => [one, ...otherMembersOf(store, one)]);
@@ -378,7 +379,7 @@ function generalAdvice(
 ): string {
   if (facts.needed.length > 0) return facts.advice.quorum;
   if (shortage !== undefined) return 'add a node, or scale a service down';
-  return facts.dns === undefined && services.some(({ spec }) => routesOfSpec(spec).length > 0)
+  return facts.dns === undefined && services.some(({ spec }) => routesOfSpec(spec).some(isPublic))
     ? 'unless a load balancer checks the servers, run "shoal dns enable" to keep visitors away from a lost one'
     : '';
 }

@@ -9,6 +9,7 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { CRON_SCHEDULE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { problemOf } from '../../shared/model/http/dns-settings.ts';
+import { isPublic } from '../../shared/model/http/internal-routes.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { usesHostNetwork } from '../../shared/model/network/host-network.ts';
@@ -264,7 +265,7 @@ function stacksUsedBy(view: ReadView, { spec }: Service): string[] {
 
 /** Visitors keep going to a lost server unless its address leaves the records of each host name. */
 function ofRoutes({ view, proxies, dns, needed }: Facts, service: Service): (Tie | Doubt)[] {
-  const routes = routesOfSpec(service.spec);
+  const routes = routesOfSpec(service.spec).filter(isPublic);
   if (routes.length === 0) return [];
   const name = nameOf(service);
   const tieToOnly = ([only, second]: readonly Node[], cause: Cause): Tie[] =>

@@ -249,7 +249,8 @@ function routeFindings(facts: Facts, service: Service, tasks: readonly Task[]): 
   const measured = backed.filter((route) => (route.traffic?.requestsPerSecond ?? 0) > 0);
   const erring = measured.find((route) => errorRatio(traffic, route) > MAX_ERROR_RATIO);
   const abandoned = backed.find((route) => isAbandoned(traffic, route));
-  const addressOf = ({ hosts, path }: RouteStatus) => `${hosts[0]?.host ?? ''}${path}`;
+  const addressOf = ({ hosts: [first], path, serviceName, port }: RouteStatus) =>
+    first ? `${first.host}${path}` : `${serviceName}:${port}`;
   const failures = erring
     ? `more than ${100 * MAX_ERROR_RATIO}% of the requests to ${addressOf(erring)} fail`
     : abandoned &&

@@ -10,6 +10,10 @@ import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 
 /** The key of the `route` index under which every service with a route is found. */
 export const ANY_ROUTE = '';
+/** The key of the services that have a route with a host name. No host name has a space. */
+export const PUBLIC_ROUTE = 'public route';
+/** The key of the services that have an internal route. */
+export const INTERNAL_ROUTE = 'internal route';
 
 /**
  * Returns the routes whose names and secrets are reserved for a service. During an update that can roll back
@@ -24,14 +28,16 @@ export function claimedRoutes({ spec, previousSpec, updateStatus }: Service): re
   return canRollBack ? [...routesOfSpec(spec), ...routesOfSpec(previousSpec)] : routesOfSpec(spec);
 }
 
-/** Returns the key of the `route` index for the services whose routes need a version gate. No host name has a space. */
+/** Returns the key of the `route` index for the services whose routes need a version gate. */
 export const gateKey = (gate: RouteGate) => `gate ${gate}`;
 
 export function routeKeys(service: Service): string[] {
   const routes = claimedRoutes(service);
   if (routes.length === 0) return [];
   const gates = routeGates(service.spec?.labels ?? {}).map(gateKey);
-  return [ANY_ROUTE, ...gates, ...routeAddresses(routes), ...routes.flatMap(({ hosts }) => hosts)];
+  const kinds = new Set(routes.map(({ internal }) => (internal ? INTERNAL_ROUTE : PUBLIC_ROUTE)));
+  const hosts = routes.flatMap((route) => route.hosts);
+  return [ANY_ROUTE, ...kinds, ...gates, ...routeAddresses(routes), ...hosts];
 }
 
 export function routeDomainKeys(service: Service): string[] {

@@ -1,7 +1,7 @@
-/* shoal-proxy NETNS ROOT CONFIG SOCKETS ID LOG ipv4|dual HTTP_PORT HTTPS_PORT PROGRAM [ARGUMENT...]
+/* shoal-proxy NETNS ROOT CONFIG SOCKETS ID LOG ipv4|dual|none HTTP_PORT HTTPS_PORT PROGRAM [ARGUMENT...]
  *
  * Listens on both ports in the caller's network namespace, and runs PROGRAM in a sandbox with those sockets as file
- * descriptors 3 and 4 (IPv4), and 5 and 6 (IPv6). If PROGRAM exits, it is restarted with backoff, and new connections
+ * descriptors 3 and 4 (IPv4), and 5 and 6 (IPv6). With `none`, there are no sockets. If PROGRAM exits, it is restarted with backoff, and new connections
  * wait in the sockets' queues. If its first run fails quickly with code 1, it cannot work and the launcher exits.
  * PROGRAM's standard error goes to the file LOG, and its standard output, which has the lines of the access log, goes to
  * LOG.requests. Both files are rotated. The launcher never accepts a connection.
@@ -184,12 +184,12 @@ static void supervise(const struct sandbox *sandbox, char **argv, int signals, c
 
 int proxy_main(int argc, char **argv) {
   if (argc <= PROGRAM_ARGUMENT || argv[3][0] != '/' || argv[4][0] != '/') {
-    dprintf(STDERR_FILENO, "usage: shoal-proxy NETNS ROOT CONFIG SOCKETS ID LOG ipv4|dual HTTP_PORT HTTPS_PORT PROGRAM [ARGUMENT...]\n");
+    dprintf(STDERR_FILENO, "usage: shoal-proxy NETNS ROOT CONFIG SOCKETS ID LOG ipv4|dual|none HTTP_PORT HTTPS_PORT PROGRAM [ARGUMENT...]\n");
     return 2;
   }
   const struct sandbox sandbox = {.netns = argv[1], .root = argv[2], .config = argv[3], .sockets = argv[4], .id = atoi(argv[5])};
   snprintf(messages.path, sizeof messages.path, "%s", argv[6]);
-  listeners = strcmp(argv[7], "dual") == 0 ? 4 : 2;
+  listeners = strcmp(argv[7], "dual") == 0 ? 4 : strcmp(argv[7], "none") == 0 ? 0 : 2;
   for (int i = 0; i < listeners; i++)
     if (listen_on(argv[PORT_ARGUMENT + i % 2], i >= 2) != FIRST_LISTENER + i) proxy_fail("only the standard streams may be open");
   open_requests();

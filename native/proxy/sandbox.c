@@ -66,7 +66,7 @@ static void enter_network(const char *path) {
   const int fd = open(path, O_RDONLY | O_CLOEXEC);
   if (fd < 0 || setns(fd, CLONE_NEWNET) < 0) proxy_fail(path);
   close(fd);
-  /* All connections to a task come from one address, so source ports limit their rate. Probes use the lower ones. */
+  /* All connections to a task come from one address, so source ports limit their rate. Probes and internal routes use the lower ones. */
   set_sysctl("/proc/sys/net/ipv4/ip_local_port_range", "1088 65535");
   set_sysctl("/proc/sys/net/ipv4/tcp_tw_reuse", "1");
   /* Give up on a lost host after 3 s, so that a request on an idle connection fails over. Clients are not affected,

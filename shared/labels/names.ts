@@ -52,6 +52,7 @@ export const HTTP_COMPRESS_LABEL = 'shoal.http.compress';
 export const HTTP_RATE_LIMIT_LABEL = 'shoal.http.rate-limit';
 export const HTTP_PROBE_LABEL = 'shoal.http.probe';
 export const HTTP_QUEUE_LABEL = 'shoal.http.queue';
+export const HTTP_INTERNAL_LABEL = 'shoal.http.internal';
 export const HTTP_FORWARD_AUTH_LABEL = 'shoal.http.forward-auth';
 export const HTTP_FORWARD_AUTH_HEADERS_LABEL = 'shoal.http.forward-auth-headers';
 

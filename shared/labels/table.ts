@@ -294,6 +294,12 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     description:
       'Lets requests [wait in the proxy](http-routes.md#request-queue) while the tasks are busy. A number is a fixed limit per task and proxy. The default is `true` for a service that scales on latency or concurrency.',
   },
+  [names.HTTP_INTERNAL_LABEL]: {
+    ...setting('http', 'service'),
+    format: '`true` or `false`',
+    description:
+      "Sends the calls of other tasks to the route's port [through the proxy](../guides/internal-routes.md) of their node. Such a route has no host name.",
+  },
 
   [names.AVAILABILITY_GROUP_LABEL]: {
     ...setting('updates', 'service'),

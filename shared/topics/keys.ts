@@ -9,12 +9,15 @@ export const keyOf = {
   host: (nodeId: string) => `host/${nodeId}`,
   sampling: (serviceId: string) => `sampling/${serviceId}`,
   routes: (serviceId: string) => `routes/${serviceId}`,
+  internalRoutes: (serviceId: string) => `routes/${serviceId}/internal`,
   certificate: (host: string) => `certificate/${host}`,
   challenge: (token: string) => `challenge/${token}`,
   volume: (volumeId: string, nodeId: string) => `volume/${volumeId}/${nodeId}`,
 } as const;
 
 export const PROXY_SETTINGS_KEY = 'proxy/settings';
+/** The settings of a proxy that serves only internal routes. */
+export const INTERNAL_PROXY_KEY = 'proxy/internal';
 
 export type ParsedKey = Readonly<{ kind: string; first: string; second: string }>;
 

@@ -792,6 +792,16 @@ const TABLE = {
     // An older node would find no routes in the task's labels.
     restrictsTask: ({ serviceLabels }) => routeGates(serviceLabels).includes('route-queues'),
   },
+  'internal-routes': {
+    title: 'internal HTTP routes',
+    usage:
+      'A route with the option `internal`. An older node that joins later runs no proxy while such a route exists.',
+    since: '0.7.0',
+    detect: { service: ({ labels }) => routeGates(labels).includes('internal-routes') },
+    requiredInLog: true,
+    requiresAllNodes: true,
+    restrictsTask: ({ serviceLabels }) => routeGates(serviceLabels).includes('internal-routes'),
+  },
   'job-queues': {
     title: 'autoscaling on a job queue or on several keys',
     usage:

@@ -31,10 +31,32 @@ const STACK = `services:
 /** The shop has a health check with the default interval, and drops its requests on the stop signal. */
 const DOCKERFILE = String.raw`FROM ${IMAGE}
 RUN printf '#!/bin/sh\nsleep 6\nexec /www${PAGE}\n' > /www/cgi-bin/slow && chmod +x /www/cgi-bin/slow && echo shop > /www/index.html
+RUN printf '#!/bin/sh\necho\necho $REMOTE_ADDR\n' > /www/cgi-bin/peer && chmod +x /www/cgi-bin/peer
 HEALTHCHECK CMD true
 ARG START
 ENV START=$START
 CMD trap 'exit 0' TERM; $START || exit 1; httpd -f -p 8080 -h /www & wait
+`;
+
+/** `api` responds with its client's address on two ports. Only `web` is allowed to call it, and it has no outbound access. */
+const innerStack = (version: number, route = 'x-http: {port: 8080, internal: true}') => `services:
+  api:
+    image: shop:1
+    init: true
+    command: sh -c 'httpd -p 8081 -h /www; exec httpd -f -p 8080 -h /www'
+    environment: {VERSION: ${version}}
+    networks: [back]
+    deploy: {labels: {shoal.allow-from: web}, placement: {constraints: [node.hostname==h3]}}
+    ${route}
+  web: &caller
+    image: shop:1
+    init: true
+    command: sleep 999
+    networks: [back]
+    deploy: {placement: {constraints: [node.hostname==h2]}}
+  stranger: *caller
+networks:
+  back: {internal: true}
 `;
 
 const cluster = new TestCluster('e2e-web', {
@@ -71,10 +93,10 @@ function buildShop(image: string, start: string): Promise<string> {
   );
 }
 
-async function deployShop(stack: string): Promise<string> {
+async function deployShop(stack: string, name = 'shop'): Promise<string> {
   const file = join(directory, 'compose.yaml');
   await writeFile(file, stack);
-  return cluster.shoal(cluster.host(1), 'stack', 'deploy', '-c', file, 'shop');
+  return cluster.shoal(cluster.host(1), 'stack', 'deploy', '-c', file, name);
 }
 
 function siteOn({ address }: Host, hostName: string): Site {
@@ -147,6 +169,44 @@ test.serial('without routes, no proxy runs and ports 80 and 443 are free', async
     t.false(await listensOnWebPorts(host));
   }
 });
+
+test.serial(
+  'an internal route serves only its callers, through updates and restarts',
+  async (t) => {
+    const PROXY = /169\.254\.64\.3/;
+    const manager = cluster.host(1);
+    await deployShop(innerStack(1), 'inner');
+    const run = async (service: string, script: string) => {
+      const [task] = await cluster.running(manager, `inner_${service}`, 1);
+      const { stdout, stderr } = await cluster.execIn(task as TaskView, 'sh -c', script);
+      return stdout + stderr;
+    };
+    const call = (port = 8080) => `timeout 20 wget -qO- http://api:${port}/cgi-bin/peer`;
+    await until('a call through the proxy', async () => PROXY.test(await run('web', call())));
+    t.regex(await run('web', call(8081)), /10\.\d+\.\d+\.\d+/);
+    t.regex(await run('stranger', call()), /refused/);
+    const outside = `nc -w 2 ${manager.address} 2377 </dev/null && echo open || echo closed`;
+    t.regex(await run('api', outside), /closed/);
+    t.false(await listensOnWebPorts(cluster.host(2)));
+    t.regex(await cluster.shoal(manager, 'route', 'ls'), /\(internal\) +inner_api:8080 +1\/1/);
+
+    const calls = run('web', `until [ -e /end ]; do ${call()}; sleep 0.05; done`);
+    await deployShop(innerStack(2), 'inner');
+    await cluster.local('kill', '--host', 'h2', '--only', 'agent');
+    await cluster.local('start', '--host', 'h2');
+    await deployShop(innerStack(3), 'inner');
+    await run('web', 'touch /end');
+    const lines = (await calls).trim().split('\n');
+    t.deepEqual(
+      lines.filter((line) => !PROXY.test(line)),
+      [],
+    );
+
+    await deployShop(innerStack(3, ''), 'inner');
+    await until('a direct call', async () => /10\.\d+\.\d+\.\d+/.test(await run('web', call())));
+    await cluster.ok(manager, 'stack rm inner');
+  },
+);
 
 test.serial('every host serves a stack over HTTPS, to curl and Chromium', async (t) => {
   const manager = cluster.host(1);

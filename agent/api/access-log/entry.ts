@@ -34,7 +34,8 @@ export function entryOf(
   const entry: Optional<AccessEntryJson> = {
     Time: time,
     Node: names.node,
-    Client: escaped(line.client || line.peer),
+    // An internal route has no client behind its peer.
+    Client: escaped((line.frontend !== 'internal' && line.client) || line.peer),
     Scheme: escaped(line.scheme || line.frontend),
     Protocol: isRequest ? escaped(`HTTP/${line.version}`) : undefined,
     Method: escaped(line.method),

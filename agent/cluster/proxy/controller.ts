@@ -83,15 +83,15 @@ export class ProxyController implements AppliedRevisions {
     return this.#problem ?? this.#partialProblem;
   }
 
-  /** Whether no proxy runs, although the node should have one or has not received its assignments yet. */
+  /** Whether no proxy runs, although the node should serve host names or has not received its assignments yet. */
   get isMissing(): boolean {
-    return (this.#revision === 0 || this.#table !== undefined) && !this.#instance.isRunning;
+    return (this.#revision === 0 || this.ports.length > 0) && !this.#instance.isRunning;
   }
 
   /** The ports on which the proxy listens. */
   get ports(): readonly number[] {
     const settings = this.#table?.settings;
-    return settings === undefined ? [] : [settings.httpPort, settings.httpsPort];
+    return settings?.httpPort ? [settings.httpPort, settings.httpsPort] : [];
   }
 
   /** True after the first assignments while no change is in progress. A failure counts as settled, and sets `problem`. */
@@ -135,7 +135,7 @@ export class ProxyController implements AppliedRevisions {
     this.#closing.abort();
     this.#retry?.cancel();
     await this.#loop;
-    await this.#instance.release();
+    await this.#instance.close();
     await this.#unresponsive.clear();
     await this.#deps.accessLog.close();
   }
@@ -196,11 +196,11 @@ export class ProxyController implements AppliedRevisions {
     const binding = { networkId: table.networkId, httpPort, httpsPort };
     const complete = this.#mustSendAll || !this.#instance.isOpenWith(binding);
     this.#mustSendAll = false;
-    const { update, kernelRevision } = table.take(complete, (id) =>
+    const { update, diversions, kernelRevision } = table.take(complete, (id) =>
       this.#unresponsive.isAvoided(id),
     );
     await untilApplied(dataPlane, kernelRevision, clock, KERNEL_WAIT_MS);
-    await this.#instance.apply(binding, update, this.#closing.signal);
+    await this.#instance.apply(binding, update, diversions, this.#closing.signal);
   }
 
   #failed(error: unknown): void {

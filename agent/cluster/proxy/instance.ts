@@ -1,56 +1,56 @@
-import type { Clock } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import type { Log } from '../../../shared/log.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { PROXY_TASK_ID } from '../../network/model/names.ts';
-import type { DataPlane } from '../../network/model/types.ts';
-import { type ProxyBinding, proxyAttachment } from '../../network/proxy/attachment.ts';
+import {
+  type Diversions,
+  type ProxyBinding,
+  proxyAttachment,
+} from '../../network/proxy/attachment.ts';
 import type { Haproxy, ProxyProcess } from '../../network/proxy/haproxy/types.ts';
 import type { ProxyUpdate } from '../../network/proxy/types.ts';
+import { CallLinks, type CallLinksDeps } from './call-links.ts';
 import { ProxyReporter } from './reporter.ts';
 import type { UnresponsiveTasks } from './unresponsive-tasks.ts';
 
 const ATTACH_MS = 30_000;
 
-export type ProxyInstanceDeps = Readonly<{
-  launcher: Readonly<{
-    logFile: string;
-    isRunning(): boolean;
-    running(): Promise<ProxyBinding | undefined>;
-    prepare(binding: ProxyBinding, netnsPath: string): Promise<ProxyProcess>;
-    stop(): Promise<void>;
-    remove(): Promise<void>;
+export type ProxyInstanceDeps = CallLinksDeps &
+  Readonly<{
+    launcher: Readonly<{
+      logFile: string;
+      isRunning(): boolean;
+      running(): Promise<ProxyBinding | undefined>;
+      prepare(binding: ProxyBinding, netnsPath: string): Promise<ProxyProcess>;
+      stop(): Promise<void>;
+      remove(): Promise<void>;
+    }>;
+    open(
+      process: ProxyProcess,
+      onHeld: () => void,
+      onProblem: (problem: string | undefined) => void,
+      onWaiting: () => void,
+    ): Promise<Haproxy>;
+    /** Collects the proxy's lines. `stop` leaves the stored log readable, and `remove` deletes it. */
+    accessLog: Readonly<{
+      update(update: ProxyUpdate): void;
+      stop(): void;
+      close(): Promise<void>;
+      remove(): Promise<void>;
+    }>;
+    send(samples: TaskSamples): void;
   }>;
-  open(
-    process: ProxyProcess,
-    onHeld: () => void,
-    onProblem: (problem: string | undefined) => void,
-    onWaiting: () => void,
-  ): Promise<Haproxy>;
-  /** The proxy's address on the ingress network. */
-  address: string;
-  dataPlane: Pick<DataPlane, 'attach' | 'detach' | 'expect'>;
-  /** Collects the proxy's lines. `stop` leaves the stored log readable, and `remove` deletes it. */
-  accessLog: Readonly<{
-    update(update: ProxyUpdate): void;
-    stop(): void;
-    close(): Promise<void>;
-    remove(): Promise<void>;
-  }>;
-  send(samples: TaskSamples): void;
-  clock: Clock;
-  log: Log;
-}>;
 
 /** The proxy process of this host, with its network attachment and its reports. Calls must not overlap. */
 export class ProxyInstance {
   readonly #deps: ProxyInstanceDeps;
   readonly #unresponsive: UnresponsiveTasks;
+  readonly #links: CallLinks;
   readonly #onBroken: () => void;
   readonly #onProblem: (problem: string | undefined) => void;
   /** Set from the creation of the network attachment until its removal. */
   #binding: ProxyBinding | undefined;
+  #netnsPath = '';
   #proxy: Haproxy | undefined;
   #reporter: ProxyReporter | undefined;
   #isBroken = false;
@@ -68,6 +68,7 @@ export class ProxyInstance {
     this.#onProblem = onProblem;
     this.#deps = deps;
     this.#unresponsive = unresponsive;
+    this.#links = new CallLinks(deps);
     this.#onBroken = onBroken;
   }
 
@@ -87,8 +88,9 @@ export class ProxyInstance {
   async adopt(): Promise<void> {
     const { launcher, dataPlane } = this.#deps;
     this.#binding = await launcher.running();
-    if (this.#binding === undefined) await launcher.remove();
-    else dataPlane.expect([proxyAttachment(this.#binding.networkId, this.#deps.address)]);
+    if (this.#binding === undefined) return launcher.remove();
+    dataPlane.expect([proxyAttachment(this.#binding.networkId, this.#deps.address)]);
+    await this.#links.adopt();
   }
 
   /** Reports whether the proxy accepts an incremental update. */
@@ -97,7 +99,12 @@ export class ProxyInstance {
   }
 
   /** Applies an update, which must be complete unless `isOpenWith` returns true. Starts the proxy if necessary. */
-  async apply(binding: ProxyBinding, update: ProxyUpdate, signal: AbortSignal): Promise<void> {
+  async apply(
+    binding: ProxyBinding,
+    update: ProxyUpdate,
+    diversions: Diversions,
+    signal: AbortSignal,
+  ): Promise<void> {
     if (this.exists && !sameValue(binding, this.#binding)) await this.remove();
     if (this.#isBroken && update.complete) await this.release();
     this.#deps.accessLog.update(update);
@@ -105,10 +112,14 @@ export class ProxyInstance {
     try {
       const proxy = this.#proxy ?? (await this.#open(binding, signal));
       this.#proxy = proxy;
+      await this.#links.narrow(diversions);
       await proxy.apply(update, 'tasks');
       this.#reporter ??= this.#report(proxy);
+      await this.#links.apply(diversions, this.#netnsPath);
     } catch (error) {
       await this.release();
+      // A shoald that stops leaves a working proxy behind.
+      if (!signal.aborted) await this.#links.narrow();
       // A proxy that has never worked must not keep the ports, because it would leave clients waiting.
       if (isStarting) await this.#deps.launcher.stop();
       throw error;
@@ -119,8 +130,10 @@ export class ProxyInstance {
   async remove(): Promise<void> {
     await this.release();
     await this.#unresponsive.clear();
+    await this.#links.narrow();
     await this.#deps.launcher.remove();
     this.#deps.accessLog.stop();
+    await this.#links.remove();
     await this.#deps.dataPlane.detach(PROXY_TASK_ID);
     this.#binding = undefined;
   }
@@ -133,6 +146,12 @@ export class ProxyInstance {
     await Promise.all([reporter?.close(), proxy?.close()]);
     this.#isBroken = false;
     this.#onProblem(undefined);
+  }
+
+  /** Like `release`, but also ends the attempts to attach the proxy to networks. */
+  async close(): Promise<void> {
+    this.#links.close();
+    await this.release();
   }
 
   #report(proxy: Haproxy): ProxyReporter {
@@ -163,6 +182,7 @@ export class ProxyInstance {
         AbortSignal.any([signal, late.signal]),
       )
       .finally(() => timer.cancel());
+    this.#netnsPath = netnsPath;
     return open(
       await launcher.prepare(binding, netnsPath),
       () => this.#reporter?.reportHeld(),

@@ -4,7 +4,10 @@ import type {
   HttpIngressSettings,
   ServiceRoutes,
 } from '../../../shared/gen/shoal/v1/ingress.ts';
+import { isInternal } from '../../../shared/model/http/internal-routes.ts';
+import { parseKey } from '../../../shared/topics/keys.ts';
 import { isIpv4 } from '../../network/model/names.ts';
+import type { Diversions } from '../../network/proxy/attachment.ts';
 import type { ProxiedService, ProxyUpdate } from '../../network/proxy/types.ts';
 import { idOf, kindOf, valueOfKind } from '../task/assignment-set.ts';
 import { withoutAvoided } from './backends.ts';
@@ -13,7 +16,11 @@ import { withoutAvoided } from './backends.ts';
 type Dated<T> = Readonly<{ value: T; since: number }>;
 
 /** An update, and the revision that the kernel must have applied before the proxy can reach its backends. */
-export type PendingUpdate = Readonly<{ update: ProxyUpdate; kernelRevision: number }>;
+export type PendingUpdate = Readonly<{
+  update: ProxyUpdate;
+  diversions: Diversions;
+  kernelRevision: number;
+}>;
 
 /** A map that records which keys have changed. */
 class TrackedMap<V> {
@@ -45,6 +52,14 @@ export class RouteTable {
   readonly #serviceOf = new Map<string, string>();
   /** The endpoints on the ingress network, by service ID and task ID. */
   readonly #endpoints = new Map<string, Map<string, Dated<Endpoint>>>();
+  /** The IDs of the node's networks. */
+  readonly #networks = new Set<string>();
+  /** The services whose calls pass through the proxies, by ID. */
+  readonly #internal = new Map<string, ServiceRoutes>();
+  /** Undefined after a change of the networks or the internal routes. */
+  #diversions: Diversions | undefined;
+  /** Whether the node has had an internal route. Until then, a change of its networks needs no update. */
+  #hasDiverted = false;
   #settings: HttpIngressSettings;
   #haveSettingsChanged = true;
 
@@ -60,7 +75,10 @@ export class RouteTable {
   /** Whether `take` would return any change. */
   get hasChanges(): boolean {
     const maps = [this.#routes, this.#certificates, this.#challenges];
-    return this.#haveSettingsChanged || maps.some(({ changed }) => changed.size > 0);
+    const hasOtherNetworks = this.#hasDiverted && this.#diversions === undefined;
+    return (
+      this.#haveSettingsChanged || hasOtherNetworks || maps.some(({ changed }) => changed.size > 0)
+    );
   }
 
   apply(changes: Iterable<AssignmentChange>, revision: number): void {
@@ -72,12 +90,13 @@ export class RouteTable {
           this.#settings = valueOfKind('proxy', item) ?? this.#settings;
           this.#haveSettingsChanged = true;
           break;
-        case 'routes': {
-          const value = valueOfKind('routes', item);
-          const since = this.#routes.values.get(id)?.since ?? revision;
-          this.#routes.set(id, value && { value, since });
+        case 'routes':
+          this.#setRoutes(parseKey(key).first, valueOfKind('routes', item), revision);
           break;
-        }
+        case 'network':
+          this.#networks[item === undefined ? 'delete' : 'add'](id);
+          this.#diversions = undefined;
+          break;
         case 'certificate':
           this.#certificates.set(id, valueOfKind('certificate', item));
           break;
@@ -125,7 +144,18 @@ export class RouteTable {
     const certificates = this.#certificates.take(complete);
     const challenges = this.#challenges.take(complete);
     const settings = this.#settings;
-    return { update: { complete, settings, services, certificates, challenges }, kernelRevision };
+    const update = { complete, settings, services, certificates, challenges };
+    this.#diversions ??= diversionsOf(this.#networks, this.#internal.values());
+    return { update, diversions: this.#diversions, kernelRevision };
+  }
+
+  #setRoutes(serviceId: string, value: ServiceRoutes | undefined, revision: number): void {
+    const since = this.#routes.values.get(serviceId)?.since ?? revision;
+    this.#routes.set(serviceId, value && { value, since });
+    if (value?.internal !== undefined) this.#internal.set(serviceId, value);
+    else if (!this.#internal.delete(serviceId)) return;
+    this.#diversions = undefined;
+    this.#hasDiverted = true;
   }
 
   #setEndpoint(taskId: string, now: Endpoint | undefined, revision: number): void {
@@ -145,6 +175,17 @@ export class RouteTable {
     else this.#endpoints.set(serviceId, ofService);
     if (backendAddress(before?.value) !== backendAddress(now)) this.touch(serviceId);
   }
+}
+
+function diversionsOf(networks: Iterable<string>, services: Iterable<ServiceRoutes>): Diversions {
+  const diversions = new Map<string, string[]>(Array.from(networks, (id) => [id, []]));
+  for (const { internal, routes } of services) {
+    for (const [networkId, address] of Object.entries(internal?.byNetwork ?? {})) {
+      const keys = routes.filter(isInternal).map(({ port }) => `${address} . ${port}`);
+      if (isIpv4(address)) diversions.get(networkId)?.push(...keys);
+    }
+  }
+  return diversions;
 }
 
 function isBackend({ ready, address }: Endpoint): boolean {

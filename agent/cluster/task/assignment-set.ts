@@ -7,6 +7,7 @@ import type {
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { HttpIngressSettings } from '../../../shared/gen/shoal/v1/ingress.ts';
 import type { Config, Network, Secret, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { INTERNAL_PROXY_KEY, PROXY_SETTINGS_KEY } from '../../../shared/topics/keys.ts';
 import type { NetworkView, ViewUpdate } from '../../network/model/types.ts';
 
 type Item = NonNullable<AssignmentItem['item']>;
@@ -121,7 +122,7 @@ export class AssignmentSet {
 
   /** Returns the settings of the HTTP proxy, or undefined if this node should not run one. */
   proxySettings(): HttpIngressSettings | undefined {
-    return valueOfKind('proxy', this.item('proxy/settings'));
+    return valueOfKind('proxy', this.item(PROXY_SETTINGS_KEY) ?? this.item(INTERNAL_PROXY_KEY));
   }
 
   *items(): Iterable<AssignmentChange> {

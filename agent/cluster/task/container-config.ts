@@ -16,6 +16,8 @@ import {
   TASK_NAME_LABEL,
 } from '../../../shared/labels/names.ts';
 import type { DeviceMapping } from '../../../shared/model/container/devices.ts';
+import { isInternal } from '../../../shared/model/http/internal-routes.ts';
+import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import {
   checkMergedLogOptions,
   isLogDriver,
@@ -91,7 +93,14 @@ export function localTask(task: Task, host: HostFacts, containerId: string): Loc
       ),
     ...(isAlsoOnBridge(task.spec?.networks) && { isBridged: true }),
     ...(names && { interfaceNames: names }),
+    ...(hasPassiveIngress(task) && { hasPassiveIngress: true }),
   };
+}
+
+function hasPassiveIngress(task: Task): boolean {
+  const routes = routesOfTask(task);
+  const isPublished = task.ports.some(({ publishMode }) => publishMode !== 'host');
+  return routes.length > 0 && routes.every(isInternal) && !isPublished;
 }
 
 /** Returns the DNS servers of the task's service, or undefined if the task uses the host's. */

@@ -109,7 +109,10 @@ export class Directory implements NameSource {
       local !== undefined ||
       isBridged ||
       attachments.length === 0 ||
-      attachments.some(({ networkId }) => !this.#slices.get(networkId)?.network.spec?.internal);
+      attachments.some(({ networkId }) => {
+        const spec = this.#slices.get(networkId)?.network.spec;
+        return !spec?.internal && !(spec?.ingress && task.hasPassiveIngress);
+      });
     return externalAnswer(nameservers, !hasEgress || this.#blocksEgress);
   }
 

@@ -126,7 +126,7 @@ export class Zone {
   }
 
   #serviceRecords(vip: ServiceVip): Records {
-    const addresses = addressesOf(vip);
+    const addresses = addressesOf(vip.hasInternalRoute ? { address: vip.address } : vip);
     if (addresses.length === 0) return this.#taskRecords(vip);
     return { addresses, ttlSeconds: VIP_TTL_SECONDS };
   }

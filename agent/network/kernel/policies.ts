@@ -47,13 +47,18 @@ export function policyChain({ ip }: Family, refuse: string) {
 /** The network policy of a service that has tasks on this host. */
 export type LocalPolicy = Readonly<{ mark: number; allowFrom: AllowFrom }>;
 
-/** Returns the policies that this host enforces on a network, by service id. */
+/**
+ * Returns the policies that this host enforces on a network, by service id. If its proxy is attached, these are all of them,
+ * because the destination's host sees only the proxy's address.
+ */
 export function localPolicies(
   slice: NetworkSlice,
   locals: readonly LocalLink[],
 ): Map<string, LocalPolicy> {
   const policies = new Map<string, LocalPolicy>();
-  for (const { serviceId = '' } of locals) {
+  const isProxied = locals.some(({ diverted }) => diverted !== undefined);
+  const own = locals.map(({ serviceId = '' }) => serviceId);
+  for (const serviceId of isProxied ? [...own, ...slice.vips.keys()] : own) {
     const allowFrom = slice.policySubject(serviceId)?.allowFrom;
     if (allowFrom === undefined || policies.has(serviceId)) continue;
     policies.set(serviceId, { mark: markOf(serviceId), allowFrom });

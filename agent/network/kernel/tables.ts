@@ -15,6 +15,7 @@ import {
   PROXY_TASK_ID,
   VXLAN_LINK,
 } from '../model/names.ts';
+import { CALL_RULES } from './call-rules.ts';
 import { legacyOutputChain, legacySets, markLegacyFlows } from './legacy-flows.ts';
 import { POLICY_CHAIN, policyChain, policySets } from './policies.ts';
 import { hashRanges, slotModuli } from './slots.ts';
@@ -107,6 +108,8 @@ export function networkTable(kind: {
   ingress: boolean;
   /** Whether any service on the network has a network policy. */
   guarded?: boolean;
+  /** Whether the HTTP proxy is attached for internal routes. */
+  proxied?: boolean;
   /** See `maxHashRange` in `slots.ts`. */
   maxHashRange?: number;
   family?: Family;
@@ -114,6 +117,7 @@ export function networkTable(kind: {
   const { family = IPV4, guarded = false, ingress } = kind;
   const { ip, addressType, icmp, protocol, hostInner } = family;
   const ranges = hashRanges(kind.maxHashRange);
+  const calls = kind.proxied ? CALL_RULES : undefined;
   // nft 1.0.6 does not have enough registers for two IPv6 addresses plus the map key, so IPv6 hashes the port instead.
   const service = family.version === 4 ? 'ip daddr' : 'th dport';
   const slot = `${ip} daddr . jhash ${ip} saddr . th sport . ${service}`;
@@ -135,6 +139,7 @@ export function networkTable(kind: {
       ...heldAddressesSets(family),
       ...countedSets(family),
       ...(guarded ? policySets(family) : []),
+      ...(calls?.declarations ?? []),
     ],
     [
       ...slotChains('vip', ranges, (hash) => `dnat to ${slot} ${hash} map @${SLOT_MAPS.vip}`),
@@ -160,6 +165,7 @@ export function networkTable(kind: {
           // The remaining rules apply only to new connections.
           'ct state established accept',
           ...(ingress ? dropHeldPorts(family, published) : []),
+          ...(calls?.guard ?? []),
           ...rejectOrHold('refuse', family),
         ],
       },
@@ -169,6 +175,7 @@ export function networkTable(kind: {
         name: 'pre',
         hook: 'type nat hook prerouting priority -100',
         rules: [
+          ...(calls?.pre ?? []),
           // Tasks trust the headers of the HTTP proxy, so a client of a published port must not have its address.
           ...(ingress && family.version === 4
             ? [`${FROM_HOST} ip saddr ${family.proxy} drop`]
@@ -205,6 +212,7 @@ export function networkTable(kind: {
           `ct state invalid ${TO_HOST} drop`,
           ...(ingress ? [rejectWithoutTask(family)] : []),
           ...(kind.internal ? [`ct state new ${TO_HOST} drop`] : []),
+          ...(calls?.transit ?? []),
           ...(guarded ? [`jump ${POLICY_CHAIN}`] : []),
           ...(ingress ? skipProbes(family) : []),
           ...countWrites(family),
@@ -225,6 +233,7 @@ function ingressSets({ ip, addressType, protocol, version }: Family): string[] {
     `map ${SLOT_MAPS.port} { typeof ${protocol} . th dport . ${SLOT_NUMBER} : ${ip} daddr . th dport; }`,
     'map pub { type inet_proto . inet_service : verdict; }',
     'set held { type inet_proto . inet_service; }',
+    `set inboundonly { type ${addressType}; }`,
     `set targets { type ${addressType} . inet_proto . inet_service; }`,
   ];
 }
@@ -248,9 +257,10 @@ function ingressChains(family: Family, ranges: readonly number[]): TableShape['c
       name: 'outside',
       rules: [
         ...(family.version === 4 ? proxyRules(family) : []),
+        `${ip} daddr @subnets tcp dport ${PROBE_PORT} return`,
+        `${ip} saddr @inboundonly goto refuse`,
         `${ip} daddr != @subnets return`,
         `${ip} daddr . ${protocol} . th dport @targets return`,
-        `tcp dport ${PROBE_PORT} return`,
         `ct mark set ${OUTBOUND_MARK}`,
       ],
     },

@@ -15,6 +15,10 @@ export type LocalLink = Readonly<{
   counted: boolean;
   /** The task's other interfaces. */
   others?: readonly OtherInterface[];
+  /** Set if the task must not open connections through this link. */
+  isInboundOnly?: boolean;
+  /** See `LocalTask.diverted`. */
+  diverted?: readonly string[] | undefined;
 }>;
 
 export type OtherInterface = Readonly<{

@@ -41,8 +41,15 @@ export const CONTAINER_GATEWAY_MAC = 'ee:ee:ee:ee:ee:ee';
 export const EGRESS_NETWORK = 'bridge';
 /** The HTTP proxy is attached to the ingress network like a task with this ID. */
 export const PROXY_TASK_ID = 'proxy';
-/** The source ports of the proxy's probes. `native/proxy/sandbox.c` keeps its other connections above them. */
-export const PROBE_SOURCE_PORTS = '1024-1087';
+/**
+ * The start of the IDs with which the proxy is attached to the networks of internal routes. It has the length that
+ * `containerLink` uses, so the link has the same name in all networks.
+ */
+export const CALLS_TASK_PREFIX = 'proxy-calls-';
+/** The source ports of the proxy's probes. `native/proxy/sandbox.c` keeps its other connections above them and `CALLS_PORT`. */
+export const PROBE_SOURCE_PORTS = '1024-1086';
+/** The port in the proxy's namespace that receives the calls to all internal routes. */
+export const CALLS_PORT = 1087;
 /**
  * The packet mark, conntrack mark and routing table ID for traffic from a network's namespace to the host. Traffic to a
  * peer host uses that host's IPv4 address as its mark and table ID instead.
@@ -50,6 +57,8 @@ export const PROBE_SOURCE_PORTS = '1024-1087';
 export const HOST_MARK = 1;
 /** Conntrack mark of a connection from a task to an outside address that lies in the ingress subnet. */
 export const OUTBOUND_MARK = 2;
+/** Conntrack mark of a connection from a task to an internal route. */
+export const CALL_MARK = 3;
 /**
  * TCP port that `shoal doctor` connects to on other tasks. The ingress network forwards it although it is not published.
  * The mesh sends its TCP and UDP probes to the same port.

@@ -36,6 +36,13 @@ export type LocalTask = Readonly<{
    * interface, with routes only to the attached overlay network.
    */
   guest?: StandaloneLink;
+  /** Set if the task is on the ingress network only for internal routes. It then sends only replies through that network. */
+  hasPassiveIngress?: boolean;
+  /**
+   * Set for the HTTP proxy's link to a network. New TCP connections to these virtual IPs and ports, such as `10.0.1.2 . 80`,
+   * go to the proxy. Another call of `attach` replaces the list.
+   */
+  diverted?: readonly string[];
 }>;
 
 export type StandaloneLink = Readonly<{

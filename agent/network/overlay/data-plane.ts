@@ -2,6 +2,7 @@ import { doubledMs } from '../../../shared/async/backoff.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
 import type { HostRoutes } from '../../../shared/model/network/host-routes.ts';
 import { meshAddress } from '../../../shared/model/network/mesh.ts';
 import { MESH_LINKS } from '../kernel/firewalls.ts';
@@ -221,9 +222,10 @@ export class NetworkController implements DataPlane, TrafficMeter {
     const { hostAddress } = this.#deps;
     if (!isIpv4(hostAddress)) return Promise.reject(noIpv4Error(hostAddress));
     const entry = this.#tasks.get(task.taskId) ?? this.#tasks.add(task, 'attaching');
+    const isUnchanged = sameValue(entry.task.diverted, task.diverted);
     entry.task = task;
     if (entry.state === 'broken') entry.state = 'attaching';
-    if (entry.state === 'attached' && entry.networking !== undefined)
+    if (entry.state === 'attached' && entry.networking !== undefined && isUnchanged)
       return Promise.resolve(entry.networking);
     const { promise, resolve, reject } = Promise.withResolvers<TaskNetworking>();
     const onAbort = () => {

@@ -77,7 +77,7 @@ export function portAddresses({ gateway, gateway6, interfaces }: ContainerPlan):
  *
  * The default route uses the ingress network if the task is on it, then the direct link to the host, and then the first
  * non-internal network. This order matters because published ports preserve the client's address, and a UDP server that
- * listens on all addresses replies from the source address of the route.
+ * listens on all addresses replies from the source address of the route. A passive ingress interface has no routes.
  */
 export function planContainer(
   task: LocalTask,
@@ -93,6 +93,8 @@ export function planContainer(
     egressAddress &&
     egressInterfaceOf(task.taskId, egressAddress, nameOf(EGRESS_NETWORK, count), mtu);
   if (count === 0) return { namespace, interfaces: exit ? [exit] : [], gateway: exit || undefined };
+  const isPassive = (network: Network | undefined) =>
+    task.hasPassiveIngress && network?.spec?.ingress;
   const interfaces = task.attachments.map((attachment, index): Interface => {
     const { networkId, address: cidr, address6: cidr6 } = attachment;
     const network = networks.get(networkId);
@@ -111,12 +113,16 @@ export function planContainer(
       name: task.guest?.interfaceName ?? nameOf(networkId, index),
       address,
       cidr,
-      ...(cidr6 && { cidr6, address6: withoutPrefix(cidr6), subnets6: subnetsOf(network, 6) }),
+      ...(cidr6 && {
+        cidr6,
+        address6: withoutPrefix(cidr6),
+        subnets6: isPassive(network) ? [] : subnetsOf(network, 6),
+      }),
       mac: task.guest?.macAddress || containerMac(task.taskId, networkId),
       mtu: networkMtu(network, mtu),
       peer: containerLink(task.taskId),
       peerNamespace: networkNamespace(networkId),
-      subnets: subnetsOf(network),
+      subnets: isPassive(network) ? [] : subnetsOf(network),
       isIngress: network.spec?.ingress === true,
     };
   });
@@ -124,7 +130,10 @@ export function planContainer(
     return { namespace: task.guest.namespace, interfaces, gateway: undefined, isGuest: true };
   }
   if (exit) interfaces.push(exit);
-  const open = interfaces.filter(({ networkId }) => !networks.get(networkId)?.spec?.internal);
+  const open = interfaces.filter(({ networkId }) => {
+    const network = networks.get(networkId);
+    return !network?.spec?.internal && !isPassive(network);
+  });
   const outward = (links: readonly Interface[]) =>
     links.find(({ isIngress }) => isIngress) ??
     links.find(({ networkId }) => networkId === EGRESS_NETWORK) ??

@@ -1,4 +1,5 @@
 import type { Host, ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { DIVERTED_SET } from '../kernel/call-rules.ts';
 import { peerRules } from '../kernel/peer-rules.ts';
 import { admittingMarks, type LocalPolicy, localPolicies } from '../kernel/policies.ts';
 import { assignSlots, type Backend, hashRangeFor, maxHashRange } from '../kernel/slots.ts';
@@ -64,6 +65,7 @@ export class NetworkPlan implements Plan<NetworkInputs> {
   readonly #families: readonly Family[];
   readonly #maxHashRange: number;
   readonly #basis: readonly unknown[];
+  readonly #isProxied: boolean;
   #localKeys: readonly unknown[] = [];
   #policies: ReadonlyMap<string, LocalPolicy> = new Map();
   /** The ids of the services, tasks and nodes whose parts are outdated. */
@@ -74,7 +76,8 @@ export class NetworkPlan implements Plan<NetworkInputs> {
   /** Plans the whole namespace. */
   constructor(settings: HostSettings, inputs: NetworkInputs) {
     const { slice, hosts } = inputs;
-    this.desired = new DesiredState(networkShapes(slice, settings.families));
+    this.#isProxied = proxyLinkOf(inputs) !== undefined;
+    this.desired = new DesiredState(networkShapes(slice, settings.families, this.#isProxied));
     this.#settings = settings;
     this.#slice = slice;
     this.#hosts = hosts;
@@ -174,7 +177,11 @@ export class NetworkPlan implements Plan<NetworkInputs> {
     part.rule(`${rulePrefix}pref 99 fwmark 0x${HOST_MARK} lookup ${HOST_MARK}`);
     // Packets to an address without a task fail immediately and never leak to the default route. Ingress uses an nft
     // rule for this.
-    if (!isIngress) for (const subnet of subnets) part.route(`main ${subnet}`, 'unreachable');
+    const proxy = family.version === 4 ? proxyLinkOf(inputs) : undefined;
+    // The proxy gets the whole subnet, so that it can still close the connections to the virtual IP of a removed service.
+    const unassigned = proxy ? via(proxy.address, proxy.link) : 'unreachable';
+    if (!isIngress) for (const subnet of subnets) part.route(`main ${subnet}`, unassigned);
+    for (const key of proxy?.diverted ?? []) part.element(family, DIVERTED_SET, key);
     for (const subnet of disjoint(subnets)) part.element(family, 'subnets', subnet);
     if (!inputs.isNatDeferred) part.element(family, 'outbound', GATEWAY_LINK, nat);
   }
@@ -194,6 +201,7 @@ export class NetworkPlan implements Plan<NetworkInputs> {
         otherSubnets.push(...(family.version === 4 ? other.subnets : (other.subnets6 ?? [])));
       }
       if (counted) for (const set of TASK_COUNTERS) part.element(family, set, address);
+      if (local.isInboundOnly) part.element(family, 'inboundonly', address);
       const policy = this.#policies.get(serviceId);
       if (policy !== undefined) part.element(family, 'guarded', address, String(policy.mark));
     }
@@ -267,6 +275,8 @@ export class NetworkPlan implements Plan<NetworkInputs> {
       if (backends.length === 0) part.element(family, 'empty', address);
       else if (!isProxiedOnly) this.#writeSlots(part, family, 'vip', address, backends);
       if (isHeld) part.element(family, WAKEUP_SET, address);
+      const policy = this.#isProxied ? this.#policies.get(vip.serviceId) : undefined;
+      if (policy !== undefined) part.element(family, 'guarded', address, String(policy.mark));
     }
     if (!slice.isIngress) return;
     if (address !== '') writeTargets(part, family, address, vip);
@@ -304,17 +314,23 @@ export class NetworkPlan implements Plan<NetworkInputs> {
 }
 
 /** Returns the inputs that every part depends on. */
-function basisOf(settings: HostSettings, { slice, hosts }: NetworkInputs): unknown[] {
+function basisOf(settings: HostSettings, inputs: NetworkInputs): unknown[] {
+  const { slice, hosts } = inputs;
   const { mtu, dataPathPort, isBehindNat, hostAddress, meshPhase } = settings;
   const ofHost = [mtu, dataPathPort, isBehindNat, hostAddress, meshPhase];
-  return [slice, slice.network, slice.isGuarded, hosts, ...ofHost];
+  return [slice, slice.network, slice.isGuarded, hosts, proxyLinkOf(inputs)?.link, ...ofHost];
+}
+
+function proxyLinkOf({ locals }: NetworkInputs): LocalLink | undefined {
+  return locals.find(({ diverted }) => diverted !== undefined);
 }
 
 /** Returns the inputs of the part for this host, in a form that `sameItems` can compare. */
 function localKeysOf({ locals, hostPorts, natIndex, isNatDeferred }: NetworkInputs): unknown[] {
   const keys: unknown[] = [natIndex, isNatDeferred];
-  for (const { taskId, serviceId, address, address6, counted, others = [] } of locals) {
-    keys.push(taskId, serviceId, address, address6, counted, ...others);
+  for (const { taskId, serviceId, address, address6, others = [], ...link } of locals) {
+    keys.push(taskId, serviceId, address, address6, ...others);
+    keys.push(link.counted, link.isInboundOnly, link.diverted);
   }
   for (const port of hostPorts) keys.push(...Object.values(port));
   return keys;

@@ -45,6 +45,7 @@ export interface Plan<Inputs> {
 export function networkShapes(
   { network, isIngress, isGuarded }: NetworkSlice,
   [ipv4, ipv6]: Families,
+  proxied = false,
 ): Shapes {
   const kind = {
     internal: network.spec?.internal === true,
@@ -52,7 +53,7 @@ export function networkShapes(
     guarded: isGuarded,
     maxHashRange: maxHashRange(network),
   };
-  const shape = networkTable({ ...kind, family: ipv4 });
+  const shape = networkTable({ ...kind, proxied, family: ipv4 });
   return hasIpv6(network) ? [shape, networkTable({ ...kind, family: ipv6 })] : [shape];
 }
 

@@ -147,7 +147,8 @@ export class TaskAttacher {
   #lacksSubnets({ interfaces }: ContainerPlan): boolean {
     return interfaces.some(({ networkId, subnets }) => {
       const network = this.#namespaces.network(networkId);
-      if (network === undefined) return false;
+      // A passive ingress interface has no subnets.
+      if (network === undefined || subnets.length === 0) return false;
       const count = this.#subnetCounts.get(network) ?? subnetsOf(network).length;
       this.#subnetCounts.set(network, count);
       return count > subnets.length;

@@ -147,7 +147,13 @@ export class TaskTable {
       const counted = this.counted.has(taskId);
       const { address, address6, peer } = link;
       const others = plan?.interfaces.filter((other) => other !== link) ?? [];
-      links.push({ taskId, serviceId, address, address6, link: peer, counted, others });
+      // The ingress network must not give outbound access to a task whose own networks are all internal.
+      const isInboundOnly = link.isIngress && task.hasPassiveIngress && plan?.gateway === undefined;
+      links.push({
+        ...{ taskId, serviceId, address, address6, link: peer, counted, others },
+        ...(isInboundOnly && { isInboundOnly }),
+        ...(task.diverted && { diverted: task.diverted }),
+      });
     }
     return links;
   }

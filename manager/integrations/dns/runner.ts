@@ -3,7 +3,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import { routedHosts } from '../../model/routes/dns.ts';
-import { ANY_ROUTE } from '../../store/route-keys.ts';
+import { PUBLIC_ROUTE } from '../../store/route-keys.ts';
 import { Keeper, type KeeperDeps } from './keeper.ts';
 import type { NameServerDeps } from './name-servers.ts';
 import { type LookupDeps, StaleNames } from './stale-names.ts';
@@ -49,7 +49,7 @@ async function repeat(
 ): Promise<void> {
   const unsubscribe = store.onCommit(({ changes }) => {
     const { spec, dns } = store.cluster() ?? {};
-    if (!spec?.dns?.provider && !dns && store.countByKey('service', 'route', ANY_ROUTE) === 0)
+    if (!spec?.dns?.provider && !dns && store.countByKey('service', 'route', PUBLIC_ROUTE) === 0)
       return;
     if (changes.some(({ table }) => table === 'cluster' || table === 'node' || table === 'service'))
       wake.notify();

@@ -7,6 +7,7 @@ import type {
   RouteTraffic,
 } from '../../../shared/gen/shoal/v1/route_status.ts';
 import { ingressSettingsOf } from '../../../shared/model/http/ingress-settings.ts';
+import { isPublic } from '../../../shared/model/http/internal-routes.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
@@ -16,11 +17,12 @@ import { VERSION_GATES } from '../../../shared/version-gates/table.ts';
 import { displayName } from '../../model/find.ts';
 import { takesTraffic } from '../../model/nodes/items.ts';
 import { certificateStatus } from '../../model/routes/certificates.ts';
+import { internalRouteObstacle } from '../../model/routes/internal-routes.ts';
 import { portProblemOf } from '../../model/routes/route-readiness.ts';
 import { proxyGates, proxyNodeFilter } from '../../model/routes/routes.ts';
 import { canarySplitOf } from '../../model/services/canary.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
-import { ANY_ROUTE } from '../../store/route-keys.ts';
+import { ANY_ROUTE, INTERNAL_ROUTE } from '../../store/route-keys.ts';
 import type { ReadView } from '../../store/types.ts';
 import { backendsOf } from './backends.ts';
 import { abandonedOf, latencyQuantileMs } from './counts.ts';
@@ -41,7 +43,9 @@ export type Traffic = Pick<
 /** Returns all routes with their backends, certificates and recent traffic, and the problems of the proxies. */
 export function listRoutes(view: ReadView, traffic: Traffic): ListRoutesResponse {
   const services = view.byKey('service', 'route', ANY_ROUTE);
-  const address = ({ hosts, path }: RouteStatus) => `${hosts[0]?.host} ${path}`;
+  const address = ({ hosts: [first], path, serviceName, port }: RouteStatus) =>
+    // Internal routes come last.
+    first ? `${first.host} ${path}` : `~${serviceName} ${port}`;
   const routes = services
     .flatMap((service) => routeStatuses(view, traffic, service))
     .sort((a, b) => (address(a) < address(b) ? -1 : 1));
@@ -65,10 +69,14 @@ export function proxyProblems(view: ReadView, traffic: Traffic): ProxyProblem[] 
 export function proxyCheck(view: ReadView, traffic: Traffic): (node: Node) => string | undefined {
   if (view.countByKey('service', 'route', ANY_ROUTE) === 0) return () => undefined;
   const constraints = parseConstraints(ingressSettingsOf(view.cluster()?.spec).constraints);
+  const isOnAllNodes = view.countByKey('service', 'route', INTERNAL_ROUTE) > 0;
   const gates = proxyGates(view);
   return (node) => {
     const { features, proxyProblem, haproxyProblem } = node.description ?? {};
-    if (!supports(features, 'http-routes') || !meetsConstraints(constraints, node))
+    if (
+      !supports(features, 'http-routes') ||
+      !(isOnAllNodes || meetsConstraints(constraints, node))
+    )
       return undefined;
     const missing = gates.find((gate) => !supports(features, gate));
     if (missing)
@@ -86,6 +94,7 @@ export function routeStatuses(view: ReadView, traffic: Traffic, service: Service
   const split = canarySplitOf(view, service);
   // Earlier samples of the canary group belong to the canary of another update.
   const startedAtMs = service.updateStatus?.startedAtMs ?? 0;
+  const obstacle = service.spec && internalRouteObstacle(view, service.spec);
   return routesOfSpec(service.spec).map((route) => {
     const { name, hosts, path, port, redirectTo, forwardAuth } = route;
     const readyBackends = backendsOf(view, service, route).length;
@@ -99,6 +108,7 @@ export function routeStatuses(view: ReadView, traffic: Traffic, service: Service
       readyBackends,
       ...(redirectTo ? { redirectTo: redirectTo.url } : portProblem(wanted, port)),
       ...(forwardAuth && authProblem(view, service, forwardAuth)),
+      ...(route.internal && obstacle && { portProblem: obstacle }),
       ...(readyBackends > 0 && !redirectTo && failureOf(route, traffic.healthOf(service.id, name))),
       desiredBackends: wanted.length,
       traffic: summaryOf(
@@ -156,12 +166,13 @@ export async function withVisits(
 }
 
 function failureOf(
-  { hosts, path }: HttpRoute,
+  { hosts, path, port, internal }: HttpRoute,
   health: RouteHealth | undefined,
 ): Pick<RouteStatus, 'failure'> {
   if (health === undefined || !isFailing(health)) return {};
   const probe = health.probe?.error ? `, and ${health.probe.error}` : '';
-  return { failure: `the last requests to ${hosts[0]}${path} have all failed${probe}` };
+  const address = internal ? `port ${port}` : `${hosts[0]}${path}`;
+  return { failure: `the last requests to ${address} have all failed${probe}` };
 }
 
 function portProblem(tasks: readonly Task[], port: number): Pick<RouteStatus, 'portProblem'> {
@@ -176,7 +187,10 @@ function authProblem(
   { service, port }: ForwardAuth,
 ): Pick<RouteStatus, 'portProblem'> {
   const target = view.byName('service', service)?.spec;
-  if (target?.name === service && routesOfSpec(target).some((route) => route.port === port))
+  if (
+    target?.name === service &&
+    routesOfSpec(target).some((route) => isPublic(route) && route.port === port)
+  )
     return {};
   return {
     portProblem: `service ${spec?.name} denies requests, because its forward-auth target ${service} does not exist or has no route with port ${port}`,

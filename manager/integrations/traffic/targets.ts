@@ -2,6 +2,7 @@
 
 import type { HttpRoute } from '../../../shared/gen/shoal/v1/ingress.ts';
 import type { PortConfig, Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isPublic } from '../../../shared/model/http/internal-routes.ts';
 import { hostOf, portProbeOf, probePathOf } from '../../../shared/model/http/probe.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { WEB_PORTS } from '../../../shared/model/http/web-ports.ts';
@@ -30,7 +31,8 @@ export function targetsOf(service: Service): Target[] {
     const path = portPathOf(port, routes, portProbeOf(spec.labels));
     return path === undefined ? [] : [{ key: `:${port.publishedPort} ${path}`, path, port }];
   });
-  const all = [...routes.flatMap((route) => routeTarget(route) ?? []), ...ports];
+  // The host name that the callers of an internal route send is unknown, and a server can reject any other.
+  const all = [...routes.filter(isPublic).flatMap((route) => routeTarget(route) ?? []), ...ports];
   return [...new Map(all.map((target) => [target.key, target])).values()];
 }
 

@@ -19,6 +19,7 @@ import {
   STACK_LABEL,
 } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { isInternal } from '../../../shared/model/http/internal-routes.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { isAttachment } from '../../../shared/model/network/attachment.ts';
@@ -170,6 +171,7 @@ export function vipOf(service: Service, network: Network): ServiceVip | undefine
     ...(allowed && !isIngress(network) && { allowFrom: { services: allowed } }),
     ...(httpPorts.length > 0 && { http: { ports: httpPorts } }),
     ...(stack && { stack }),
+    ...(address6 && routesOfSpec(service.spec).some(isInternal) && { hasInternalRoute: true }),
   };
 }
 

@@ -4,6 +4,7 @@ import type { ClusterSpec, Node, Service } from '../../../shared/gen/shoal/v1/ob
 import { MovePhase, type Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { estimatedLoadMs, parseHtpasswd } from '../../../shared/model/http/htpasswd.ts';
 import { ingressSettingsOf } from '../../../shared/model/http/ingress-settings.ts';
+import { isInternal } from '../../../shared/model/http/internal-routes.ts';
 import { ROUTE_GATES, type RouteGate } from '../../../shared/model/http/route-options.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
@@ -15,6 +16,7 @@ import { canarySplitOf } from '../services/canary.ts';
 import { holdsConnections, queuesByDefault } from '../services/scaling.ts';
 import { wasStoppedForMove } from '../volumes/locations/placed.ts';
 import { isActive, nameOf } from '../volumes/locations/volume-set.ts';
+import { internalAddressesOf } from './internal-routes.ts';
 import { awaitsFirstListener, notListeningIds, servesRoutes } from './route-readiness.ts';
 import { previousTargetsOf } from './route-targets.ts';
 
@@ -32,7 +34,7 @@ export function proxyGates(view: ReadView): RouteGate[] {
   );
 }
 
-/** Returns a function that reports whether a node runs a proxy while the cluster has routes. */
+/** Returns a function that reports whether a node serves the routes with host names. All nodes serve the internal routes. */
 export function proxyNodeFilter(
   view: ReadView,
   cluster: ClusterSpec | undefined = view.cluster()?.spec,
@@ -52,6 +54,7 @@ export function serviceRoutesOf(view: ReadView, service: Service): ServiceRoutes
   const canary = canarySplitOf(view, service);
   const tasks = [...view.tasksOfService(service.id)];
   const taskIds = notListeningIds(tasks);
+  const internal = internalAddressesOf(view, service, tasks);
   return {
     serviceId: service.id,
     serviceName: service.spec?.name ?? '',
@@ -65,9 +68,25 @@ export function serviceRoutesOf(view: ReadView, service: Service): ServiceRoutes
       movesWithVolume(view, service, tasks),
     ...(canary && { canary }),
     ...(queuesByDefault(service) && { queuesByDefault: true }),
+    ...(internal && { internal }),
     previousTargets: previousTargetsOf(service, tasks),
     ...(taskIds.length > 0 && { notListening: { taskIds } }),
   };
+}
+
+/**
+ * Returns the item for the proxies that serve only internal routes, or undefined if the service has none. The other routes
+ * stay without their host names and users, because they determine which identity headers all routes remove.
+ */
+export function internalRoutesOf(all: ServiceRoutes): ServiceRoutes | undefined {
+  if (!all.routes.some(isInternal)) return undefined;
+  const routes = all.routes.map((route) => ({
+    ...route,
+    hosts: [],
+    allow: [],
+    basicAuth: undefined,
+  }));
+  return { ...all, routes };
 }
 
 /** Reports whether a volume of the service is being copied, or the task that follows it does not serve yet. */

@@ -39,7 +39,6 @@ import { ReservedNames } from './reserved-names.ts';
 import { Samplings } from './samplings.ts';
 import type { TopicContent } from './topic-encoding.ts';
 import type { ChangeKind } from './topic-log.ts';
-import { PROXY_TOPIC } from './topics.ts';
 import { touchVolumeItems, volumeKeysOf } from './volume-items.ts';
 
 /** A change of a shared item. `canWait` is true if no existing traffic and no drain depends on the change. */
@@ -112,9 +111,9 @@ export class AssignmentIndex implements TopicContent {
       this.#networkTouched(networkId, keyOf.vip(networkId, serviceId), ANY_CHANGE),
     );
     this.#proxy = new ProxyItems(view, {
-      itemChanged: (key) => {
+      itemChanged: (topic, key) => {
         this.#encoded.forget(key);
-        sink.touchTopic(PROXY_TOPIC, key, ANY_CHANGE);
+        sink.touchTopic(topic, key, ANY_CHANGE);
       },
       followerChanged: (nodeId) => sink.proxyChanged?.(nodeId),
     });
@@ -177,14 +176,15 @@ export class AssignmentIndex implements TopicContent {
   }
 
   /** `features` are those of the node's session, which can be fewer than the stored ones after a downgrade. */
-  runsProxy(nodeId: string, features?: readonly string[]): boolean {
-    const { followers, gates } = this.#proxy;
-    return followers.has(nodeId) && (!features || gates.every((gate) => supports(features, gate)));
+  proxyTopicOf(nodeId: string, features?: readonly string[]): string | undefined {
+    const isSupported = !features || this.#proxy.gates.every((gate) => supports(features, gate));
+    return isSupported ? this.#proxy.topicOf(nodeId) : undefined;
   }
 
   /** Returns the nodes that follow a topic, or undefined if all nodes do. */
   followersOfTopic(topic: string): Iterable<string> | undefined {
-    if (topic === PROXY_TOPIC) return this.#proxy.followers;
+    const proxies = this.#proxy.topic(topic);
+    if (proxies !== undefined) return proxies.followers;
     if (topic === HOSTS_TOPIC) return this.#sharesHosts ? undefined : [];
     return this.isIngressTopic(topic) ? undefined : this.#networks.nodesOf(networkOfTopic(topic));
   }
@@ -192,8 +192,9 @@ export class AssignmentIndex implements TopicContent {
   // ---- Topics: provide the items that many nodes share ----
 
   *keysOfTopic(topic: string): Generator<string> {
-    if (topic === PROXY_TOPIC) {
-      yield* this.#proxy.items.keys();
+    const proxies = this.#proxy.topic(topic);
+    if (proxies !== undefined) {
+      yield* proxies.items.keys();
       return;
     }
     if (topic === HOSTS_TOPIC) {
@@ -207,7 +208,8 @@ export class AssignmentIndex implements TopicContent {
   }
 
   sizeOfTopic(topic: string): number {
-    if (topic === PROXY_TOPIC) return this.#proxy.items.size;
+    const proxies = this.#proxy.topic(topic);
+    if (proxies !== undefined) return proxies.items.size;
     if (topic === HOSTS_TOPIC) return this.#hosts.size;
     const id = networkOfTopic(topic);
     const members = (this.#servicesOn.get(id)?.size ?? 0) + (this.#tasksOn.get(id)?.size ?? 0);
@@ -333,7 +335,7 @@ export class AssignmentIndex implements TopicContent {
   #encode(key: string, parsed: ParsedKey): Uint8Array | undefined {
     const known = this.#encoded.get(key);
     if (known !== undefined) return known;
-    const item = this.#proxy.items.get(key) ?? this.#itemOf(parsed);
+    const item = this.#proxy.item(key) ?? this.#itemOf(parsed);
     if (item === undefined) return undefined;
     const bytes = AssignmentChange.encode({ key, item: this.#assignment(item) }).finish();
     // Tasks and volumes are not cached. Each is sent to only one node, and its changes do not invalidate the cache.

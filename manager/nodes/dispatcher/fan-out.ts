@@ -86,7 +86,7 @@ export class FanOut {
       keys: () => index.ownKeysOf(nodeId),
       encodedChange: (key) => index.encodedChange(nodeId, key),
       followedTopics: () => index.topicsOf(nodeId),
-      runsProxy: () => index.runsProxy(nodeId, features),
+      proxyTopic: () => index.proxyTopicOf(nodeId, features),
       revision: () => store.index,
       resumeToken: () => resumePoints.token,
       isTokenAging: (revision) => resumePoints.isAging(revision),

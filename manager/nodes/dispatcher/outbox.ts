@@ -1,5 +1,5 @@
 import type { Parts } from './topic-encoding.ts';
-import { PROXY_TOPIC, type TopicFormat, type Topics } from './topics.ts';
+import type { TopicFormat, Topics } from './topics.ts';
 import { CHUNK_MAX_BYTES, changesPart, encodeAssignments, encodeRemoval } from './wire.ts';
 
 /** Provides the assignments of one node. */
@@ -10,8 +10,8 @@ export interface ItemSource {
   encodedChange(key: string): Uint8Array | undefined;
   /** Returns the topics that the node follows. The hosts topic comes first, because endpoints refer to hosts. */
   followedTopics(): Iterable<string>;
-  /** Reports whether the node receives the proxies' items. After a change, the owner must call `Outbox.relist`. */
-  runsProxy?(): boolean;
+  /** Returns the topic of the node's proxy, if it runs one. After a change, the owner must call `Outbox.relist`. */
+  proxyTopic?(): string | undefined;
   /** Returns the store index that the items currently reflect. */
   revision(): number;
   /** Returns the token with which the agent can resume from `revision`. */
@@ -68,8 +68,8 @@ export class Outbox {
   #held: ReadonlySet<string>;
   /** Store index of the last update that was built. */
   #cursor: number;
-  /** True if the last update that was built has the proxies' items. */
-  #holdsProxyItems = false;
+  /** The topic of the proxy's items in the last update that was built. */
+  #proxyTopic: string | undefined;
   #needsCompleteSet = true;
   #hasFollowChanged = false;
   /** The update that is partially sent. */
@@ -160,7 +160,9 @@ export class Outbox {
   }
 
   #hasProxyChanges(): boolean {
-    return this.#holdsProxyItems && this.#topics.hasChanged(PROXY_TOPIC, this.#cursor);
+    return (
+      this.#proxyTopic !== undefined && this.#topics.hasChanged(this.#proxyTopic, this.#cursor)
+    );
   }
 
   #isUpToDate(): boolean {
@@ -172,9 +174,10 @@ export class Outbox {
   #build(): Update | undefined {
     if (this.#isUpToDate()) return undefined;
     const source = this.#source;
-    const proxyDelta = this.#hasProxyChanges()
-      ? this.#topics.delta(PROXY_TOPIC, this.#cursor, 'items')
-      : [];
+    const proxyDelta =
+      this.#proxyTopic !== undefined && this.#hasProxyChanges()
+        ? this.#topics.delta(this.#proxyTopic, this.#cursor, 'items')
+        : [];
     if (proxyDelta === undefined) this.relist();
     const mayDiffer = this.#needsCompleteSet || this.#hasFollowChanged;
     const followed = mayDiffer ? new Set(source.followedTopics()) : this.#held;
@@ -198,8 +201,8 @@ export class Outbox {
 
   /** Agents treat the proxies' items like their own items, so a complete set has all of them. */
   #allProxyItems(): Parts {
-    this.#holdsProxyItems = this.#source.runsProxy?.() ?? false;
-    return this.#holdsProxyItems ? this.#topics.snapshot(PROXY_TOPIC, 'items') : [];
+    this.#proxyTopic = this.#source.proxyTopic?.();
+    return this.#proxyTopic === undefined ? [] : this.#topics.snapshot(this.#proxyTopic, 'items');
   }
 
   /** Returns the topics of an incremental update, or undefined if only a complete set can update the agent. */

@@ -1,32 +1,55 @@
+import { HttpIngressSettings } from '../../../shared/gen/shoal/v1/ingress.ts';
 import type { Node, RouteCertificate } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { ingressSettingsOf } from '../../../shared/model/http/ingress-settings.ts';
+import { isPublic } from '../../../shared/model/http/internal-routes.ts';
 import type { RouteGate } from '../../../shared/model/http/route-options.ts';
-import { keyOf, PROXY_SETTINGS_KEY } from '../../../shared/topics/keys.ts';
+import { INTERNAL_PROXY_KEY, keyOf, PROXY_SETTINGS_KEY } from '../../../shared/topics/keys.ts';
+import { supports } from '../../../shared/version-gates/support.ts';
 import type { Item } from '../../model/nodes/items.ts';
 import { hostCertificateOf, httpChallengeOf } from '../../model/routes/certificates.ts';
-import { proxyGates, proxyNodeFilter, serviceRoutesOf } from '../../model/routes/routes.ts';
+import { enforcesMesh } from '../../model/routes/internal-routes.ts';
+import {
+  internalRoutesOf,
+  proxyGates,
+  proxyNodeFilter,
+  serviceRoutesOf,
+} from '../../model/routes/routes.ts';
 import type { Change, ChangeBatch, ReadView } from '../../store/types.ts';
+import { INTERNAL_PROXY_TOPIC, PROXY_TOPIC } from './topics.ts';
 
 export interface ProxySink {
-  itemChanged(key: string): void;
-  /** Reports that a node starts or stops receiving the items. */
+  itemChanged(topic: string, key: string): void;
+  /** Reports that a node starts or stops following a topic. */
   followerChanged(nodeId: string): void;
 }
 
+/** The items of one kind of proxy, the services for which it runs, and its nodes. */
+class ProxyTopic {
+  readonly name: string;
+  readonly items = new Map<string, Item>();
+  readonly services = new Set<string>();
+  readonly followers = new Set<string>();
+  /** Undefined while the topic has no services. */
+  accepts: ((node: Node) => boolean) | undefined;
+
+  constructor(name: string) {
+    this.name = name;
+  }
+}
+
 /**
- * Holds the items of the HTTP proxies, which are the same for all nodes that run one, and tracks those nodes. While no
- * service has a route, no node receives any item. `apply` must be called for every commit, in order, while the view is
- * at that commit's index.
+ * Holds the items of the HTTP proxies, and tracks the nodes that run one. The nodes that serve host names receive all
+ * routes and the certificates. The other nodes receive the internal routes. While no service has a route, no node
+ * receives any item. `apply` must be called for every commit, in order, while the view is at that commit's index.
  */
 export class ProxyItems {
   readonly #view: ReadView;
   readonly #sink: ProxySink | undefined;
-  readonly #items = new Map<string, Item>();
-  readonly #routedServices = new Set<string>();
-  readonly #followers = new Set<string>();
-  /** Undefined while there are no routes. */
-  #runsProxy: ((node: Node) => boolean) | undefined;
+  readonly #public = new ProxyTopic(PROXY_TOPIC);
+  readonly #internal = new ProxyTopic(INTERNAL_PROXY_TOPIC);
+  /** A node follows the first topic that accepts it. */
+  readonly #topics = [this.#public, this.#internal];
   #gates: readonly RouteGate[] = [];
 
   constructor(view: ReadView, sink: ProxySink) {
@@ -38,12 +61,16 @@ export class ProxyItems {
     this.#sink = sink;
   }
 
-  get items(): ReadonlyMap<string, Item> {
-    return this.#items;
+  topic(name: string): Pick<ProxyTopic, 'items' | 'followers'> | undefined {
+    return this.#topics.find((each) => each.name === name);
   }
 
-  get followers(): ReadonlySet<string> {
-    return this.#followers;
+  topicOf(nodeId: string): string | undefined {
+    return this.#topics.find(({ followers }) => followers.has(nodeId))?.name;
+  }
+
+  item(key: string): Item | undefined {
+    return this.#public.items.get(key) ?? this.#internal.items.get(key);
   }
 
   /** The features that a node needs to receive the items. */
@@ -56,7 +83,7 @@ export class ProxyItems {
     for (const change of changes) this.#applyOne(change, services);
     for (const id of services) this.#serviceChanged(id);
     if (
-      this.#routedServices.size > 0 !== (this.#runsProxy !== undefined) ||
+      this.#topics.some((topic) => topic.services.size > 0 !== (topic.accepts !== undefined)) ||
       (services.size > 0 && !sameValue(this.#gates, proxyGates(this.#view)))
     ) {
       this.#settingsChanged();
@@ -70,12 +97,12 @@ export class ProxyItems {
     } else if (change.table === 'task') {
       // The canary split depends on the service's tasks.
       const { serviceId } = change.object;
-      if (this.#routedServices.has(serviceId)) services.add(serviceId);
+      if (this.#isRouted(serviceId)) services.add(serviceId);
     } else if (change.table === 'location') {
       // The proxies hold requests while a volume moves.
       for (const name of change.object.services) {
         const id = this.#view.byName('service', name)?.id ?? '';
-        if (this.#routedServices.has(id)) services.add(id);
+        if (this.#isRouted(id)) services.add(id);
       }
     } else if (change.table === 'secret') {
       const name = change.object.spec?.name ?? '';
@@ -85,18 +112,27 @@ export class ProxyItems {
       this.#certificateChanged(change.previous, isGone ? undefined : change.object);
     } else if (change.table === 'node') {
       this.#nodeChanged(change.object.id);
+      if (enforcesMesh(change.previous) !== enforcesMesh(change.object))
+        for (const id of this.#internal.services) services.add(id);
     } else if (change.table === 'cluster') {
       const [before, after] = [change.previous?.spec, change.object.spec];
       if (!sameValue(before?.httpIngress, after?.httpIngress)) this.#settingsChanged();
     }
   }
 
+  #isRouted(serviceId: string): boolean {
+    return this.#public.services.has(serviceId) || this.#internal.services.has(serviceId);
+  }
+
   #serviceChanged(id: string): void {
     const service = this.#view.get('service', id);
-    const value = service && serviceRoutesOf(this.#view, service);
-    if (value === undefined) this.#routedServices.delete(id);
-    else this.#routedServices.add(id);
-    this.#put(keyOf.routes(id), value && { $case: 'routes', value });
+    const all = service && serviceRoutesOf(this.#view, service);
+    const internal = all && internalRoutesOf(all);
+    this.#public.services[all?.routes.some(isPublic) ? 'add' : 'delete'](id);
+    this.#internal.services[internal ? 'add' : 'delete'](id);
+    this.#put(keyOf.routes(id), all && { $case: 'routes', value: all });
+    const item: Item | undefined = internal && { $case: 'routes', value: internal };
+    this.#put(keyOf.internalRoutes(id), item, this.#internal);
   }
 
   #certificateChanged(
@@ -111,29 +147,36 @@ export class ProxyItems {
     if (is) this.#put(keyOf.challenge(is.token), { $case: 'challenge', value: is });
   }
 
-  /** Handles a change of the settings or the gates, the first route and the removal of the last route. */
+  /** Handles a change of the settings or the gates, and a topic's first service and the removal of its last one. */
   #settingsChanged(): void {
-    const spec = this.#view.cluster()?.spec;
-    this.#runsProxy = this.#routedServices.size > 0 ? proxyNodeFilter(this.#view) : undefined;
-    this.#gates = proxyGates(this.#view);
-    const value = ingressSettingsOf(spec);
-    this.#put(PROXY_SETTINGS_KEY, this.#runsProxy && { $case: 'proxy', value });
+    const gates = proxyGates(this.#view);
+    const isCapable = ({ description }: Node) =>
+      gates.every((gate) => supports(description?.features, gate));
+    this.#gates = gates;
+    this.#public.accepts = this.#public.services.size > 0 ? proxyNodeFilter(this.#view) : undefined;
+    this.#internal.accepts = this.#internal.services.size > 0 ? isCapable : undefined;
+    const value = ingressSettingsOf(this.#view.cluster()?.spec);
+    const { accessLog, accessLogDriver, accessLogOptions } = value;
+    const portless = HttpIngressSettings.create({ accessLog, accessLogDriver, accessLogOptions });
+    this.#put(PROXY_SETTINGS_KEY, this.#public.accepts && { $case: 'proxy', value });
+    const item: Item | undefined = this.#internal.accepts && { $case: 'proxy', value: portless };
+    this.#put(INTERNAL_PROXY_KEY, item, this.#internal);
     for (const { id } of this.#view.all('node')) this.#nodeChanged(id);
   }
 
   #nodeChanged(id: string): void {
     const node = this.#view.get('node', id);
-    const follows = node !== undefined && this.#runsProxy?.(node) === true;
-    if (follows === this.#followers.has(id)) return;
-    if (follows) this.#followers.add(id);
-    else this.#followers.delete(id);
+    const topic = node && this.#topics.find(({ accepts }) => accepts?.(node));
+    if (topic?.name === this.topicOf(id)) return;
+    for (const { followers } of this.#topics) followers.delete(id);
+    topic?.followers.add(id);
     this.#sink?.followerChanged(id);
   }
 
-  #put(key: string, item: Item | undefined): void {
-    if (sameValue(this.#items.get(key), item)) return;
-    if (item === undefined) this.#items.delete(key);
-    else this.#items.set(key, item);
-    this.#sink?.itemChanged(key);
+  #put(key: string, item: Item | undefined, { name, items } = this.#public): void {
+    if (sameValue(items.get(key), item)) return;
+    if (item === undefined) items.delete(key);
+    else items.set(key, item);
+    this.#sink?.itemChanged(name, key);
   }
 }

@@ -13,6 +13,8 @@ export type TopicFormat = 'frames' | 'items';
 
 /** The topic of the HTTP proxies' items. It is always sent in the format `items`, so agents never see its name. */
 export const PROXY_TOPIC = 'proxy';
+/** The items of the proxies that serve only internal routes, and therefore need no certificates. */
+export const INTERNAL_PROXY_TOPIC = 'internal-proxy';
 
 /**
  * A topic's log keeps at least this many entries plus one per item. A session that is further behind gets the snapshot,

@@ -32,6 +32,7 @@ export type HttpRoute = {
   forwardAuthHeaders: string[];
   probe: string;
   queue: string;
+  internal: boolean;
 };
 
 export type HeaderChange = { name: string; value: string };
@@ -69,4 +70,5 @@ export const ROUTE_DEFAULTS: Omit<HttpRoute, 'name'> = {
   forwardAuthHeaders: [],
   probe: '',
   queue: '',
+  internal: false,
 };

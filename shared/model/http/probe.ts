@@ -71,7 +71,8 @@ function parsePortProbe(labels: Readonly<Record<string, string>>) {
 }
 
 /** Returns the host name that a probe of the route requests. */
-export function hostOf({ hosts }: HttpRoute): string {
+export function hostOf({ hosts, internal }: HttpRoute): string {
+  if (internal) return 'localhost';
   return hosts.find((name) => !name.startsWith('*')) ?? `www${hosts[0]?.slice(1)}`;
 }
 

@@ -34,6 +34,7 @@ export const ROUTE_GATES = [
   'route-options',
   'route-probes',
   'route-queues',
+  'internal-routes',
 ] as const;
 export type RouteGate = (typeof ROUTE_GATES)[number];
 
@@ -173,6 +174,12 @@ export const ROUTE_OPTIONS = {
   },
   probe: { field: 'probe', parse: parseProbe, form: 'text', gate: 'route-probes' },
   queue: { field: 'queue', parse: parseQueue, form: 'text', gate: 'route-queues' },
+  internal: {
+    field: 'internal',
+    parse: flagParser((internal) => ({ internal })),
+    form: 'flag',
+    gate: 'internal-routes',
+  },
 } as const satisfies Record<string, { [F in OptionField]: Option<F> }[OptionField]>;
 
 export type RouteOption = keyof typeof ROUTE_OPTIONS;

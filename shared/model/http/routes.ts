@@ -5,6 +5,7 @@ import { HTTP_PREFIX } from '../../labels/names.ts';
 import { nearest } from '../../text/nearest.ts';
 import { forwardAuthConflicts } from './forward-auth.ts';
 import { type HttpRoute, ROUTE_DEFAULTS } from './http-route.ts';
+import { internalConflicts, type OptionLabel, withInternalDefaults } from './internal-routes.ts';
 import { optionConflicts } from './option-conflicts.ts';
 import { isRouteOption, ROUTE_OPTIONS, type RouteGate, type RouteOption } from './route-options.ts';
 
@@ -122,9 +123,19 @@ function parse(labels: Labels, keys: readonly string[]): Parsed {
       errors.push(unknownOption(label, name ?? DEFAULT_ROUTE, option));
     }
   }
-  const routes = [...byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
-  if (errors.length === 0) errors.push(...conflictsOf(routes), ...forwardAuthConflicts(routes));
+  const routes = [...byName.values()]
+    .map((route) => withInternalDefaults(route, optionLabels(labels, route)))
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+  if (errors.length === 0)
+    errors.push(...conflictsOf(routes, labels), ...forwardAuthConflicts(routes));
   return { routes: errors.length === 0 ? routes : [], errors };
+}
+
+function optionLabels(labels: Labels, { name }: HttpRoute): OptionLabel {
+  return (option) => {
+    const label = routeLabel(name, option);
+    return { label, isSet: Object.hasOwn(labels, label) };
+  };
 }
 
 function unknownOption(label: string, route: string, option: string): string {
@@ -138,12 +149,14 @@ function unknownOption(label: string, route: string, option: string): string {
 }
 
 /** Returns the errors that involve more than one label. */
-function conflictsOf(routes: readonly HttpRoute[]): string[] {
+function conflictsOf(routes: readonly HttpRoute[], labels: Labels): string[] {
   if (routes.length > MAX_ROUTES) return [`a service can have at most ${MAX_ROUTES} HTTP routes`];
   const errors: string[] = [];
   const owners = new Map<string, string>();
-  for (const { name, hosts, path } of routes) {
-    if (hosts.length === 0) errors.push(`${routeLabel(name, 'host')} is missing`);
+  for (const route of routes) {
+    const { name, hosts, path, internal } = route;
+    if (internal) errors.push(...internalConflicts(route, routes, optionLabels(labels, route)));
+    else if (hosts.length === 0) errors.push(`${routeLabel(name, 'host')} is missing`);
     for (const host of hosts) {
       const owner = owners.get(host + path);
       if (owner !== undefined)

@@ -65,7 +65,8 @@ function optionsOf(route: Entry): Map<RouteOption, Entry> {
     if (options.has(option)) throw new PlaceError(value.path, 'is specified more than once');
     options.set(option, value);
   }
-  if (!options.has('host')) throw invalidValue(route.path, 'a host name in "host"');
+  if (!options.has('host') && !options.has('internal'))
+    throw invalidValue(route.path, 'a host name in "host", or "internal: true"');
   return options;
 }
 

@@ -1,5 +1,6 @@
 // Finds the surprising changes of ports, host names and variables, and the secrets that return.
 
+import { isPublic } from '../../model/http/internal-routes.ts';
 import { routesOf } from '../../model/http/routes.ts';
 import { WEB_PORTS } from '../../model/http/web-ports.ts';
 import { isLoopbackAddress } from '../../model/network/port-address.ts';
@@ -55,7 +56,9 @@ function newPorts({ before, after }: Transition): Finding[] {
   return after.flatMap((one): Finding[] => {
     const added = one.ports.filter(isNew);
     if (added.length === 0) return [];
-    const routed = routesOf(one.labels).map(({ port }) => port);
+    const routed = routesOf(one.labels)
+      .filter(isPublic)
+      .map(({ port }) => port);
     const isOfSite = (port: PortView) =>
       (WEB_PORTS.has(port.target) ||
         HTTPS_PORTS.includes(port.target) ||

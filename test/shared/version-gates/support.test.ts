@@ -14,7 +14,12 @@ const MANAGER = { role: NodeRole.MANAGER };
 const CURRENT = { features: [...FEATURES], shoalVersion: '0.2.0' };
 
 test('every name that was ever announced is still announced', (t) => {
-  const unreleased: readonly string[] = ['data-deletion', 'job-queues', 'route-queues'];
+  const unreleased: readonly string[] = [
+    'data-deletion',
+    'internal-routes',
+    'job-queues',
+    'route-queues',
+  ];
   t.deepEqual([...FEATURES].sort(), [...FEATURES_OF_A48E61F88, ...unreleased].sort());
 });
 

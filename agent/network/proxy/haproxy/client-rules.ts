@@ -13,6 +13,13 @@ const SUPPLIED = '{ req.hdr_names -m sub forwarded real-ip real_ip }';
 /** In the maps `direct-http` and `direct-https`, this value means that the backend depends on the path. */
 export const BY_PATH = '/';
 
+export const UPGRADE_RULES = [
+  // After an upgrade to HTTP/2, the client could send the task requests that no rule checks.
+  'http-request del-header upgrade if { req.fhdr(upgrade) -i -m sub h2 }',
+  `http-request del-header connection unless ${found('req.hdr(upgrade)')} { req.hdr(connection) -i -m str upgrade }`,
+  `http-request set-header connection upgrade if ${found('req.hdr(connection)')}`,
+];
+
 /** Sets the forwarding headers, and finishes the requests that take the direct path. */
 export function clientRules(scheme: Scheme, layout: Layout): string[] {
   const isPeer = (map: 'header-peers' | 'protocol-peers') =>
@@ -40,10 +47,7 @@ export function clientRules(scheme: Scheme, layout: Layout): string[] {
 
     ...addressRules(layout),
     ...forwardingRules(scheme),
-    // After an upgrade to HTTP/2, the client could send the task requests that no rule checks.
-    'http-request del-header upgrade if { req.fhdr(upgrade) -i -m sub h2 }',
-    `http-request del-header connection unless ${found('req.hdr(upgrade)')} { req.hdr(connection) -i -m str upgrade }`,
-    `http-request set-header connection upgrade if ${found('req.hdr(connection)')}`,
+    ...UPGRADE_RULES,
   ];
 }
 

@@ -14,6 +14,7 @@ import {
 } from './certificate-list.ts';
 import { COMPRESSION_DIRECTIVES } from './compression-rules.ts';
 import { authFrontendRules } from './forward-auth-rules.ts';
+import { INTERNAL_TIMEOUTS } from './internal-rules.ts';
 import type { Layout } from './layout.ts';
 import { missLogRules, UPLOADS_TABLE } from './miss-rules.ts';
 import { PROBE_BACKEND_RULES, probeFrontendRules } from './probe.ts';
@@ -51,6 +52,13 @@ export function baseConfig(
   const protocols = isAtLeast(haproxy, '3.0') ? 'h2,http/1.1' : 'http/1.1';
   const tls = `ssl ${certificateOptions(layout, hasDefaultCertificate)} alpn ${protocols}`;
   const relay = `server successor unix@${layout.relaySocket} pool-max-conn 0`;
+  // The PROXY protocol passes on the address that selects the route.
+  const relayCall = `server successor unix@${layout.callsSocket} pool-max-conn 0 send-proxy-v2`;
+  // HAProxy warns about a frontend without a listener.
+  const binds = (frontend: 'http' | 'https') =>
+    listeners[frontend].length === 0
+      ? [`bind unix@${layout.unusedSocket(frontend)} mode 600`]
+      : listeners[frontend].map((fd) => `bind fd@${fd}`);
   return [
     section('global', [
       `nbthread ${threads}`,
@@ -94,13 +102,13 @@ export function baseConfig(
       ...ERROR_PAGES,
     ]),
     section('frontend http', [
-      ...listeners.http.map((fd) => `bind fd@${fd}`),
+      ...binds('http'),
       ...logging(accessLogRules('http', layout)),
       ...missLogRules(hasAccessLog),
       ...frontendRules('http', layout),
     ]),
     section('frontend https', [
-      ...listeners.https.map((fd) => `bind fd@${fd} ${tls}`),
+      ...binds('https').map((bind) => `${bind} ${tls}`),
       ...logging(accessLogRules('https', layout)),
       ...missLogRules(hasAccessLog),
       ...frontendRules('https', layout),
@@ -110,6 +118,14 @@ export function baseConfig(
       ...logging(accessLogRules('relay', layout)),
       ...missLogRules(hasAccessLog),
       ...frontendRules('relay', layout),
+    ]),
+    section('frontend internal', [
+      `bind ${listeners.internal}`,
+      `bind unix@${layout.callsSocket} mode 600 accept-proxy`,
+      ...INTERNAL_TIMEOUTS,
+      ...logging(accessLogRules('internal', layout)),
+      ...missLogRules(hasAccessLog),
+      ...frontendRules('internal', layout),
     ]),
     section('frontend auth', [
       `bind unix@${layout.authSocket} mode 600`,
@@ -125,6 +141,8 @@ export function baseConfig(
     ]),
     section('backend relay-h1', [relay]),
     section('backend relay-h2', [`${relay} proto h2`]),
+    section('backend relay-internal-h1', [relayCall]),
+    section('backend relay-internal-h2', [`${relayCall} proto h2`]),
     section('backend probe', PROBE_BACKEND_RULES),
     section('backend activity', [
       `stick-table type string len 16 size 256k expire ${ACTIVITY_EXPIRY_MS}ms store gpc0,conn_cnt,http_fail_cnt`,

@@ -30,6 +30,7 @@ export const EFFECTS: Readonly<Record<RouteOption, Effect>> = {
   certificate: { kind: 'selection', file: 'certificates.ts' },
   probe: { kind: 'selection', file: 'probe.ts' },
   queue: { kind: 'selection', file: 'queue-rules.ts' },
+  internal: { kind: 'selection', file: 'internal-rules.ts' },
   hsts: HSTS,
   redirect: REDIRECT,
   allow: ALLOW,

@@ -37,6 +37,9 @@ export function layoutOf({
     /** No process listens on this socket. */
     absentSocket: `${socketDirectory}/absent`,
     relaySocket: `${socketDirectory}/relay`,
+    callsSocket: `${socketDirectory}/calls`,
+    /** Replaces a port of the host in a proxy that serves only internal routes. */
+    unusedSocket: (frontend: string) => `${socketDirectory}/${frontend}`,
   };
 }
 

@@ -8,6 +8,7 @@ import { BY_PATH } from './client-rules.ts';
 import type { Digest, EncodeContext, RuleEffect } from './effect.ts';
 import { EFFECTS } from './effects.ts';
 import { authTargetEntries } from './forward-auth-rules.ts';
+import { internalEntries } from './internal-rules.ts';
 import { NO_LIMIT } from './queue-rules.ts';
 import { FIELDS, type Field, type Flag, flagList } from './rule-syntax.ts';
 import type { Entry } from './tables.ts';
@@ -106,7 +107,10 @@ export function planRoute(
       ? Math.round(Math.min(Math.max(canary?.share || 0, 0), 1) * SHARE_SCALE)
       : 0,
   };
-  if (routes.find(({ port }) => port === route.port) === route) {
+  const value = encodeFields(fields);
+  entries.push(...internalEntries(service.routes, route, value));
+  // An internal route is no target, because the request would bypass the service's networks and policies.
+  if (routes.find(({ port, internal }) => port === route.port && !internal) === route) {
     // The route's options do not apply to authentication requests.
     const target = {
       backend,
@@ -118,7 +122,7 @@ export function planRoute(
   }
   return {
     route,
-    value: encodeFields(fields),
+    value,
     direct,
     isGuarded: GUARD_OPTIONS.some((option) => options.flags.includes(option)),
     isHolding,

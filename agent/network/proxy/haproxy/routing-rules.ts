@@ -1,6 +1,6 @@
 import { IS_CHALLENGE } from './challenge-rules.ts';
 import type { Layout } from './layout.ts';
-import { field, found, reject } from './rule-syntax.ts';
+import { found, reject } from './rule-syntax.ts';
 
 /** The key of the default route's host name in the table `settings`. */
 export const DEFAULT_ROUTE = 'default-route';
@@ -38,8 +38,5 @@ export function routingRules(layout: Layout): string[] {
     `http-request set-var(txn.decoded) 'var(txn.decoded),regsub("[;?#][^/]*",,g),regsub("/([.]?/)+",/,g)' if ${suspect}`,
     // The path as sent must start with one of the spellings of the guarded prefix that the decoded path has.
     `${ambiguous} if ${suspect} !{ 'var(txn.site),concat(,txn.decoded),${guards},concat(|,txn.path,/)' -m reg '^([^|]*,)?(?<prefix>/[^,|]*)(,[^|]*)?[|]\\k<prefix>' }`,
-
-    `http-request set-var(txn.backend) ${field('backend')}`,
-    `http-request set-var(txn.flags) ${field('flags')}`,
   ];
 }

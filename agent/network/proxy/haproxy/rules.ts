@@ -5,15 +5,16 @@ import { clientRules } from './client-rules.ts';
 import { optionRules, optionScripts } from './effects.ts';
 import { GATE_RULE, gateScript } from './gate-rules.ts';
 import { holdRules, holdScript } from './hold-rules.ts';
+import { CALLER_RULES, internalRoutingRules } from './internal-rules.ts';
 import type { Layout } from './layout.ts';
 import { MISS_SCRIPT } from './miss-rules.ts';
 import { queueScript } from './queue-rules.ts';
 import { BAD_GATEWAY, GATEWAY_TIMEOUT, RESPONSE_SCRIPT } from './response-rules.ts';
 import { routingRules } from './routing-rules.ts';
-import { FORWARDED_CLIENT_RULE, flagList, found, reply } from './rule-syntax.ts';
+import { FORWARDED_CLIENT_RULE, field, flagList, found, reply } from './rule-syntax.ts';
 import { canaryRules } from './task-rules.ts';
 
-export type Frontend = 'http' | 'https' | 'relay';
+export type Frontend = 'http' | 'https' | 'relay' | 'internal';
 
 /** Replaces HAProxy's HTML pages. */
 export const ERROR_PAGES = [
@@ -25,17 +26,21 @@ export const ERROR_PAGES = [
 export function frontendRules(frontend: Frontend, layout: Layout): string[] {
   const isStale = found('var(txn.stale)');
   const isChanged = found('var(txn.changed)');
+  const isInternal = frontend === 'internal';
+  const relay = isInternal ? 'relay-internal' : 'relay';
   return [
-    // In a relayed request, the previous worker has set the forwarding headers.
-    ...(frontend === 'relay' ? [FORWARDED_CLIENT_RULE, GATE_RULE] : clientRules(frontend, layout)),
+    ...openingRules(frontend, layout),
     // After a reload, this worker's state is stale. It passes new requests on open connections to its successor.
     'http-request allow if { stopping }',
-    ...challengeRules(layout),
-    ...routingRules(layout),
+    ...(isInternal
+      ? internalRoutingRules(layout)
+      : [...challengeRules(layout), ...routingRules(layout)]),
+    `http-request set-var(txn.backend) ${field('backend')}`,
+    `http-request set-var(txn.flags) ${field('flags')}`,
     ...optionRules('prepare', layout),
     ...optionRules('redirect', layout),
     `http-request allow if { var(txn.flags) -m str ${flagList([])} ${flagList(['redirect'])} }`,
-    FORWARDED_CLIENT_RULE,
+    ...(isInternal ? [] : [FORWARDED_CLIENT_RULE]),
     `http-request set-var(txn.owner) var(txn.backend),map(${layout.map('owners')})`,
     ...optionRules('guard', layout),
     ...holdRules(),
@@ -52,9 +57,15 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
     `http-after-response allow if !${found('var(txn.flags)')} || ${isStale}`,
     ...optionRules('response', layout),
     `use_backend %[var(txn.backend)] if !{ stopping } !${isStale} || ${isChanged}`,
-    `use_backend relay-h2 if { fc_http_major eq 2 } !${found('req.hdr(upgrade)')}`,
-    'default_backend relay-h1',
+    `use_backend ${relay}-h2 if { fc_http_major eq 2 } !${found('req.hdr(upgrade)')}`,
+    `default_backend ${relay}-h1`,
   ];
+}
+
+function openingRules(frontend: Frontend, layout: Layout): readonly string[] {
+  if (frontend === 'internal') return CALLER_RULES;
+  // In a relayed request, the previous worker has set the forwarding headers.
+  return frontend === 'relay' ? [FORWARDED_CLIENT_RULE, GATE_RULE] : clientRules(frontend, layout);
 }
 
 /** Returns the Lua file with the actions that the rules call. */

@@ -16,6 +16,7 @@ export const MAPS = [
   'origins',
   'canaries',
   'auth-targets',
+  'internal',
   'guards',
   'routes',
   'hosts',

@@ -16,8 +16,15 @@ export interface ProxyProcess {
   readonly directory: string;
   /** A directory that only root and the proxy's user can access. HAProxy creates its Unix sockets there. */
   readonly socketDirectory: string;
-  /** The descriptor numbers under which the process inherits its listening sockets. IPv6 sockets are IPv6-only. */
-  readonly listeners: Readonly<{ http: readonly number[]; https: readonly number[] }>;
+  /**
+   * The descriptor numbers under which the process inherits its listening sockets, and the address at which it listens for
+   * internal routes. IPv6 sockets are IPv6-only.
+   */
+  readonly listeners: Readonly<{
+    http: readonly number[];
+    https: readonly number[];
+    internal: string;
+  }>;
   /** Returns the binary that the next start or reload executes. Throws if there is none that works. */
   binary(): Promise<HaproxyBinary>;
   /** Reports whether the process runs, including one that an earlier shoald started. */

@@ -10,8 +10,10 @@ import { startProcess } from '../../../../shared/io/run-program.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { commandLine, isAlive, killProcess } from '../../../host/process/io/processes.ts';
 import { readPid, Supervisor, writePid } from '../../../host/process/io/supervisor.ts';
-import { TOOL_ENV } from '../../kernel/io/run.ts';
-import type { ProxyBinding } from '../attachment.ts';
+import { proxyTableScript } from '../../kernel/call-rules.ts';
+import { run, TOOL_ENV } from '../../kernel/io/run.ts';
+import { CALLS_PORT } from '../../model/names.ts';
+import type { Diversions, ProxyBinding } from '../attachment.ts';
 import type { ProxyProcess } from '../haproxy/types.ts';
 import { InstalledHaproxy } from './installed-haproxy.ts';
 import { activityOf, childrenOf } from './process-tree.ts';
@@ -25,6 +27,13 @@ export const PROXY_USER = 65521;
 const STOP_MS = 5_000;
 /** Sends the launcher's errors to the standard output, which separates them from the warnings of a wrapper. */
 const REDIRECT = ['sh', '-c', 'exec "$@" 2>&1 >/dev/null', 'sh'] as const;
+
+/** The descriptors of the sockets that the launcher opens, by its argument. */
+const LISTENERS = {
+  none: { http: [], https: [] },
+  ipv4: { http: [3], https: [4] },
+  dual: { http: [3, 5], https: [4, 6] },
+} as const;
 
 type Argv = readonly [string, ...string[]];
 
@@ -54,6 +63,7 @@ export class ProxyLauncher {
     this.#paths = {
       binding: path('binding.json'),
       config: path('config'),
+      diversions: path('diversions.json'),
       log: path('proxy.log'),
       pid: path('launcher.pid'),
       root: path('root'),
@@ -75,6 +85,23 @@ export class ProxyLauncher {
     return this.isRunning() ? JSON.parse(await readFile(this.#paths.binding, 'utf8')) : undefined;
   }
 
+  /** Returns the last result of `saveDiversions`, with which a restarted shoald keeps the proxy's links. */
+  async savedDiversions(): Promise<Diversions> {
+    const { diversions } = this.#paths;
+    return new Map(existsSync(diversions) ? JSON.parse(await readFile(diversions, 'utf8')) : []);
+  }
+
+  saveDiversions(diversions: Diversions): void {
+    replaceFileSync(this.#paths.diversions, JSON.stringify([...diversions]));
+  }
+
+  /** Makes the proxy's namespace pass the calls that arrive from other networks to HAProxy. */
+  async acceptCalls(netnsPath: string, address: string): Promise<void> {
+    const args = [`--net=${netnsPath}`, 'nft', '-f', '-'];
+    const { status, stderr } = await run('nsenter', args, proxyTableScript(address));
+    if (status !== 0) throw refusal(`cannot create the rules of internal routes: ${stderr.trim()}`);
+  }
+
   /** Creates the proxy's directories, and returns the process without starting it. */
   async prepare(binding: ProxyBinding, netnsPath: string): Promise<ProxyProcess> {
     const { config, sockets, root } = this.#paths;
@@ -85,10 +112,11 @@ export class ProxyLauncher {
     // New files inherit the group.
     await chmod(config, 0o2750);
     const hasIpv6 = existsSync('/proc/net/if_inet6');
+    const families = binding.httpPort === 0 ? 'none' : hasIpv6 ? 'dual' : 'ipv4';
     return {
       directory: config,
       socketDirectory: sockets,
-      listeners: hasIpv6 ? { http: [3, 5], https: [4, 6] } : { http: [3], https: [4] },
+      listeners: { ...LISTENERS[families], internal: `0.0.0.0:${CALLS_PORT}` },
       // A running launcher keeps its path, even if another one has precedence by now.
       binary: async () =>
         this.#installed.describe(this.#installed.path(commandLine(readPid(this.#paths.pid)))),
@@ -102,7 +130,7 @@ export class ProxyLauncher {
         if (master !== undefined) killProcess(master);
       },
       isRunning: async () => this.isRunning(),
-      start: (args) => this.#start(binding, netnsPath, hasIpv6, args),
+      start: (args) => this.#start(binding, netnsPath, families, args),
       stop: () => this.stop(),
     };
   }
@@ -128,7 +156,7 @@ export class ProxyLauncher {
   async #start(
     binding: ProxyBinding,
     netnsPath: string,
-    hasIpv6: boolean,
+    families: keyof typeof LISTENERS,
     args: readonly string[],
   ): Promise<void> {
     const { program } = this.#options;
@@ -136,7 +164,7 @@ export class ProxyLauncher {
     const { root, config, sockets, log, pid } = this.#paths;
     replaceFileSync(this.#paths.binding, JSON.stringify(binding));
     const sandbox = [netnsPath, root, config, sockets, PROXY_USER];
-    const listen = [hasIpv6 ? 'dual' : 'ipv4', binding.httpPort, binding.httpsPort];
+    const listen = [families, binding.httpPort, binding.httpsPort];
     const launcherArgs = [...sandbox, log, ...listen, binary, ...args].map(String);
     const [command, ...commandArgs] = this.#options.place([...REDIRECT, program, ...launcherArgs]);
     const child = startProcess(command, commandArgs, {

@@ -46,7 +46,8 @@ export async function printVisits(
   ]);
   const addresses = serviceAddresses(services, base);
   for (const address of addresses) printLine(`  ${addressLine(address, routes)}`);
-  if (ids.size === 0) printLine('  No public address: no service has "ports" or "x-http"');
+  if (ids.size === 0)
+    printLine('  No public address: no service has "ports" or a host name in "x-http"');
 
   const faults = routes?.Visits?.filter((visit) => visit.Error !== undefined);
   warnings.push(

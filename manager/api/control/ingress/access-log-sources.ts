@@ -4,6 +4,7 @@ import type { FindAccessLogsResponse } from '../../../../shared/gen/shoal/v1/rou
 import { ingressSettingsOf } from '../../../../shared/model/http/ingress-settings.ts';
 import { serverOf } from '../../../model/nodes/node-server.ts';
 import { proxyNodeFilter } from '../../../model/routes/routes.ts';
+import { INTERNAL_ROUTE } from '../../../store/route-keys.ts';
 import { toStoreObject } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { subjectOf } from '../permissions/method-permissions.ts';
@@ -11,7 +12,8 @@ import { subjectOf } from '../permissions/method-permissions.ts';
 /** Returns the nodes that can have logs, and the services whose requests and task logs the caller is allowed to read. */
 export function accessLogSources(view: ReadView, caller: Caller): FindAccessLogsResponse {
   const spec = view.cluster()?.spec;
-  const isProxy = proxyNodeFilter(view);
+  const isOnAllNodes = view.countByKey('service', 'route', INTERNAL_ROUTE) > 0;
+  const isProxy = isOnAllNodes ? () => true : proxyNodeFilter(view);
   const isUnscoped = caller.scope.length === 0;
   const { readable = [], hidden = [] } = Object.groupBy(
     isUnscoped ? [] : view.all('service'),

@@ -10,6 +10,7 @@ import { zoneOf } from '../../../../shared/model/http/dns-settings.ts';
 import { isWildcard, wildcardOf } from '../../../../shared/model/http/host-name.ts';
 import { parseHtpasswd } from '../../../../shared/model/http/htpasswd.ts';
 import { ingressSettingsOf } from '../../../../shared/model/http/ingress-settings.ts';
+import { isPublic } from '../../../../shared/model/http/internal-routes.ts';
 import {
   routeAddresses,
   routeErrors,
@@ -20,11 +21,12 @@ import { routesOfSpec, unroutableReason } from '../../../../shared/model/http/se
 import { CONTROL_PORT, IMAGE_PORT, RAFT_PORT } from '../../../../shared/process/manager-start.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { displayName } from '../../../model/find.ts';
+import { internalRouteObstacle } from '../../../model/routes/internal-routes.ts';
 import { proxyNodeFilter, usersLoadMs } from '../../../model/routes/routes.ts';
 import { secretData } from '../../../model/secret-data.ts';
 import { FIRST_DYNAMIC_PORT, LAST_DYNAMIC_PORT } from '../../../scheduling/allocator/ports.ts';
 import { publishedPorts } from '../../../store/indexes.ts';
-import { ANY_ROUTE, claimedRoutes } from '../../../store/route-keys.ts';
+import { claimedRoutes, PUBLIC_ROUTE } from '../../../store/route-keys.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { checkDefaultHosts, checkNotDefault } from './default-hosts.ts';
 
@@ -51,9 +53,12 @@ export function checkRoutes(
       'an HTTP route needs the ingress network, but no ingress network is present: create one with "docker network create --ingress --driver overlay ingress"',
     );
   }
-  const claimed = new Set(routeAddresses(stored === undefined ? [] : claimedRoutes(stored)));
-  if (claimed.size === 0) checkUnpublished(view, proxyPorts(view.cluster()?.spec), stored, inScope);
-  if (claimed.size === 0) checkHaproxy(view);
+  checkInternal(view, spec, stored);
+  const before = stored === undefined ? [] : claimedRoutes(stored);
+  const claimed = new Set(routeAddresses(before));
+  if (claimed.size === 0 && routes.some(isPublic))
+    checkUnpublished(view, proxyPorts(view.cluster()?.spec), stored, inScope);
+  if (before.length === 0) checkHaproxy(view);
   for (const { hosts, path } of routes) {
     for (const host of hosts) {
       if (claimed.has(host + path)) continue;
@@ -84,6 +89,14 @@ export function scopedHostsOf(
   return { scopedHosts: names.length > 0 ? { names } : undefined };
 }
 
+/** An obstacle that the service already has is reported as a problem, and does not block its other changes. */
+function checkInternal(view: ReadView, spec: ServiceSpec, stored: Service | undefined): void {
+  const obstacle = internalRouteObstacle(view, spec);
+  if (obstacle === undefined) return;
+  if (obstacle !== (stored?.spec && internalRouteObstacle(view, stored.spec)))
+    throw precondition(obstacle);
+}
+
 /** Throws if every node that would run a proxy lacks a supported HAProxy. */
 function checkHaproxy(view: ReadView): void {
   const isProxyNode = proxyNodeFilter(view);
@@ -111,7 +124,7 @@ export function checkProxySettings(view: ReadView, spec: ClusterSpec): void {
   checkDefaultHosts(view, spec);
   const { constraints } = ingressSettingsOf(spec);
   if (sameValue(constraints, ingressSettingsOf(view.cluster()?.spec).constraints)) return;
-  if (view.countByKey('service', 'route', ANY_ROUTE) === 0) return;
+  if (view.countByKey('service', 'route', PUBLIC_ROUTE) === 0) return;
   if ([...view.all('node')].some(proxyNodeFilter(view, spec))) return;
   throw precondition(
     'HTTP ingress: no node meets these constraints, so all routes would become unreachable: label the nodes first',
@@ -131,7 +144,7 @@ function checkProxyPorts(view: ReadView, spec: ClusterSpec): void {
       );
     }
   }
-  if (view.countByKey('service', 'route', ANY_ROUTE) > 0) checkUnpublished(view, ports);
+  if (view.countByKey('service', 'route', PUBLIC_ROUTE) > 0) checkUnpublished(view, ports);
 }
 
 /** Labels that an earlier version stored without validation have no effect, and are accepted while they are unchanged. */
@@ -157,7 +170,7 @@ function proxyPorts(spec: ClusterSpec | undefined): number[] {
   return [httpPort, httpsPort];
 }
 
-/** Rejects a new published port that the proxies listen on. Without routes, there are no proxies. */
+/** Rejects a new published port that the proxies listen on. They listen only while a route has a host name. */
 function checkPublishedPorts(view: ReadView, spec: ServiceSpec, stored: Service | undefined): void {
   const reserved = proxyPorts(view.cluster()?.spec);
   const conflicts = (ports: NonNullable<ServiceSpec['endpoint']>['ports']) =>
@@ -166,9 +179,9 @@ function checkPublishedPorts(view: ReadView, spec: ServiceSpec, stored: Service 
       .map(({ publishedPort }) => publishedPort);
   const wanted = conflicts(spec.endpoint?.ports ?? []);
   if (wanted.length === 0) return;
-  const hadRoutes = stored !== undefined && claimedRoutes(stored).length > 0;
-  const hasRoutes = routesOfSpec(spec).length > 0;
-  const others = view.countByKey('service', 'route', ANY_ROUTE) - Number(hadRoutes);
+  const hadRoutes = stored !== undefined && claimedRoutes(stored).some(isPublic);
+  const hasRoutes = routesOfSpec(spec).some(isPublic);
+  const others = view.countByKey('service', 'route', PUBLIC_ROUTE) - Number(hadRoutes);
   if (!hasRoutes && others === 0) return;
   const held = stored && (hadRoutes || !hasRoutes) ? conflicts(publishedPorts(stored)) : [];
   const port = wanted.find((each) => !held.includes(each));
@@ -253,7 +266,7 @@ function checkUsersLoad(view: ReadView, routes: HttpRoute[], stored: Service | u
   if (routes.every(({ basicAuth }) => basicAuth === undefined || known.has(basicAuth.secret)))
     return;
   const others = view
-    .byKey('service', 'route', ANY_ROUTE)
+    .byKey('service', 'route', PUBLIC_ROUTE)
     .flatMap(({ id, spec }) => (id === stored?.id ? [] : routesOfSpec(spec)));
   const loadMs = usersLoadMs(view, [...others, ...routes]);
   if (loadMs <= MAX_USERS_LOAD_MS || loadMs <= usersLoadMs(view, [...others, ...own])) return;

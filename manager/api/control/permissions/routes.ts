@@ -39,6 +39,7 @@ const OPTIONS: Readonly<Record<RouteOption, RouteRule>> = {
   'forward-auth-headers': own,
   probe: own,
   queue: own,
+  internal: own,
 };
 
 export function isRouteLabel(label: string): boolean {

@@ -198,7 +198,7 @@ function checkRouted(errors: AutoscaleErrors, { labels }: ServiceSpec, field: Se
   if (routesOf(labels).length > 0 || routeErrors(labels).length > 0) return;
   errors.add(
     field,
-    'is measured by the HTTP proxies, but the service has no route: add one with x-http or the label shoal.http.host, or remove this metric',
+    'is measured by the HTTP proxies, but the service has no route: add one with x-http or the label shoal.http.host, or remove this metric. For calls from other services, use "x-http: {port: PORT, internal: true}"',
   );
 }
 

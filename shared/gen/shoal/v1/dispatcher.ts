@@ -620,7 +620,11 @@ export interface ServiceVip {
    * The aliases that the stack defines but does not have on this network, if it shares the network with other services.
    * For the tasks of this service, they do not resolve to those services.
    */
-  reservedNames?: ReservedNames | undefined;
+  reservedNames?:
+    | ReservedNames
+    | undefined;
+  /** If true, the service's name resolves only to `address`, because the proxies receive calls only over IPv4. */
+  hasInternalRoute?: boolean | undefined;
 }
 
 export interface ReservedNames {
@@ -5267,6 +5271,7 @@ function createBaseServiceVip(): ServiceVip {
     loopback: undefined,
     stack: undefined,
     reservedNames: undefined,
+    hasInternalRoute: undefined,
   };
 }
 
@@ -5310,6 +5315,9 @@ export const ServiceVip: MessageFns<ServiceVip> = {
     }
     if (message.reservedNames !== undefined) {
       ReservedNames.encode(message.reservedNames, writer.uint32(106).fork()).join();
+    }
+    if (message.hasInternalRoute !== undefined) {
+      writer.uint32(112).bool(message.hasInternalRoute);
     }
     return writer;
   },
@@ -5431,6 +5439,14 @@ export const ServiceVip: MessageFns<ServiceVip> = {
             message.reservedNames = ReservedNames.decode(reader, reader.uint32());
             continue;
           }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.hasInternalRoute = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5467,6 +5483,7 @@ export const ServiceVip: MessageFns<ServiceVip> = {
     message.reservedNames = (object.reservedNames !== undefined && object.reservedNames !== null)
       ? ReservedNames.fromPartial(object.reservedNames)
       : undefined;
+    message.hasInternalRoute = object.hasInternalRoute ?? undefined;
     return message;
   },
 };

@@ -8,7 +8,7 @@ import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
 export interface HttpIngressSettings {
   /** Placement constraints that select the nodes that run a proxy. If empty, all nodes do. */
   constraints: string[];
-  /** The defaults are 80 and 443. */
+  /** The defaults are 80 and 443. In an assignment, 0 means that the proxy serves only internal routes. */
   httpPort: number;
   httpsPort: number;
   /** Address ranges of load balancers, in CIDR notation. The proxy accepts a client address only from these. */
@@ -49,7 +49,21 @@ export interface ServiceRoutes {
     | TaskIds
     | undefined;
   /** If true, the routes without the option `queue` have a queue with a learned limit. Absent before 0.7.0. */
-  queuesByDefault?: boolean | undefined;
+  queuesByDefault?:
+    | boolean
+    | undefined;
+  /** Set while the calls to the service's internal routes pass through the proxies. Absent before 0.7.0. */
+  internal?: InternalAddresses | undefined;
+}
+
+export interface InternalAddresses {
+  /** The service's virtual IPv4 addresses, by network ID. */
+  byNetwork: { [key: string]: string };
+}
+
+export interface InternalAddresses_ByNetworkEntry {
+  key: string;
+  value: string;
 }
 
 /** The port and protocol with which outdated tasks serve a route. */
@@ -128,6 +142,8 @@ export interface HttpRoute {
    * queue. If empty, `ServiceRoutes.queues_by_default` decides.
    */
   queue: string;
+  /** If true, the route has no host names. It serves the calls to `port` of the service's virtual IPs. */
+  internal: boolean;
 }
 
 export interface HeaderChange {
@@ -536,6 +552,7 @@ function createBaseServiceRoutes(): ServiceRoutes {
     previousTargets: [],
     notListening: undefined,
     queuesByDefault: undefined,
+    internal: undefined,
   };
 }
 
@@ -564,6 +581,9 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
     }
     if (message.queuesByDefault !== undefined) {
       writer.uint32(168).bool(message.queuesByDefault);
+    }
+    if (message.internal !== undefined) {
+      InternalAddresses.encode(message.internal, writer.uint32(178).fork()).join();
     }
     return writer;
   },
@@ -645,6 +665,14 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
             message.queuesByDefault = reader.bool();
             continue;
           }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.internal = InternalAddresses.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -674,6 +702,142 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
       ? TaskIds.fromPartial(object.notListening)
       : undefined;
     message.queuesByDefault = object.queuesByDefault ?? undefined;
+    message.internal = (object.internal !== undefined && object.internal !== null)
+      ? InternalAddresses.fromPartial(object.internal)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseInternalAddresses(): InternalAddresses {
+  return { byNetwork: {} };
+}
+
+export const InternalAddresses: MessageFns<InternalAddresses> = {
+  encode(message: InternalAddresses, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    globalThis.Object.entries(message.byNetwork).forEach(([key, value]: [string, string]) => {
+      InternalAddresses_ByNetworkEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): InternalAddresses {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseInternalAddresses();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const entry1 = InternalAddresses_ByNetworkEntry.decode(reader, reader.uint32());
+            if (entry1.value !== undefined) {
+              message.byNetwork[entry1.key] = entry1.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<InternalAddresses>): InternalAddresses {
+    return InternalAddresses.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<InternalAddresses>): InternalAddresses {
+    const message = createBaseInternalAddresses();
+    message.byNetwork = (globalThis.Object.entries(object.byNetwork ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseInternalAddresses_ByNetworkEntry(): InternalAddresses_ByNetworkEntry {
+  return { key: "", value: "" };
+}
+
+export const InternalAddresses_ByNetworkEntry: MessageFns<InternalAddresses_ByNetworkEntry> = {
+  encode(message: InternalAddresses_ByNetworkEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): InternalAddresses_ByNetworkEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseInternalAddresses_ByNetworkEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<InternalAddresses_ByNetworkEntry>): InternalAddresses_ByNetworkEntry {
+    return InternalAddresses_ByNetworkEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<InternalAddresses_ByNetworkEntry>): InternalAddresses_ByNetworkEntry {
+    const message = createBaseInternalAddresses_ByNetworkEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };
@@ -800,6 +964,7 @@ function createBaseHttpRoute(): HttpRoute {
     forwardAuthHeaders: [],
     probe: "",
     queue: "",
+    internal: false,
   };
 }
 
@@ -891,6 +1056,9 @@ export const HttpRoute: MessageFns<HttpRoute> = {
     }
     if (message.queue !== "") {
       writer.uint32(346).string(message.queue);
+    }
+    if (message.internal !== false) {
+      writer.uint32(352).bool(message.internal);
     }
     return writer;
   },
@@ -1140,6 +1308,14 @@ export const HttpRoute: MessageFns<HttpRoute> = {
             message.queue = reader.string();
             continue;
           }
+          case 44: {
+            if (tag !== 352) {
+              break;
+            }
+
+            message.internal = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1194,6 +1370,7 @@ export const HttpRoute: MessageFns<HttpRoute> = {
     message.forwardAuthHeaders = object.forwardAuthHeaders?.map((e) => e) || [];
     message.probe = object.probe ?? "";
     message.queue = object.queue ?? "";
+    message.internal = object.internal ?? false;
     return message;
   },
 };

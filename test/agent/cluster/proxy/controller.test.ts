@@ -14,7 +14,16 @@ import { RouteSample } from '../../../../shared/gen/shoal/v1/ingress.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
 import { partialFake } from '../../../support/partial-fake.ts';
-import { endpoint, ingress, message, removal, routes, settings } from './items.ts';
+import {
+  endpoint,
+  ingress,
+  internalRoutes,
+  message,
+  network,
+  removal,
+  routes,
+  settings,
+} from './items.ts';
 
 const BINDING = { networkId: 'in', httpPort: 80, httpsPort: 443 };
 const ROUTED = [ingress(), settings(), routes('a'), endpoint('a1')];
@@ -39,6 +48,8 @@ async function createHost(running?: ProxyBinding) {
     updates: [] as ProxyUpdate[],
     sent: [] as TaskSamples[],
     reported: [] as number[],
+    /** The calls that go to the proxy, by the ID of its link. */
+    links: new Map<string, readonly string[]>(),
   };
   let prepared: ProxyBinding | undefined;
   const stop = async () => {
@@ -58,6 +69,9 @@ async function createHost(running?: ProxyBinding) {
       },
       stop,
       remove: stop,
+      savedDiversions: async () => new Map(),
+      saveDiversions: () => undefined,
+      acceptCalls: async () => undefined,
     },
     open: async (_process, onHeld) => {
       host.onHeld = onHeld;
@@ -101,12 +115,13 @@ async function createHost(running?: ProxyBinding) {
         return () => kernelListeners.delete(listener);
       },
       expect: attach,
-      attach: async () => {
-        attach();
+      attach: async ({ taskId, diverted }) => {
+        if (diverted) host.links.set(taskId, diverted);
+        else attach();
         return partialFake({ netnsPath: '/run/netns/proxy' });
       },
-      detach: async () => {
-        host.isAttached = false;
+      detach: async (taskId) => {
+        if (!host.links.delete(taskId)) host.isAttached = false;
       },
     },
     accessLog: {
@@ -319,4 +334,32 @@ test('an unresponsive task leaves the proxy and is reported until it responds', 
   host.hung = undefined;
   await clock.advance(1_000);
   t.deepEqual([backends(), host.sent.at(-1)?.proxy?.unresponsive], [['a1', 'a2', 'a3'], undefined]);
+});
+
+test("calls are diverted only on the node's networks, and only while the proxy has their route", async (t) => {
+  const { host, clock, assign } = await createHost();
+  const api = internalRoutes('a', { back: '10.0.1.2', other: '10.0.2.2' });
+  const diverted = () => Object.fromEntries(host.links);
+  const blocker = Promise.withResolvers<void>();
+  host.blocker = blocker.promise;
+  await assign(1, [ingress(), network('back'), settings(), routes('b'), api]);
+  t.deepEqual(diverted(), {});
+  blocker.resolve();
+  await settle();
+  t.deepEqual(diverted(), { 'proxy-calls-back': ['10.0.1.2 . 8000'] });
+
+  await assign(2, [removal(network('back')), network('other')]);
+  t.deepEqual(diverted(), { 'proxy-calls-other': ['10.0.2.2 . 8000'] });
+
+  host.error = IN_USE;
+  await assign(3, [routes('c')]);
+  t.deepEqual(diverted(), { 'proxy-calls-other': [] });
+  host.error = undefined;
+  await clock.advance(1_000);
+  t.deepEqual(diverted(), { 'proxy-calls-other': ['10.0.2.2 . 8000'] });
+
+  await assign(4, [removal(api)]);
+  t.deepEqual(diverted(), { 'proxy-calls-other': [] }, 'the link carries the open connections');
+  await assign(5, [removal(settings())]);
+  t.deepEqual(diverted(), {});
 });

@@ -57,3 +57,16 @@ export const message = (revision: number, changes: AssignmentChange[], complete 
   ...Assignments.fromPartial({ revision, complete }),
   changes,
 });
+
+export const network = (id: string) =>
+  change(`network/${id}`, { $case: 'network', value: Network.fromPartial({ id, spec: {} }) });
+
+export const internalRoutes = (serviceId: string, byNetwork: Record<string, string>) =>
+  change(`routes/${serviceId}/internal`, {
+    $case: 'routes',
+    value: ServiceRoutes.fromPartial({
+      serviceId,
+      routes: [{ internal: true, port: 8000 }],
+      internal: { byNetwork },
+    }),
+  });

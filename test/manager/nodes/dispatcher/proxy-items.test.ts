@@ -4,6 +4,7 @@ import { createAction, removeAction, updateAction } from '../../../../manager/st
 import type { TableName, Tables } from '../../../../manager/store/types.ts';
 import { ManagerMessage } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { RouteCertificate, UpdateStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import {
   clusterFixture,
@@ -195,4 +196,39 @@ test('a route has the hashes of its secret, and holds requests during an update'
   t.deepEqual(await item(), [{ ann: HASH }, false]);
   put('service', { ...service, updateStatus: UpdateStatus.fromPartial({ state: 'updating' }) });
   t.deepEqual(await item(), [{ ann: HASH }, true]);
+});
+
+test('a node that serves no host names gets the internal routes, without ports or certificates', async (t) => {
+  const { clock, manager, put, remove } = setUp();
+  const constraints = ['node.labels.edge==true'];
+  put('cluster', clusterFixture({ id: 'c', spec: { httpIngress: { constraints } } }));
+  for (const id of ['n0', 'n1'])
+    put('node', {
+      ...nodeOf(id, id === 'n0'),
+      description: nodeFixture({ description: { features: [...FEATURES] } }).description,
+    });
+  const agents = ['n0', 'n1'].map((id) => new Agent(id).connect(manager));
+  const summaries = async () => {
+    await clock.advance(20);
+    for (const agent of agents) agent.readAll();
+    return agents.map(summaryOf);
+  };
+  const labels = { 'shoal.http.internal': 'true' };
+  put('service', serviceFixture({ id: 'api', spec: { name: 'api', labels } }));
+  const internal = ['proxy/internal 0 0', 'routes/api/internal 80'];
+  t.deepEqual(await summaries(), [internal, internal]);
+  put('service', routed('web', 81));
+  put(
+    'certificate',
+    RouteCertificate.fromPartial({ id: 'web.test', local: { chainPem: 'chain' } }),
+  );
+  const all = [
+    'certificate/web.test chain',
+    'proxy/settings 443 1',
+    'routes/api 80',
+    'routes/web 81',
+  ];
+  t.deepEqual(await summaries(), [all, internal]);
+  remove('service', 'api');
+  t.deepEqual((await summaries())[1], []);
 });

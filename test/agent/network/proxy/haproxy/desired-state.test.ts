@@ -22,7 +22,7 @@ import { routeOf, serviceOf, updateOf } from './updates.ts';
 const layout = layoutOf({ directory: '/run/proxy', socketDirectory: '/run/sockets' });
 const options = {
   layout,
-  listeners: { http: [3], https: [4] },
+  listeners: { http: [3], https: [4], internal: '0.0.0.0:1087' },
   threads: 1,
   haproxy: { text: '2.6.12', major: 2, minor: 6 },
 };

@@ -33,7 +33,9 @@ export class RealProxy implements ProxyProcess {
   readonly socketDirectory = this.directory;
   /** Receives the lines of the access log. */
   readonly requestsFile = `${this.directory}/proxy.log.requests`;
-  readonly listeners = { http: [3], https: [4] };
+  readonly listeners = { http: [3], https: [4], internal: '' };
+  /** The port of the internal routes on 127.0.0.1. */
+  readonly internalPort: number;
   readonly httpPort: number;
   readonly httpsPort: number;
   readonly binaryPath: string;
@@ -50,14 +52,16 @@ export class RealProxy implements ProxyProcess {
   proxy: Haproxy = this.#open();
   #child: ChildProcess | undefined;
 
-  private constructor(httpPort: number, httpsPort: number, binary: string) {
+  private constructor(httpPort: number, httpsPort: number, internalPort: number, binary: string) {
+    this.internalPort = internalPort;
+    this.listeners.internal = `127.0.0.1:${internalPort}`;
     this.binaryPath = binary;
     this.httpPort = httpPort;
     this.httpsPort = httpsPort;
   }
 
   static async create(binary = DEFAULT_HAPROXY): Promise<RealProxy> {
-    return new RealProxy(await freePort(), await freePort(), binary);
+    return new RealProxy(await freePort(), await freePort(), await freePort(), binary);
   }
 
   binary() {

@@ -1,0 +1,41 @@
+// The rules of internal routes. The address that a caller has connected to selects the route, so no header of a request can.
+
+import type { HttpRoute, ServiceRoutes } from '../../../../shared/gen/shoal/v1/ingress.ts';
+import { isIpv4 } from '../../model/names.ts';
+import { UPGRADE_RULES } from './client-rules.ts';
+import { GATE_RULE } from './gate-rules.ts';
+import type { Layout } from './layout.ts';
+import { found } from './rule-syntax.ts';
+import type { Entry } from './tables.ts';
+
+/** Callers are tasks of the cluster, and their connection pools do not expect a proxy that closes idle connections. */
+export const INTERNAL_TIMEOUTS = [
+  'timeout http-request 1h',
+  'timeout http-keep-alive 1h',
+  'timeout client 24h',
+];
+
+/** Callers can be proxies themselves, so their forwarding headers stay unchanged. */
+export const CALLER_RULES = [
+  GATE_RULE,
+  'http-request set-var(txn.scheme) str(http)',
+  // The managers discount the abandoned requests of a single client, but one caller can act for many visitors.
+  'http-request set-var-fmt(txn.client) 0.0.0.%[rand(256)]',
+  ...UPGRADE_RULES,
+];
+
+/** Sets `txn.route`. If the route has been removed, the connection is closed, so that the caller connects to a task. */
+export function internalRoutingRules(layout: Layout): string[] {
+  return [
+    'http-request set-var-fmt(txn.site) %[dst]:%[dst_port]',
+    `http-request set-var(txn.route) var(txn.site),map(${layout.map('internal')})`,
+    `http-request reject unless ${found('var(txn.route)')}`,
+  ];
+}
+
+/** `value` has the format of the `routes` map. */
+export function internalEntries(service: ServiceRoutes, route: HttpRoute, value: string): Entry[] {
+  return Object.values(route.internal ? (service.internal?.byNetwork ?? {}) : {})
+    .filter(isIpv4)
+    .map((address) => ['internal', `${address}:${route.port}`, value]);
+}

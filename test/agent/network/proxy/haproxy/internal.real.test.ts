@@ -1,0 +1,75 @@
+import { once } from 'node:events';
+import { Agent, get } from 'node:http';
+import { connect } from 'node:http2';
+import { json } from 'node:stream/consumers';
+import test from 'ava';
+import { HAPROXY_VERSIONS, haproxyBinary } from '../../../../support/haproxy.ts';
+import { fixture, SECRET_HASH } from './fixture.ts';
+import type { RealProxy } from './real-proxy.ts';
+import { routeOf, serviceOf, updateOf } from './updates.ts';
+
+type Echo = { task: number; headers: Record<string, string> };
+
+/** Without NAT, the proxy's own port is the route's, so the tasks get theirs as a previous target. */
+function apiOf({ internalPort }: RealProxy, port: number, tasks: number[]) {
+  const route = routeOf('', internalPort, { hosts: [], internal: true });
+  const taskIds = tasks.map((task) => `t${task}`);
+  return serviceOf([route], tasks, {
+    serviceName: 'api',
+    internal: { byNetwork: { back: '127.0.0.1' } },
+    previousTargets: [{ route: route.name, port, protocol: 'http', taskIds }],
+  });
+}
+
+async function call({ internalPort: port }: RealProxy, agent: Agent, headers = {}) {
+  const [response] = await once(get({ host: '127.0.0.1', port, agent, headers }), 'response');
+  return (await json(response)) as Echo;
+}
+
+for (const version of HAPROXY_VERSIONS) {
+  test(`${version}: open connections reach new tasks, also after a reload, until the route is removed`, async (t) => {
+    const { real, port } = await fixture(t, haproxyBinary(version));
+    await real.proxy.apply(updateOf({ api: apiOf(real, port, [1]) }, { complete: true }));
+    const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+    const open = () => connect(`http://127.0.0.1:${real.internalPort}`);
+    let channel = open();
+    t.teardown(() => {
+      agent.destroy();
+      channel.destroy();
+    });
+    const overHttp2 = async () =>
+      ((await json(channel.request({ ':path': '/slow' }))) as Echo).task;
+    const both = async () => [(await call(real, agent)).task, await overHttp2()];
+    t.deepEqual(await both(), [1, 1]);
+
+    await real.proxy.apply(updateOf({ api: apiOf(real, port, [2, 3]) }));
+    t.deepEqual((await Promise.all([overHttp2(), overHttp2()])).sort(), [2, 3]);
+
+    const basicAuth = { secret: 'users', hashes: { ann: SECRET_HASH } };
+    const goAway = once(channel, 'goaway');
+    await real.proxy.apply(updateOf({ site: serviceOf([routeOf('a.test', port, { basicAuth })]) }));
+    t.like(await real.processes(), { reloads: 1 });
+    await real.proxy.apply(updateOf({ api: apiOf(real, port, [4]) }));
+    // A reload asks an idle HTTP/2 client to reconnect.
+    await goAway;
+    channel = open();
+    t.deepEqual(await both(), [4, 4]);
+    t.is((await call(real, agent)).task, 4);
+
+    await real.proxy.apply(updateOf({ api: undefined }));
+    await t.throwsAsync(call(real, agent), { code: 'ECONNRESET' });
+    t.deepEqual(real.warnings, []);
+  });
+}
+
+test("headers select no route, and a caller's forwarding headers stay unchanged", async (t) => {
+  const { real, port } = await fixture(t);
+  const site = serviceOf([routeOf('a.test', port)], [2]);
+  await real.proxy.apply(updateOf({ api: apiOf(real, port, [1]), site }, { complete: true }));
+  const headers = { host: 'a.test', 'x-forwarded-for': '192.0.2.1', 'x-forwarded-proto': 'https' };
+  const echo = await call(real, new Agent(), headers);
+  t.deepEqual([echo.task, echo.headers], [1, headers]);
+  for (const host of ['api', '127.0.0.1', `127.0.0.1:${real.internalPort}`])
+    t.is((await real.send(host)).status, 404);
+  t.notRegex(await real.command(`show map ${real.directory}/auth-targets.map`), / api:/);
+});
