@@ -1,18 +1,28 @@
 /** Measures what visitors of examples/shop experience during faults and changes. See README.md. Requires root. */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
 import { HEARTBEAT_CHANGE_MS } from '../compare/failures.ts';
 import type { System } from '../compare/session.ts';
 import { start, systemsOf } from '../compare/systems.ts';
+import { burst } from './burst.ts';
 import { drain, STARTS, update } from './changes.ts';
+import { calls } from './clients/calls.ts';
 import { clients } from './clients/scenario.ts';
 import { FAULTS } from './faults.ts';
 import { loss, VICTIMS } from './loss.ts';
 import { lineOf, tableOf } from './report.ts';
 import type { Options, Result, Scenario } from './scenario.ts';
 
-const SCENARIOS: Readonly<Record<string, Scenario>> = { loss, update, drain, clients };
+const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  loss,
+  update,
+  drain,
+  clients,
+  burst,
+  calls,
+};
 /** The argument that selects this checkout. */
 const OWN = 'this';
 
