@@ -36,6 +36,9 @@ export type LocalNames = (
   question: Readonly<{ name: string; type: string }>,
 ) => DnsAnswer | undefined;
 
+/** Receives a service outside of a task's stack whose name the task has resolved. `peerId` is empty for a standalone container. */
+export type OnPeer = (taskId: string, peerId: string) => void;
+
 /**
  * Resolves the names of services and tasks for this host's containers. A task can resolve only names on its own
  * networks. Only the networks of local tasks have a zone.
@@ -47,8 +50,10 @@ export class Directory implements NameSource {
   #clients = new Map<string, AttachedTask>();
   readonly #zones = new Map<string, Zone>();
   readonly #localNames: LocalNames;
+  readonly #onPeer: OnPeer | undefined;
 
-  constructor(localNames: LocalNames = () => undefined) {
+  constructor(localNames: LocalNames = () => undefined, onPeer?: OnPeer) {
+    this.#onPeer = onPeer;
     this.#localNames = localNames;
   }
 
@@ -93,7 +98,17 @@ export class Directory implements NameSource {
     if (found === undefined) return lookupOthers();
     const addresses = found.addresses.filter((address) => isOfType(address, question.type));
     if (addresses.length === 0) return { kind: 'no-data' };
+    this.#reportPeers(client.task, zones, addresses);
     return { kind: 'addresses', addresses, ttlSeconds: found.ttlSeconds };
+  }
+
+  #reportPeers(task: LocalTask, zones: readonly Zone[], addresses: readonly string[]): void {
+    const stackOf = (serviceId: string) => firstOf(zones, (zone) => zone.stackOf(serviceId));
+    const stack = stackOf(task.serviceId);
+    const ids = addresses.map((address) => firstOf(zones, (zone) => zone.serviceAt(address)));
+    for (const id of new Set(ids))
+      if (id !== undefined && id !== task.serviceId && !(stack && stackOf(id) === stack))
+        this.#onPeer?.(task.taskId, id);
   }
 
   #lookupOtherNetworks(

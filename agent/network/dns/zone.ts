@@ -104,6 +104,13 @@ export class Zone {
     return addresses.length === 0 ? undefined : { addresses, ttlSeconds: TASK_TTL_SECONDS };
   }
 
+  /** Returns the id of the service that has an address, or an empty string if a standalone container has it. */
+  serviceAt(address: string): string | undefined {
+    const [vip] = this.#vipsByAddress.get(address);
+    const [endpoint] = this.#endpointsByAddress.get(address);
+    return (vip ?? endpoint)?.serviceId;
+  }
+
   /** Returns the qualified name of the task or service that has an address. */
   nameOf(address: string): string | undefined {
     const tasks = [...this.#endpointsByAddress.get(address)].map(({ name }) => name);

@@ -1,3 +1,4 @@
+import { PeerLookups } from '../../../network/dns/peer-lookups.ts';
 import { aborted } from '../../../../shared/async/abort.ts';
 import { sleepOrAbort } from '../../../../shared/clock.ts';
 import { CSI_RELAY_PROTOCOL } from '../../../../shared/csi/io/relay-frames.ts';
@@ -342,6 +343,11 @@ export async function startMember(
   let contents: NodeDescription['contents'];
   let frozenNodes: NodeDescription['frozenNodes'];
   const lookups: FailedLookups = new FailedLookups(clock, () => session.describe(description()));
+  const peers: PeerLookups = new PeerLookups({
+    clock,
+    hasTask: (taskId) => tasks.task(taskId) !== undefined,
+    onChange: () => session.describe(description()),
+  });
   const description = () =>
     NodeDescription.fromPartial({
       ...host,
@@ -368,6 +374,7 @@ export async function startMember(
       unwritten,
       contents,
       failedLookups: lookups.report,
+      peers: peers.report,
       diskPressure: parts.disk.pressure,
       diskWarning: parts.disk.warning,
       maintenance: maintenance.report,
@@ -483,6 +490,10 @@ export async function startMember(
       onLookup: (taskId, name, isFound) => {
         const task = tasks.task(taskId);
         if (task !== undefined && !isOneOff(task)) lookups.add(task, name, isFound);
+      },
+      onPeer: (taskId, peerId) => {
+        const task = tasks.task(taskId);
+        if (task !== undefined && !isOneOff(task)) peers.add(task, peerId);
       },
     },
   );
@@ -605,6 +616,7 @@ export async function startMember(
         followContents(signal),
         followSizes(signal),
         aborted(signal).then(() => lookups.close()),
+        aborted(signal).then(() => peers.close()),
         csi.follow(() => session.describe(description()), signal),
         replication.follow(() => session.describe(description()), signal),
       ]);

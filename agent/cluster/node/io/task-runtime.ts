@@ -138,6 +138,7 @@ export function createTaskRuntime(
     sendSamples: (samples: TaskSamples) => void;
     peerListener: PeerListener | undefined;
     onLookup: (taskId: string, name: string, isFound: boolean) => void;
+    onPeer: (taskId: string, peerId: string) => void;
   }>,
 ) {
   const { flags } = parts;
@@ -157,6 +158,7 @@ export function createTaskRuntime(
     proxyPorts: (): readonly number[] => proxy.ports,
     peerListener: managers?.peerListener,
     onLookup: managers?.onLookup,
+    onPeer: managers?.onPeer,
     dnsKeeperFile: parts.paths.overlayDnsKeeper,
     localNames: (taskId, question) =>
       parts.containerNames.lookupShared(taskNamespace(taskId), question),

@@ -4,7 +4,7 @@ import {
 } from '../../../../shared/model/network/address-ranges.ts';
 import { LinuxConnectionTable } from '../../connections/io/connection-table.ts';
 import { ConnectionSweeper } from '../../connections/sweeper.ts';
-import { Directory, type DnsAnswer, type LocalNames } from '../../dns/directory.ts';
+import { Directory, type DnsAnswer, type LocalNames, type OnPeer } from '../../dns/directory.ts';
 import { DnsResolvers, type DnsResolversOptions } from '../../dns/io/dns-resolvers.ts';
 import { hostRoutes } from '../../host-routes/io/host-routes.ts';
 import type { HostForwarding } from '../../kernel/io/forwarding.ts';
@@ -42,6 +42,7 @@ export type LinuxDataPlaneOptions = DnsResolversOptions &
     /** The listener for other nodes, which the mesh must admit. */
     peerListener?: PeerListener | undefined;
     localNames?: LocalNames | undefined;
+    onPeer?: OnPeer | undefined;
     ranges?: AddressRanges | undefined;
     /** Without it, only this host's kernel answers the probes of other hosts. */
     responder?: ResponderCommand | undefined;
@@ -67,7 +68,7 @@ export class LinuxDataPlane extends NetworkController {
 
   constructor(options: LinuxDataPlaneOptions) {
     const { nodeId, hostAddress, clock, log, ports = new SocketPortReserver() } = options;
-    const directory = new Directory(options.localNames);
+    const directory = new Directory(options.localNames, options.onPeer);
     const dns = new DnsResolvers(directory, options);
     const encryption = new WireGuard({ clock, log });
     const { ranges = DEFAULT_RANGES } = options;

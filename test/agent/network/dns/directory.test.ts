@@ -221,7 +221,7 @@ test('a Compose task resolves the names of its own service to itself', (t) => {
 });
 
 /** Returns the resolver of a task of `app_web`, which is on `front` with another stack, and then on `back`. */
-function sharedNetwork(hasStacks: boolean) {
+function sharedNetwork(hasStacks: boolean, peers: string[] = []) {
   const service = (stack: string, key: string, network: string, host: number, more = {}) => {
     const prefix = network === 'front' ? '10.0.1' : '10.0.2';
     const id = `${stack}_${key}`;
@@ -244,7 +244,7 @@ function sharedNetwork(hasStacks: boolean) {
     ),
   ].map((one) => (hasStacks ? one : { ...one, reservedNames: [] }));
   const { task, addresses } = attached('t', 'box', ['front', '10.0.1.9'], ['back', '10.0.2.9']);
-  const names = new Directory();
+  const names = new Directory(undefined, (_, peerId) => peers.push(peerId));
   const client = { task: { ...task, serviceId: 'app_web' }, addresses };
   names.update(indexView({ ...plain(), services }, 'n1'), [client]);
   return (name: string) => {
@@ -283,4 +283,11 @@ test("a name that a task's stack has on none of the task's networks does not res
   const ask = sharedNetwork(true);
   t.deepEqual(['queue', 'tasks.queue'].map(ask), ['forward', 'forward']);
   t.deepEqual(['queue.front', 'app_2_queue'].map(ask), ['10.0.1.24', '10.0.1.24']);
+});
+
+test('only the names of another stack are reported as peers', (t) => {
+  const peers: string[] = [];
+  const ask = sharedNetwork(true, peers);
+  for (const name of ['web', 'db', 'tasks.db', 'example.com', 'app_2_db', 'tasks.mail']) ask(name);
+  t.deepEqual(peers, ['app_2_db', 'app_2_mail']);
 });
