@@ -560,7 +560,7 @@ function registerStorage({ flags, paths, log }: Context): void {
         volumes: resolve(VOLUMES),
         runtime: resolve(RUNTIME),
         unwritten: resolve(UNWRITTEN_VOLUMES),
-        writtenFiles: (id, signal) => resolve(FILES).written(id, signal),
+        writtenFiles: (id, signal, readyAtMs) => resolve(FILES).written(id, signal, readyAtMs),
         clock,
         log,
       }),

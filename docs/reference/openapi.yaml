@@ -9019,6 +9019,84 @@ components:
       properties:
         Stack:
           type: string
+        Survives:
+          description: Whether the stack is known to survive the loss of any one server. Absent before version 0.7.0.
+          type: boolean
+        Reasons:
+          description: Why it is not, for programs. The list has at most 100 entries.
+          type: array
+          items:
+            type: object
+            properties:
+              Code:
+                anyOf:
+                  - type: string
+                    enum:
+                      - quorum
+                      - copy
+                      - volume
+                      - path
+                      - files
+                      - replicas
+                      - left
+                      - members
+                      - placement
+                      - restart
+                      - image
+                      - room
+                      - delay
+                      - proxy
+                      - address
+                  - description: What is not known to be safe.
+                    type: string
+                    enum:
+                      - cluster-changed
+                      - cluster-too-large
+                      - leader-loading
+                      - no-quorum
+                      - not-measured
+                      - not-running
+                      - held
+                      - preempted
+                      - preempts
+                      - competes
+                      - host-ports
+                      - group-of-two
+                      - data-down
+                      - data-removed
+                      - data-moving
+                      - data-unreported
+                      - data-unlocated
+                      - data-foreign
+                      - data-read
+                      - data-expected
+                      - files-unsearched
+                      - backups-unlocated
+                      - peer-at-risk
+                      - peers-unobserved
+                      - image-source
+                      - image-refused
+                      - no-proxy
+                      - route-auth
+                      - dns-unmanaged
+                      - dns-quorum
+                  - description: Whether the tasks fit in the memory of the remaining servers. With `may-not-fit`, their usual use does, but their peaks do not.
+                    type: string
+                    enum:
+                      - may-not-fit
+                      - does-not-fit
+                description: Later versions can add codes.
+              Service:
+                description: Absent if the reason applies to the whole stack.
+                type: string
+              NodeID:
+                description: Absent if the reason applies to the loss of any server.
+                type: string
+              Storage:
+                description: The volume, host path or directory that the reason is about.
+                type: string
+            required:
+              - Code
         Servers:
           description: The servers whose loss would stop the stack until someone acts or lose its data, with the most data first.
           type: array
@@ -9035,7 +9113,7 @@ components:
                 items:
                   type: string
               Data:
-                description: The volumes and host paths that only this server has.
+                description: The volumes, host paths and files outside of mounts that only this server has.
                 type: array
                 items:
                   type: string
@@ -9047,6 +9125,9 @@ components:
                 type: array
                 items:
                   type: string
+              HoldsBackups:
+                description: Set if the backups would be lost with this server. They then do not count in the other fields.
+                type: boolean
             required:
               - NodeID
               - Hostname

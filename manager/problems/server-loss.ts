@@ -2,12 +2,17 @@
 
 import type { Caller } from '../../shared/access/caller.ts';
 import { can } from '../../shared/access/can.ts';
-import type { Clock } from '../../shared/clock.ts';
-import type { MemoryGrade } from '../../shared/docker/api/server-loss.ts';
+import {
+  type DoubtCode,
+  LOSS_CAUSES,
+  type LossCause,
+  type MemoryGrade,
+} from '../../shared/docker/api/server-loss.ts';
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
 import type {
   CriticalServer,
   ListServerLossRequest,
+  LossReason,
   StackServerLoss,
 } from '../../shared/gen/shoal/v1/operations.ts';
 import { PARTITION_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
@@ -18,8 +23,11 @@ import { type Pause, pauseOf } from '../model/loop/turns.ts';
 import { isDown, takesNewTasks } from '../model/nodes/node-state.ts';
 import { otherMembersOf } from '../model/services/availability-group.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
+import { holdsBackups } from '../model/volumes/last-backups.ts';
 import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
 import { isConverting } from '../model/volumes/replacements.ts';
+import type { MemberStatus } from '../raft/client/consensus.ts';
+import type { ContentsDeps } from '../safety/ask-contents.ts';
 import { LINEAR_BUDGET, LossCheck, type LossFit } from '../scheduling/rebalancer/loss-fit.ts';
 import { type Shortage, worstOf } from '../scheduling/rebalancer/memory-grade.ts';
 import type { Mirror } from '../scheduling/scheduler/mirror.ts';
@@ -28,29 +36,29 @@ import { PUBLIC_ROUTE } from '../store/route-keys.ts';
 import type { ReadView } from '../store/types.ts';
 import { growthText, ROBUST_MANAGERS, replaceText } from './lost-node.ts';
 import { type ReplicationAdvice, replicationAdviceOf } from './replication-advice.ts';
-import {
-  dataOfRecord,
-  mountDoubts,
-  type ServerData,
-  singleCopy,
-  untrackedData,
-} from './server-data.ts';
-import { CAUSES, type Cause, examine, type Facts, factsOf, type Tie } from './server-ties.ts';
+import { freshContents } from './server-contents.ts';
+import type { ServerData } from './server-data.ts';
+import { type Doubt, doubt } from './server-doubts.ts';
+import { type Peers, peerFinder, unitOf } from './server-peers.ts';
+import { examine, type Facts, factsOf, type Tie } from './server-ties.ts';
 
 /** `mirror` is the scheduler's account. Without it, whether tasks fit on the other nodes is unknown. */
-export type LossSource = Readonly<{ store: ReadView; mirror: Mirror | undefined }>;
+export type LossSource = Readonly<{
+  store: ReadView;
+  mirror: Mirror | undefined;
+  /** The leader's view of Raft. Without it, a manager counts as reachable while its node is up. */
+  members?: readonly MemberStatus[];
+}>;
 
 /** What the loss of one node would do. */
 export type NodeLoss = Readonly<{
   /** The names of the services that would stop until someone acts, or for a long time. */
   services: readonly string[];
-  /** The volumes and host paths on this node, with their last backups. It includes those of the members of a group. */
-  data: readonly ServerData[];
-  /** The causes of both, by service. The order is that of their importance. */
+  /** Why services would stop or lose data. The order is that of their importance. */
   ties: readonly Tie[];
   /** What is not known to be safe. */
-  doubts: readonly string[];
-  /** The part of `doubts` that is about mounts. */
+  doubts: readonly Doubt[];
+  /** The texts of the doubts about mounts whose storage Shoal cannot locate. */
   dataDoubts: readonly string[];
   /** The worst grade of the remaining nodes. Undefined if it is unknown. */
   memory: Readonly<{ grade: MemoryGrade; detail: string }> | undefined;
@@ -79,58 +87,136 @@ type Plans = Readonly<{
   /** Whether the budget ended before all nodes were planned. */
   isExhausted: boolean;
   /** Why no result is complete. */
-  gap: string | undefined;
+  gap: Doubt | undefined;
 }>;
 
 /** The facts, and the advice that is the same for all stacks. */
 type StackFacts = Facts &
-  Readonly<{ advice: Readonly<{ quorum: string; replication: ReplicationAdvice }> }>;
+  Readonly<{
+    advice: Readonly<{ quorum: string; replication: ReplicationAdvice }>;
+    /** The ids of the services that were not searched for files outside their mounts. */
+    unsearched: ReadonlySet<string>;
+  }>;
+
+/** The result for a stack, before the stacks that it connects to are considered. */
+type Verdict = Readonly<{
+  ties: readonly Tie[];
+  doubts: readonly Doubt[];
+  shortage: Shortage | undefined;
+  isMeasured: boolean;
+  /** Whether the stack runs nothing, and has no data. */
+  isIdle: boolean;
+}>;
+
+/** The services of a stack, or one service without a stack, and the peers of each. */
+type Unit = ReadonlyMap<Service, Peers>;
 
 const MAX_DOUBTS = 3;
 /** In a larger cluster, a request for some stacks plans only the loss of the nodes on which they run. */
 const SMALL_CLUSTER_NODES = 100;
-const TOO_LARGE = 'the cluster is too large to check the room for this stack';
-const CHANGED = 'the cluster changed during the check';
-const LOADING = 'the new leader is still reading the tasks';
+const MAX_REASONS = 100;
+const MOUNT_DOUBTS: readonly DoubtCode[] = ['data-foreign', 'data-read', 'data-unlocated'];
+const TOO_LARGE = doubt('cluster-too-large', {});
+const CHANGED = doubt('cluster-changed', {});
+const LOADING = doubt('leader-loading', {});
 
 /** Returns the result for one stack, or for all that run something or have data, without the services that the caller cannot read. */
 export async function serverLossOf(
-  { clock, ...source }: LossSource & Readonly<{ clock: Clock }>,
+  source: LossSource & ContentsDeps,
   caller: Caller,
   { stack, includesUnknown }: ListServerLossRequest,
   signal?: AbortSignal,
 ): Promise<StackServerLoss[]> {
-  const pause = pauseOf(clock, signal);
+  const { store } = source;
+  const pause = pauseOf(source.clock, signal);
   const key = labelFilterKey(stack === '' ? STACK_LABEL : `${STACK_LABEL}=${stack}`);
-  const stackOf = ({ spec }: Service) => spec?.labels[STACK_LABEL] ?? '';
   const isReadable = ({ spec }: Service) =>
     spec && can(caller, 'read', { kind: 'service', ...spec });
-  const services = source.store
+  const asked = store
     .byKey('service', 'label', key)
-    .filter((service) => stack === '' || stackOf(service) === stack)
+    .filter((service) => stack === '' || unitOf(service) === stack)
     .filter(isReadable);
-  if (services.length === 0) return [];
+  if (asked.length === 0) return [];
+  const units = await withPeers(store, asked, pause);
+  const services = [...units.values()].flatMap((unit) => [...unit.keys()]);
+  const { contents, unsearched } = await freshContents(source, services, pause, signal);
   const plans = await plansFor(source, services, pause);
-  const facts = factsOf(source.store, plans.fits);
+  const common = factsOf(store, plans.fits, source.members, contents);
   await pause();
-  const advice = { quorum: quorumAdvice(facts), replication: replicationAdviceOf(source.store) };
-  const results: StackServerLoss[] = [];
-  for (const [name, listed] of Map.groupBy(services, stackOf)) {
+  const advice = { quorum: quorumAdvice(common), replication: replicationAdviceOf(store) };
+  const facts = { ...common, advice, unsearched };
+  const verdicts = new Map<string, Verdict & Readonly<{ members: readonly Service[] }>>();
+  for (const [name, unit] of units) {
     await pause();
     // The rules read the present tasks, so they also need the present services.
-    const members = listed
-      .flatMap(({ id }) => source.store.get('service', id) ?? [])
-      .filter(isReadable);
-    const result = ofStack({ ...facts, advice }, plans, source.mirror, members);
+    const members = [...unit.keys()].flatMap(({ id }) => store.get('service', id) ?? []);
+    const doubts = [...unit.values()].flatMap((peers) => peers.doubts);
+    verdicts.set(name, { ...verdictOf(facts, plans, source.mirror, members, doubts), members });
+  }
+  const atRisk = unitsAtRisk(units, (name) => !survives(verdicts.get(name)));
+  const results: StackServerLoss[] = [];
+  for (const name of new Set(asked.map(unitOf))) {
+    await pause();
+    const verdict = verdicts.get(name);
+    if (verdict === undefined || (verdict.isIdle && verdict.doubts.length === 0)) continue;
+    const ofPeers = [...(units.get(name) ?? [])].flatMap(([service, peers]) =>
+      peers.services
+        .filter((other) => atRisk.has(unitOf(other)))
+        .map((other) => (isReadable(other) ? nameOf(other) : 'a service outside of your scope'))
+        .map((peer) => doubt('peer-at-risk', { service: nameOf(service), peer })),
+    );
+    const doubts = [...verdict.doubts, ...ofPeers];
+    const result = resultOf(facts, verdict.members, { ...verdict, doubts });
     // Clients and agents of 0.5.0 take a result without servers to mean that the stack survives.
-    if (result && (includesUnknown || result.servers.length > 0 || survives(result)))
+    if (includesUnknown || result.servers.length > 0 || result.survives)
       results.push({ stack: name, ...result });
   }
   return results.sort((a, b) => (a.stack < b.stack ? -1 : 1));
 }
 
-function survives({ doubts, memory }: Omit<StackServerLoss, 'stack'>): boolean {
-  return doubts.length === 0 && memory === 'fits';
+function survives(verdict: Verdict | undefined): boolean {
+  return verdict?.ties.length === 0 && verdict.doubts.length === 0 && !verdict.shortage;
+}
+
+/** Groups services by stack, and adds the stacks that they connect to, directly or through others. */
+async function withPeers(
+  view: ReadView,
+  asked: readonly Service[],
+  pause: Pause,
+): Promise<Map<string, Unit>> {
+  const peersOf = peerFinder(view);
+  const groups = new Map<string, readonly Service[]>(Map.groupBy(asked, unitOf));
+  const units = new Map<string, Unit>();
+  // The loop also visits the entries that it adds.
+  for (const [name, services] of groups) {
+    await pause();
+    const unit = new Map(services.map((service) => [service, peersOf(service)]));
+    units.set(name, unit);
+    for (const peer of [...unit.values()].flatMap((peers) => peers.services)) {
+      const other = unitOf(peer);
+      if (groups.has(other)) continue;
+      const members = view.byKey('service', 'label', labelFilterKey(`${STACK_LABEL}=${other}`));
+      groups.set(
+        other,
+        peer.spec?.labels[STACK_LABEL] ? members.filter((one) => unitOf(one) === other) : [peer],
+      );
+    }
+  }
+  return units;
+}
+
+/** Returns the stacks that are at risk themselves, and those that connect to one of them, directly or through others. */
+function unitsAtRisk(
+  units: ReadonlyMap<string, Unit>,
+  isAtRisk: (name: string) => boolean,
+): Set<string> {
+  const edges = [...units].flatMap(([name, unit]) =>
+    [...unit.values()].flatMap(({ services }) => services.map((peer) => ({ name, peer }))),
+  );
+  const clients = Map.groupBy(edges, ({ peer }) => unitOf(peer));
+  const found = new Set([...units.keys()].filter(isAtRisk));
+  for (const name of found) for (const client of clients.get(name) ?? []) found.add(client.name);
+  return found;
 }
 
 /**
@@ -139,14 +225,14 @@ function survives({ doubts, memory }: Omit<StackServerLoss, 'stack'>): boolean {
  * over the cluster. `includes` selects the services of the ties and the doubts.
  */
 export function nodeLossesOf(
-  { store, mirror }: LossSource,
+  { store, mirror, members }: LossSource,
   includes: (service: Service) => boolean = () => true,
 ): (nodeId: string) => NodeLoss {
   const check = mirror && new LossCheck(store, mirror);
   const runs = ({ id }: Service) =>
     Iterator.from(store.tasksOfService(id)).some((task) => isActive(task) && task.status?.healthy);
   const survey = {
-    facts: factsOf(store, new Map()),
+    facts: factsOf(store, new Map(), members),
     check,
     includes,
     stopped: [...store.all('service')].filter((service) => !runs(service)),
@@ -184,32 +270,17 @@ function lossOf(
   const services = [...new Set(related)].flatMap((one) => [one, ...otherMembersOf(store, one)]);
   const found = examine(facts, [...new Set(services)].filter(includes));
   const ties = byImportance(found.ties.filter((tie) => tie.nodeId === nodeId));
-  const data = [
-    ...untrackedData(store, nodeId),
-    ...records.flatMap((record) => dataOfRecord(store, record)),
-    ...volumes.flatMap((name) => singleCopy(store, name)),
-    ...ties.flatMap((tie) => tie.data ?? []),
-  ].filter((one) => one.nodeId === nodeId);
-  const mountsOf = ({ service, data }: (typeof found.members)[number]) =>
-    mountDoubts(store, service, data);
   const doubts = [
-    ...found.doubts.filter((one) => (one.nodeId ?? nodeId) === nodeId).map(({ text }) => text),
-    ...(node && !fit ? [check ? 'the cluster is too large to check for room' : LOADING] : []),
-    ...((fit?.preemptingPriority ?? -Infinity) > -Infinity
-      ? ['its tasks could preempt others']
-      : []),
+    ...found.doubts.filter((one) => (one.nodeId ?? nodeId) === nodeId),
+    ...(node && !fit ? [check ? TOO_LARGE : LOADING] : []),
+    ...((fit?.preemptingPriority ?? -Infinity) > -Infinity ? [doubt('preempts', {})] : []),
   ];
   // A node that receives no task can lack memory already.
   const present = shortages.flatMap((one) => (one.nodeId === nodeId ? [] : one.shortage));
   const { grade = 'fits', detail = '' } = worstOf([...(fit?.shortages ?? []), ...present]) ?? {};
-  return {
-    services: stoppedBy(ties),
-    data: [...new Map(data.map((one) => [one.name, one])).values()],
-    ties,
-    doubts: [...new Set(doubts)],
-    dataDoubts: [...new Set(found.members.flatMap(mountsOf))],
-    memory: fit && { grade, detail },
-  };
+  const ofMounts = doubts.filter(({ code }) => MOUNT_DOUBTS.includes(code));
+  const dataDoubts = [...new Set(ofMounts.map(({ text }) => text))];
+  return { services: stoppedBy(ties), ties, doubts, dataDoubts, memory: fit && { grade, detail } };
 }
 
 async function plansFor(
@@ -256,21 +327,18 @@ async function plansFor(
   return { ...plans, gap: isOutdated ? CHANGED : undefined };
 }
 
-function ofStack(
+function verdictOf(
   facts: StackFacts,
   { shortages, preemptingPriority, ...plans }: Plans,
   mirror: Mirror | undefined,
   services: readonly Service[],
-): Omit<StackServerLoss, 'stack'> | undefined {
+  ofPeers: readonly Doubt[],
+): Verdict {
   const { view, needed } = facts;
   const { members, ...found } = examine(facts, services);
   const running = members.filter(({ tasks }) => tasks.length > 0).map(({ service }) => service);
   const isIdle = running.length === 0 && members.every(({ data }) => data.length === 0);
-  if (isIdle && found.doubts.length === 0) return undefined;
   const ties = byImportance(found.ties.filter(({ nodeId }) => !isDown(view.get('node', nodeId))));
-  const servers = [...Map.groupBy(ties, ({ nodeId }) => nodeId)]
-    .map(([nodeId, own]) => serverOf(view, nodeId, own))
-    .sort((a, b) => b.data.length - a.data.length || (a.hostname < b.hostname ? -1 : 1));
   const isPlanned = members.every(({ tasks }) =>
     tasks.every(({ id, nodeId }) => plans.taskIds.has(id) || isDown(view.get('node', nodeId))),
   );
@@ -282,30 +350,75 @@ function ofStack(
       !mirror?.sizes.isMeasured(id) && !spec?.task?.resources?.reservations?.memoryBytes,
   );
   const preempted = running.find(({ id }) => (mirror?.priorityOf(id) ?? 0) < preemptingPriority);
+  const { holderNodeId } = view.cluster()?.backupStatus ?? {};
   const doubts = [
-    ...found.doubts.map(({ text }) => text),
-    ...(gap ? [gap] : []),
-    ...(preempted ? [`a task with a higher priority could preempt ${nameOf(preempted)}`] : []),
+    ...found.doubts,
+    ...running
+      .filter(({ id }) => facts.unsearched.has(id))
+      .map((one) => doubt('files-unsearched', { service: nameOf(one) })),
+    ...(holderNodeId === undefined && ties.some(({ data }) => data?.backupAtMs)
+      ? [doubt('backups-unlocated', {})]
+      : []),
   ];
+  const verdict = { ties, doubts, shortage, isMeasured: !gap && !unmeasured, isIdle };
+  if (isIdle && doubts.length === 0) return verdict;
+  doubts.push(...ofPeers, ...(gap ? [gap] : []));
+  if (preempted) doubts.push(doubt('preempted', { service: nameOf(preempted) }));
   // These doubts would only distract from a definite result.
-  if (servers.length + doubts.length === 0 && shortage === undefined) {
-    if (needed[0])
-      doubts.push(`without ${hostnameOf(view, needed[0])}, the managers have no quorum`);
-    else if (unmeasured) doubts.push(`the memory use of ${nameOf(unmeasured)} is not measured yet`);
+  if (survives(verdict)) {
+    if (needed[0]) doubts.push(doubt('no-quorum', { node: hostnameOf(view, needed[0]) }));
+    else if (unmeasured) doubts.push(doubt('not-measured', { service: nameOf(unmeasured) }));
   }
+  return verdict;
+}
+
+function resultOf(
+  facts: StackFacts,
+  services: readonly Service[],
+  verdict: Verdict,
+): Omit<StackServerLoss, 'stack'> {
+  const { ties, doubts, shortage, isMeasured } = verdict;
+  const servers = [...Map.groupBy(ties, ({ nodeId }) => nodeId)]
+    .map(([nodeId, own]) => serverOf(facts.view, nodeId, own))
+    .sort((a, b) => b.data.length - a.data.length || (a.hostname < b.hostname ? -1 : 1));
   return {
+    survives: survives(verdict),
+    reasons: reasonsOf(verdict),
     servers,
-    doubts: [...new Set(doubts)].slice(0, MAX_DOUBTS),
-    memory: shortage?.grade ?? (gap || unmeasured ? 'unknown' : 'fits'),
+    doubts: [...new Set(doubts.map(({ text }) => text))].slice(0, MAX_DOUBTS),
+    memory: shortage?.grade ?? (isMeasured ? 'fits' : 'unknown'),
     memoryDetail: shortage?.detail ?? '',
     advice: ties[0]
       ? adviceFor(facts, services, ties, ties[0])
-      : generalAdvice(facts, services, shortage),
+      : generalAdvice(facts, services, verdict),
   };
 }
 
+function reasonsOf({ ties, doubts, shortage }: Verdict): LossReason[] {
+  const all: Partial<LossReason>[] = [
+    ...(shortage ? [{ code: shortage.grade }] : []),
+    ...ties.map(({ cause, service, nodeId, data }) => ({
+      code: cause,
+      service,
+      nodeId,
+      storage: data?.name ?? '',
+    })),
+    ...doubts,
+  ];
+  const reasons = all.map(({ code = '', service = '', nodeId = '', storage = '' }) => ({
+    code,
+    service,
+    nodeId,
+    storage,
+  }));
+  return [...new Map(reasons.map((one) => [JSON.stringify(one), one])).values()].slice(
+    0,
+    MAX_REASONS,
+  );
+}
+
 function byImportance(ties: readonly Tie[]): Tie[] {
-  return ties.toSorted((a, b) => CAUSES.indexOf(a.cause) - CAUSES.indexOf(b.cause));
+  return ties.toSorted((a, b) => LOSS_CAUSES.indexOf(a.cause) - LOSS_CAUSES.indexOf(b.cause));
 }
 
 function stoppedBy(ties: readonly Tie[]): string[] {
@@ -313,7 +426,7 @@ function stoppedBy(ties: readonly Tie[]): string[] {
 }
 
 function serverOf(view: ReadView, nodeId: string, ties: readonly Tie[]): CriticalServer {
-  const data = ties.flatMap((tie) => tie.data ?? []);
+  const data = ties.flatMap((tie) => tie.data ?? []).filter(({ isEmpty }) => !isEmpty);
   const namesOf = (some: readonly ServerData[]) =>
     [...new Set(some.map(({ name }) => name))].sort();
   const times = data.flatMap(({ backupAtMs }) => backupAtMs || []);
@@ -324,6 +437,7 @@ function serverOf(view: ReadView, nodeId: string, ties: readonly Tie[]): Critica
     data: namesOf(data),
     withoutBackup: namesOf(data.filter(({ backupAtMs }) => backupAtMs === 0)),
     backupAtMs: times.length === 0 ? 0 : Math.min(...times),
+    ...(holdsBackups(view, nodeId) && { holdsBackups: true }),
   };
 }
 
@@ -335,6 +449,8 @@ function adviceFor(
 ): string {
   const { view, voters } = facts;
   const lacksBackups = !view.cluster()?.spec?.backupSchedule?.target;
+  if (ties.some((tie) => tie.data?.kind === 'volume' && holdsBackups(view, tie.nodeId)))
+    return 'store the backups outside of your servers, with "shoal backup schedule" and another --to';
   if (voters < ROBUST_MANAGERS)
     return lacksBackups && ties.some((tie) => tie.cause === 'volume')
       ? 'schedule backups with "shoal backup schedule"'
@@ -344,13 +460,15 @@ function adviceFor(
   const obstacle = cause === 'volume' && facts.advice.replication(user, data?.name ?? '');
   if (obstacle) return obstacle;
   const isReplicating = services.some(({ spec }) => clusterMounts(spec?.task).length > 0);
-  const advice: Record<Cause, string> = {
+  const advice: Record<LossCause, string> = {
     quorum: facts.advice.quorum,
     copy: `see in "shoal volume ls" why volume ${data?.name} lacks its second copy`,
     volume: isReplicating
       ? `see in "shoal stack diff" why volume ${data?.name} is not replicated`
       : 'add "x-replicate: true" to the Compose file, and deploy it',
     path: `use a named volume instead of the host path that ${service} writes to`,
+    files: `mount a named volume for ${data?.name}, because each new task starts without those files`,
+    left: `see in "shoal volume ls" the copy of ${data?.name} that ${service} no longer uses`,
     replicas: `each replica of ${service} has its own data, so ${data?.backupAtMs ? 'keep its' : 'schedule'} backups${cause === 'replicas' && !facts.advice.replication(user, data?.name ?? '') ? ' or run one replica with "x-replicate: true"' : ''}`,
     delay: `shorten the time in the label ${PARTITION_LABEL} of ${service}, which delays the replacement of its task`,
     restart: `give ${service} a restart policy, so that its task is replaced`,
@@ -365,7 +483,9 @@ function adviceFor(
   return advice[cause];
 }
 
-function quorumAdvice({ view, voters }: Facts): string {
+function quorumAdvice({ view, voters, unreachable }: Facts): string {
+  if (unreachable !== undefined)
+    return `run "shoal doctor" on ${hostnameOf(view, unreachable)}, whose manager does not respond to the leader`;
   const lost = view.byKey('node', 'raft', 'member').find(isDown);
   if (lost !== undefined) return replaceText(view, lost.id);
   return `to have three managers, ${growthText(view, Math.max(1, ROBUST_MANAGERS - voters))}`;
@@ -375,10 +495,13 @@ function quorumAdvice({ view, voters }: Facts): string {
 function generalAdvice(
   facts: StackFacts,
   services: readonly Service[],
-  shortage: Shortage | undefined,
+  { shortage, doubts }: Verdict,
 ): string {
   if (facts.needed.length > 0) return facts.advice.quorum;
   if (shortage !== undefined) return 'add a node, or scale a service down';
+  const unobserved = doubts.find(({ code }) => code === 'peers-unobserved');
+  if (unobserved)
+    return `run "shoal service restart ${unobserved.service}", so that its lookups are seen`;
   return facts.dns === undefined && services.some(({ spec }) => routesOfSpec(spec).some(isPublic))
     ? 'unless a load balancer checks the servers, run "shoal dns enable" to keep visitors away from a lost one'
     : '';

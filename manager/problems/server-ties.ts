@@ -1,8 +1,9 @@
 // The rules for the loss of a server: what ties a service to one node, and what is not known to be safe.
 
-import { digestOfName } from '../../shared/docker/reference.ts';
+import type { LossCause } from '../../shared/docker/api/server-loss.ts';
 import {
   type Node,
+  type NodeContents,
   type Service,
   type Task,
   TaskState,
@@ -20,6 +21,7 @@ import { newestFirst } from '../../shared/model/service/task-order.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { NodeFinder } from '../model/nodes/node-finder.ts';
 import { isDown, takesNewTasks } from '../model/nodes/node-state.ts';
+import { ownEndpoints } from '../model/nodes/own-endpoints.ts';
 import { activeDns, servingNodes } from '../model/routes/dns.ts';
 import { proxyNodeFilter } from '../model/routes/routes.ts';
 import { availabilityGroupOf, budgetKeyOf } from '../model/services/availability-group.ts';
@@ -28,42 +30,24 @@ import { StoredTask } from '../model/services/replicas.ts';
 import { restartPolicyOf } from '../model/services/service-policy.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { isActive, nameOf, policyOf } from '../model/volumes/locations/volume-set.ts';
+import type { MemberStatus } from '../raft/client/consensus.ts';
 import { retiredMounts } from '../safety/retired-data.ts';
 import { transferOfService } from '../safety/transfers.ts';
 import type { LossFit } from '../scheduling/rebalancer/loss-fit.ts';
 import type { ReadView } from '../store/types.ts';
-import { dataOfService, mountDoubts, type ServerData } from './server-data.ts';
-
-/** Why services would not continue elsewhere, in the order in which the advice addresses the causes. */
-export const CAUSES = [
-  'quorum',
-  'copy',
-  'volume',
-  'path',
-  'replicas',
-  'members',
-  'placement',
-  'restart',
-  'image',
-  'room',
-  'delay',
-  'proxy',
-  'address',
-] as const;
-export type Cause = (typeof CAUSES)[number];
+import { type ServerData, ServerInventories } from './server-data.ts';
+import { type Doubt, doubt } from './server-doubts.ts';
+import { pullDoubts, soleImageHolders } from './server-images.ts';
 
 /** What ties a service to a node. With `continues`, the service runs on without the node's data. */
 export type Tie = Readonly<{
   nodeId: string;
   service: string;
-  cause: Cause;
+  cause: LossCause;
   data?: ServerData | undefined;
   continues?: boolean;
   refusal?: string | undefined;
 }>;
-
-/** `nodeId` is set if the doubt applies only to the loss of that node. */
-export type Doubt = Readonly<{ text: string; nodeId?: string }>;
 
 /** What the rules need to know about the whole cluster. */
 export type Facts = ReturnType<typeof factsOf>;
@@ -73,22 +57,42 @@ type Member = Readonly<{
   service: Service;
   tasks: readonly Task[];
   data: readonly ServerData[];
+  dataDoubts: readonly Doubt[];
   isMissing: boolean;
 }>;
 
 /** A service whose partition policy delays its replacement for longer than this counts as stopped. */
 const MAX_DELAY_MS = 300_000;
 
-/** `fits` has the planner's result by node id. Whether tasks can leave any other node is unknown. */
-export function factsOf(view: ReadView, fits: ReadonlyMap<string, LossFit>) {
+/** In a larger cluster, only the nodes to which a task or a record leads are searched for the data of a service. */
+const MAX_SEARCHED_NODES = 100;
+
+/**
+ * `fits` has the planner's result by node id. Whether tasks can leave any other node is unknown. `members` is the leader's
+ * view of Raft, and `fresh` has the nodes' present contents.
+ */
+export function factsOf(
+  view: ReadView,
+  fits: ReadonlyMap<string, LossFit>,
+  members: readonly MemberStatus[] = [],
+  fresh?: ReadonlyMap<string, NodeContents>,
+) {
   const nodes = [...view.all('node')];
-  const voters = nodes.filter(({ managerStatus }) => managerStatus !== undefined);
-  const alive = voters.filter((node) => !isDown(node));
+  const idsOf = (some: readonly MemberStatus[]) => some.map(({ member }) => member.nodeId);
+  const learners = idsOf(members.filter(({ learner }) => learner));
+  const silent = idsOf(members.filter(({ active }) => !active));
+  const voters = nodes.filter(({ id, managerStatus }) => managerStatus && !learners.includes(id));
+  const alive = voters.filter((node) => !isDown(node) && !silent.includes(node.id));
+  const searchedIds = nodes.length > MAX_SEARCHED_NODES ? [] : nodes.map(({ id }) => id);
   const hasDns = activeDns(view) !== undefined;
   return {
     view,
     fits,
+    inventories: new ServerInventories(view, searchedIds, fresh),
+    endpointOf: ownEndpoints(view, nodes),
     voters: voters.length,
+    /** A manager that does not respond to the leader, although its node is up. */
+    unreachable: voters.find((node) => !isDown(node) && silent.includes(node.id))?.id,
     /** The managers without which the others are no majority. */
     needed: alive.length - 1 > voters.length / 2 ? [] : alive.map(({ id }) => id),
     schedulable: new NodeFinder(nodes.filter(takesNewTasks)),
@@ -105,7 +109,7 @@ export function factsOf(view: ReadView, fits: ReadonlyMap<string, LossFit>) {
 
 /** Applies the rules to services, which must include all members of their availability groups. */
 export function examine(facts: Facts, services: readonly Service[]) {
-  const members = services.map((service) => memberOf(facts.view, service));
+  const members = services.map((service) => memberOf(facts, service));
   const groups = [...Map.groupBy(members, ({ service }) => budgetKeyOf(service)).values()];
   const found = [
     ...groups.flatMap((group) => ofGroup(facts, group)),
@@ -119,14 +123,14 @@ export function examine(facts: Facts, services: readonly Service[]) {
   };
 }
 
-function memberOf(view: ReadView, service: Service): Member {
+function memberOf({ view, inventories }: Facts, service: Service): Member {
   const all = replicaTasks(view, service.id);
-  const data = dataOfService(view, service, all);
-  if (isJob(service.spec)) return { service, tasks: [], data, isMissing: false };
+  const { data, doubts: dataDoubts } = inventories.of(service, all);
+  if (isJob(service.spec)) return { service, tasks: [], data, dataDoubts, isMissing: false };
   const tasks = all.filter((task) => isActive(task) && isRunning(new StoredTask(view, task)));
   const hasFinished = () => all.toSorted(newestFirst)[0]?.status?.state === TaskState.COMPLETE;
   const isMissing = tasks.length === 0 && replicasOf(service.spec) !== 0 && !hasFinished();
-  return { service, tasks, data, isMissing };
+  return { service, tasks, data, dataDoubts, isMissing };
 }
 
 /** `group` is one service or one availability group. */
@@ -147,34 +151,41 @@ function ofGroup(facts: Facts, group: readonly Member[]): (Tie | Doubt)[] {
         ? !fit.refusals.has(member.service.id) && !fit.uncertain.has(member.service.id)
         : !['follow', 'require'].includes(policyOf(member.service));
     };
-    const ofData = member.data.flatMap((data): Tie[] => {
-      const { kind, nodeId } = data;
+    const ofData = member.data.flatMap((data): (Tie | Doubt)[] => {
+      const { kind, nodeId, name: storage, isEmpty } = data;
       if (kind === 'copy') return [{ nodeId, service, cause: kind, data }];
+      if (kind === 'files' || kind === 'left')
+        return [{ nodeId, service, cause: kind, data, continues: true }];
       // The running members of a group copy their data to each other.
       if (isGroup) {
         const isCopied = byNode.size > Number(byNode.has(nodeId));
-        const own = isCopied ? undefined : data;
+        const own = isCopied || isEmpty ? undefined : data;
         const matters = stops(nodeId) && (!isCopied || byNode.has(nodeId));
         return matters ? [{ nodeId, service, cause: 'members', data: own }] : [];
       }
       const cause = kind === 'volume' && running.length > 1 ? 'replicas' : kind;
       const continues = !stops(nodeId) || (kind === 'volume' && isReplaced(nodeId));
-      return [{ nodeId, service, cause, data, continues }];
+      if (!isEmpty) return [{ nodeId, service, cause, data, continues }];
+      const node = hostnameOf(facts.view, nodeId);
+      return [
+        continues
+          ? doubt('data-expected', { service, nodeId, storage, node })
+          : { nodeId, service, cause, data },
+      ];
     });
     const alone = new Map(tasks.map((task) => [task.nodeId, task]));
     const ofTasks = [...alone.values()]
       .filter(({ nodeId }) => stops(nodeId))
       .flatMap((task) => ofTask(facts, member.service, task));
-    return [...ofData, ...ofTasks];
+    // The planner also finds no node for a task that waits for its data.
+    const awaited = ofData.flatMap((one) => ('cause' in one && !one.continues ? one.nodeId : []));
+    const isRepeated = (one: Tie | Doubt) =>
+      'cause' in one && one.cause === 'room' && awaited.includes(one.nodeId);
+    return [...ofData, ...ofTasks.filter((one) => !isRepeated(one))];
   });
   if (!isGroup || size !== 2 || byNode.size < 2) return found;
   const names = group.map(({ service }) => nameOf(service)).join(' and ');
-  return [
-    ...found,
-    {
-      text: `the availability group of ${names} has only two members, so one of them is no majority`,
-    },
-  ];
+  return [...found, doubt('group-of-two', { names })];
 }
 
 /** Returns why a task that its service cannot spare would not be replaced on another node. */
@@ -183,9 +194,7 @@ function ofTask(facts: Facts, service: Service, task: Task): (Tie | Doubt)[] {
   const { nodeId } = task;
   // A global service already runs on every node that it can use.
   const canMove = task.slot > 0 && possibleNodes(facts, service).some(({ id }) => id !== nodeId);
-  const image = task.spec?.container?.image ?? '';
-  const holders = view.byKey('node', 'image', digestOfName(image) ?? image);
-  const lacksImage = holders.length > 0 && holders.every((one) => one.id === nodeId || isDown(one));
+  const lacksImage = soleImageHolders(view, service).includes(nodeId);
   const causes = [
     ...(needed.includes(nodeId) ? (['quorum'] as const) : []),
     ...(canMove ? [] : (['placement'] as const)),
@@ -202,13 +211,12 @@ function ofTask(facts: Facts, service: Service, task: Task): (Tie | Doubt)[] {
     return [{ ...tie, cause: 'delay' }];
   const hasHostPorts =
     usesHostNetwork(task.spec) || task.ports.some(({ publishMode }) => publishMode === 'host');
+  const subject = { ...tie, node: hostnameOf(view, nodeId) };
   return [
-    ...(fit?.uncertain.has(service.id) ? ['compete with other services for a server'] : []),
-    ...(hasHostPorts ? ['have its host ports at another address'] : []),
-  ].map((effect) => ({
-    nodeId,
-    text: `without ${hostnameOf(view, nodeId)}, ${tie.service} would ${effect}`,
-  }));
+    ...(fit?.uncertain.has(service.id) ? [doubt('competes', subject)] : []),
+    ...(hasHostPorts ? [doubt('host-ports', subject)] : []),
+    ...pullDoubts(facts, service, task),
+  ];
 }
 
 /** Returns up to two nodes that take new tasks and meet the constraints of a service. */
@@ -217,7 +225,7 @@ function possibleNodes({ schedulable }: Facts, { spec }: Service): Node[] {
 }
 
 /** The rules that do not depend on the other replicas. */
-function ofService(facts: Facts, { service, data, isMissing }: Member): (Tie | Doubt)[] {
+function ofService(facts: Facts, { service, dataDoubts, isMissing }: Member): (Tie | Doubt)[] {
   const { view, needed } = facts;
   const name = nameOf(service);
   const startsLater =
@@ -231,36 +239,19 @@ function ofService(facts: Facts, { service, data, isMissing }: Member): (Tie | D
     service.hold !== undefined ||
     transferOfService(view, service) !== undefined ||
     retiredMounts(view, service.spec).length > 0;
-  const texts = [
-    ...data
-      .filter(({ nodeId }) => isDown(view.get('node', nodeId)))
-      .map(({ name: volume, nodeId }) =>
-        view.get('node', nodeId)
-          ? `${volume} is on ${hostnameOf(view, nodeId)}, which is down`
-          : `${volume} is on a node that was removed`,
-      ),
+  const tie = (cause: LossCause) => (nodeId: string) => ({ nodeId, service: name, cause });
+  return [
+    ...(only && !second ? [only.id] : []).map(tie('placement')),
+    ...(startsLater ? soleImageHolders(view, service) : []).map(tie('image')),
+    ...holders.map(tie('quorum')),
     ...view
       .byKey('location', 'service', name)
-      .flatMap(({ volume, move }) => (move ? `${volume} is moving to another server` : [])),
-    ...(isHeld ? [`${name} cannot start a task until its data is in place`] : []),
-    ...(isMissing && !isHeld ? [`${name} has no running task`] : []),
-    ...mountDoubts(view, service, data),
-    ...stacksUsedBy(view, service).map(
-      (other) => `${name} uses a network of stack ${other}, and can depend on its services`,
-    ),
+      .flatMap(({ volume, move }) =>
+        move ? doubt('data-moving', { service: name, storage: volume }) : [],
+      ),
+    ...(isHeld || isMissing ? [doubt(isHeld ? 'held' : 'not-running', { service: name })] : []),
+    ...dataDoubts,
   ];
-  return [
-    ...(only && !second ? [{ nodeId: only.id, service: name, cause: 'placement' } as const] : []),
-    ...holders.map((nodeId) => ({ nodeId, service: name, cause: 'quorum' }) as const),
-    ...texts.map((text) => ({ text })),
-  ];
-}
-
-/** Returns the other stacks that own a network of a service. */
-function stacksUsedBy(view: ReadView, { spec }: Service): string[] {
-  return (spec?.task?.networks ?? [])
-    .flatMap(({ target }) => view.get('network', target)?.spec?.labels[STACK_LABEL] ?? [])
-    .filter((stack) => stack !== spec?.labels[STACK_LABEL]);
 }
 
 /** Visitors keep going to a lost server unless its address leaves the records of each host name. */
@@ -268,15 +259,15 @@ function ofRoutes({ view, proxies, dns, needed }: Facts, service: Service): (Tie
   const routes = routesOfSpec(service.spec).filter(isPublic);
   if (routes.length === 0) return [];
   const name = nameOf(service);
-  const tieToOnly = ([only, second]: readonly Node[], cause: Cause): Tie[] =>
+  const tieToOnly = ([only, second]: readonly Node[], cause: LossCause): Tie[] =>
     only && !second ? [{ nodeId: only.id, service: name, cause }] : [];
   const stackOf = (one: Service | undefined) => one?.spec?.labels[STACK_LABEL];
-  const texts = [
-    ...(proxies.length === 0 ? ['no server runs the proxy'] : []),
+  const doubts = [
+    ...(proxies.length === 0 ? [doubt('no-proxy', { service: name })] : []),
     ...routes
       .flatMap(({ forwardAuth }) => forwardAuth?.service ?? [])
       .filter((other) => stackOf(view.byName('service', other)) !== stackOf(service))
-      .map((other) => `the routes of ${name} depend on ${other}, which is outside of the stack`),
+      .map((peer) => doubt('route-auth', { service: name, peer })),
     ...routes
       .flatMap(({ hosts }) => (dns ? hosts : []))
       .filter((host) => {
@@ -284,20 +275,14 @@ function ofRoutes({ view, proxies, dns, needed }: Facts, service: Service): (Tie
         const isKept = found && (found.origin || found.isAlias) && problemOf(found) === '';
         return !isKept || Boolean(view.cluster()?.dns?.error);
       })
-      .map(
-        (host) =>
-          `Shoal does not keep the records of ${host}, so its visitors can still reach a lost server (see "shoal dns ls")`,
-      ),
+      .map((host) => doubt('dns-unmanaged', { service: name, host })),
   ];
   const published = dns?.nodes ?? [];
   const stuck = published.filter(({ id }) => needed.includes(id));
   return [
     ...tieToOnly(proxies, 'proxy'),
     ...tieToOnly(published, 'address'),
-    ...stuck.map(({ id }) => ({
-      nodeId: id,
-      text: `without ${hostnameOf(view, id)}, the managers have no quorum to remove its address from DNS`,
-    })),
-    ...texts.map((text) => ({ text })),
+    ...stuck.map(({ id }) => doubt('dns-quorum', { nodeId: id, node: hostnameOf(view, id) })),
+    ...doubts,
   ];
 }

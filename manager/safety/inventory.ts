@@ -10,7 +10,7 @@ import { isTrusted } from '../../shared/replication/record.ts';
 import type { Inventory, InventoryItem } from '../../shared/volumes/inventory.ts';
 import { isSuperseded } from '../../shared/volumes/retired-copies.ts';
 import { isDown } from '../model/nodes/node-state.ts';
-import { lastBackupOf, lastBackupsNamed } from '../model/volumes/last-backups.ts';
+import { holdsBackups, lastBackupOf, lastBackupsNamed } from '../model/volumes/last-backups.ts';
 import { deletingNodes } from '../model/volumes/locations/deletions.ts';
 import { transferredData } from '../model/volumes/locations/identity.ts';
 import { hasStarted, isActive } from '../model/volumes/locations/volume-set.ts';
@@ -147,7 +147,8 @@ function itemOf(
   if (isDisposable && item.container === '') return [];
   const record = view.byKey('location', 'volume', name).find((one) => one.nodeId === nodeId);
   // The backups of a volume without a record are named after its node.
-  const backupAtMs = lastBackupOf(view, record ?? { id: '', volume: name, nodeId })?.atMs ?? 0;
+  const backup = lastBackupOf(view, record ?? { id: '', volume: name, nodeId });
+  const backupAtMs = holdsBackups(view, nodeId) ? 0 : (backup?.atMs ?? 0);
   const isCovered = backupAtMs > 0 && held?.isUnchanged === true;
   const elsewhere = { nodeIds: [], backupAtMs, ...(isCovered && { isBackupCurrent: true }) };
   return [{ ...item, role, services, elsewhere }];
@@ -217,7 +218,8 @@ function replicatedItem(view: ReadView, nodeId: string, volumeId: string): Inven
   const nodeIds = record.copies.filter(
     (id) => id !== nodeId && isTrusted(record, id) && !isDown(view.get('node', id)),
   );
-  const backupAtMs = Math.max(0, ...lastBackupsNamed(view, name).map(({ atMs }) => atMs));
+  const backups = holdsBackups(view, nodeId) ? [] : lastBackupsNamed(view, name);
+  const backupAtMs = Math.max(0, ...backups.map(({ atMs }) => atMs));
   const services = view.byKey('service', 'volume', name).map((one) => one.spec?.name ?? '');
   const role = services.length > 0 ? 'current' : 'unused';
   const item = { kind: 'replicated', nodeId, name, content: 'data', container: '' } as const;

@@ -8,16 +8,18 @@ const SHORTAGES = {
 };
 
 /** Describes what the loss of a server would do to a stack, with a line for each such server, the memory, the doubts and the advice. */
-export function serverLossLines(
-  { Stack, Servers, Advice, Doubts = [], Memory, MemoryDetail }: ServerLossJson,
-  nowMs: number,
-): string[] {
+export function serverLossLines(loss: ServerLossJson, nowMs: number): string[] {
+  const { Stack, Servers, Advice, Doubts = [], Memory, MemoryDetail } = loss;
   const lines = Servers.slice(0, MAX_NAMED).map((server) => {
-    const { Hostname, Services, Data, BackupAt, WithoutBackup } = server;
+    const { Hostname, Services, Data, BackupAt, WithoutBackup, HoldsBackups } = server;
     const stops = `Losing ${Hostname} would stop ${listed(Services)}`;
     if (Data.length === 0) return `${stops}, but lose no stored data.`;
     const lost =
-      WithoutBackup.length > 0 ? [`data that has no backup (${listed(WithoutBackup)})`] : [];
+      WithoutBackup.length > 0
+        ? [
+            `data that has no backup${HoldsBackups ? ' on another server' : ''} (${listed(WithoutBackup)})`,
+          ]
+        : [];
     if (BackupAt !== undefined) {
       const age = humanDuration(Math.max(0, nowMs - Date.parse(BackupAt))).toLowerCase();
       const saved = Data.filter((name) => !WithoutBackup.includes(name));
@@ -28,7 +30,8 @@ export function serverLossLines(
   });
   const more = Servers.length - MAX_NAMED;
   const shortage = (Memory === 'may-not-fit' || Memory === 'does-not-fit') && SHORTAGES[Memory];
-  const survives = Servers.length + Doubts.length === 0 && !shortage;
+  // A daemon before version 0.7.0 does not pass on the leader's verdict.
+  const survives = loss.Survives ?? (Servers.length + Doubts.length === 0 && !shortage);
   const unknown =
     Servers.length > 0 || shortage
       ? 'Also unknown'

@@ -25,7 +25,7 @@ export type InventoryItem = Readonly<{
   elsewhere: Readonly<{
     /** The other nodes that are up and have the same content. */
     nodeIds: readonly string[];
-    /** The time of the last backup, or 0. */
+    /** The time of the last backup, or 0. A backup on the same node does not count. */
     backupAtMs: number;
     /** Set if the node has just confirmed that no file has changed since that backup. */
     isBackupCurrent?: boolean | undefined;

@@ -52,3 +52,9 @@ export function lastBackupsNamed(view: ReadView, volume: string): readonly Named
   const deletedAtMs = deletionOf(view, volume)?.atMs ?? Number.NEGATIVE_INFINITY;
   return (byVolume.get(volume) ?? []).filter(({ atMs }) => atMs > deletedAtMs);
 }
+
+/** Reports whether the backups are stored on a node, so that they do not protect against its loss. */
+export function holdsBackups(view: ReadView, nodeId: string): boolean {
+  const { spec, backupStatus } = view.cluster() ?? {};
+  return Boolean(spec?.backupSchedule?.target) && backupStatus?.holderNodeId === nodeId;
+}

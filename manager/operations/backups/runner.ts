@@ -17,6 +17,7 @@ import type { ReadView } from '../../store/types.ts';
 import { type Attempt, nextAttempt } from './attempt.ts';
 import type { BackupStore } from './backup-store.ts';
 import { type Due, nextBackup } from './due.ts';
+import { type BackupHost, backupHolder } from './holder.ts';
 import { checkIdentity, markTarget } from './identity.ts';
 import { needsOf } from './images/needs.ts';
 import type { BackUpImages } from './images/types.ts';
@@ -38,7 +39,11 @@ export type BackupsDeps = LeaderDeps &
   BackupDeps &
   VolumeBackupDeps &
   PruneDeps &
-  Readonly<{ backUpImages: BackUpImages }>;
+  Readonly<{
+    backUpImages: BackUpImages;
+    /** Without it, the status does not record where the backups are. */
+    backupHost?: BackupHost;
+  }>;
 
 const MAX_ERROR = 500;
 const MAX_SHRUNK = 100;
@@ -235,6 +240,8 @@ async function createBackup(
       // The schedule can have changed during the run.
       ...(isSameTarget(schedule, store.cluster()?.spec?.backupSchedule) && {
         targetSinceMs,
+        holderNodeId:
+          deps.backupHost && backupHolder(store, deps.backupHost, schedule, backupStatus),
         ...(ofVolumes && { lastOfVolumes: ofVolumes.last }),
       }),
     };

@@ -3,6 +3,7 @@ import { sealBackup } from '../../../shared/backups/io/sealed-backup.ts';
 import { verifyBackup } from '../../../shared/backups/io/verify-backup.ts';
 import { verifyImages } from '../../../shared/backups/io/verify-images.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { fileSystemTypeOf } from '../../../shared/io/file-systems.ts';
 import { systemClock as clock, systemRandom as random } from '../../../shared/io/system.ts';
 import { rootDigest } from '../../../shared/pki/io/x509.ts';
 import { resolve } from '../../../shared/process/open.ts';
@@ -61,6 +62,7 @@ export function openLeader({ start, log }: ManagerContext) {
       openStore,
     }),
     backUpImages: imageBackups({ store, nodes: nodeImages(identity, clock), log }),
+    backupHost: { nodeId: start.nodeId, fileSystemTypeOf },
     pruneImages: (run, signal) => pruneImages(run, undefined, signal),
     seal: sealBackup,
     uncompress: uncompressedArchive,

@@ -144,7 +144,7 @@ export function storageOf({
   const stored = (kind: MountStorage['kind'], name = source) => ({ kind, name });
   if (type === 'bind') return stored('path');
   if (isClusterMount({ type, volume })) return stored('cluster');
-  if (type !== 'volume') return stored('memory');
+  if (type !== 'volume') return stored(['tmpfs', 'image'].includes(type) ? 'memory' : 'foreign');
   const { driver = '', driverOptions: options = {} } = volume ?? {};
   if (!['', 'local'].includes(driver)) return stored('foreign');
   if (Object.keys(options).length === 0)

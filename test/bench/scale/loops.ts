@@ -144,7 +144,7 @@ function statusRequests(
     operations: async () => `${listOperations(store, SOCKET_CALLER).length}`,
     imbalances: async () => `${(await imbalancesOf(ports, SOCKET_CALLER, false)).length}`,
     'server loss': async () => {
-      const source = { store, clock, mirror: account.mirror };
+      const source = { store, clock, mirror: account.mirror, getFromNode: ports.getFromNode };
       const stacks = await serverLossOf(source, SOCKET_CALLER, {
         stack: '',
         includesUnknown: true,

@@ -31,6 +31,7 @@ function nodeWith(index: number, ports: readonly number[] = []): Node {
       features: [...FEATURES],
       resources: { memoryBytes: 2 ** 33 },
       listeners: { sockets },
+      contents: {},
     },
     ...(index < 3 && { managerStatus: {} }),
   });

@@ -1,4 +1,5 @@
 // Each row is a stack on three servers, and what the status says about it.
+
 import test from 'ava';
 import { serverLossJson } from '../../../agent/api/engine/routes/operations.ts';
 import { nodeLossesOf, serverLossOf } from '../../../manager/problems/server-loss.ts';
@@ -7,6 +8,7 @@ import { serverLossLines } from '../../../shared/dashboard/server-loss-text.ts';
 import { MIB } from '../../../shared/docker/units.ts';
 import {
   Autoscaling,
+  type HeldStorage,
   Network,
   NodeState,
   type Service,
@@ -14,6 +16,7 @@ import {
   Volume,
   VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import {
   AVAILABILITY_GROUP_LABEL,
   PARTITION_LABEL,
@@ -35,14 +38,19 @@ type Options = Partial<{
   constraints: string[];
   more: object;
   endpoint: object;
+  container: object;
 }>;
 
 function service(
   name: string,
   nodes: string,
-  { mounts = [], labels, constraints = [], more, endpoint }: Options = {},
+  { mounts = [], labels, constraints = [], more, endpoint, container }: Options = {},
 ): Placed {
-  const task = { container: { mounts, image: IMAGE }, placement: { constraints }, ...more };
+  const task = {
+    container: { mounts, image: IMAGE, ...container },
+    placement: { constraints },
+    ...more,
+  };
   const mode = { $case: 'replicated', value: { replicas: nodes.length } } as const;
   return [
     serviceFixture({
@@ -91,11 +99,24 @@ type State = Partial<{
   prepared: string;
   /** The node whose disk is under pressure. */
   full: string;
+  /** What the node a reports. With null, it runs an earlier version. */
+  held: readonly Partial<HeldStorage>[] | null;
+  /** The service whose name `web` has resolved on the node a. */
+  resolved: string;
+  /** The manager that does not respond to the leader. */
+  silent: string;
 }>;
 
 async function storeOf(placed: readonly Placed[], state: State = {}) {
   const { managers = 'abc', down, cluster, size = [1, 1], holders = '', published = 'abc' } = state;
-  const { prepared = 'abc', full } = state;
+  const { prepared = 'abc', full, held = [], resolved } = state;
+  const storage: Record<string, readonly Partial<HeldStorage>[]> = {
+    a: held ?? [],
+    b: [{ kind: 'volume', name: 'idle', content: 'data' }],
+    c: [{ kind: 'volume', name: 'slot-3', content: 'data' }],
+  };
+  const lookups =
+    resolved === undefined ? [] : [{ serviceId: 'web', specVersion: 9, peerId: resolved }];
   const replicated = (name: string, current: string[]) =>
     Volume.fromPartial({
       id: name,
@@ -114,6 +135,10 @@ async function storeOf(placed: readonly Placed[], state: State = {}) {
           storage: { replication: { problem: prepared.includes(id) ? '' : 'install drbd-utils' } },
           resources: { memoryBytes: 1_000 * MIB },
           ...(id === full && { diskPressure: 'the disk is full' }),
+          ...((id !== 'a' || held !== null) && {
+            contents: { storage: [...(storage[id] ?? [])] },
+            peers: { lookups },
+          }),
           images: { unpublished: holders.includes(id) ? [IMAGE] : [] },
         },
         ...(published.includes(id) && {
@@ -156,7 +181,14 @@ async function storeOf(placed: readonly Placed[], state: State = {}) {
 }
 
 async function report(placed: readonly Placed[], state?: State, caller = SOCKET_CALLER) {
-  const stacks = await askServerLoss(await storeOf(placed, state), {}, caller);
+  const members = [...(state?.silent ?? '')].map((nodeId) => ({
+    member: RaftMember.fromPartial({ nodeId }),
+    learner: false,
+    active: false,
+    matchIndex: 0,
+  }));
+  const source = { ...lossSourceOf(await storeOf(placed, state)), members };
+  const stacks = await serverLossOf(source, caller, { stack: 'shop', includesUnknown: true });
   return stacks.flatMap((one) => serverLossLines(serverLossJson(one), 0)).join('\n');
 }
 
@@ -171,9 +203,18 @@ const HOST_PORT = {
 };
 const attached = (target: string) => ({ more: { networks: [{ target }] } });
 const waiting = (policy: string) => ({ labels: { [PARTITION_LABEL]: policy } });
-const backedUp = (series: string) => ({
+/** A service of another stack on the network `db`. */
+const foreign = (name: string, nodes: string, options?: Options) =>
+  service(name, nodes, {
+    ...options,
+    labels: { [STACK_LABEL]: name },
+    more: { networks: [{ target: 'db', aliases: ['postgres'] }] },
+  });
+const client = (...env: string[]) => service('web', 'a', { ...attached('db'), container: { env } });
+const PG = foreign('pg', 'b', data('pg'));
+const backedUp = (series: string, holder: { holderNodeId?: string } = { holderNodeId: '' }) => ({
   spec: { backupSchedule: { target: '/backups' } },
-  backupStatus: { lastOfVolumes: [`shoal-volume-c-${series}-20260105T030000Z.backup`] },
+  backupStatus: { ...holder, lastOfVolumes: [`shoal-volume-c-${series}-20260105T030000Z.backup`] },
 });
 const held = ([one, nodes]: Placed): Placed => [
   { ...one, hold: { reason: 'restore' } } as Service,
@@ -217,7 +258,29 @@ const ROWS: readonly (readonly [title: string, placed: Placed[], expected: RegEx
   ['a host port on two servers', [service('web', 'ab', { endpoint: HOST_PORT })], SURVIVES],
   ["the host's network", [service('web', 'a', attached('host'))], /^It is unknown .*host ports at another address\.$/],
   ['a network of the stack', [service('web', 'a', attached('shop'))], SURVIVES],
-  ['a network of another stack', [service('web', 'a', attached('db'))], /^It is unknown .*web uses a network of stack db, /],
+  ['a network that is only shared', [client(), PG], SURVIVES],
+  ['a database that the environment names', [client('URL=postgres://shop@pg:5432/shop'), PG], /^It is unknown .*web connects to pg, which is not known to survive\.$/],
+  ['an alias that the environment names', [client('HOST=tasks.postgres.db'), PG], /web connects to pg,/],
+  ['an alias that the stack has itself', [client('HOST=postgres'), service('own', 'c', { more: { networks: [{ target: 'db', aliases: ['postgres'] }] } }), PG], SURVIVES],
+  ['a database that a task has looked up', [client(), PG], /web connects to pg,/, { resolved: 'pg' }],
+  ['a standalone container that a task has looked up', [client()], /web connects to a standalone container/, { resolved: '' }],
+  ['a peer that survives', [client('URL=http://api'), foreign('api', 'bc'), PG], SURVIVES],
+  ['a peer that connects to a database', [client('URL=http://api'), foreign('api', 'bc', { container: { env: ['DB=pg'] } }), PG], /web connects to api,/],
+  ['a node of an earlier version', [client(), PG], /^It is unknown .*a can have further data .*has not seen all of its lookups/, { held: null }],
+  ['an unreachable manager', [service('web', 'a')], /^Losing a would stop web, .*\n.*"shoal doctor" on c,/, { silent: 'c' }],
+  ['an unreachable manager beside two replicas', [service('web', 'ab')], /^It is unknown .*no quorum/, { silent: 'c' }],
+  ['files outside of mounts', [service('web', 'a')], /^Losing a would lose data that has no backup \(\/store in web\)\.\n.*mount a named volume/, { held: [{ kind: 'files', name: '/store', content: 'data', service: 'web' }] }],
+  ['a container that cannot be searched', [service('web', 'a')], /^It is unknown .*web could not be searched/, { held: [{ kind: 'files', name: '/', content: 'unknown', service: 'web' }] }],
+  ['an anonymous volume with content', [service('web', 'a')], /^Losing a would lose .*an anonymous volume in web/, { held: [{ kind: 'anonymous', name: 'f00', content: 'data', service: 'web' }] }],
+  ['an empty volume', [service('db', 'a', data('pg'))], /^Losing a would stop db, but lose no stored data\.\n.*x-replicate/, { held: [{ kind: 'volume', name: 'pg', content: 'empty' }] }],
+  ['an empty volume that its service can leave', [service('db', 'a', { ...data('pg'), labels: { [PLACE_VOLUME_LABEL]: 'prefer' } })], /^It is unknown .*pg is still empty/, { held: [{ kind: 'volume', name: 'pg', content: 'empty' }] }],
+  ['a host path below /usr/share', [service('db', 'c', data('/usr/share/nginx/html/uploads'))], /^Losing c .*uploads\)/],
+  ['backups on the same server', [service('db', 'a', data('pg'))], /^Losing a .* no backup on another server \(pg\)\.\n.*outside of your servers/, { cluster: backedUp('pg@a.a', { holderNodeId: 'a' }) }],
+  ['backups on another server', [service('db', 'a', data('pg'))], /^Losing a .* since the backup .*\n.*x-replicate/, { cluster: backedUp('pg@a.a', { holderNodeId: 'b' }) }],
+  ['backups of an earlier version', [service('db', 'a', data('pg'))], /\nAlso unknown: only the next backup/, { cluster: backedUp('pg@a.a', {}) }],
+  ['a registry on the same server', [service('web', 'a', { container: { image: 'a:5000/web' } })], /^It is unknown .*image of web from a:5000/],
+  ['a registry on another server', [service('web', 'a', { container: { image: 'b:5000/web' } })], SURVIVES],
+  ['a built image of a service without replicas', [service('cron', ''), service('web', 'bc')], /^Losing a would stop cron/, { holders: 'a' }],
   ['a short wait for the server', [service('web', 'a', waiting('stop-after 2m'))], SURVIVES],
   ['a long wait for the server', [service('web', 'a', waiting('replace-after 2h'))], /^Losing a would stop web, but .*\n.*shorten .*shoal.partition of web/],
   ['a long wait beside another replica', [service('web', 'ab', waiting('replace-after 2h'))], SURVIVES],
@@ -275,8 +338,16 @@ test('a client that cannot show doubts gets only the definite results', async (t
   t.is(await ask([service('db', 'a', data('pg'))]), 1);
 });
 
-test('the result of a leader of 0.5.0 is not taken for survival', (t) => {
-  const old = { stack: 'shop', servers: [], advice: '', doubts: [], memory: '', memoryDetail: '' };
+test('the result of a leader of an earlier version is not taken for survival', (t) => {
+  const old = {
+    stack: 'shop',
+    servers: [],
+    advice: '',
+    doubts: [],
+    memory: 'fits',
+    memoryDetail: '',
+    reasons: [],
+  };
   t.regex(serverLossLines(serverLossJson(old), 0).join(), /^It is unknown .*earlier version/);
 });
 
@@ -286,7 +357,7 @@ test('a leader that has not loaded the tasks does not report survival', async (t
   t.like(result, { memory: 'unknown', doubts: ['the new leader is still reading the tasks'] });
 });
 
-test('the answer for one node has its services, its unused volumes and the grade', async (t) => {
+test('the answer for one node has its services and the grade', async (t) => {
   const placed = [
     service('pg', 'b', data('pg')),
     service('web', 'b'),
@@ -295,10 +366,6 @@ test('the answer for one node has its services, its unused volumes and the grade
   ];
   const loss = nodeLossesOf(lossSourceOf(await storeOf(placed, { size: [400, 600] })))('b');
   t.deepEqual(loss.services, ['pg']);
-  t.deepEqual(
-    loss.data.map(({ name }) => name),
-    ['pg', 'idle', 'degraded'],
-  );
   t.is(loss.memory?.grade, 'may-not-fit');
 });
 
@@ -306,4 +373,26 @@ test('the grade for one node includes a survivor that receives no task', async (
   const store = await storeOf([service('web', 'bb')], { size: [400, 600] });
   t.is(nodeLossesOf(lossSourceOf(store))('a').memory?.grade, 'may-not-fit');
   t.is(nodeLossesOf(lossSourceOf(store))('b').memory?.grade, 'fits');
+});
+
+test('a user with a scope learns of a risk in another stack, but not its name', async (t) => {
+  const scope = [{ prefixes: ['web'], labels: [] }];
+  const caller = { ...SOCKET_CALLER, role: 'operator', way: 'token', scope } as const;
+  t.regex(
+    await report([client(), PG], { resolved: 'pg' }, caller),
+    /connects to a service outside of your scope/,
+  );
+});
+
+test('the reasons have codes, and a node that cannot be asked is one', async (t) => {
+  const getFromNode = () => Promise.reject(new Error('refused'));
+  const source = { ...lossSourceOf(await storeOf([service('db', 'a', data('pg'))])), getFromNode };
+  const results = await serverLossOf(source, SOCKET_CALLER, { stack: '', includesUnknown: true });
+  t.like(results.map(serverLossJson)[0], {
+    Survives: false,
+    Reasons: [
+      { Code: 'volume', Service: 'db', NodeID: 'a', Storage: 'pg' },
+      { Code: 'data-unreported', NodeID: 'a' },
+    ],
+  });
 });

@@ -1,6 +1,10 @@
 import type { ImbalanceJson } from '../../../../shared/docker/api/imbalances.ts';
 import type { OperationJson } from '../../../../shared/docker/api/operations.ts';
-import type { MemoryGrade, ServerLossJson } from '../../../../shared/docker/api/server-loss.ts';
+import type {
+  LossCode,
+  MemoryGrade,
+  ServerLossJson,
+} from '../../../../shared/docker/api/server-loss.ts';
 import type { Operation, StackServerLoss } from '../../../../shared/gen/shoal/v1/operations.ts';
 import { isTrue, json } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
@@ -49,22 +53,34 @@ export function operationRoutes({ access }: Pick<EngineDeps, 'access'>): Route[]
 const GRADES: readonly MemoryGrade[] = ['fits', 'may-not-fit', 'does-not-fit'];
 
 export function serverLossJson(loss: StackServerLoss): ServerLossJson {
-  const { stack, servers, advice, memory, memoryDetail } = loss;
+  const { stack, servers, advice, memory, memoryDetail, survives, reasons } = loss;
   const grade = GRADES.find((one) => one === memory);
-  const isOutdated = memory === '' && servers.length === 0;
+  const isOutdated = survives === undefined && servers.length + loss.doubts.length === 0;
   const doubts = isOutdated
     ? ['the leader runs an earlier version, which checks less']
     : loss.doubts;
   return {
     Stack: stack,
-    Servers: servers.map(({ nodeId, hostname, services, data, backupAtMs, withoutBackup }) => ({
-      NodeID: nodeId,
-      Hostname: hostname,
-      Services: services,
-      Data: data,
-      WithoutBackup: withoutBackup,
-      ...(backupAtMs > 0 && { BackupAt: new Date(backupAtMs).toISOString() }),
-    })),
+    Survives: survives === true,
+    ...(reasons.length > 0 && {
+      Reasons: reasons.map(({ code, service, nodeId, storage }) => ({
+        Code: code as LossCode,
+        ...(service !== '' && { Service: service }),
+        ...(nodeId !== '' && { NodeID: nodeId }),
+        ...(storage !== '' && { Storage: storage }),
+      })),
+    }),
+    Servers: servers.map(
+      ({ nodeId, hostname, services, data, backupAtMs, withoutBackup, holdsBackups }) => ({
+        NodeID: nodeId,
+        Hostname: hostname,
+        Services: services,
+        Data: data,
+        WithoutBackup: withoutBackup,
+        ...(holdsBackups && { HoldsBackups: true }),
+        ...(backupAtMs > 0 && { BackupAt: new Date(backupAtMs).toISOString() }),
+      }),
+    ),
     Advice: advice,
     ...(doubts.length > 0 && { Doubts: doubts }),
     ...(grade && { Memory: grade }),

@@ -33,7 +33,11 @@ type Deps = Readonly<{
   volumes: Pick<LocalVolumes, 'listRecorded'>;
   runtime: Pick<Runtime, 'list' | 'events'>;
   unwritten: Pick<UnwrittenVolumes, 'isUnwritten'>;
-  writtenFiles(containerId: string, signal: AbortSignal): Promise<WrittenFilesJson>;
+  writtenFiles(
+    containerId: string,
+    signal: AbortSignal,
+    readyAtMs?: number,
+  ): Promise<WrittenFilesJson>;
   clock: Clock;
   log: Log;
 }>;
@@ -75,7 +79,7 @@ export class HostContents {
     try {
       const containers = await this.#deps.runtime.list();
       const all = await this.#turns.run(() => this.#storage(containers, query), signal);
-      const files = query.withFiles ? await this.#files(containers, signal) : [];
+      const files = await this.#files(containers, query, signal);
       const problem =
         all.length > MAX_REPORTED
           ? `the node has more than ${MAX_REPORTED} volumes and host paths`
@@ -233,22 +237,32 @@ export class HostContents {
     }
   }
 
-  /** Lists the directories outside the mounts of the running tasks and of all standalone containers. */
-  async #files(containers: readonly Container[], signal: AbortSignal): Promise<HeldStorage[]> {
-    const searched = containers
-      .filter((one) => one.config.standalone !== undefined || isRunning(one))
-      .slice(0, MAX_SEARCHED_CONTAINERS);
+  /**
+   * Lists the directories outside the mounts of the containers in `readyMs`, with an `unknown` entry for an incomplete search.
+   * `withFiles` selects the running tasks and all standalone containers.
+   */
+  async #files(
+    containers: readonly Container[],
+    { withFiles, readyMs }: ContentsQuery,
+    signal: AbortSignal,
+  ): Promise<HeldStorage[]> {
+    const searched = withFiles
+      ? containers
+          .filter((one) => one.config.standalone !== undefined || isRunning(one))
+          .slice(0, MAX_SEARCHED_CONTAINERS)
+      : containers.filter(({ config }) => readyMs?.has(config.id));
     const found: HeldStorage[] = [];
     for (const container of searched) {
       const add = (name: string, content: Content) =>
         found.push(heldOf({ kind: 'files', name, content }, [{ container }]));
       // A container that was removed meanwhile has no files.
       const written = await this.#deps
-        .writtenFiles(container.config.id, signal)
+        .writtenFiles(container.config.id, signal, readyMs?.get(container.config.id))
         .catch((error: unknown) => {
           this.#deps.log.debug('cannot search a container', { error: messageOf(error) });
         });
       for (const { Path } of written?.Directories ?? []) add(Path, 'data');
+      if (!withFiles && !written?.Complete) add('/', 'unknown');
     }
     return found;
   }

@@ -88,6 +88,7 @@ export function backupStatusOf(
     lastOfVolumes: isSameTarget(backupSchedule, before?.backupSchedule)
       ? (backupStatus?.lastOfVolumes ?? [])
       : [],
+    ...(!isSameTarget(backupSchedule, before?.backupSchedule) && { holderNodeId: undefined }),
     ...(isNewTarget && { targetSinceMs: 0, unremoved: undefined }),
     volumes: backupSchedule.volumes && backupStatus?.volumes,
     images: backupSchedule.target === '' ? undefined : backupStatus?.images,

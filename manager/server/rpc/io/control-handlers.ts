@@ -6,6 +6,7 @@ import {
   handleUnary,
   type RpcServer,
 } from '../../../../shared/rpc/io/server.ts';
+import type { NodeGet } from '../../../../shared/volumes/node-report.ts';
 import type { AuditLog } from '../../../api/audit/audit-log.ts';
 import type { AuthorizedControl } from '../../../api/control/authorized-control.ts';
 import { type BackupDeps, backup } from '../../../api/control/backups/backup.ts';
@@ -73,6 +74,7 @@ type ControlHandlerDeps = BackupDeps &
     liveness: LeaderLiveness;
     authority: CertificateAuthority;
     consensus: Consensus;
+    getFromNode: NodeGet;
     audit: AuditLog;
     proxies?: ProxySettings | undefined;
     tlsKeys: (signal: AbortSignal) => AsyncIterable<Uint8Array | undefined>;
@@ -305,7 +307,8 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
     listServerLoss: handleUnary(
       methods.onLeader(ControlService.listServerLoss, async (request, signal, caller) => {
         await deps.consensus.readBarrier(signal);
-        const source = { store: deps.store, clock: deps.clock, mirror: deps.account.mirror };
+        const { members } = deps.consensus.status();
+        const source = { ...deps, mirror: deps.account.mirror, members };
         return { stacks: await serverLossOf(source, caller.user, request, signal) };
       }),
     ),

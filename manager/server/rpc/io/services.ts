@@ -212,6 +212,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
       ...deps,
       controlFor,
       releasesFor,
+      getFromNode,
       hostnameOf,
       access,
       alertSinks,

@@ -1119,6 +1119,10 @@ export interface NodeDescription {
     | undefined;
   /** Absent before version 0.6.0. */
   failedLookups: FailedLookup[];
+  /** Absent before version 0.7.0. */
+  peers?:
+    | PeerReport
+    | undefined;
   /** Absent if all probed paths work, and before version 0.7.0. */
   brokenPaths?:
     | BrokenPaths
@@ -1192,6 +1196,21 @@ export interface FailedLookup {
   /** The `spec_version` of the tasks. */
   specVersion: number;
   name: string;
+}
+
+/** The services outside of their own stack whose names a node's tasks have resolved. */
+export interface PeerReport {
+  /** The list can lack the lookups of tasks that were created before this time. */
+  sinceMs: number;
+  lookups: PeerLookup[];
+}
+
+export interface PeerLookup {
+  serviceId: string;
+  /** The newest `spec_version` whose tasks have resolved the name. */
+  specVersion: number;
+  /** The id of the other service. Empty for a standalone container. */
+  peerId: string;
 }
 
 /** The limits of all containers of a node together. 0 means that the host's size applies. */
@@ -1969,7 +1988,14 @@ export interface BackupStatus {
     | undefined;
   /** Number of expired backups that the target has refused to remove in the last run. */
   unremoved?: number | undefined;
-  prune?: BackupPrune | undefined;
+  prune?:
+    | BackupPrune
+    | undefined;
+  /**
+   * The node whose loss would also lose the backups. Empty if there is none, and absent if an earlier version has written
+   * the last backup.
+   */
+  holderNodeId?: string | undefined;
 }
 
 /** The result of the last request to remove the expired backups. */
@@ -10194,6 +10220,7 @@ function createBaseNodeDescription(): NodeDescription {
     memory: undefined,
     limits: undefined,
     failedLookups: [],
+    peers: undefined,
     brokenPaths: undefined,
     frozenNodes: undefined,
     isCpuSaturated: undefined,
@@ -10310,6 +10337,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     for (const v of message.failedLookups) {
       FailedLookup.encode(v!, writer.uint32(1042).fork()).join();
+    }
+    if (message.peers !== undefined) {
+      PeerReport.encode(message.peers, writer.uint32(1050).fork()).join();
     }
     if (message.brokenPaths !== undefined) {
       BrokenPaths.encode(message.brokenPaths, writer.uint32(1202).fork()).join();
@@ -10630,6 +10660,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.failedLookups.push(FailedLookup.decode(reader, reader.uint32()));
             continue;
           }
+          case 131: {
+            if (tag !== 1050) {
+              break;
+            }
+
+            message.peers = PeerReport.decode(reader, reader.uint32());
+            continue;
+          }
           case 150: {
             if (tag !== 1202) {
               break;
@@ -10747,6 +10785,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
       ? NodeLimits.fromPartial(object.limits)
       : undefined;
     message.failedLookups = object.failedLookups?.map((e) => FailedLookup.fromPartial(e)) || [];
+    message.peers = (object.peers !== undefined && object.peers !== null)
+      ? PeerReport.fromPartial(object.peers)
+      : undefined;
     message.brokenPaths = (object.brokenPaths !== undefined && object.brokenPaths !== null)
       ? BrokenPaths.fromPartial(object.brokenPaths)
       : undefined;
@@ -11307,6 +11348,152 @@ export const FailedLookup: MessageFns<FailedLookup> = {
     message.serviceId = object.serviceId ?? "";
     message.specVersion = object.specVersion ?? 0;
     message.name = object.name ?? "";
+    return message;
+  },
+};
+
+function createBasePeerReport(): PeerReport {
+  return { sinceMs: 0, lookups: [] };
+}
+
+export const PeerReport: MessageFns<PeerReport> = {
+  encode(message: PeerReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.sinceMs !== 0) {
+      writer.uint32(8).int64(message.sinceMs);
+    }
+    for (const v of message.lookups) {
+      PeerLookup.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PeerReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePeerReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.sinceMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.lookups.push(PeerLookup.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PeerReport>): PeerReport {
+    return PeerReport.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PeerReport>): PeerReport {
+    const message = createBasePeerReport();
+    message.sinceMs = object.sinceMs ?? 0;
+    message.lookups = object.lookups?.map((e) => PeerLookup.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBasePeerLookup(): PeerLookup {
+  return { serviceId: "", specVersion: 0, peerId: "" };
+}
+
+export const PeerLookup: MessageFns<PeerLookup> = {
+  encode(message: PeerLookup, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceId !== "") {
+      writer.uint32(10).string(message.serviceId);
+    }
+    if (message.specVersion !== 0) {
+      writer.uint32(16).int64(message.specVersion);
+    }
+    if (message.peerId !== "") {
+      writer.uint32(26).string(message.peerId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PeerLookup {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePeerLookup();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.specVersion = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.peerId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PeerLookup>): PeerLookup {
+    return PeerLookup.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PeerLookup>): PeerLookup {
+    const message = createBasePeerLookup();
+    message.serviceId = object.serviceId ?? "";
+    message.specVersion = object.specVersion ?? 0;
+    message.peerId = object.peerId ?? "";
     return message;
   },
 };
@@ -17696,6 +17883,7 @@ function createBaseBackupStatus(): BackupStatus {
     targetSinceMs: undefined,
     unremoved: undefined,
     prune: undefined,
+    holderNodeId: undefined,
   };
 }
 
@@ -17751,6 +17939,9 @@ export const BackupStatus: MessageFns<BackupStatus> = {
     }
     if (message.prune !== undefined) {
       BackupPrune.encode(message.prune, writer.uint32(186).fork()).join();
+    }
+    if (message.holderNodeId !== undefined) {
+      writer.uint32(194).string(message.holderNodeId);
     }
     return writer;
   },
@@ -17904,6 +18095,14 @@ export const BackupStatus: MessageFns<BackupStatus> = {
             message.prune = BackupPrune.decode(reader, reader.uint32());
             continue;
           }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.holderNodeId = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -17948,6 +18147,7 @@ export const BackupStatus: MessageFns<BackupStatus> = {
     message.prune = (object.prune !== undefined && object.prune !== null)
       ? BackupPrune.fromPartial(object.prune)
       : undefined;
+    message.holderNodeId = object.holderNodeId ?? undefined;
     return message;
   },
 };

@@ -56,7 +56,6 @@ export interface ListServerLossResponse {
 /** What the loss of one server would do to a stack. */
 export interface StackServerLoss {
   stack: string;
-  /** The stack survives the loss of any one server if this and `doubts` are empty, and `memory` is `fits`. */
   servers: CriticalServer[];
   /** The step that improves the result most. Empty if there is none. */
   advice: string;
@@ -66,6 +65,23 @@ export interface StackServerLoss {
   memory: string;
   /** The loss and the node that cause a result other than `fits`. */
   memoryDetail: string;
+  /** Whether the stack is known to survive the loss of any one server. Absent before version 0.7.0. */
+  survives?:
+    | boolean
+    | undefined;
+  /** Why it is not. The list is empty if the stack survives. */
+  reasons: LossReason[];
+}
+
+export interface LossReason {
+  /** A `LossCode` of `shared/docker/api/server-loss.ts`. */
+  code: string;
+  /** Empty if the reason applies to the whole stack. */
+  service: string;
+  /** Empty if the reason applies to the loss of any server. */
+  nodeId: string;
+  /** The volume, host path or directory, if the reason is about one. */
+  storage: string;
 }
 
 export interface CriticalServer {
@@ -79,6 +95,8 @@ export interface CriticalServer {
   backupAtMs: number;
   /** The part of `data` that has no backup. */
   withoutBackup: string[];
+  /** True if the cluster's backups would be lost with this server. They then do not count in the other fields. */
+  holdsBackups?: boolean | undefined;
 }
 
 function createBaseListOperationsRequest(): ListOperationsRequest {
@@ -606,7 +624,16 @@ export const ListServerLossResponse: MessageFns<ListServerLossResponse> = {
 };
 
 function createBaseStackServerLoss(): StackServerLoss {
-  return { stack: "", servers: [], advice: "", doubts: [], memory: "", memoryDetail: "" };
+  return {
+    stack: "",
+    servers: [],
+    advice: "",
+    doubts: [],
+    memory: "",
+    memoryDetail: "",
+    survives: undefined,
+    reasons: [],
+  };
 }
 
 export const StackServerLoss: MessageFns<StackServerLoss> = {
@@ -628,6 +655,12 @@ export const StackServerLoss: MessageFns<StackServerLoss> = {
     }
     if (message.memoryDetail !== "") {
       writer.uint32(50).string(message.memoryDetail);
+    }
+    if (message.survives !== undefined) {
+      writer.uint32(56).bool(message.survives);
+    }
+    for (const v of message.reasons) {
+      LossReason.encode(v!, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -693,6 +726,22 @@ export const StackServerLoss: MessageFns<StackServerLoss> = {
             message.memoryDetail = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.survives = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.reasons.push(LossReason.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -716,12 +765,113 @@ export const StackServerLoss: MessageFns<StackServerLoss> = {
     message.doubts = object.doubts?.map((e) => e) || [];
     message.memory = object.memory ?? "";
     message.memoryDetail = object.memoryDetail ?? "";
+    message.survives = object.survives ?? undefined;
+    message.reasons = object.reasons?.map((e) => LossReason.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseLossReason(): LossReason {
+  return { code: "", service: "", nodeId: "", storage: "" };
+}
+
+export const LossReason: MessageFns<LossReason> = {
+  encode(message: LossReason, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.code !== "") {
+      writer.uint32(10).string(message.code);
+    }
+    if (message.service !== "") {
+      writer.uint32(18).string(message.service);
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(26).string(message.nodeId);
+    }
+    if (message.storage !== "") {
+      writer.uint32(34).string(message.storage);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LossReason {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLossReason();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.code = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.service = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.storage = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LossReason>): LossReason {
+    return LossReason.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LossReason>): LossReason {
+    const message = createBaseLossReason();
+    message.code = object.code ?? "";
+    message.service = object.service ?? "";
+    message.nodeId = object.nodeId ?? "";
+    message.storage = object.storage ?? "";
     return message;
   },
 };
 
 function createBaseCriticalServer(): CriticalServer {
-  return { nodeId: "", hostname: "", services: [], data: [], backupAtMs: 0, withoutBackup: [] };
+  return {
+    nodeId: "",
+    hostname: "",
+    services: [],
+    data: [],
+    backupAtMs: 0,
+    withoutBackup: [],
+    holdsBackups: undefined,
+  };
 }
 
 export const CriticalServer: MessageFns<CriticalServer> = {
@@ -743,6 +893,9 @@ export const CriticalServer: MessageFns<CriticalServer> = {
     }
     for (const v of message.withoutBackup) {
       writer.uint32(50).string(v!);
+    }
+    if (message.holdsBackups !== undefined) {
+      writer.uint32(56).bool(message.holdsBackups);
     }
     return writer;
   },
@@ -808,6 +961,14 @@ export const CriticalServer: MessageFns<CriticalServer> = {
             message.withoutBackup.push(reader.string());
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.holdsBackups = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -831,6 +992,7 @@ export const CriticalServer: MessageFns<CriticalServer> = {
     message.data = object.data?.map((e) => e) || [];
     message.backupAtMs = object.backupAtMs ?? 0;
     message.withoutBackup = object.withoutBackup?.map((e) => e) || [];
+    message.holdsBackups = object.holdsBackups ?? undefined;
     return message;
   },
 };

@@ -6,7 +6,11 @@ function setUp() {
   const clock = new ManualClock();
   const state = { changes: 0, hasTasks: true };
   const onChange = () => state.changes++;
-  return { clock, state, peers: new PeerLookups({ clock, hasTask: () => state.hasTasks, onChange }) };
+  return {
+    clock,
+    state,
+    peers: new PeerLookups({ clock, hasTask: () => state.hasTasks, onChange }),
+  };
 }
 
 const taskAt = (specVersion: number) => ({ id: 't', serviceId: 'web', specVersion });

@@ -1,13 +1,16 @@
 // Tests the answer about the loss of a server by doing it: draws a stack and a state, asks, cuts the power of a node, and compares.
+
 import { serverLossOf } from '../../../../manager/problems/server-loss.ts';
 import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { Client, STACK } from '../client.ts';
 import { type Outcome, outcomeOf } from '../outcome.ts';
 import { World } from '../world/world.ts';
 import { LossOracle } from './oracle.ts';
+import { Programs } from './programs.ts';
 import { drawSpec, GIB, shopSpecs } from './specs.ts';
 import {
   deploy,
+  drawPrograms,
   enableDns,
   equipNodes,
   refused,
@@ -34,28 +37,30 @@ export async function runLossSeed(seed: number): Promise<Outcome> {
   const [managers, workers] = (isShop ? undefined : CLUSTERS[seed % CLUSTERS.length]) ?? [3, 0];
   const world = await World.start({ seed, managers, workers, heartbeatMs: 2_000 });
   const { random, journal, store, clock } = world;
-  // The answer is about the data that a node has, so its writes need no further check.
-  world.ledger.write = () => undefined;
+  const programs = new Programs(world);
   return await outcomeOf(world, async () => {
     const keys = [...'abcde'].slice(0, random.between(1, 5));
     const specs = isShop
       ? shopSpecs()
       : keys.map((key, index) => drawSpec(random, key, keys.slice(0, index)));
-    const scene = { world, client: new Client(world), specs };
+    const scene = { world, client: new Client(world), programs, specs };
     const oracle = new LossOracle(scene);
     for (const { name } of specs)
       world.usage.bytes.set(name, GIB * (isShop ? 1 : random.pick([0.25, 0.25, 0.25, 2, 4.5])));
     await (isShop ? enableDns(scene) : equipNodes(scene));
+    if (!isShop) await drawPrograms(scene);
     await deploy(scene);
     if (!isShop) await drawState(scene);
 
-    const source = { store, clock, mirror: world.requireLeader().account.mirror };
+    const { mirror } = world.requireLeader().account;
+    const members = world.term?.status().members ?? [];
+    const source = { store, clock, mirror, members, getFromNode: programs.getFromNode };
     const [answer] = await serverLossOf(source, SOCKET_CALLER, {
       stack: STACK,
       includesUnknown: true,
     });
     journal.note('status', JSON.stringify(answer));
-    const survives = answer?.servers.length === 0 && !answer.doubts[0] && answer.memory === 'fits';
+    const survives = answer?.survives;
     if (isShop && !survives) world.fail('loss', 'the replicated shop is not told that it survives');
     if (survives) journal.count('survives');
     else if (answer?.servers.length === 0) journal.count('unknown or short of memory');

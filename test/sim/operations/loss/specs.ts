@@ -4,15 +4,27 @@ import {
   AVAILABILITY_GROUP_LABEL,
   PARTITION_LABEL,
   PLACE_PREFIX,
+  STACK_LABEL,
 } from '../../../../shared/labels/names.ts';
 import type { SeededRandom } from '../../random.ts';
 import { FOLLOW } from '../scripts/story.ts';
-import { ROUTED_HOST, stackSpec } from '../specs.ts';
+import { ROUTED_HOST, serviceSpec, stackSpec } from '../specs.ts';
 
 export const GIB = 2 ** 30;
 /** A volume with this prefix is converted to a replicated one after the deployment. */
 export const REPLICATED = 'replicated';
 export const FOREIGN_HOST = 'shop.example.org';
+
+/** A service of another stack, and the network without a stack on which the drawn services can reach it. */
+export const PEER = 'other_db';
+export const EXTERNAL_NETWORK = 'external';
+
+const AUTOSCALED = {
+  'autoscale.max': '3',
+  'autoscale.http.url': 'http://queue.example.com',
+  'autoscale.http.per-replica': '1',
+  'autoscale.down.stabilize': '2s',
+};
 
 type MountShape = Partial<Omit<Mount, 'volume' | 'bind' | 'tmpfs'>> & Record<string, unknown>;
 
@@ -22,7 +34,7 @@ const withOptions = (source: string, driverOptions: Record<string, string>) => (
   volume: { driverOptions },
 });
 
-function mountsOf(key: string): readonly MountShape[] {
+export function mountsOf(key: string): readonly MountShape[] {
   return [
     { type: 'volume', source: `data-${key}` },
     {
@@ -44,6 +56,7 @@ function mountsOf(key: string): readonly MountShape[] {
       consistency: 'cached',
       bind: { propagation: 'rprivate' },
     },
+    { type: 'bind', source: `/usr/share/nginx/html/${key}` },
     { type: 'bind', source: `/opt/${key}`, readOnly: true },
     { type: 'bind', source: '/var/run/docker.sock' },
     { type: 'tmpfs', tmpfs: { sizeBytes: 2 ** 20 } },
@@ -76,7 +89,10 @@ export function drawSpec(
   const maybe = <T>(chance: number, value: T) => (random.chance(chance) ? value : undefined);
   const mode = maybe(0.12, random.pick(['global', 'replicatedJob', 'globalJob'] as const));
   const replicas = random.pick([1, 1, 1, 2, 3]);
-  const isSingle = mode === undefined && replicas === 1;
+  const scaling = mode
+    ? undefined
+    : maybe(0.15, { ...AUTOSCALED, 'autoscale.min': random.pick(['0', '1']) });
+  const isSingle = mode === undefined && replicas === 1 && scaling === undefined;
   const replicated = { type: 'volume', source: `${REPLICATED}-${key}` };
   const mount =
     isSingle && random.chance(0.3) ? replicated : maybe(0.4, random.pick(mountsOf(key)));
@@ -92,6 +108,7 @@ export function drawSpec(
     ...(isSingle && maybe(0.15, { group: 'g', 'group-reserve': maybe(0.3, `memory=${4 * GIB}`) })),
   };
   const labels = {
+    ...scaling,
     ...Object.fromEntries(
       Object.entries(rules).flatMap(([rule, text]) => (text ? [[PLACE_PREFIX + rule, text]] : [])),
     ),
@@ -110,6 +127,7 @@ export function drawSpec(
     ...maybe(0.1, { endpoint: { ports: [port] } }),
     task: {
       container: { mounts: mount ? [{ ...mount, target: '/data' }] : [] },
+      networks: maybe(0.3, [{ target: EXTERNAL_NETWORK }]) ?? [],
       placement: {
         constraints: maybe(0.3, [random.pick(CONSTRAINTS)]) ?? [],
         spreadOver: maybe(0.1, ['node.labels.zone']) ?? [],
@@ -129,6 +147,15 @@ export function drawSpec(
         },
       },
     },
+  });
+}
+
+/** Draws the service of another stack, which has a local volume or not. */
+export function drawPeer(random: SeededRandom): ServiceSpec {
+  return serviceSpec(PEER, 'db:1', {
+    labels: { ...FOLLOW, [STACK_LABEL]: 'other' },
+    data: random.chance(0.6) ? ['other_data'] : [],
+    task: { networks: [{ target: EXTERNAL_NETWORK }] },
   });
 }
 

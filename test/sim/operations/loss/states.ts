@@ -1,7 +1,9 @@
 // Deploys a stack, and draws the state in which the cluster is when it loses a server.
+
 import { isShoalError } from '../../../../shared/errors.ts';
 import {
   GenericResource,
+  Mount,
   NodeAvailability,
   Resources,
   type ServiceSpec,
@@ -10,12 +12,19 @@ import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { isRedundant } from '../../../../shared/replication/record.ts';
 import { type Client, STACK } from '../client.ts';
+import { withContainer } from '../specs.ts';
 import { CSI_DRIVER } from '../world/storage.ts';
 import type { World } from '../world/world.ts';
 import { DNS_SETTINGS } from '../world/zone.ts';
-import { REPLICATED } from './specs.ts';
+import type { Programs } from './programs.ts';
+import { drawPeer, EXTERNAL_NETWORK, GIB, mountsOf, PEER, REPLICATED } from './specs.ts';
 
-export type Scene = Readonly<{ world: World; client: Client; specs: readonly ServiceSpec[] }>;
+export type Scene = Readonly<{
+  world: World;
+  client: Client;
+  programs: Programs;
+  specs: readonly ServiceSpec[];
+}>;
 
 const sourceOf = ({ task }: ServiceSpec) => task?.container?.mounts[0]?.source ?? '';
 
@@ -33,6 +42,21 @@ export async function equipNodes({ world, client }: Scene): Promise<void> {
     });
     await client.updateNode(host.id, { labels: { zone: `z${index % 2}` } });
   }
+}
+
+/** Draws what the programs do, and starts the other stack if a service shares its network. */
+export async function drawPrograms({ world, client, programs, specs }: Scene): Promise<void> {
+  const { random } = world;
+  const attached = specs.filter(({ task }) => task?.networks.length);
+  for (const { name } of specs) {
+    if (random.chance(0.15)) programs.silent.add(name);
+    if (random.chance(0.08)) programs.writingFiles.add(name);
+  }
+  if (attached.length === 0) return;
+  for (const { name } of attached) if (random.chance(0.5)) programs.peers.set(name, PEER);
+  world.usage.bytes.set(PEER, GIB / 4);
+  await client.create('network', { name: EXTERNAL_NETWORK, driver: 'overlay' });
+  await client.create('service', drawPeer(random));
 }
 
 /** Creates the services that the API accepts, and converts their replicated volumes. */
@@ -74,12 +98,52 @@ export const STATES: Readonly<Record<string, readonly [number, (scene: Scene) =>
     0.15,
     ({ client }) => client.updateCluster({ httpIngress: { constraints: ['node.id==n1'] } }),
   ],
+  'node autoscaling': [
+    0.2,
+    async ({ world, client }) => {
+      await client.setPool(2);
+      await world.run(10_000);
+    },
+  ],
+  'a burst that ends': [
+    0.5,
+    async ({ world }) => {
+      world.outside.queueLength = 3;
+      await world.run(20_000);
+      world.outside.queueLength = world.random.between(0, 2);
+    },
+  ],
+  'another replica count': [
+    0.25,
+    ({ world, client, specs }) =>
+      client.update(world.random.pick(specs).name, (live) =>
+        live.mode?.$case === 'replicated' ? withReplicas(live, world.random.between(1, 4)) : live,
+      ),
+  ],
+  'an added mount': [
+    0.25,
+    ({ world, client, specs }) => {
+      const local = mountsOf('added').filter(({ type }) => type !== 'cluster');
+      const added = Mount.fromPartial({ ...world.random.pick(local), target: '/added' });
+      return client.update(world.random.pick(specs).name, (live) =>
+        withContainer({ mounts: [...(live.task?.container?.mounts ?? []), added] })(live),
+      );
+    },
+  ],
   'zero replicas': [
     0.15,
     ({ world, client, specs }) =>
       client.update(world.random.pick(specs).name, (live) =>
         live.mode?.$case === 'replicated' ? withReplicas(live, 0) : live,
       ),
+  ],
+  'an idle pool': [
+    0.7,
+    async ({ world, client }) => {
+      if (!world.store.cluster()?.spec?.hostPool) return;
+      await world.run(15_000);
+      await client.setPool(0);
+    },
   ],
   'a paused node': [
     0.08,
@@ -107,6 +171,16 @@ export const STATES: Readonly<Record<string, readonly [number, (scene: Scene) =>
     ({ world }) => {
       const hosts = world.hosts.filter(({ isManager }) => !isManager || world.managers.length > 2);
       world.random.pick(hosts).die();
+    },
+  ],
+  'an unreachable manager': [
+    0.15,
+    ({ world }) => {
+      const voting = world.managers.filter(({ isVoting }) => isVoting);
+      if (voting.length - 1 <= world.managers.length / 2) return;
+      const host = world.random.pick(voting);
+      host.isCutFromRaft = true;
+      world.connectionChanged(host);
     },
   ],
 };

@@ -80,6 +80,8 @@ export interface Machine {
   };
   readonly isOn: boolean;
   readonly isConnected: boolean;
+  /** Whether a manager takes part in Raft. */
+  readonly isVoting: boolean;
   readonly isDestroyed: boolean;
   readonly hasFailed: boolean;
   readonly description: NodeDescription;

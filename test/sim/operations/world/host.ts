@@ -47,6 +47,8 @@ export class Host implements MaintainedHost {
   isOn = true;
   isLinked = true;
   isDead = false;
+  /** While set, a manager takes no part in Raft, although its agent stays connected. */
+  isCutFromRaft = false;
   /** True once the host has lost its power or its link by a fault. */
   hasFailed = false;
   /** True if the host and its disk are gone for good. */
@@ -94,6 +96,10 @@ export class Host implements MaintainedHost {
 
   get isConnected(): boolean {
     return this.follower !== undefined && this.isLinked;
+  }
+
+  get isVoting(): boolean {
+    return this.isConnected && !this.isCutFromRaft;
   }
 
   describe(change: Partial<NodeDescription> = {}): void {

@@ -93,7 +93,7 @@ export class Term implements Consensus {
         address: host.address,
       }),
       learner: false,
-      active: host.isConnected,
+      active: host.isVoting,
       matchIndex: nowMs - host.changedAtMs >= CATCH_UP_MS ? store.index : 0,
     }));
     return {

@@ -316,7 +316,7 @@ export class World implements Environment {
   connectionChanged(host: Machine): void {
     this.journal.note(host.id, host.isConnected ? 'connects' : 'disconnects');
     if (host.raftId === '') return;
-    if (this.term?.leader.isConnected === false || !this.#hasQuorum) this.changeLeader();
+    if (this.term?.leader.isVoting === false || !this.#hasQuorum) this.changeLeader();
     this.term?.membersChanged();
     this.#elect();
   }
@@ -343,7 +343,7 @@ export class World implements Environment {
   }
 
   get #hasQuorum(): boolean {
-    return this.managers.filter(({ isConnected }) => isConnected).length > this.managers.length / 2;
+    return this.managers.filter(({ isVoting }) => isVoting).length > this.managers.length / 2;
   }
 
   async #run(durationMs: number, isDone: () => boolean): Promise<boolean> {
@@ -371,7 +371,7 @@ export class World implements Environment {
     this.clock.after(ELECTION_MS, () => {
       this.#isElecting = false;
       if (!this.#hasQuorum) return;
-      const host = this.random.pick(this.managers.filter(({ isConnected }) => isConnected));
+      const host = this.random.pick(this.managers.filter(({ isVoting }) => isVoting));
       const term = new Term(this, host, ++this.#terms);
       const leader = startLeader(this, term);
       this.journal.note('raft', `${host.id} leads`);

@@ -1,0 +1,70 @@
+// Asks the nodes what they hold now. Their stored reports can be seconds old, and lack the files outside of mounts.
+
+import { Limiter } from '../../shared/async/limiter.ts';
+import type { NodeContents, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import { isJob } from '../../shared/model/jobs/jobs.ts';
+import type { Pause } from '../model/loop/turns.ts';
+import { isDown } from '../model/nodes/node-state.ts';
+import { replicaTasks } from '../model/services/replica-tasks.ts';
+import { isActive } from '../model/volumes/locations/volume-set.ts';
+import { askContents, type ContentsDeps } from '../safety/ask-contents.ts';
+import type { ReadView } from '../store/types.ts';
+
+/** The answers by node id, and the ids of the running services of which no task was searched. */
+export type FreshContents = Readonly<{
+  contents: ReadonlyMap<string, NodeContents>;
+  unsearched: ReadonlySet<string>;
+}>;
+
+const MAX_NODES = 100;
+const MAX_TASKS_PER_SERVICE = 8;
+const CONCURRENT_NODES = 25;
+/** A user waits for the answer. */
+const TIMEOUT_MS = 5_000;
+
+export async function freshContents(
+  deps: ContentsDeps & Readonly<{ store: ReadView }>,
+  services: readonly Service[],
+  pause: Pause,
+  signal?: AbortSignal,
+): Promise<FreshContents> {
+  const { store, clock } = deps;
+  const searches = new Map<string, Task[]>();
+  const unsearched = new Set<string>();
+  for (const { id, spec } of services) {
+    await pause();
+    if (isJob(spec)) continue;
+    const running = replicaTasks(store, id).filter(
+      (task) =>
+        isActive(task) &&
+        task.status?.state === TaskState.RUNNING &&
+        !isDown(store.get('node', task.nodeId)),
+    );
+    let count = 0;
+    for (const task of running) {
+      if (count === MAX_TASKS_PER_SERVICE) break;
+      if (searches.size === MAX_NODES && !searches.has(task.nodeId)) continue;
+      searches.set(task.nodeId, [...(searches.get(task.nodeId) ?? []), task]);
+      count += 1;
+    }
+    if (count === 0 && running.length > 0) unsearched.add(id);
+  }
+  const late = new AbortController();
+  const timer = clock.after(TIMEOUT_MS, () => late.abort(new Error('no response in time')));
+  const within = AbortSignal.any([late.signal, ...(signal ? [signal] : [])]);
+  const limiter = new Limiter(CONCURRENT_NODES);
+  const contents = new Map<string, NodeContents>();
+  const ask = async (nodeId: string, tasks: readonly Task[]) => {
+    const node = store.get('node', nodeId);
+    // An older node has no stored report either, which the inventory explains.
+    if (node?.description?.contents === undefined) return;
+    const readyMs = new Map(
+      tasks.map(({ status }) => [status?.container?.containerId ?? '', status?.atMs ?? 0]),
+    );
+    contents.set(nodeId, await askContents(deps, node, { readyMs }, within));
+  };
+  await Promise.all(Array.from(searches, (search) => limiter.run(() => ask(...search))));
+  timer.cancel();
+  return { contents, unsearched };
+}
