@@ -62,7 +62,7 @@ export async function freshContents(
     const readyMs = new Map(
       tasks.map(({ status }) => [status?.container?.containerId ?? '', status?.atMs ?? 0]),
     );
-    contents.set(nodeId, await askContents(deps, node, { readyMs }, within));
+    contents.set(nodeId, await askContents(deps, node, { readyMs, timeoutMs: TIMEOUT_MS }, within));
   };
   await Promise.all(Array.from(searches, (search) => limiter.run(() => ask(...search))));
   timer.cancel();

@@ -48,6 +48,7 @@ export class Programs {
   constructor(world: World) {
     this.#world = world;
     world.ledger.write = (host, task) => this.#write(host, task);
+    world.contentsOf = (host) => this.#contentsOf(host);
     this.#report();
   }
 

@@ -17,7 +17,6 @@ import {
   volumeReportJson,
 } from '../../../../shared/volumes/node-report.ts';
 import { serveCarry } from './carries.ts';
-import { contentsOf } from './contents.ts';
 import type { BackupPorts, Environment, Machine } from './environment.ts';
 
 /** A larger archive does not count as empty, and is not decompressed. */
@@ -105,7 +104,7 @@ export class Backups {
     if (carried !== undefined) return carried;
     if (path === VOLUME_REPORT_PATH) return { status: 200, chunks: streamOf([reportOf(host)]) };
     if (path === NODE_CONTENTS_PATH) {
-      const body = JSON.stringify(nodeContentsJson.encode(contentsOf(host.disk)));
+      const body = JSON.stringify(nodeContentsJson.encode(this.#world.contentsOf(host)));
       return { status: 200, chunks: streamOf([body]) };
     }
     if (path === NODE_SOURCES_PATH) {

@@ -17,6 +17,7 @@ import type { ChangeBatch, Writer } from '../../../../manager/store/types.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import type {
   Node,
+  NodeContents,
   NodeDescription,
   Task,
   TaskState,
@@ -110,6 +111,8 @@ export interface Observer {
 
 /** The world, as its models see it. `world.ts` documents the members. */
 export interface Environment {
+  /** Returns what the agent of a host would report about its storage. */
+  contentsOf(host: Machine): NodeContents;
   readonly code: Code;
   readonly clock: Clock;
   readonly nowMs: number;

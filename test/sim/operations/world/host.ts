@@ -10,7 +10,6 @@ import { MeshReport, type Node, NodeDescription } from '../../../../shared/gen/s
 import { silentLog } from '../../../../shared/log.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
-import { contentsOf } from './contents.ts';
 import { Disk } from './disk.ts';
 import type { Environment } from './environment.ts';
 import { rootDigest } from './outside.ts';
@@ -251,7 +250,7 @@ export class Host implements MaintainedHost {
     this.#followed = order;
     this.#applySettings(node);
     const reports = this.tasks.sync();
-    const contents = this.reportsContents ? contentsOf(this.disk) : undefined;
+    const contents = this.reportsContents ? world.contentsOf(this) : undefined;
     if (contents && !sameValue(contents, this.description.contents)) this.describe({ contents });
     const releases = world.storage.releasesOf(this);
     if (this.#isReporting || reports.length + releases.length === 0) return;

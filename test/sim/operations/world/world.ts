@@ -20,6 +20,7 @@ import { partialFake } from '../../../support/partial-fake.ts';
 import { SeededRandom } from '../../random.ts';
 import * as production from '../code.ts';
 import { Backups } from './backups.ts';
+import { contentsOf } from './contents.ts';
 import type {
   Behavior,
   Code,
@@ -97,6 +98,7 @@ export class World implements Environment {
   leader: Leader | undefined;
   /** While set, calls and commits are sometimes slow or fail. */
   hasFaults = false;
+  contentsOf = ({ disk }: Machine) => contentsOf(disk);
   firstPassMs = 600;
   behaviorOf: (task: Task) => Behavior = behaviorByImage;
   faultOf: (write: Write) => WriteFault | undefined = () => undefined;
