@@ -8,8 +8,7 @@ import type { InventoryItem } from '../../shared/volumes/inventory.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { hasStarted, isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
-import { nodeInventory } from '../safety/inventory.ts';
-import { writesOfTask } from '../safety/written-data.ts';
+import { nodeInventory, storageOfTask } from '../safety/inventory.ts';
 import type { ReadView } from '../store/types.ts';
 import { type Doubt, doubt } from './server-doubts.ts';
 
@@ -129,14 +128,12 @@ function emptyMounts(
 ): ServerData[] {
   const known = new Set(held.map(({ nodeId, name }) => `${nodeId} ${name}`));
   return tasks.flatMap((task) =>
-    writesOfTask(task).flatMap(({ mount, source }): ServerData[] => {
-      const { nodeId, serviceLabels } = task;
-      const { kind, name } = storageOf({ ...mount, source });
-      if ((kind !== 'volume' && kind !== 'path') || known.has(`${nodeId} ${name}`)) return [];
+    storageOfTask(view, task).flatMap(({ kind, name, isDisposable }): ServerData[] => {
+      const { nodeId } = task;
+      if (known.has(`${nodeId} ${name}`)) return [];
       // A volume that has only its image's files is created again elsewhere.
       const isReplaceable =
-        !isDataMount({ ...mount, source }, serviceLabels) ||
-        unwrittenOn(view.get('node', nodeId), name) !== undefined;
+        isDisposable || unwrittenOn(view.get('node', nodeId), name) !== undefined;
       return isReplaceable ? [] : [{ kind, nodeId, name, backupAtMs: 0, isEmpty: true }];
     }),
   );

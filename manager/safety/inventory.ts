@@ -3,7 +3,7 @@
 import { type NodeContents, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
 import { classifyMount, hasCacheVolumes, storageOf } from '../../shared/model/volume/classify.ts';
-import { usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
+import { sourceOnNode, usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
 import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
 import { nameBeforeSetAside } from '../../shared/model/volume/volume-name.ts';
 import { isTrusted } from '../../shared/replication/record.ts';
@@ -51,7 +51,7 @@ export function taskInventory(view: ReadView, task: Task): InventoryItem[] {
   const { nodeId, serviceName, spec } = task;
   const contents = view.get('node', nodeId)?.description?.contents;
   const names = new Set([
-    ...volumesOfTask(task),
+    ...volumesOfTask(onItsNode(view, task)),
     ...storageOfTask(view, task).map(({ name }) => name),
   ]);
   const isOwn = ({ kind, name, services }: Candidate) =>
@@ -67,11 +67,23 @@ export function taskInventory(view: ReadView, task: Task): InventoryItem[] {
   ];
 }
 
+/** Returns a task whose mounts have the names that they get on its node. */
+function onItsNode(view: ReadView, task: Task): Task {
+  const { spec, nodeId } = task;
+  if (!spec?.container?.mounts.some(({ source }) => source.includes('{{'))) return task;
+  const node = view.get('node', nodeId);
+  const mounts = spec.container.mounts.map((mount) => ({
+    ...mount,
+    source: sourceOnNode(mount.source, node, task.slot === 0),
+  }));
+  return { ...task, spec: { ...spec, container: { ...spec.container, mounts } } };
+}
+
 /** Returns the volumes and host paths on its node that a task can write to. */
-function storageOfTask(view: ReadView, task: Task) {
+export function storageOfTask(view: ReadView, task: Task) {
   // A change of labels replaces no task.
   const labels = view.get('service', task.serviceId)?.spec?.labels ?? task.serviceLabels;
-  return writesOfTask(task).flatMap(({ mount, source }) => {
+  return writesOfTask(onItsNode(view, task)).flatMap(({ mount, source }) => {
     const { kind, name } = storageOf({ ...mount, source });
     const isDisposable = classifyMount({ ...mount, source }, labels) === 'disposable';
     return kind === 'volume' || kind === 'path' ? [{ kind, name, source, isDisposable }] : [];

@@ -86,15 +86,24 @@ export function mountsVolume(
 ): boolean {
   if (mount.type !== 'volume' || isClusterMount(mount)) return false;
   if (!mount.source.includes('{{')) return mount.source === volume;
-  const source = mount.source.replace(/\{\{\s*\.Node\.(ID|Hostname)\s*\}\}/g, (text, field) =>
-    field === 'ID' ? (node?.id ?? text) : (node?.description?.hostname ?? text),
-  );
+  const isGlobal = service.spec?.mode?.$case.startsWith('global') ?? false;
+  const source = sourceOnNode(mount.source, node, isGlobal);
   // A service that is scaled to zero returns to an unknown number of slots.
   const lastSlot = replicasOf(service.spec) || Number.POSITIVE_INFINITY;
   const numbers = (volume.match(/\d{1,9}/g) ?? []).flatMap((text) => [+text, +text + 1]);
   return [1, ...numbers].some(
     (slot) => slot <= lastSlot && expandedName(service, source, slot) === volume,
   );
+}
+
+/** Expands the templates of a mount's source that name the node. The slot of a global task is the id of its node. */
+export function sourceOnNode(source: string, node: Node | undefined, isGlobal: boolean): string {
+  const values: Record<string, string | undefined> = {
+    'Node.ID': node?.id,
+    'Node.Hostname': node?.description?.hostname,
+    'Task.Slot': isGlobal ? node?.id : undefined,
+  };
+  return source.replace(/\{\{\s*\.(\w+\.\w+)\s*\}\}/g, (text, field) => values[field] ?? text);
 }
 
 function usesCopyOn(node: Node, spec: ServiceSpec, records: readonly VolumeLocation[]): boolean {

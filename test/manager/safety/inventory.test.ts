@@ -68,6 +68,7 @@ const ROWS: readonly (readonly [string, World, string[]])[] = [
   ['an empty volume that was not in use when its node failed', { held: volume('empty'), isDown: true }, []],
   ['an empty volume whose task started just before its node failed', { held: volume('empty'), mount: FILES, isDown: true }, ['volume files unknown own web']],
   ['an anonymous cache', { held: [{ kind: 'anonymous', name: 'f0', content: 'data', service: 'web' }], mount: { type: 'tmpfs' }, labels: { [PLACE_VOLUME_LABEL]: 'ignore' } }, []],
+  ['a volume that is named after its node', { held: volume('data', { name: 'files-a' }), mount: { ...FILES, source: 'files-{{.Node.ID}}' } }, ['volume files-a data own web']],
   ['the source of a move', { held: volume('outdated') }, []],
   ['node_modules', { held: volume('data'), mount: { ...FILES, target: '/app/node_modules' } }, []],
   ['a cache', { held: volume('data'), mount: FILES, labels: { [PLACE_VOLUME_LABEL]: 'ignore' } }, []],

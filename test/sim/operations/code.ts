@@ -10,6 +10,7 @@ export { TrafficMonitor } from '../../../manager/integrations/traffic/monitor.ts
 export { LeaderLiveness } from '../../../manager/nodes/dispatcher/leader-liveness.ts';
 export { Members } from '../../../manager/nodes/members/members.ts';
 export { Releases } from '../../../manager/operations/releases/releases.ts';
+export { nodeLossesOf, serverLossOf } from '../../../manager/problems/server-loss.ts';
 export { isNeededCopy } from '../../../manager/safety/needed-copies.ts';
 export { imbalancesOf } from '../../../manager/scheduling/rebalancer/requests.ts';
 export { Account } from '../../../manager/scheduling/scheduler/account.ts';

@@ -2,6 +2,7 @@
 
 import type { Edit } from '../mutant-list.ts';
 import { loadCode } from './load-code.ts';
+import { runLossSeed } from './loss/run.ts';
 import type { Outcome, Trials } from './outcome.ts';
 import { CI_SEEDS, profileOf, runSeed } from './run.ts';
 import { type BalanceStory, runBalanceHistory, runBalanceStory } from './scripts/balance.ts';
@@ -71,6 +72,7 @@ const SEPARATION = balance(
 );
 const RELIEF = balance('a node that becomes nearly full is relieved by its largest task');
 const BALANCES: Trials = { count: 20, run: (seed, code) => runBalanceHistory(seed, code) };
+const LOSSES: Trials = { count: 400, run: runLossSeed };
 const RELEASES: Trials = { count: 30, run: runReleaseHistory };
 
 const BUDGET = 'manager/safety/availability.ts';
@@ -171,8 +173,12 @@ const ROWS: readonly Row[] = [
   ['a node that is emptied does not yield to a blocker', `${PLAN}/node-step.ts`, 'block?.isTemporary ?', 'false ?', /despite its label|stops the plan/, story('a node gets the label while its tasks move')],
   ['a removal ignores the blockers', 'manager/api/control/nodes/nodes.ts', 'const isGivenUp =', 'const isGivenUp = true ||', /is removed despite/, story('a node with the label is to be removed')],
   ['the forced removal of a lost node is blocked', 'manager/api/control/nodes/nodes.ts', 'const isGivenUp =', 'const isGivenUp = false &&', /forced removal/, story('a node with the label is to be removed')],
-  ['the pool ignores the blockers', POOL, "node && blockers.of(node, 'removal')?.reason", 'undefined', /during its reboot/, story('a host of the pool becomes idle by its reboot')],
-  ['the pool removes a host with a volume', POOL, "if (this.#hasVolumes(nodeId)) return", 'if (false) return', /with the current copy/, story('a host of the pool has only the volume of a stopped service')],
+  ['the pool ignores the blockers', POOL, "blockers.of(node, 'removal')?.reason", 'undefined', /during its reboot/, story('a host of the pool becomes idle by its reboot')],
+  ['the pool removes a host with a volume', POOL, 'if (node === undefined) return undefined;\n    const { items', 'if (node !== null) return undefined;\n    const { items', /with the current copy/, story('a host of the pool has only the volume of a stopped service')],
+  ['the pool keeps only recorded volumes', POOL, 'items.find(isLastCopy)', 'items.find(() => false)', /node autoscaling has deleted/, LOSSES, 43],
+  ['the answer ignores files outside of mounts', `${PROBLEMS}/server-contents.ts`, '{ readyMs, timeoutMs', '{ timeoutMs', /was not announced/, LOSSES, 35],
+  ['the answer ignores the connections to other stacks', `${PROBLEMS}/server-loss.ts`, 'atRisk.has(unitOf(other))', 'false', /has stopped with/, LOSSES, 48],
+  ['the answer ignores unreachable managers', `${PROBLEMS}/server-ties.ts`, '!isDown(node) && !silent.includes(node.id)', '!isDown(node)', /has stopped with/, LOSSES, 12],
   ['the pool ignores the end of a drain', 'manager/operations/host-pool/step.ts', '!isDrained(seen.node)', 'false', /of an active node/, story('the operator ends the drain of a host of the pool')],
   ['the pool adds hosts for held tasks', POOL, "?.hold !== undefined) continue;", '?.hold === null) continue;', /for a held service/, story('held tasks wait beside a host pool')],
   ['a move stops a database under a step', 'manager/safety/grant.ts', 'if (user !== undefined) return', 'if (false) return', /under the running step/, story('a volume is to move during a migration')],

@@ -1,6 +1,6 @@
 // Compares the answer with what the loss of a host does. The facts come from the hosts, and not from the rules under test.
 
-import { type LossSource, nodeLossesOf } from '../../../../manager/problems/server-loss.ts';
+import type { LossSource } from '../../../../manager/problems/server-loss.ts';
 import { LOSS_CAUSES } from '../../../../shared/docker/api/server-loss.ts';
 import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StackServerLoss } from '../../../../shared/gen/shoal/v1/operations.ts';
@@ -46,7 +46,9 @@ export class LossOracle {
     const { world, client } = this.#scene;
     const { servers = [], reasons = [], survives = false } = answer ?? {};
     const { services = [], data = [] } = servers.find(({ nodeId }) => nodeId === host.id) ?? {};
-    const ofNode = nodeLossesOf(source)(host.id).services.filter((name) => name !== PEER);
+    const ofNode = world.code
+      .nodeLossesOf(source)(host.id)
+      .services.filter((name) => name !== PEER);
     if (ofNode.join() !== services.join())
       world.fail('loss', `the answer for ${host.id} names ${ofNode}, and not ${services}`);
     const doubts = reasons.filter(
@@ -55,14 +57,13 @@ export class LossOracle {
     const isDoubted = (name: string) => doubts.some(({ service }) => ['', name].includes(service));
 
     const lost = this.#dataOn(host).filter(({ service }) => service !== PEER);
-    for (const { kind, name, service } of lost) {
-      const shown = {
-        files: `${name} in ${service}`,
-        anonymous: `an anonymous volume in ${service}`,
-      };
-      const isNamed = data.includes(kind === 'files' || kind === 'anonymous' ? shown[kind] : name);
-      if (!isNamed && !doubts.some(({ storage }) => storage === name))
-        world.fail('loss', `the loss of ${name} on ${host.id} was not announced`);
+    for (const { name, service, holders } of lost) {
+      const isAnnounced = holders.some(({ kind, name: own }) => {
+        const subject = kind === 'anonymous' ? 'an anonymous volume' : own;
+        const shown = kind === 'files' || kind === 'anonymous' ? `${subject} in ${service}` : own;
+        return data.includes(shown) || doubts.some(({ storage }) => storage === own);
+      });
+      if (!isAnnounced) world.fail('loss', `the loss of ${name} on ${host.id} was not announced`);
     }
 
     const specs = this.#scene.specs

@@ -30,7 +30,11 @@ type Place = Readonly<{
 }>;
 
 /** Acknowledged writes that only one host has. */
-export type OnlyCopy = Pick<Place, 'kind' | 'name' | 'service'>;
+export type OnlyCopy = Pick<Place, 'kind' | 'name' | 'service'> &
+  Readonly<{
+    /** The storage on the same host that has all of these writes, including this one. */
+    holders: readonly Pick<Place, 'kind' | 'name'>[];
+  }>;
 
 export class Programs {
   /** The services that write nothing, and those that also write outside of their mounts. */
@@ -60,15 +64,26 @@ export class Programs {
   /** Returns the storage of a host with an acknowledged write that no other running host has. */
   onlyOn(host: Machine): OnlyCopy[] {
     const others = this.#world.hosts.filter((one) => one !== host && one.isOn);
-    const kept = new Set([0]);
-    for (const { content } of others.flatMap((one) => this.#storageOf(one)))
-      for (let write = content?.lastWrite ?? 0; !kept.has(write); write = this.#parents[write] ?? 0)
-        kept.add(write);
-    return this.#storageOf(host).flatMap(({ kind, name, content }) =>
-      content && !kept.has(content.lastWrite)
-        ? { kind, name, service: this.#writers[content.lastWrite] ?? '' }
-        : [],
-    );
+    const kept = this.#writesIn(others.flatMap((one) => this.#storageOf(one)));
+    const own = this.#storageOf(host);
+    return own.flatMap(({ kind, name, content }) => {
+      const lastWrite = content?.lastWrite ?? 0;
+      if (kept.has(lastWrite)) return [];
+      const holders = own.filter((one) => this.#writesIn([one]).has(lastWrite));
+      return { kind, name, service: this.#writers[lastWrite] ?? '', holders };
+    });
+  }
+
+  #writesIn(places: readonly Place[]): Set<number> {
+    const writes = new Set([0]);
+    for (const { content } of places)
+      for (
+        let write = content?.lastWrite ?? 0;
+        !writes.has(write);
+        write = this.#parents[write] ?? 0
+      )
+        writes.add(write);
+    return writes;
   }
 
   #write(host: Machine, task: Task): void {

@@ -1,9 +1,9 @@
 // Tests the answer about the loss of a server by doing it: draws a stack and a state, asks, cuts the power of a node, and compares.
 
-import { serverLossOf } from '../../../../manager/problems/server-loss.ts';
 import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { Client, STACK } from '../client.ts';
 import { type Outcome, outcomeOf } from '../outcome.ts';
+import type { Code } from '../world/environment.ts';
 import { World } from '../world/world.ts';
 import { LossOracle } from './oracle.ts';
 import { Programs } from './programs.ts';
@@ -32,10 +32,10 @@ const CLUSTERS = [
 /** Every seed that is a multiple of this runs the replicated shop. */
 const SHOP_EVERY = 20;
 
-export async function runLossSeed(seed: number): Promise<Outcome> {
+export async function runLossSeed(seed: number, code?: Code): Promise<Outcome> {
   const isShop = seed % SHOP_EVERY === 0;
   const [managers, workers] = (isShop ? undefined : CLUSTERS[seed % CLUSTERS.length]) ?? [3, 0];
-  const world = await World.start({ seed, managers, workers, heartbeatMs: 2_000 });
+  const world = await World.start({ seed, managers, workers, code, heartbeatMs: 2_000 });
   const { random, journal, store, clock } = world;
   const programs = new Programs(world);
   return await outcomeOf(world, async () => {
@@ -55,7 +55,7 @@ export async function runLossSeed(seed: number): Promise<Outcome> {
     const { mirror } = world.requireLeader().account;
     const members = world.term?.status().members ?? [];
     const source = { store, clock, mirror, members, getFromNode: programs.getFromNode };
-    const [answer] = await serverLossOf(source, SOCKET_CALLER, {
+    const [answer] = await world.code.serverLossOf(source, SOCKET_CALLER, {
       stack: STACK,
       includesUnknown: true,
     });
