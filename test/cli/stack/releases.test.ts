@@ -85,7 +85,7 @@ test.serial(
     t.is(second.code, 0);
     t.regex(
       second.stderr,
-      /^Plan for stack shop on .*\nUpdate shop_web: image web:2 -> web:1\S*\nLosing h1 .*\n {2}-> .*\n$/,
+      /^Plan for stack shop on .*\nUpdate shop_web: image web:2 -> web:1\S*\nLosing h1 .*\nAlso unknown: .* has not reported its data.*\n {2}-> .*\n$/,
     );
     t.deepEqual(images('shop'), first);
     t.like(await stack('diff', '--release', '1', 'shop'), { stdout: 'No changes.\n' });
