@@ -11,7 +11,7 @@ export class SliceDiff {
   readonly endpoints = new Set<string>();
   /** The last state of the endpoints that were removed, by task id. */
   readonly removed = new Map<string, Endpoint>();
-  /** Services whose ready endpoints have changed. */
+  /** Services whose backends may have changed. */
   readonly backends = new Set<string>();
   /** Nodes that have gained their first endpoint or lost their last one. */
   readonly nodes = new Set<string>();
@@ -144,9 +144,10 @@ export class NetworkSlice {
     return diff;
   }
 
-  #noteEndpoint({ taskId, serviceId, ready }: Endpoint): void {
+  #noteEndpoint({ taskId, serviceId, ready, starting }: Endpoint): void {
     this.#diff.endpoints.add(taskId);
-    if (ready) this.#diff.backends.add(serviceId);
+    if (ready || (starting && this.#vips.get(serviceId)?.reachesStarting))
+      this.#diff.backends.add(serviceId);
   }
 
   #hasBackend(serviceId: string): boolean {

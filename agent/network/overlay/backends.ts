@@ -4,14 +4,23 @@ import type { Backend } from '../kernel/slots.ts';
 import { addressIn, type Family } from '../model/family.ts';
 import type { NetworkSlice } from '../model/slice.ts';
 
-/** Returns the ready tasks of a service that have an address in the family. */
+/**
+ * Returns the ready tasks of a service that have an address in the family. While a Compose service has none, its starting
+ * tasks take their place.
+ */
 export function backendsOf(slice: NetworkSlice, serviceId: string, family: Family): Backend[] {
-  const backends: Backend[] = [];
-  for (const endpoint of slice.endpointsOf(serviceId)) {
-    const address = endpoint.ready ? addressIn(family, endpoint) : '';
-    if (address !== '') backends.push({ taskId: endpoint.taskId, address });
-  }
-  return backends;
+  const inState = (state: 'ready' | 'starting') => {
+    const backends: Backend[] = [];
+    for (const endpoint of slice.endpointsOf(serviceId)) {
+      const address = endpoint[state] ? addressIn(family, endpoint) : '';
+      if (address !== '') backends.push({ taskId: endpoint.taskId, address });
+    }
+    return backends;
+  };
+  const ready = inState('ready');
+  return ready.length === 0 && slice.vips.get(serviceId)?.reachesStarting
+    ? inState('starting')
+    : ready;
 }
 
 /** Returns a service's ingress ports, keyed as in the host's nftables table. */

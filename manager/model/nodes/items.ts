@@ -110,11 +110,12 @@ export function endpointOf(task: Task, networkId: string, onlineNode: boolean) {
   const isRunning = stateOf(task) === TaskState.RUNNING;
   const isReplica = isWanted(task.desiredState) && onlineNode && !isPreStart(task);
   const canServe = isRunning && isReplica;
-  // The health check of a group's member can need a quorum, so the other members must find it before the check passes.
+  // A health check can need a quorum of a group, or another Compose service that initializes the task. Those must find
+  // the task before the check passes.
   const isSeekingPeers =
     isReplica &&
     stateOf(task) === TaskState.STARTING &&
-    AVAILABILITY_GROUP_LABEL in task.serviceLabels;
+    (AVAILABILITY_GROUP_LABEL in task.serviceLabels || hasComposeLifecycle(task.serviceLabels));
   const isHealthy = task.status?.healthy === true;
   const endpoint: Endpoint = {
     networkId,
@@ -154,6 +155,8 @@ export function vipOf(service: Service, network: Network): ServiceVip | undefine
   const ports = isIngress(network) ? (service.endpoint?.ports.filter(isIngressPort) ?? []) : [];
   const loopbackPorts = ports.filter(hasHostAddress);
   const stack = isIngress(network) ? undefined : service.spec?.labels[STACK_LABEL];
+  const hold = holdsConnections(service);
+  const reachesStarting = !hold && !isIngress(network) && hasComposeLifecycle(service.spec?.labels);
   const attachments = service.spec?.task?.networks ?? [];
   const isThisNetwork = (target: string) => target === network.id || target === network.spec?.name;
   return {
@@ -166,7 +169,8 @@ export function vipOf(service: Service, network: Network): ServiceVip | undefine
       .flatMap(({ aliases }) => aliases),
     ports: ports.filter((port) => !hasHostAddress(port)),
     ...(loopbackPorts.length > 0 && { loopback: { ports: loopbackPorts } }),
-    hold: holdsConnections(service),
+    hold,
+    ...(reachesStarting && { reachesStarting }),
     ...(address6 && { address6 }),
     ...(allowed && !isIngress(network) && { allowFrom: { services: allowed } }),
     ...(httpPorts.length > 0 && { http: { ports: httpPorts } }),

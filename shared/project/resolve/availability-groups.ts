@@ -1,6 +1,7 @@
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { withoutDigest } from '../../docker/reference.ts';
 import { AVAILABILITY_GROUP_LABEL } from '../../labels/names.ts';
+import { hasComposeLifecycle } from '../../model/service/lifecycle.ts';
 import { isPersistentMount, mountOfJson } from '../../model/volume/classify.ts';
 import { nearest } from '../../text/nearest.ts';
 import { mountsOf } from './bind-records.ts';
@@ -41,6 +42,7 @@ export function groupDiscoveryNotes(
     .filter(
       (spec) => isMember(spec) && !known.has(spec.Name) && spec.EndpointSpec?.Mode !== 'dnsrr',
     )
+    .filter(({ Labels }) => !hasComposeLifecycle(Labels))
     .filter(
       ({ TaskTemplate }) =>
         (TaskTemplate.ContainerSpec?.Healthcheck?.Test?.[0] ?? 'NONE') !== 'NONE',

@@ -84,10 +84,19 @@ test('the hostname that the tasks of a Compose slot share leads only to the curr
   t.deepEqual(namesOf(TaskState.SHUTDOWN, true), []);
 });
 
-test('only a member of an availability group is announced before its health check passes', (t) => {
+test("only a group's member and a Compose task are announced before their health check passes", (t) => {
   const status = task.status && { ...task.status, state: TaskState.STARTING, healthy: false };
   const endpointWith = (serviceLabels: Record<string, string>) =>
     endpointOf({ ...task, status, serviceLabels }, network.id, true);
   t.like(endpointWith({ 'shoal.availability-group': 'db' }), { ready: false, starting: true });
+  t.like(endpointWith({ 'shoal.lifecycle': 'compose' }), { ready: false, starting: true });
   t.like(endpointWith({}), { ready: false, starting: undefined });
+});
+
+test('only the virtual IP of a Compose service reaches starting tasks, and not for visitors', (t) => {
+  const spec = service.spec && { ...service.spec, labels: { 'shoal.lifecycle': 'compose' } };
+  const ingress = { ...network, spec: network.spec && { ...network.spec, ingress: true } };
+  t.true(vipOf({ ...service, spec }, network)?.reachesStarting);
+  t.is(vipOf({ ...service, spec }, ingress)?.reachesStarting, undefined);
+  t.is(vipOf(service, network)?.reachesStarting, undefined);
 });

@@ -624,7 +624,14 @@ export interface ServiceVip {
     | ReservedNames
     | undefined;
   /** If true, the service's name resolves only to `address`, because the proxies receive calls only over IPv4. */
-  hasInternalRoute?: boolean | undefined;
+  hasInternalRoute?:
+    | boolean
+    | undefined;
+  /**
+   * If true, the virtual IP leads to the starting tasks while no task is ready, as the name of a Compose service does.
+   * It is not set on the ingress network, nor by managers before 0.7.0.
+   */
+  reachesStarting?: boolean | undefined;
 }
 
 export interface ReservedNames {
@@ -647,7 +654,7 @@ export interface AllowFrom {
 
 /**
  * A task's address on one network. A `ready` endpoint is a load balancer backend. An endpoint that is starting or
- * draining has only its name and route.
+ * draining has only its name and route, except with `ServiceVip.reaches_starting`.
  */
 export interface Endpoint {
   networkId: string;
@@ -5272,6 +5279,7 @@ function createBaseServiceVip(): ServiceVip {
     stack: undefined,
     reservedNames: undefined,
     hasInternalRoute: undefined,
+    reachesStarting: undefined,
   };
 }
 
@@ -5318,6 +5326,9 @@ export const ServiceVip: MessageFns<ServiceVip> = {
     }
     if (message.hasInternalRoute !== undefined) {
       writer.uint32(112).bool(message.hasInternalRoute);
+    }
+    if (message.reachesStarting !== undefined) {
+      writer.uint32(120).bool(message.reachesStarting);
     }
     return writer;
   },
@@ -5447,6 +5458,14 @@ export const ServiceVip: MessageFns<ServiceVip> = {
             message.hasInternalRoute = reader.bool();
             continue;
           }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.reachesStarting = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5484,6 +5503,7 @@ export const ServiceVip: MessageFns<ServiceVip> = {
       ? ReservedNames.fromPartial(object.reservedNames)
       : undefined;
     message.hasInternalRoute = object.hasInternalRoute ?? undefined;
+    message.reachesStarting = object.reachesStarting ?? undefined;
     return message;
   },
 };

@@ -140,6 +140,7 @@ export class RandomCluster {
       ...(!this.#oneIn(5) && addressesOf(networkId, randomInt(this.#random, 2, 9))),
       aliases: this.#oneIn(3) ? [this.#pick(NAMES)] : [],
       hold: this.#oneIn(2),
+      reachesStarting: networkId !== INGRESS && this.#oneIn(2),
       ports: networkId === INGRESS ? [port(), port()].slice(this.#pick([0, 1, 1, 2])) : [],
       http: networkId === INGRESS && this.#oneIn(2) ? { ports: [8080] } : undefined,
       allowFrom: isGuarded ? { services: SERVICES.filter(() => this.#oneIn(2)) } : undefined,
