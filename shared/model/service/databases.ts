@@ -27,6 +27,8 @@ export type Database = Readonly<{
   layout?: DataLayout;
   /** Whether only a new major version changes the format of the data. */
   hasStableMinors?: true;
+  /** The default ports, except the one in `client` and those that other programs commonly use. */
+  ports?: readonly number[];
   /** The port of a protocol other than HTTP, and the words by which the URLs and variables of clients name the server. */
   client?: Readonly<{ protocol?: string; port: number; words: readonly string[] }>;
 }>;
@@ -78,8 +80,15 @@ export const RABBITMQ = {
   client: { protocol: 'AMQP', port: 5672, words: ['rabbitmq', 'amqp'] },
 } as const satisfies Database;
 
-const other = (name: string, server: string, images: string, directories: string): Database => ({
+const other = (
+  name: string,
+  server: string,
+  images: string,
+  directories: string,
+  ...ports: number[]
+): Database => ({
   name,
+  ports,
   server,
   images: images.split(' '),
   directories: directories.split(' '),
@@ -121,18 +130,20 @@ export const DATABASES: readonly Database[] = [
     'sqlservr',
     'mssql/server mssql/rhel/server azure-sql-edge',
     '/var/opt/mssql',
+    1433,
   ),
-  other('Cassandra', 'cassandra', 'cassandra', '/var/lib/cassandra /bitnami/cassandra'),
-  other('ScyllaDB', 'scylla', 'scylla', '/var/lib/scylla'),
-  other('CouchDB', 'couchdb', 'couchdb', '/opt/couchdb/data /bitnami/couchdb'),
+  other('Cassandra', 'cassandra', 'cassandra', '/var/lib/cassandra /bitnami/cassandra', 9042),
+  other('ScyllaDB', 'scylla', 'scylla', '/var/lib/scylla', 9042),
+  other('CouchDB', 'couchdb', 'couchdb', '/opt/couchdb/data /bitnami/couchdb', 5984),
   other('InfluxDB', 'influxd', 'influxdb', '/var/lib/influxdb /var/lib/influxdb2'),
-  other('OpenSearch', 'opensearch', 'opensearch', '/usr/share/opensearch/data'),
-  other('etcd', 'etcd', 'etcd', '/var/lib/etcd /etcd-data /bitnami/etcd'),
+  other('OpenSearch', 'opensearch', 'opensearch', '/usr/share/opensearch/data', 9200),
+  other('etcd', 'etcd', 'etcd', '/var/lib/etcd /etcd-data /bitnami/etcd', 2379),
   other(
     'Elasticsearch',
     'elasticsearch',
     'elasticsearch elasticsearch-oss',
     '/usr/share/elasticsearch/data /bitnami/elasticsearch',
+    9200,
   ),
   {
     ...other(
@@ -144,15 +155,21 @@ export const DATABASES: readonly Database[] = [
     processes: 'clickhouse.server',
   },
   {
-    ...other('Neo4j', 'neo4j', 'neo4j', '/var/lib/neo4j/data /bitnami/neo4j'),
+    ...other('Neo4j', 'neo4j', 'neo4j', '/var/lib/neo4j/data /bitnami/neo4j', 7687),
     processes: 'neo4j( console| start)?$',
   },
   {
-    ...other('CockroachDB', 'cockroach', 'cockroach', '/cockroach/cockroach-data'),
+    ...other('CockroachDB', 'cockroach', 'cockroach', '/cockroach/cockroach-data', 26257),
     processes: 'cockroach start(-single-node)?',
   },
   {
-    ...other('Kafka', 'kafka-server-start', 'kafka cp-kafka', '/var/lib/kafka /bitnami/kafka'),
+    ...other(
+      'Kafka',
+      'kafka-server-start',
+      'kafka cp-kafka',
+      '/var/lib/kafka /bitnami/kafka',
+      9092,
+    ),
     processes: 'kafka-server-start(\\.sh)?',
   },
 ];

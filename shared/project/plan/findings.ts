@@ -115,8 +115,8 @@ type Fields = {
   /** `paths` are in the image. `isServed` is set if one of them is in the document root of a web server. */
   'secret-in-image': OfService & { paths: readonly string[]; isServed: boolean };
   'database-emptied': OfService & { image: string };
-  /** `isWeb` is set if all are usual ports of a web site, and none was restricted to an address before. */
-  'port-published': OfService & { ports: readonly string[]; isWeb?: true };
+  /** Each of the `ports` is that of a database or of an internal route, or was restricted to an address before. */
+  'port-published': OfService & { ports: readonly string[] };
   'host-dropped': OfService & { hosts: readonly string[] };
   'variable-emptied': OfService & { variables: readonly string[] };
   'change-overwritten': Differing & { changedBy?: Readonly<{ release: number; user: string }> };

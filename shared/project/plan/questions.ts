@@ -11,8 +11,6 @@ function hasEvidence(finding: Finding): boolean {
   switch (finding.code) {
     case 'image-with-data':
       return finding.isDatabaseUpgrade === true;
-    case 'port-published':
-      return finding.isWeb !== true;
     case 'fewer-replicas':
       return finding.to === 0 || finding.kept.length + finding.perNode.length > 0;
     case 'database-outside-volume':

@@ -5,13 +5,18 @@ import { routesOf } from '../../model/http/routes.ts';
 import { WEB_PORTS } from '../../model/http/web-ports.ts';
 import { isLoopbackAddress } from '../../model/network/port-address.ts';
 import { labelSecrets, withoutVersion } from '../../model/secret/versions.ts';
+import { DATABASES } from '../../model/service/databases.ts';
 import { databaseOfView } from './database-kinds.ts';
 import { type Facts, type Transition, updatesOf } from './facts.ts';
 import type { Finding } from './findings.ts';
 import { type PortView, type ServiceView, variablesOf } from './service-view.ts';
 import { portText } from './terms.ts';
 
-const HTTPS_PORTS = [443, 8443];
+/** The ports of databases, Memcached and Docker's unencrypted API, which are rarely meant to be public. */
+const PRIVATE_PORTS: ReadonlySet<number> = new Set([
+  ...DATABASES.flatMap(({ client, ports = [] }) => [...ports, ...(client ? [client.port] : [])]),
+  ...[11211, 2375],
+]);
 
 export function settingFindings(transition: Transition, facts: Facts): Finding[] {
   return [
@@ -38,7 +43,10 @@ function returningSecrets({ before, after }: Transition, { rotatedSecrets }: Fac
   });
 }
 
-/** A port that moves to another service of the stack, or that loses addresses, is not new. */
+/**
+ * Finds the new ports with evidence that they should not be public. The ordinary line of a service names its other ports.
+ * A port that moves to another service of the stack, or that loses addresses, is not new.
+ */
 function newPorts({ before, after }: Transition): Finding[] {
   const open = before.flatMap(({ ports }) => ports);
   const isNew = ({ published, target, protocol, addresses }: PortView) => {
@@ -54,19 +62,16 @@ function newPorts({ before, after }: Transition): Finding[] {
   const wasRestricted = ({ published }: PortView) =>
     open.some((port) => port.published === published && port.addresses.length > 0);
   return after.flatMap((one): Finding[] => {
-    const added = one.ports.filter(isNew);
-    if (added.length === 0) return [];
-    const routed = routesOf(one.labels)
-      .filter(isPublic)
-      .map(({ port }) => port);
-    const isOfSite = (port: PortView) =>
-      (WEB_PORTS.has(port.target) ||
-        HTTPS_PORTS.includes(port.target) ||
-        routed.includes(port.target) ||
-        [80, 443].includes(port.published)) &&
-      !wasRestricted(port);
-    const web = added.every(isOfSite) && !databaseOfView(one) && { isWeb: true as const };
-    return [{ code: 'port-published', service: one.name, ports: added.map(portText), ...web }];
+    // An application's image can contain a database, and publish only its site.
+    const isDatabase = databaseOfView(one) !== undefined;
+    const internal = routesOf(one.labels).filter((route) => !isPublic(route));
+    const isSensitive = (port: PortView) =>
+      PRIVATE_PORTS.has(port.target) ||
+      (isDatabase && !WEB_PORTS.has(port.target)) ||
+      internal.some((route) => route.port === port.target) ||
+      wasRestricted(port);
+    const ports = one.ports.filter((port) => isNew(port) && isSensitive(port)).map(portText);
+    return ports.length === 0 ? [] : [{ code: 'port-published', service: one.name, ports }];
   });
 }
 

@@ -354,7 +354,7 @@ const SURPRISING: readonly Case[] = [
     ['image-with-data'],
   ],
   ['a new port', web({}), web({ ports: ['5432:5432'] }), ['port-published'], /5432:5432\/tcp/],
-  ['the port of a new stack', {}, web({ ports: ['80'] }), ['port-published']],
+  ['the port of a new stack', {}, web({ ports: ['3306'] }), ['port-published']],
   [
     'a loopback port that becomes public',
     web({ ports: ['127.0.0.1:80:80'] }),
@@ -587,7 +587,6 @@ test('the plan opens with its subject, and names each change without the values 
     [
       'Plan for stack shop on cluster prod, from compose.yaml, .env',
       'Destructive: shop_db loses its data at /data, because volume shop_b, which is new, replaces volume shop_a',
-      'Warning: shop_web publishes the new port 81:80/tcp, which anyone who can reach a node can connect to',
       'Create shop_jobs: image db:1; replicas 2; variable A',
       'Update shop_db: mount /data = volume shop_a -> volume shop_b',
       'Update shop_web: image db:1 -> web:2; variables A, B; no more variable C; secret shop_key; new port 81:80/tcp; new variable D; new user',
