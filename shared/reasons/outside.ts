@@ -78,6 +78,11 @@ export function missingFile(error: string): Readonly<{ kind: string; name: strin
   return kind && name ? { kind, name } : undefined;
 }
 
+/** Returns the network that Docker's error names as missing. */
+export function missingNetwork(error: string): string | undefined {
+  return /^network (\S+) not found$/.exec(error)?.[1];
+}
+
 /** Returns the directory of a snapshot that containerd has failed to find. */
 export function lostSnapshotDirectory(error: string): string | undefined {
   return /failed to stat parent: stat (\/.*\/snapshots\/\d+\/fs): no such file/.exec(error)?.[1];

@@ -165,9 +165,27 @@ export function portFinding(
       ? 'listens there only on localhost: make it listen on 0.0.0.0'
       : listensElsewhere
         ? `listens on ${portsText(open)}: ${remedy}`
-        : 'does not listen on any port yet: see its logs';
+        : silenceText(kind, ports, reachable, loopback);
   const closed = portsText(local.length > 0 ? local : ports);
   return { ...finding, problem: `${uses} ${closed}, but the container ${reason}` };
+}
+
+/** Describes a container that has no reachable TCP port. UDP sockets on other ports than `wanted` can belong to clients. */
+function silenceText(
+  kind: RequiredPorts['kind'],
+  wanted: readonly number[],
+  reachable: ReadonlySet<string>,
+  loopback: ReadonlySet<string>,
+): string {
+  if (wanted.some((port) => reachable.has(`${port}/udp`))) {
+    const remedy =
+      kind === 'route' ? 'publish the port instead, with "/udp"' : 'append "/udp" to the port';
+    return `listens there only for UDP: ${remedy}`;
+  }
+  const local = tcpPorts(loopback);
+  if (local.length > 0)
+    return `listens only on localhost so far, on ${portsText(local)}: see its logs`;
+  return `does not listen on any ${reachable.size > 0 ? 'TCP ' : ''}port yet: see its logs`;
 }
 
 export function portsText(ports: readonly number[]): string {

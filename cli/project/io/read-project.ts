@@ -6,6 +6,7 @@ import type { Variables } from '../../../shared/project/compose/interpolate.ts';
 import { loadCompose } from '../../../shared/project/compose/load.ts';
 import { ALL_COMPOSE, type MeaningOf } from '../../../shared/project/compose/meaning.ts';
 import { mountPathOf } from '../../../shared/project/compose/paths.ts';
+import { activeProfiles } from '../../../shared/project/compose/profiles.ts';
 import { unsetText } from '../../../shared/project/compose/unset-variables.ts';
 import type { ProjectInputs } from '../../../shared/project/edit/capture.ts';
 import type { Project } from '../../../shared/project/resolve/client.ts';
@@ -106,9 +107,7 @@ export async function readProject(
       variablesFile,
       meaningOf,
       ...(meaningOf !== ALL_COMPOSE && { swarm }),
-      profiles: [...profiles, ...(variables.COMPOSE_PROFILES ?? '').split(',')]
-        .map((profile) => profile.trim())
-        .filter(Boolean),
+      profiles: activeProfiles(profiles, variables),
       files: {
         parse: (path, base) => parseYaml(recorded(composeFiles, path), path, base),
         text: otherText,

@@ -12,7 +12,7 @@ import {
 } from '../../../shared/project/steps/release.ts';
 import { foreignVolumeText } from '../../../shared/project/steps/release-limits.ts';
 import { claimsOf, type Step } from '../../../shared/project/steps/steps.ts';
-import { isOutsideError, missingFile } from '../../../shared/reasons/outside.ts';
+import { isOutsideError, missingFile, missingNetwork } from '../../../shared/reasons/outside.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { requiringSupport, unsupportedFlag } from '../../engine/io/unsupported-flag.ts';
@@ -112,6 +112,9 @@ function pruneAdvice({ leftOver, specs }: StackChange, { name }: Step): string {
 function withRemedy(step: Step, message: string): string {
   if (isOutsideError('mode-change', message))
     return `${message}: deploy.mode, x-cron and service_completed_successfully decide the mode. To change it, run "shoal service rm ${step.name}", which keeps its named volumes, and deploy again`;
+  const network = missingNetwork(message);
+  if (network !== undefined)
+    return `${message}: create it with "shoal network create ${network}", or remove "external" from the network`;
   const { kind, name } = missingFile(message) ?? {};
   return kind ? `${message}: create it with "shoal ${kind} create ${name} FILE"` : message;
 }

@@ -13,6 +13,7 @@ import { staleImageNotes } from '../../../shared/project/resolve/built-images.ts
 import { separateCopyNotes } from '../../../shared/project/resolve/place-groups.ts';
 import { socketNotes } from '../../../shared/project/resolve/socket-notes.ts';
 import { printable } from '../../../shared/text/text.ts';
+import { needsTranslation, serviceWorkload } from '../../traefik/workloads.ts';
 import type { LoadedStack } from '../load/load.ts';
 
 /** What the comparison with the cluster has found. */
@@ -40,6 +41,7 @@ export function notesOf(
     (name) => `${name} uses its image and is not built: to build it, set pull_policy: build`,
   );
   const sockets = socketNotes(services).map(printable);
+  const traefik = traefikNotes(stack, services).map(printable);
   const notes = [
     ...project.notes.map(noteText),
     ...meanings.notes,
@@ -49,6 +51,7 @@ export function notesOf(
     ...storage.notes,
     ...separateCopyNotes(storage.separate, loaded.replication.names),
     ...sockets,
+    ...traefik,
     ...groupSuggestions(stack, services, changed).map(printable),
     ...groupDiscoveryNotes(services, specs).map(printable),
     ...misspelledGroupNotes(services, specs).map(printable),
@@ -63,9 +66,20 @@ export function notesOf(
     ...project.notes
       .filter(({ isStanding }) => isStanding)
       .map((note) => [noteText(note), `${note.path} ${note.text}`] as const),
-    ...[...unbuilt, ...sockets].map((note) => [note, note] as const),
+    ...[...unbuilt, ...sockets, ...traefik].map((note) => [note, note] as const),
   ]);
   return { notes, standingNotes };
+}
+
+function traefikNotes(stack: string, services: readonly ServiceSpecJson[]): string[] {
+  const names = services
+    .map(serviceWorkload)
+    .filter(needsTranslation)
+    .map(({ name }) => name);
+  if (names.length === 0) return [];
+  return [
+    `Shoal's proxy does not read the Traefik labels of ${names.join(', ')}. Unless you run Traefik, add the equivalent routes that "shoal stack diff ${stack}" prints`,
+  ];
 }
 
 function serviceWarnings({ Name, Labels = {}, TaskTemplate }: ServiceSpecJson): string[] {

@@ -142,7 +142,7 @@ export class ReleaseVisits {
       const isExplained = isImporting ? visit.status >= 500 : GATEWAY_STATUSES.has(visit.status);
       const waitedMs = clock.monotonicMs() - startMs;
       if (!isExplained || waitedMs >= (isImporting ? MAX_IMPORT_MS : BROKEN_MS)) return;
-      const notice = `${name} has not opened a port yet, so the release waits for the sites that may need it`;
+      const notice = `${name} has not opened a port yet or listens only on localhost, so the release waits for the sites that may need it`;
       if (waitedMs >= NOTICE_MS && !watch.warnings.includes(notice)) watch.warnings.push(notice);
     }
   }

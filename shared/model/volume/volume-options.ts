@@ -12,6 +12,19 @@ const NEEDS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
+ * Returns the options of a `local` volume without those that have no effect in Docker. Compose files offer NFS through
+ * variables that are empty by default, and then get an ordinary volume.
+ */
+export function effectiveOptions(options: VolumeOptions): VolumeOptions {
+  const { type, device, size } = options;
+  const isUnmounted = type === '' && device === '';
+  const idle = [...(isUnmounted ? ['type', 'device', 'o'] : []), ...(size === '0' ? ['size'] : [])];
+  const kept = Object.entries(options).filter(([name]) => !idle.includes(name));
+  // The kernel ignores the type of a bind mount.
+  return { ...Object.fromEntries(kept), ...(type === '' && device ? { type: 'none' } : {}) };
+}
+
+/**
  * Validates the options of a `local` volume. Throws ShoalError `invalid-argument`, with `prefix` before the message.
  */
 export function checkVolumeOptions(options: VolumeOptions, prefix = ''): void {

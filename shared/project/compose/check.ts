@@ -5,6 +5,7 @@ import { ALL_COMPOSE, type Meaning, type MeaningOf } from './meaning.ts';
 import {
   below,
   childOf,
+  ENTRY_ADVICE,
   isList,
   isMapping,
   type Node,
@@ -152,7 +153,10 @@ function checkAs(file: Node, root: Shape, meaningOf: MeaningOf): Findings {
         return;
       case 'word': {
         if (isList(value) || isMapping(value)) {
-          fault(`is ${describeValue(value)}: expected ${nameOf(shape)}`);
+          const isEntry = isMapping(value) && path.endsWith(']');
+          fault(
+            `is ${describeValue(value)}: ${isEntry ? ENTRY_ADVICE : `expected ${nameOf(shape)}`}`,
+          );
           return;
         }
         if (shape.word === 'text' && node.written !== undefined) {

@@ -8,6 +8,7 @@ import { pairsAsMapping } from './merge-files.ts';
 import {
   childOf,
   entriesOf,
+  entryText,
   errorAt,
   isList,
   isMapping,
@@ -95,7 +96,7 @@ function fileEntries(entry: Node, context: Context, known: Variables, earlier: V
   const { files, variables, meaning } = context;
   const isLong = isMapping(entry.value);
   const given = isLong ? childOf(entry, 'path') : entry;
-  const path = absolutePath(entry.place.directory, String(given?.value ?? ''), homeOf(variables));
+  const path = absolutePath(entry.place.directory, entryText(given ?? entry), homeOf(variables));
   const text = files.text(path);
   if (text === undefined) {
     if (String(childOf(entry, 'required')?.value) === 'false') return [];

@@ -3,6 +3,7 @@ import { isShoalError, messageOf, ShoalError } from '../../errors.ts';
 import { parseJson } from '../../json/fields.ts';
 import { canonicalService } from './canonical.ts';
 import { check, type Note, noteText } from './check.ts';
+import { withServiceReferences } from './container-references.ts';
 import { parseDotenv } from './dotenv.ts';
 import { atFile, withEnvironment } from './environment.ts';
 import { interpolated, type Variables } from './interpolate.ts';
@@ -16,6 +17,7 @@ import {
   childOf,
   eachOf,
   entriesOf,
+  entryText,
   errorAt,
   inside,
   isList,
@@ -100,7 +102,11 @@ export function loadCompose(roots: readonly Node[], given: LoadOptions): Loaded 
     'services',
     (name, service) => canonicalService(name, service, meaningOf(name), notes),
   );
-  const file = withPart(withProfiles(canonical, options), 'services', (name, service) => {
+  const active = withServiceReferences(
+    withProfiles(canonical, options),
+    options.variables.COMPOSE_PROJECT_NAME,
+  );
+  const file = withPart(active, 'services', (name, service) => {
     const meaning = meaningOf(name);
     const { variables } = (meaning === 'swarm' && swarm) || options;
     return withEnvironment(service, { ...options, variables, meaning, notes });
@@ -226,8 +232,8 @@ class Loader {
   #included(file: Node, entry: Node, variables: Variables, depth: number): Node {
     const { directory } = entry.place;
     const pathsOf = (node: Node | undefined) =>
-      (node === undefined ? [] : isList(node.value) ? node.value : [node]).map(({ value }) =>
-        absolutePath(directory, String(value)),
+      (node === undefined ? [] : isList(node.value) ? node.value : [node]).map((each) =>
+        absolutePath(directory, entryText(each)),
       );
     const paths = pathsOf(isMapping(entry.value) ? childOf(entry, 'path') : entry);
     const [first] = paths;
@@ -321,7 +327,7 @@ function withoutEmptyNames(file: Node): Node {
 
 function ownProfiles(service: Node): string[] {
   const own = childOf(service, 'profiles');
-  return own && isList(own.value) ? own.value.map(({ value }) => String(value)) : [];
+  return own && isList(own.value) ? own.value.map(entryText) : [];
 }
 
 function profilesOf(file: Node): string[] {

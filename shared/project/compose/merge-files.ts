@@ -2,6 +2,7 @@ import { sameValue } from '../../model/equal.ts';
 import {
   childOf,
   entriesOf,
+  entryText,
   errorAt,
   isList,
   isMapping,
@@ -123,7 +124,7 @@ function namesAsMapping(node: Node, key: string): Node {
   const nothing = key === 'depends_on' ? started : null;
   return withEntries(
     node,
-    node.value.map((each) => [String(each.value), { value: nothing, place: each.place }] as const),
+    node.value.map((each) => [entryText(each), { value: nothing, place: each.place }] as const),
   );
 }
 
@@ -131,7 +132,7 @@ function namesAsMapping(node: Node, key: string): Node {
 export function pairsAsMapping(node: Node): Node {
   if (!isList(node.value)) return node;
   const entries = node.value.map((each) => {
-    const text = String(each.value);
+    const text = entryText(each);
     const at = text.indexOf('=');
     const value = at < 0 ? null : text.slice(at + 1);
     return [at < 0 ? text : text.slice(0, at), { value, place: each.place }] as const;

@@ -15,7 +15,15 @@ export function isSupportedNetworkMode(mode: string): boolean {
 /** Returns the network attachments for `network_mode`, or undefined if the service's `networks` apply. */
 export function readNetworkMode(service: Entry, { meaning }: StackContext) {
   const mode = modeOf(service);
-  if (meaning === 'swarm' || !isSupportedNetworkMode(mode)) return undefined;
+  if (meaning === 'swarm') return undefined;
+  // A client that ran outside of its VPN container's network would expose its traffic.
+  if (mode.startsWith('container:')) {
+    throw new PlaceError(
+      service.at('network_mode').path,
+      `${mode} names no container of this file, and a task cannot join another container: add that container to the file as a service, and use "network_mode: service:NAME"`,
+    );
+  }
+  if (!isSupportedNetworkMode(mode)) return undefined;
   const isJoined = mode.startsWith('service:');
   for (const key of ['networks', ...(isJoined ? NAMESPACE_KEYS : [])]) {
     const { value, isGiven, path } = service.at(key);

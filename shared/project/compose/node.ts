@@ -65,6 +65,17 @@ export function eachOf(change: Change): Change {
   };
 }
 
+/** Returns the text of a list entry, for code that reads the entry before the file is validated. */
+export function entryText({ value, place }: Node): string {
+  if (isList(value)) throw errorAt(place, 'this list entry is a list: expected a string');
+  if (isMapping(value)) throw errorAt(place, `this list entry is a mapping: ${ENTRY_ADVICE}`);
+  return String(value);
+}
+
+/** The remedy for `- NAME: VALUE` in a list of strings. */
+export const ENTRY_ADVICE =
+  'expected a string. Write "- NAME=VALUE" for a pair, and put an entry that contains ": " in quotes';
+
 /** Converts a plain value to a node tree in which every node has the same location. */
 export function nodeOf(value: unknown, place: Place): Node {
   if (Array.isArray(value)) return { value: value.map((each) => nodeOf(each, place)), place };

@@ -220,7 +220,7 @@ const service = keys({
   models: ignored(),
   network_mode: hostAccess(
     remarked((mode) =>
-      mode === '' || isSupportedNetworkMode(mode)
+      mode === '' || mode.startsWith('container:') || isSupportedNetworkMode(mode)
         ? undefined
         : 'has no effect in a cluster: use host, none, bridge or service:NAME',
     ),

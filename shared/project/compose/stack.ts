@@ -3,13 +3,14 @@ import type { StringMap } from '../../docker/api/common.ts';
 import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { STACK_LABEL } from '../../labels/names.ts';
 import { REPLICATED_DRIVER, sourceOfGroup } from '../../model/volume/cluster-mounts.ts';
+import { effectiveOptions } from '../../model/volume/volume-options.ts';
 import { extraNames } from './aliases.ts';
 import { unusedPools } from './limit-notes.ts';
 import { ALL_COMPOSE, type MeaningOf } from './meaning.ts';
 import { portsWithSeveralAddresses } from './read-ports.ts';
 import { isOneShot } from './read-restart.ts';
 import { readService } from './read-service.ts';
-import { Entry, invalidValue, isTree, type Tree } from './reader.ts';
+import { Entry, invalidValue, isFilled, isTree, type Tree } from './reader.ts';
 import { onSingleNode } from './single-node.ts';
 import type { StackContext } from './stack-context.ts';
 import { checkValueSizes } from './value-size.ts';
@@ -270,10 +271,11 @@ function volumeOptions(options: Entry, stack: string): MountJson['VolumeOptions'
   if (isExternal(options)) return undefined;
   // The size and the labels are not part of the mount, so that expanding a volume does not replace its tasks.
   if (clusterKindOf(options) === 'replicated') return { DriverConfig: { Name: REPLICATED_DRIVER } };
-  const driver = {
-    ...options.at('driver').as('Name', ({ text }) => text),
-    ...options.at('driver_opts').as('Options', (entry) => entry.words),
-  };
+  const named = options.at('driver').as('Name', ({ text }) => text);
+  const given = options.at('driver_opts').isGiven ? options.at('driver_opts').words : undefined;
+  const Options = given && (named.Name ?? 'local') === 'local' ? effectiveOptions(given) : given;
+  const isDropped = isFilled(given ?? {}) && !isFilled(Options ?? {});
+  const driver = { ...named, ...(Options && !isDropped && { Options }) };
   return {
     Labels: labelsOf(options, stack),
     ...(Object.keys(driver).length > 0 && { DriverConfig: driver }),

@@ -22,6 +22,7 @@ import {
   withEntries,
 } from '../compose/node.ts';
 import { absolutePath, isWindowsPath } from '../compose/paths.ts';
+import { activeProfiles } from '../compose/profiles.ts';
 import { SINGLE_NODE_KEY } from '../compose/single-node.ts';
 import { REPLICATE_KEY } from '../compose/x-replicate.ts';
 import type { Project } from '../resolve/client.ts';
@@ -103,9 +104,7 @@ export function loadSource(source: Source, context: LoadContext): Project {
   const loaded = loadCompose(roots, {
     variables,
     meaningOf,
-    profiles: [...Profiles, ...(variables.COMPOSE_PROFILES ?? '').split(',')]
-      .map((each) => each.trim())
-      .filter(Boolean),
+    profiles: activeProfiles(Profiles, variables),
     files: {
       parse: (path, directory) => prepared(parseYaml(composeText(path), path, directory)),
       text: (path) => read(path, 'other'),

@@ -261,7 +261,6 @@ function summaryOf(bind: BindSource, decision: BindDecision, facts: BindFacts): 
   return isNew ? start : `${start} if it is new`;
 }
 
-/** Warns about the new decisions that the user may not expect. */
 /** Names the new volumes whose source could be a directory with data on a node that is down. */
 function uncheckedNotes(
   described: readonly Readonly<{ bind: BindSource; decision: BindDecision }>[],
@@ -278,10 +277,15 @@ function uncheckedNotes(
   ];
 }
 
+/** Matches a path whose extension suggests a file. */
+const FILE_NAME = /([^/.]\.([a-z]\w{1,4}|sqlite3?|duckdb|properties)|\/\.env)$/i;
+
+/** Warns about the new decisions that the user may not expect. */
 function notesOf(bind: BindSource, decision: BindDecision, facts: BindFacts): string[] {
   const { source, path } = bind;
   const { kind, creates } = decision;
   const having = (facts.nodes ?? []).filter(({ Sources }) => Sources[path] === 'present');
+  const isFileName = FILE_NAME.test(source);
   const holders = having.map(({ Hostname }) => Hostname).join(', ');
   if (kind === 'host') {
     if (decision.path !== undefined && decision.path !== path) {
@@ -295,6 +299,10 @@ function notesOf(bind: BindSource, decision: BindDecision, facts: BindFacts): st
         `${source} is the path ${path} on ${holders}, and your local files are not used. To deploy them, remove the service and deploy from a directory that no node has. To keep the node's files without this warning, write the absolute path`,
       ];
     }
+    if (creates && isFileName && !bind.isDeployed)
+      return [
+        `${path} does not exist, so a directory is created there: if it is a file, create it first`,
+      ];
     if (having.length > 0 || creates) return [];
     if (outdated.length === 0) {
       return bind.asksForHostPath && bind.holdsData && !bind.isDeployed
@@ -316,14 +324,17 @@ function notesOf(bind: BindSource, decision: BindDecision, facts: BindFacts): st
   }
   if (isOfProject(bind)) {
     // A missing directory for data is normal, but a missing file or read-only source is usually a typo.
-    const isFileName = /[^/.]\.[a-z]\w{1,4}$/i.test(source);
-    if (bind.existsLocally || (bind.isWritable && !isFileName) || decision.source !== source)
-      return [];
+    if (bind.existsLocally || (bind.isWritable && !isFileName)) return [];
+    // A task can have created the path in the volume around it.
+    const isInOldVolume =
+      hasVolume(facts, decision.source) ||
+      facts.records.some((record) => record.source === decision.source);
+    if (decision.source !== source && (!isFileName || isInOldVolume)) return [];
     return [
       `${source} does not exist in the project, so an empty directory is mounted in its place: correct the path, or create it`,
     ];
   }
   const local = bind.existsLocally ? '. It is outside of the project, so it is not shipped' : '';
-  const replacement = kind === 'volume' ? 'a volume' : 'an empty directory';
+  const replacement = kind === 'volume' && !isFileName ? 'a volume' : 'an empty directory';
   return [`no node has the host path ${path}, so ${replacement} replaces it${local}`];
 }

@@ -117,7 +117,7 @@ secrets: {key: {content: text}}
   t.teardown(() => rm(join(cwd, 'compose.override.yaml')));
   await t.throwsAsync(stack('deploy', 'early'), {
     message:
-      /early_twin: port '8080' is already in use.*\n.*early_lost: network outside not found\n.*early_wrong: .*\nNothing was changed/,
+      /early_twin: port '8080' is already in use.*\n.*early_lost: network outside not found: create it with "shoal network create outside".*\n.*early_wrong: .*\nNothing was changed/,
   });
   for (const kind of ['service', 'network', 'secret'] as const)
     t.deepEqual(host.store.byNamePrefix(kind, 'early'), []);

@@ -17,7 +17,10 @@ import {
   recordOf,
 } from '../../../../shared/json/shape.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
-import { checkVolumeOptions } from '../../../../shared/model/volume/volume-options.ts';
+import {
+  checkVolumeOptions,
+  effectiveOptions,
+} from '../../../../shared/model/volume/volume-options.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { allocatedBytes, apparentBytes } from '../../../host/disk/io/directory-size.ts';
 import { isDeadFuseMount } from '../../../host/disk/io/mount-probe.ts';
@@ -180,12 +183,14 @@ export class LocalVolumes implements Volumes, VolumeMounts {
   }
 
   async ensure(requested: string, wanted: Parameters<Volumes['ensure']>[1] = {}): Promise<Volume> {
-    const { driver: given = '', labels = {}, options = {} } = wanted;
+    const { driver: given = '', labels = {}, options: all = {} } = wanted;
     const driver = given === '' || given === LOCAL_DRIVER ? given : this.#driverName(given);
     const anonymous = wanted.anonymous ?? requested === '';
     const name = requested === '' ? newHexId(this.#random) : requested;
     checkVolumeName(name);
-    if (driver === '' || driver === LOCAL_DRIVER) checkVolumeOptions(options, `create ${name}: `);
+    const isLocal = driver === '' || driver === LOCAL_DRIVER;
+    const options = isLocal ? effectiveOptions(all) : all;
+    if (isLocal) checkVolumeOptions(options, `create ${name}: `);
     let creating = this.#creating.get(name);
     if (creating === undefined) {
       const createdAtMs = this.#clock.now();

@@ -7,7 +7,8 @@ const routed = (...ports: number[]) => ({ kind: 'route', tcp: ports, udp: [] }) 
 
 for (const [open, loopback, ranMs, problem] of [
   [[], [], 29_000, /^$/],
-  [[], [6379], 30_000, /port 80, but the container does not listen on any port yet/],
+  [[], [], 30_000, /port 80, but the container does not listen on any port yet/],
+  [[], [6379], 30_000, /port 80, but the container listens only on localhost so far, on port 6379/],
   [[8080], [], 4_000, /^$/],
   [[8080, 9090], [], 5_000, /port 80, but the container listens on ports 8080, 9090: set "port"/],
   [[1, 2, 3, 4, 5, 6], [], 5_000, /listens on ports 1, 2, 3, 4, 5 and others:/],
@@ -42,7 +43,8 @@ test('a task that listens on none of its published ports is explained', (t) => {
     /^the service publishes container ports 80, 443, but the container listens on port 3000: correct the target port/,
   );
   t.regex(problemOf(['80/tcp'], [], ['80/tcp']) ?? '', /port 80, .* only on localhost/);
-  t.regex(problemOf(['80/tcp'], ['41000/udp']) ?? '', /does not listen on any port yet/);
+  t.regex(problemOf(['80/tcp'], ['41000/udp']) ?? '', /does not listen on any TCP port yet/);
+  t.regex(problemOf(['53/tcp'], ['53/udp']) ?? '', /only for UDP: append "\/udp"/);
 });
 
 test('one open port is enough, and UDP ports are never required', (t) => {

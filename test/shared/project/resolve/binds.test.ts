@@ -255,6 +255,17 @@ test('files outside of the project are never shipped', async (t) => {
   t.regex(notes.join(), /outside of the project, so it is not shipped/);
 });
 
+test('a missing source that looks like a file is reported to become a directory', async (t) => {
+  const { resolve } = project(t, 'mkdir app');
+  const { notes } = await resolve(
+    mounting('./db.sqlite3:/db.sqlite3', './app:/app', './app/a.db:/a.db', './data:/data'),
+  );
+  t.deepEqual(
+    notes.map((note) => /^(\S+) does not exist .* empty directory/.exec(note)?.[1]),
+    ['./db.sqlite3', './app/a.db'],
+  );
+});
+
 test('nested sources are the same files', async (t) => {
   const { resolve } = project(t, 'mkdir data; touch data/seed');
   const { mounts, groups, shipments } = await resolve({
