@@ -7,6 +7,7 @@ import {
   writesOfContainer,
 } from '../agent/containers/volume/container-writes.ts';
 import { writtenPaths } from '../cli/provision/removal.ts';
+import { previewRemoval } from '../manager/api/control/cluster/maintenance-preview.ts';
 import { hasDataOnNode } from '../manager/model/volumes/task-data.ts';
 import { localSources } from '../manager/operations/releases/sources.ts';
 import { dataIncomplete } from '../manager/problems/incomplete-data.ts';
@@ -17,6 +18,7 @@ import { writesOf } from '../manager/safety/written-data.ts';
 import { immovableReason } from '../manager/scheduling/rebalancer/decide.ts';
 import type { ServiceSpecJson } from '../shared/docker/api/service-spec.ts';
 import { type Mount, type ServiceSpec, TaskState } from '../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../shared/labels/names.ts';
 import { withReplicas } from '../shared/model/service/replicas.ts';
 import { classifyHostPath, type DataClass } from '../shared/model/volume/classify.ts';
 import { writtenMounts } from '../shared/model/volume/incomplete-data.ts';
@@ -30,6 +32,7 @@ import { writableHostPaths } from '../shared/volumes/backup-coverage.ts';
 import { containerConfig } from './support/container-config.ts';
 import { nodeFixture, serviceFixture, taskOf } from './support/objects.ts';
 import { partialFake } from './support/partial-fake.ts';
+import { askServerLoss } from './support/server-loss.ts';
 import { storeFixture } from './support/store.ts';
 
 const PATHS: Readonly<Record<DataClass, readonly string[]>> = {
@@ -70,7 +73,9 @@ const [OLD, NEW] = ['a', 'b'].map((digit) => `sha256:${digit.repeat(64)}`);
 /** Returns one service with one mount in the forms that the rules read. */
 async function worldOf(image: string, type: 'bind' | 'volume', source: string, target: string) {
   const mount: Mount = { type, source, target, readOnly: false, consistency: '' };
-  const service = serviceFixture({ spec: { task: { container: { image, mounts: [mount] } } } });
+  const service = serviceFixture({
+    spec: { labels: { [STACK_LABEL]: 'app' }, task: { container: { image, mounts: [mount] } } },
+  });
   const incompleteData = { paths: [target] };
   const status = { state: TaskState.RUNNING, incompleteData };
   const task = taskOf(service, { nodeId: 'a', status });
@@ -121,7 +126,11 @@ for (const [expected, paths] of Object.entries(PATHS))
         path,
         '/content',
       );
+      const [removal] = previewRemoval(store, [], [...store.all('node')], 0);
+      const [loss] = await askServerLoss(store);
       const verdicts = {
+        'node rm and node replace': removal?.loss?.data.length === 1,
+        'the loss of a server': loss?.servers[0]?.data.length === 1,
         'the inventory of a node': nodeInventory(store, 'a').items.length > 0,
         'the inventory of a task': taskInventory(store, task).length > 0,
         "the node's report": writesOfContainer(config).length > 0,
