@@ -59,7 +59,7 @@ export async function runLossSeed(seed: number, code?: Code): Promise<Outcome> {
       stack: STACK,
       includesUnknown: true,
     });
-    journal.note('status', JSON.stringify(answer));
+    journal.note('status', JSON.stringify(answer ?? 'no answer'));
     const survives = answer?.survives;
     if (isShop && !survives) world.fail('loss', 'the replicated shop is not told that it survives');
     if (survives) journal.count('survives');
