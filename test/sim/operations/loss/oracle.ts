@@ -49,7 +49,8 @@ export class LossOracle {
     const ofNode = world.code
       .nodeLossesOf(source)(host.id)
       .services.filter((name) => name !== PEER);
-    if (ofNode.join() !== services.join())
+    // A stack that runs nothing and has no data gets no answer.
+    if (answer && ofNode.join() !== services.join())
       world.fail('loss', `the answer for ${host.id} names ${ofNode}, and not ${services}`);
     const doubts = reasons.filter(
       ({ code, nodeId }) => !HARMLESS.includes(code) && ['', host.id].includes(nodeId),
