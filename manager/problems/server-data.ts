@@ -1,8 +1,10 @@
 // The data of a service that only one server has. It comes from the nodes' inventories.
 
 import type { NodeContents, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { replicasOf, withReplicas } from '../../shared/model/service/replicas.ts';
 import { isDataMount, isDataPath, storageOf } from '../../shared/model/volume/classify.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
+import { mountsVolume } from '../../shared/model/volume/service-volumes.ts';
 import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
 import type { InventoryItem } from '../../shared/volumes/inventory.ts';
 import { isDown } from '../model/nodes/node-state.ts';
@@ -26,9 +28,10 @@ export type ServerData = Readonly<{
   isEmpty?: true;
 }>;
 
-/** A node's items by service, and the reason why it can have more. */
+/** A node's items by service, its volumes without a service, and the reason why it can have more. */
 type NodeData = Readonly<{
   items: ReadonlyMap<string, InventoryItem[]>;
+  unused: readonly InventoryItem[];
   unknown: string | undefined;
 }>;
 
@@ -67,9 +70,11 @@ export class ServerInventories {
         ({ source }) => view.byName('volume', source)?.replication?.copies ?? [],
       ),
     ]);
-    const items = [...new Set([...own, ...this.#searchedIds])].flatMap(
-      (nodeId) => this.#ofNode(nodeId).items.get(name) ?? [],
-    );
+    const nodes = [...new Set([...own, ...this.#searchedIds])].map((id) => this.#ofNode(id));
+    const items = [
+      ...nodes.flatMap((node) => node.items.get(name) ?? []),
+      ...ofFormerSlots(view, service, nodes),
+    ];
     const held = items.flatMap((item) => dataOf(view, item, name));
     const data = [...held, ...emptyMounts(view, started.filter(isActive), held)];
     const unreported = [...own].flatMap((nodeId) => {
@@ -96,10 +101,30 @@ export class ServerInventories {
     for (const item of inventory.items)
       for (const service of item.services)
         items.set(service, [...(items.get(service) ?? []), item]);
-    const found = { items, unknown: inventory.unknown };
+    const unused = inventory.items.filter(
+      ({ kind, role }) => kind === 'volume' && role === 'unused',
+    );
+    const found = { items, unused, unknown: inventory.unknown };
     this.#nodes.set(nodeId, found);
     return found;
   }
+}
+
+/** Returns the volumes of the slots that a service has lost by scaling down. Those slots mount them again when they return. */
+function ofFormerSlots(view: ReadView, service: Service, nodes: readonly NodeData[]) {
+  const { spec } = service;
+  const mounts = (spec?.task?.container?.mounts ?? []).filter(
+    (mount) => mount.source.includes('{{') && isDataMount(mount, spec?.labels),
+  );
+  if (spec === undefined || mounts.length === 0 || !replicasOf(spec)) return [];
+  // Every slot matches a service without replicas.
+  const unbounded = { ...service, spec: withReplicas(spec, 0) };
+  return nodes
+    .flatMap(({ unused }) => unused)
+    .filter(({ name, nodeId }) =>
+      mounts.some((mount) => mountsVolume(unbounded, mount, name, view.get('node', nodeId))),
+    )
+    .map((item): InventoryItem => ({ ...item, role: 'left' }));
 }
 
 function dataOf(view: ReadView, item: InventoryItem, service: string): ServerData[] {

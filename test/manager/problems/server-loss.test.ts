@@ -269,6 +269,7 @@ const ROWS: readonly (readonly [title: string, placed: Placed[], expected: RegEx
   ['a node of an earlier version', [client(), PG], /^It is unknown .*a can have further data .*has not seen all of its lookups/, { held: null }],
   ['an unreachable manager', [service('web', 'a')], /^Losing a would stop web, .*\n.*"shoal doctor" on c,/, { silent: 'c' }],
   ['an unreachable manager beside two replicas', [service('web', 'ab')], /^It is unknown .*no quorum/, { silent: 'c' }],
+  ['the volume of a slot that was scaled away', [service('db', 'b', data('pg-{{.Task.Slot}}'))], /Losing a would lose data that has no backup \(pg-2\)/, { held: [{ kind: 'volume', name: 'pg-2', content: 'data' }] }],
   ['files outside of mounts', [service('web', 'a')], /^Losing a would lose data that has no backup \(\/store in web\)\.\n.*mount a named volume/, { held: [{ kind: 'files', name: '/store', content: 'data', service: 'web' }] }],
   ['a container that cannot be searched', [service('web', 'a')], /^It is unknown .*web could not be searched/, { held: [{ kind: 'files', name: '/', content: 'unknown', service: 'web' }] }],
   ['an anonymous volume with content', [service('web', 'a')], /^Losing a would lose .*an anonymous volume in web/, { held: [{ kind: 'anonymous', name: 'f00', content: 'data', service: 'web' }] }],
