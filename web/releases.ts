@@ -1,7 +1,8 @@
 import type { Level } from '../shared/dashboard/tasks.ts';
 import type { ReleaseJson } from '../shared/docker/api/release.ts';
+import { warningsIn } from '../shared/project/verdict/text.ts';
 
-export const RELEASE_LEVELS: Readonly<Record<ReleaseJson['State'], Level>> = {
+const LEVELS: Readonly<Record<ReleaseJson['State'], Level>> = {
   deploying: 'busy',
   paused: 'bad',
   deployed: 'ok',
@@ -10,6 +11,9 @@ export const RELEASE_LEVELS: Readonly<Record<ReleaseJson['State'], Level>> = {
   superseded: 'off',
 };
 
-export function stateText({ State, Modified }: ReleaseJson): string {
-  return Modified.length > 0 ? `${State}, modified` : State;
+/** Returns the level of a release's status dot. A release is `ok` only if its verdict has no warning. */
+export function releaseLevel({ State, Verdict }: ReleaseJson): Level {
+  const warnings = State === 'deployed' ? warningsIn(Verdict) : [];
+  if (warnings.length === 0) return LEVELS[State];
+  return warnings.every(({ Result }) => Result === 'unchecked') ? 'off' : 'bad';
 }

@@ -2,7 +2,7 @@ import { command } from '../command-line/command.ts';
 import { exitWith, printOutput } from '../output/io/output.ts';
 import { projectAmong } from '../project/io/project.ts';
 import { PROJECT_FLAGS } from '../project/project-flags.ts';
-import { readStatus } from '../status/io/read-status.ts';
+import { readNewestRelease, readStatus } from '../status/io/read-status.ts';
 import { EXIT_CODES, statusOf } from '../status/status.ts';
 import { statusText } from '../status/status-text.ts';
 
@@ -18,7 +18,12 @@ export const status = command({
   examples: ['shoal status', 'shoal status --format json'],
   async run({ engine, flags }) {
     const facts = await readStatus(engine);
-    const result = statusOf(facts, await projectAmong(facts.services, flags));
+    const project = await projectAmong(facts.services, flags);
+    const release =
+      project !== undefined && facts.isCurrent
+        ? await readNewestRelease(engine, project)
+        : undefined;
+    const result = statusOf({ ...facts, release }, project);
     // The manager's clock has set the times, so the ages do not depend on this machine's clock.
     const nowMs = facts.problems === undefined ? Date.now() : Date.parse(facts.problems.Now);
     printOutput(flags, { json: result, text: statusText(result, nowMs, flags.all) });

@@ -21,7 +21,7 @@ const ls = command({
   examples: ['shoal volume ls', 'shoal volume ls --cluster --format json'],
   async run({ engine, flags }) {
     const path = `/cluster/volumes?backups=1${flags.cluster ? '&cluster=1' : ''}`;
-    const { Volumes, Warnings } = await engine
+    const { Volumes, Warnings, OmitsLocal } = await engine
       .get<VolumeOverviewJson>(path)
       .catch((error: unknown) => {
         if (!isNotFound(error)) throw error;
@@ -55,6 +55,10 @@ const ls = command({
       }),
     });
     for (const warning of Warnings) warn(warning);
+    if (OmitsLocal && !flags.cluster)
+      warn(
+        'local volumes are not listed, because that requires the hosts permission. "shoal node df" shows those in your scope',
+      );
   },
 });
 

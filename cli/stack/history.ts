@@ -4,6 +4,7 @@ import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { humanDuration } from '../../shared/docker/duration.ts';
 import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
 import { changesText, stackPath } from '../../shared/project/steps/release.ts';
+import { stateText, verdictRemarks } from '../../shared/project/verdict/text.ts';
 import { printable } from '../../shared/text/text.ts';
 import { type Engine, EngineError, isUnknownRoute } from '../engine/io/engine.ts';
 import { table } from '../terminal/table.ts';
@@ -80,20 +81,20 @@ export function historyText(releases: readonly ReleaseJson[], nowMs: number): st
       String(release.Number),
       `${humanDuration(nowMs - Date.parse(release.CreatedAt))} ago`,
       printable(release.User),
-      `${release.State}${release.Modified.length > 0 ? ', modified' : ''}`,
+      stateText(release),
       changesText(release),
       printable(release.Note),
     ]);
   const [newest] = releases;
-  const problem = releases
-    .slice(0, newest?.Kind === 'undo' ? 2 : 1)
-    .filter(({ Message }) => Message);
+  const latest = releases.slice(0, newest?.Kind === 'undo' ? 2 : 1);
+  const problem = latest.filter(({ Message }) => Message);
   const remarks = [
     ...problem.map(({ Number: number, State, Message }) =>
       State === 'cancelled'
         ? `Release ${number} was ${Message}.`
         : `Release ${number} ${State === 'paused' ? 'is paused' : 'failed'}: ${Message}`,
     ),
+    ...latest.toReversed().flatMap((release) => verdictText(release) ?? []),
     ...(newest?.Waiting ?? []).map(
       ({ Name, Text, Notice }) =>
         `Waiting for ${Name}: ${Text}${Notice && `: ${printable(Notice)}`}`,
@@ -107,6 +108,14 @@ export function historyText(releases: readonly ReleaseJson[], nowMs: number): st
   ].map((remark) => remark.split('\n').map(printable).join('\n  '));
   const text = table(['RELEASE', 'CREATED', 'USER', 'STATE', 'CHANGES', 'NOTE'], rows);
   return remarks.length === 0 ? text : `${text}\n${remarks.join('\n')}\n`;
+}
+
+/** Returns a heading and one line for each result of a release that needs attention, or undefined if none does. */
+function verdictText({ Number: number, Verdict }: ReleaseJson): string | undefined {
+  const remarks = verdictRemarks(Verdict);
+  return remarks.length === 0
+    ? undefined
+    : [`Verdict of release ${number}:`, ...remarks].join('\n');
 }
 
 export function expiryText(expiresAt: string, nowMs: number, withVolumes = false): string {

@@ -4,6 +4,7 @@ import { serverLossLines } from '../../shared/dashboard/server-loss-text.ts';
 import type { OperationJson } from '../../shared/docker/api/operations.ts';
 import type { ProblemJson } from '../../shared/docker/api/problems.ts';
 import type { ServerLossJson } from '../../shared/docker/api/server-loss.ts';
+import { stateText, verdictRemarks } from '../../shared/project/verdict/text.ts';
 import { printable } from '../../shared/text/text.ts';
 import { ageText, table } from '../terminal/table.ts';
 import type { Health, NodeStatus, Status, WorkloadStatus } from './status.ts';
@@ -29,6 +30,7 @@ export function statusText(status: Status, nowMs: number, showsAll = false): str
       workloadTable('SERVICE', shown, limits),
     ),
     projectText(status, limits),
+    releaseText(status, limits),
     section(exposedFirst(status), limits, 'stack', (shown) =>
       shown
         // Adjacent stacks with the same next step, such as the replacement of a lost server, share its line.
@@ -63,6 +65,18 @@ function projectText({ Project }: Status, limits: Limits): string {
   if (Project.Services.length === 0) return `This project's stack ${stack} is not deployed.\n`;
   return section(unhealthyFirst(Project.Services), limits, 'service', (shown) =>
     workloadTable(`SERVICE OF ${stack}`, shown, limits),
+  );
+}
+
+/** Returns the results of the project's newest release that need attention. */
+function releaseText({ Project }: Status, limits: Limits): string {
+  const release = Project?.Release;
+  if (release === undefined) return '';
+  return section(verdictRemarks(release.Verdict), limits, 'result', (shown) =>
+    [
+      `Release ${release.Number}: ${stateText(release)}\n`,
+      ...shown.map((line) => `  ${line}\n`),
+    ].join(''),
   );
 }
 

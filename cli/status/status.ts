@@ -5,6 +5,7 @@ import { compareNames } from '../../shared/dashboard/tasks.ts';
 import type { ImbalanceJson } from '../../shared/docker/api/imbalances.ts';
 import type { OperationJson } from '../../shared/docker/api/operations.ts';
 import type { ProblemJson, ProblemsJson } from '../../shared/docker/api/problems.ts';
+import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { ServerLossJson } from '../../shared/docker/api/server-loss.ts';
 import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
@@ -25,6 +26,8 @@ export type StatusFacts = Readonly<{
   /** Also undefined without a leader. */
   serverLoss?: readonly ServerLossJson[] | undefined;
   imbalances?: readonly ImbalanceJson[] | undefined;
+  /** The newest release of the project's stack. */
+  release?: ReleaseJson | undefined;
 }>;
 
 export type Health = 'healthy' | 'warning' | 'critical' | 'unknown';
@@ -48,7 +51,12 @@ export type Status = Readonly<{
   /** The services that belong to no stack. */
   Services: readonly WorkloadStatus[];
   /** The stack of the project, with its services by their names in the Compose file. Absent outside a project. */
-  Project?: Readonly<{ Stack: string; Services: readonly WorkloadStatus[] }>;
+  Project?: Readonly<{
+    Stack: string;
+    Services: readonly WorkloadStatus[];
+    /** The newest release, if it has a verdict. */
+    Release?: Pick<ReleaseJson, 'Number' | 'State' | 'Modified' | 'Verdict'>;
+  }>;
   ServerLoss: readonly ServerLossJson[] | null;
   Imbalances: readonly ImbalanceJson[] | null;
   Operations: readonly OperationJson[] | null;
@@ -73,9 +81,9 @@ export type WorkloadStatus = Readonly<{
   Health: Health;
 }>;
 
-/** `project` only adds the services of that stack. It changes no other field. */
+/** `project` only adds the services and the release of that stack. It changes no other field. */
 export function statusOf(facts: StatusFacts, project?: string): Status {
-  const { isCurrent, nodes, services, urlBase, operations } = facts;
+  const { isCurrent, nodes, services, urlBase, operations, release } = facts;
   const problems = facts.problems?.Problems;
   const isKnown = isCurrent && problems?.some(({ Kind }) => Kind === 'health-unknown') === false;
   const healthOf = (isOwn: (object: ProblemJson['Object']) => boolean): Health =>
@@ -129,6 +137,14 @@ export function statusOf(facts: StatusFacts, project?: string): Status {
     ...(project !== undefined && {
       Project: {
         Stack: project,
+        ...(release?.Verdict && {
+          Release: {
+            Number: release.Number,
+            State: release.State,
+            Modified: release.Modified,
+            Verdict: release.Verdict,
+          },
+        }),
         Services: (stacks.get(project) ?? [])
           .map((service) => single(shortName(service.Spec.Name, project), service))
           .sort(byName),

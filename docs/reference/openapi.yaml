@@ -761,6 +761,38 @@ paths:
                   type: array
                   items:
                     type: string
+                Skipped:
+                  description: The inputs that the client has held back on purpose, or could not check. They become part of the release's verdict.
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      Service:
+                        type: string
+                      Kind:
+                        type: string
+                        enum:
+                          - image
+                          - file
+                          - variable
+                          - secret
+                      Names:
+                        type: array
+                        items:
+                          type: string
+                      Result:
+                        type: string
+                        enum:
+                          - held
+                          - unchecked
+                      Reason:
+                        type: string
+                    required:
+                      - Service
+                      - Kind
+                      - Names
+                      - Result
+                      - Reason
                 EnvFiles:
                   description: The env files that have supplied the variables.
                   type: array
@@ -1003,6 +1035,38 @@ paths:
                   type: array
                   items:
                     type: string
+                Skipped:
+                  description: The inputs that the client has held back on purpose, or could not check. They become part of the release's verdict.
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      Service:
+                        type: string
+                      Kind:
+                        type: string
+                        enum:
+                          - image
+                          - file
+                          - variable
+                          - secret
+                      Names:
+                        type: array
+                        items:
+                          type: string
+                      Result:
+                        type: string
+                        enum:
+                          - held
+                          - unchecked
+                      Reason:
+                        type: string
+                    required:
+                      - Service
+                      - Kind
+                      - Names
+                      - Result
+                      - Reason
                 EnvFiles:
                   description: The env files that have supplied the variables.
                   type: array
@@ -1693,6 +1757,12 @@ paths:
         - name: probe
           in: query
           description: The ID of a service whose routes and published web ports are visited first. It can be repeated.
+          required: false
+          schema:
+            type: string
+        - name: dns
+          in: query
+          description: The ID of a service whose host names are looked up. It can be repeated.
           required: false
           schema:
             type: string
@@ -4301,11 +4371,11 @@ paths:
       tags:
         - Images
       summary: Find files in an image by their names
-      description: The search reads at most 10,000 entries, and omits the directories of packages.
+      description: The search reads at most 10,000 entries, and omits the directories of packages. Without the hosts permission, the image must have been built or uploaded in your scope.
       x-shoal-permission:
-        role: viewer
+        role: operator
         scoped: false
-        hosts: true
+        hosts: false
       parameters:
         - name: name
           in: path
@@ -5583,11 +5653,11 @@ paths:
       tags:
         - Host
       summary: List the directories in which a container has written data outside its mounts
-      description: The search reads at most 10,000 entries. A manager also reaches tasks on other nodes.
+      description: The search reads at most 10,000 entries. A manager also reaches tasks on other nodes. Without the hosts permission, you must be allowed to change the task's service.
       x-shoal-permission:
-        role: viewer
+        role: operator
         scoped: false
-        hosts: true
+        hosts: false
       parameters:
         - name: id
           in: path
@@ -5617,11 +5687,11 @@ paths:
       tags:
         - Host
       summary: List the files of a container's image that its mounts hide
-      description: The search reads at most 2,000 entries and 32 MiB for each mount, and compares files above 4 MiB by size. A manager also reaches tasks on other nodes.
+      description: The search reads at most 2,000 entries and 32 MiB for each mount, and compares files above 4 MiB by size. A manager also reaches tasks on other nodes. Without the hosts permission, you must be allowed to change the task's service.
       x-shoal-permission:
-        role: viewer
+        role: operator
         scoped: false
-        hosts: true
+        hosts: false
       parameters:
         - name: id
           in: path
@@ -8490,6 +8560,9 @@ components:
           type: array
           items:
             type: string
+        Verdict:
+          description: Present once the release has ended, if all managers had version 0.7.0 or later.
+          $ref: '#/components/schemas/Verdict'
         Services:
           description: The stack's services in the caller's scope.
           type: array
@@ -9743,6 +9816,11 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/NodeSources'
+        VolumeNodes:
+          description: Replaces `Nodes` for an operator without that permission, and has only the volumes in the operator's scope.
+          type: array
+          items:
+            $ref: '#/components/schemas/NodeSources'
       required:
         - Features
     DiskUsage:
@@ -9856,6 +9934,26 @@ components:
       required:
         - Mounts
       additionalProperties: false
+    Verdict:
+      description: What a release has achieved, for the services in the caller's scope. A result with the severity `failure` fails the release.
+      type: object
+      properties:
+        Inputs:
+          description: The inputs that the release changes, and those that its client has held back or could not check.
+          type: array
+          items:
+            $ref: '#/components/schemas/InputResult'
+        Addresses:
+          type: array
+          items:
+            $ref: '#/components/schemas/AddressResult'
+        Omitted:
+          type: integer
+          format: int64
+          description: The number of results that exceed the size limit. The least severe ones are omitted.
+      required:
+        - Inputs
+        - Addresses
     ReleaseService:
       type: object
       properties:
@@ -10625,6 +10723,89 @@ components:
       required:
         - ID
         - Hostname
+    InputResult:
+      type: object
+      properties:
+        Service:
+          type: string
+        Kind:
+          description: A `file` is a config, or the shipped files of a bind.
+          type: string
+          enum:
+            - image
+            - file
+            - variable
+            - secret
+        Names:
+          description: The names of the inputs that have this result. The values of variables and secrets are never included.
+          type: array
+          items:
+            type: string
+        Result:
+          description: '`held` is an input that stays as it is on purpose, like the image of a database.'
+          type: string
+          enum:
+            - applied
+            - held
+            - not-applied
+            - unchecked
+        Severity:
+          description: '`none` is a success, or a result that the user has asked for, as with `probe: false`.'
+          type: string
+          enum:
+            - none
+            - warning
+            - failure
+        Reason:
+          description: Empty for an applied input.
+          type: string
+      required:
+        - Service
+        - Kind
+        - Names
+        - Result
+        - Severity
+        - Reason
+    AddressResult:
+      type: object
+      properties:
+        Service:
+          type: string
+        Address:
+          description: The host name and path of a route, or a published port.
+          type: string
+        Route:
+          description: The name of the route.
+          type: string
+        PublishedPort:
+          type: integer
+          format: int64
+          description: Present for a TCP port.
+        Result:
+          type: string
+          enum:
+            - responded
+            - failed
+            - unchecked
+        Severity:
+          description: '`none` is a success, or a result that the user has asked for, as with `probe: false`.'
+          type: string
+          enum:
+            - none
+            - warning
+            - failure
+        Reason:
+          description: Empty if the address has responded.
+          type: string
+        Visit:
+          description: The last visit, if there was one.
+          $ref: '#/components/schemas/Visit'
+      required:
+        - Service
+        - Address
+        - Result
+        - Severity
+        - Reason
     RouteHost:
       type: object
       properties:
@@ -10652,6 +10833,13 @@ components:
         CertificateError:
           description: Why a certificate could not be obtained or renewed.
           type: string
+        Dns:
+          description: Whether DNS has an address for the name. Present for the services that the request has named in `dns`, unless Shoal keeps the record or the name is local.
+          type: string
+          enum:
+            - found
+            - missing
+            - unknown
       required:
         - Host
         - CertificatePending

@@ -772,6 +772,15 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  'release-verdicts': {
+    title: 'the verdict of a release',
+    usage:
+      'Automatic. Until all managers support it, a release stores no verdict, and an older leader keeps a release whose site has stopped responding.',
+    since: '0.7.0',
+    // An older leader drops the verdict, and the history then has none.
+    detect: {},
+    requiredInLog: false,
+  },
   'backup-targets': {
     title: 'the identity and the pruning of a backup target',
     usage:

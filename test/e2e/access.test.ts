@@ -3,7 +3,14 @@
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { copyFileSync, mkdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  copyFileSync,
+  mkdirSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
 import { TEST_CACHE, testProgram } from '../support/programs.ts';
 import { guideBlocks, guideSteps, openRunner } from './support/ci-job.ts';
@@ -253,6 +260,17 @@ test.serial('the commands of the CI guide build and deploy with a scoped token',
     }
     return last;
   });
+
+  // One of the tasks runs on the manager, and the other one on a worker.
+  for (const task of await runningTasks())
+    await cluster.execIn(task, '/busybox cp -r /page /upload');
+  writeFileSync(`${PROJECT}/.env`, 'DB_PASSWORD=hunter2\n');
+  appendFileSync(`${PROJECT}/Dockerfile`, 'COPY .env /\n');
+  const { stderr } = await runner.shoal(token, 'stack deploy shop');
+  t.regex(stderr, /^Warning: this deletes the files that shop_web has written .*\(2 files/m);
+  t.regex(stderr, /^Warning: the image of shop_web contains the secret file \/\.env/m);
+  t.notRegex(stderr, /cannot check/);
+  rmSync(`${PROJECT}/.env`);
 
   writeFileSync(`${PROJECT}/Dockerfile`, 'FROM scratch\nRUN --network=host ["/none"]\n');
   for (const command of ['stack deploy shop', 'image build .']) {

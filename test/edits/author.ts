@@ -7,8 +7,8 @@ export const OFFICIAL_IMAGE = 'pgstore';
 export const PRIVATE_IMAGE = `${REGISTRY}/team/webapp`;
 export const PORTS_PER_STACK = 100;
 
-/** Pushes a new build under a tag. `volume` is the path of the image's `VOLUME`. */
-export type Push = (tag: string, volume: string | undefined) => void;
+/** Pushes a new build under a tag, and returns its number. `volume` is the path of the image's `VOLUME`. */
+export type Push = (tag: string, volume: string | undefined) => string;
 
 /**
  * Owns a project, and creates its parts. Every name has a unique number, so that the oracle cannot take a word of a
@@ -23,6 +23,8 @@ export class Author {
   /** The ports and host names that the project has ever had. */
   readonly ports = new Set<number>();
   readonly hostNames = new Set<string>();
+  /** The newest build of each image. */
+  readonly builds = new Map<string, string>();
   readonly #firstPort: number;
   readonly #push: Push;
   readonly #imageVolumes = new Map<string, string | undefined>();
@@ -122,7 +124,7 @@ export class Author {
   /** Pushes a new build of an image. */
   push(reference: string, volume: string | undefined): void {
     this.#imageVolumes.set(reference, volume);
-    this.#push(reference.slice(reference.lastIndexOf(':') + 1), volume);
+    this.builds.set(reference, this.#push(reference.slice(reference.lastIndexOf(':') + 1), volume));
   }
 
   imageVolume(reference: string): string | undefined {

@@ -8,7 +8,9 @@ import { BOUNDS, type Host, type TestCluster } from '../e2e/support/cluster.ts';
 import { stateDirectory } from '../e2e/support/disks.ts';
 import { FakeRegistry } from '../support/fake-registry.ts';
 import { testProgram } from '../support/programs.ts';
+import { until } from '../support/until.ts';
 import { PORTS_PER_STACK, REGISTRY } from './author.ts';
+import { HANG_VARIABLE, SEED_FILE, SETTINGS as SETTINGS_DIRECTORY } from './project.ts';
 
 /** Nothing listens on this port, so the hosts cannot reach an external server. */
 const CLOSED = 'http://127.0.0.1:9';
@@ -27,16 +29,34 @@ const PORT_RANGES = 200;
 
 /**
  * The program of every service. It serves its host name on port 80, appends each row that it receives to the file `rows`
- * in the given directory, and then records the write in its journal.
+ * in the given directory, and then records the write in its journal. For the directory `report`, it writes its build, its
+ * variables and its files to `/dev/shm/report`. With the variable `HANG`, its first page never responds.
  */
 const PROGRAM = `
 : >/journal
+if [ -n "$${HANG_VARIABLE}" ]; then
+  /busybox mkdir /etc/cgi-bin && /busybox cp /hang /etc/cgi-bin/index.cgi
+fi
 /busybox httpd -h /etc
 /busybox mkfifo /requests
 while read -r directory row; do
-  echo "$row" >>"$directory/rows" && echo "$row" >>/journal
+  if [ "$directory" = report ]; then
+    {
+      echo "build=$1"
+      /busybox env
+      for file in ${SETTINGS_DIRECTORY}/* /run/secrets/* /data*/${SEED_FILE}; do
+        [ -f "$file" ] && { read -r text <"$file"; echo "$file=$text"; }
+      done
+      echo "end=$row"
+    } >/dev/shm/report
+  else
+    echo "$row" >>"$directory/rows" && echo "$row" >>/journal
+  fi
 done <>/requests
 `;
+
+/** `limited` is a registry at its pull limit, which still responds to HEAD. `down` also rejects those requests. */
+export type RegistryFault = 'limited' | 'down';
 
 type Layer = Readonly<{ tar: Buffer; gzip: Buffer }>;
 export type Result = Readonly<{ code: number; output: string }>;
@@ -56,6 +76,11 @@ export class EditHosts {
   readonly #projects: string;
   readonly #registry: FakeRegistry;
   readonly #layer: Layer;
+  /** The stack that each tag and each digest belongs to. */
+  readonly #owners = new Map<string, string>();
+  /** By stack. */
+  readonly faults = new Map<string, RegistryFault>();
+  #tokenApi: Promise<unknown> | undefined;
   #stacks = 0;
   #builds = 0;
 
@@ -83,6 +108,13 @@ export class EditHosts {
     this.#projects = projects;
     this.#registry = registry;
     this.#layer = layer;
+    registry.fault = ({ method, url = '' }, response) => {
+      const fault = this.faults.get(this.#owners.get(url.split('/manifests/')[1] ?? '') ?? '');
+      if (fault === undefined || (fault === 'limited' && method === 'HEAD')) return false;
+      const errors = [{ code: 'TOOMANYREQUESTS', message: 'the pull limit is reached' }];
+      response.writeHead(429).end(JSON.stringify({ errors }));
+      return true;
+    };
   }
 
   close(): Promise<void> {
@@ -96,12 +128,31 @@ export class EditHosts {
     return { stack, directory: join(this.#projects, stack), firstPort };
   }
 
-  push(tag: string, volume: string | undefined): void {
-    this.#registry.image(tag, [this.#layer], {
-      Entrypoint: ['/busybox', 'sh', '/program'],
-      Labels: { build: String(++this.#builds) },
+  /** Pushes a new build, and returns its number. */
+  push(stack: string, tag: string, volume: string | undefined): string {
+    const build = String(++this.#builds);
+    const { digest } = this.#registry.image(tag, [this.#layer], {
+      Entrypoint: ['/busybox', 'sh', '/program', build],
       ...(volume !== undefined && { Volumes: { [volume]: {} } }),
     });
+    this.#owners.set(tag, stack).set(digest, stack);
+    return build;
+  }
+
+  /** Creates the user of the CI guide for a stack, and returns its token. */
+  async createToken(cli: string, stack: string, directory: string): Promise<string> {
+    const run = async (command: string, token?: string) => {
+      const { code, output } = await this.shoal(cli, directory, command.split(' '), token);
+      if (code !== 0) throw new Error(`shoal ${command}: ${output}`);
+      return output;
+    };
+    this.#tokenApi ??= run('cluster update --token-api');
+    await this.#tokenApi;
+    await run(`user add ${stack}-ci --role operator --prefix ${stack}_ --prefix ${stack}-`);
+    const output = await run(`token create ${stack} --user ${stack}-ci`);
+    const token = /^\S+$/m.exec(output)?.[0] ?? '';
+    await until('the token to be accepted', () => run('stack ls', token), BOUNDS.timeout);
+    return token;
   }
 
   /** Sends a request to a host's API. Throws unless it succeeds. */
@@ -112,14 +163,22 @@ export class EditHosts {
   }
 
   /** Runs the client `cli` without a terminal. Both streams go to one file, which keeps the order of their lines. */
-  async shoal(cli: string, directory: string, args: readonly string[]): Promise<Result> {
+  async shoal(
+    cli: string,
+    directory: string,
+    args: readonly string[],
+    token?: string,
+  ): Promise<Result> {
     const file = `${directory}.output`;
     const fd = openSync(file, 'w');
     const child = spawn(process.execPath, [cli, ...args], {
       cwd: directory,
       env: {
         HOME: this.#projects,
-        DOCKER_HOST: `unix://${this.manager.socket}`,
+        DOCKER_HOST: token
+          ? `https://${this.manager.address}:2378`
+          : `unix://${this.manager.socket}`,
+        SHOAL_TOKEN: token,
         NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
       },
       stdio: ['ignore', fd, fd],
@@ -135,6 +194,7 @@ async function serviceLayer(): Promise<Layer> {
   const archive = pack();
   archive.entry({ name: 'busybox', mode: 0o755 }, readFileSync(testProgram('busybox')));
   archive.entry({ name: 'program' }, PROGRAM);
+  archive.entry({ name: 'hang', mode: 0o755 }, '#!/busybox sh\nexec /busybox sleep 600\n');
   archive.finalize();
   const tar = Buffer.concat(await Array.fromAsync(archive as AsyncIterable<Buffer>));
   return { tar, gzip: gzipSync(tar) };

@@ -72,10 +72,13 @@ async function runSeeds(hosts: EditHosts): Promise<boolean> {
   const runs = Array.from({ length: seeds }, (_, index) =>
     limiter.run(async () => {
       if (signal.aborted) return [];
-      const result = await runSeed(hosts, { seed: from + index, edits, cli, signal });
+      const startMs = performance.now();
+      const options = { seed: from + index, edits, cli, signal, drawsHazards: true };
+      const result = await runSeed(hosts, options);
+      const seconds = Math.round((performance.now() - startMs) / 1000);
       if (result.violations.length > 0) console.log(failureText(result, edits));
       else if (values.verbose) console.log(result.transcript.join('\n'));
-      console.log(`seed ${result.seed}: ${result.edits.length} edits passed`);
+      console.log(`seed ${result.seed}: ${result.edits.length} edits passed in ${seconds} s`);
       return [result];
     }),
   );
@@ -96,7 +99,13 @@ async function runMutants(hosts: EditHosts): Promise<boolean> {
 async function isCaught(hosts: EditHosts, mutant: Mutant): Promise<boolean> {
   const cli = await buildClient(mkdtempSync(join(work, 'mutant-')), mutant.edits);
   for (let seed = mutant.seed; seed < mutant.seed + seeds && !signal.aborted; seed++) {
-    const result = await runSeed(hosts, { seed, edits, cli, signal });
+    const result = await runSeed(hosts, {
+      seed,
+      edits,
+      cli,
+      signal,
+      drawsHazards: mutant.needsHazards === true,
+    });
     const found = result.violations.find(({ text }) => mutant.violation.test(text));
     if (values.verbose || (found === undefined && result.violations.length > 0))
       console.log(failureText(result, edits));

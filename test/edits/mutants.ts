@@ -8,6 +8,8 @@ export type Mutant = Readonly<{
   seed: number;
   /** Matches the violation that the bug causes, so that another failure does not count. */
   violation: RegExp;
+  /** Whether the seed has to draw hazards, such as a failing registry. */
+  needsHazards?: boolean;
   /** The files are relative to the project's root. */
   edits: readonly Edit[];
 }>;
@@ -142,6 +144,19 @@ export const MUTANTS: readonly Mutant[] = [
         'new Set(differingKeys(earlier, now))',
         'new Set(differingKeys(earlier, next))',
       ),
+    ],
+  },
+  {
+    name: 'accepts the old image at a pull limit',
+    seed: 1,
+    violation: /exited with 0, but .* has another build/,
+    needsHazards: true,
+    edits: [
+      {
+        file: 'shared/project/resolve/skipped-inputs.ts',
+        find: 'if (problem === undefined) return undefined;',
+        replace: 'if (problem === undefined || isRequired) return undefined;',
+      },
     ],
   },
 ];

@@ -8,7 +8,7 @@ import { until } from '../support/until.ts';
 import type { Author } from './author.ts';
 import type { EditHosts } from './hosts.ts';
 import { SEED_FILE, SETTINGS } from './project.ts';
-import type { Container, DataMount, Snapshot } from './snapshot.ts';
+import type { Container, DataMount, Report, Snapshot } from './snapshot.ts';
 
 const SETTLE_MS = 60_000;
 /** A proxy holds the requests for a service that has no task. */
@@ -29,6 +29,7 @@ export class Observer {
   readonly #hosts: EditHosts;
   readonly #author: Pick<Author, 'stack' | 'ports' | 'hostNames'>;
   readonly #filter: string;
+  #reports = 0;
   #running = new Map<string, Running>();
 
   constructor(hosts: EditHosts, author: Pick<Author, 'stack' | 'ports' | 'hostNames'>) {
@@ -73,6 +74,23 @@ export class Observer {
     appendFileSync(`${root}/requests`, `${path} ${row}\n`, { flag: 'r+' });
     const isRecorded = async () => linesOf(`${root}/journal`).includes(row);
     await until(`${row} to be recorded`, isRecorded, SETTLE_MS);
+  }
+
+  /** Asks the program in each container of the last snapshot what it runs with. */
+  reports(): Promise<Report[]> {
+    const id = String(++this.#reports);
+    const ask = async (running: Running): Promise<Report> => {
+      const root = `${running.proc}/root`;
+      appendFileSync(`${root}/requests`, `report ${id}\n`, { flag: 'r+' });
+      const read = async () => {
+        const lines = linesOf(`${root}/dev/shm/report`);
+        return lines.at(-1) === `end=${id}` && lines;
+      };
+      const lines = await until(`a report of ${running.Id}`, read, SETTLE_MS);
+      const values = Object.fromEntries(lines.map((line) => line.split('=')));
+      return { service: this.#short(serviceOf(running)), values };
+    };
+    return Promise.all([...this.#running.values()].map(ask));
   }
 
   async #snapshot(): Promise<Snapshot> {

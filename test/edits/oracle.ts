@@ -18,6 +18,8 @@ export type Rule =
   | 'second-writer'
   | 'overwritten'
   | 'replaced'
+  | 'not-served'
+  | 'token'
   | 'output'
   | 'refusal'
   | 'broken';

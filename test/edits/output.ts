@@ -93,3 +93,10 @@ export function temporaryPaths(output: string): readonly string[] {
     .filter((line) => line.includes('starts empty in every new task'))
     .flatMap((line) => line.match(/\/data\d+/g) ?? []);
 }
+
+/** Returns the binds to whose volumes a command copies the data of another mount. */
+export function carriedBinds(output: string): readonly string[] {
+  return output
+    .split('\n')
+    .flatMap((line) => /^Copy the data .* to volume \S*?(dir\d+)/.exec(line)?.[1] ?? []);
+}

@@ -47,6 +47,8 @@ export type Project = {
 export const SETTINGS = '/settings';
 /** The file with which the project fills a writable bind. */
 export const SEED_FILE = 'seed';
+/** The variable with which a version of a service accepts requests for its first page, and never responds. */
+export const HANG_VARIABLE = 'HANG';
 export const OVERRIDE_FILE = 'compose.override.yaml';
 
 /** Returns the files of the project by path. JSON is valid YAML. */

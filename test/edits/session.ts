@@ -13,13 +13,16 @@ import { editAtRandom, MAX_REPLICAS } from './edits.ts';
 import type { EditHosts, Result } from './hosts.ts';
 import { Observer, rowsIn, rowsOnDisk } from './observer.ts';
 import { checkRefusal, checkSuccess, type Violation } from './oracle.ts';
-import { ALLOW, type Remedies, remediesIn, temporaryPaths } from './output.ts';
-import { filesOf, OVERRIDE_FILE } from './project.ts';
+import { ALLOW, carriedBinds, type Remedies, remediesIn, temporaryPaths } from './output.ts';
+import { filesOf, HANG_VARIABLE, OVERRIDE_FILE, SEED_FILE } from './project.ts';
+import { checkServed } from './served.ts';
 import type { Snapshot } from './snapshot.ts';
 
 const COMPOSE = `${TEST_CACHE}/docker-clients/current/plugins/docker-compose`;
 const MAX_EDITS_PER_DEPLOYMENT = 4;
 const TIMEOUT = '--timeout=2m';
+/** A routed task that does not respond holds up its release until the timeout. A published port has a limit of its own. */
+const HANG_TIMEOUT = '--timeout=20s';
 
 export type SeedOptions = Readonly<{
   seed: number;
@@ -27,6 +30,8 @@ export type SeedOptions = Readonly<{
   edits: number;
   /** The entry file of the client. */
   cli: string;
+  /** Whether the seed also draws hanging versions, registry failures, edits of written binds and tokens. */
+  drawsHazards?: boolean;
   signal?: AbortSignal;
 }>;
 
@@ -65,6 +70,9 @@ class Session {
   readonly #author: Author;
   readonly #observer: Observer;
   readonly #random: SeededRandom;
+  /** Has a sequence of its own, so that a seed has the same kinds of edits without hazards. */
+  readonly #hazards: SeededRandom;
+  readonly #carried = new Set<string>();
   readonly #edits: string[] = [];
   readonly #events: string[] = [];
   readonly #transcript: string[] = [];
@@ -77,6 +85,7 @@ class Session {
   #hashes: Hashes = {};
   #state: Snapshot = { containers: [], idle: [], endpoints: {} };
   #rows = 0;
+  #token: string | undefined;
 
   constructor(hosts: EditHosts, options: SeedOptions) {
     const { stack, directory, firstPort } = hosts.allocate();
@@ -84,7 +93,8 @@ class Session {
     this.#options = options;
     this.#directory = directory;
     this.#random = new SeededRandom(options.seed);
-    const push = (tag: string, volume: string | undefined) => hosts.push(tag, volume);
+    this.#hazards = new SeededRandom(options.seed + 1).fork();
+    const push = (tag: string, volume: string | undefined) => hosts.push(stack, tag, volume);
     this.#author = new Author(this.#random.fork(), stack, firstPort, push);
     this.#observer = new Observer(hosts, this.#author);
   }
@@ -115,8 +125,108 @@ class Session {
     const count = this.#random.between(1, MAX_EDITS_PER_DEPLOYMENT);
     const edits = Array.from({ length: count }, () => editAtRandom(this.#author));
     this.#transcript.push(...edits.map(({ text }) => `# ${text}`));
-    await this.#deploy();
+    const isDeployed = await this.#deploy();
     this.#edits.push(...edits.map(({ kind }) => kind));
+    if (!isDeployed || !this.#options.drawsHazards) return;
+    const hazard = this.#hazards.next();
+    if (hazard < 0.12) await this.#deployHangingVersion();
+    else if (hazard < 0.32) await this.#deployWithoutRegistry();
+    else if (hazard < 0.6) await this.#editWrittenBind();
+  }
+
+  /** Deploys a version that never responds. The command must fail, and `--atomic` must restore the version before. */
+  async #deployHangingVersion(): Promise<void> {
+    const sites = this.#author.project.services.filter(
+      ({ name, ports, hostNames }) =>
+        ports.length + hostNames.length > 0 && !this.#state.idle.includes(name),
+    );
+    if (sites.length === 0) return;
+    const { name, environment } = this.#hazards.pick(sites);
+    this.#transcript.push(`# let the first page of ${name} hang`);
+    environment[HANG_VARIABLE] = '1';
+    this.#writeProject();
+    delete environment[HANG_VARIABLE];
+    const { code } = await this.#shoal(
+      ['deploy', '--atomic', HANG_TIMEOUT],
+      await this.#drawToken(),
+    );
+    this.#state = await this.#observer.settled();
+    const reports = await this.#observer.reports();
+    if (code === 0 || reports.some(({ values }) => HANG_VARIABLE in values)) {
+      const text = `the deployment ${code === 0 ? 'exited with 0, although' : 'failed, but'} ${name} hangs`;
+      throw new Failure([{ rule: 'not-served', text }]);
+    }
+    const [undo] = await this.#releases();
+    if (undo) this.#hashesByRelease.set(undo.Number, this.#hashes);
+    this.#events.push('hanging version');
+  }
+
+  /** Moves a tag and sets a variable, and deploys them while the registry fails. Deploys again once it has recovered. */
+  async #deployWithoutRegistry(): Promise<void> {
+    const [author, random] = [this.#author, this.#hazards];
+    const service = random.pick(author.project.services);
+    const fault = random.pick(['limited', 'limited', 'down'] as const);
+    this.#transcript.push(
+      `# move ${service.image} and add a variable, while the registry is ${fault}`,
+    );
+    author.push(service.image, author.imageVolume(service.image));
+    author.addVariable(service);
+    const args = ['deploy', TIMEOUT, ...(random.chance(0.5) ? ['--pull=always'] : [])];
+    this.#hosts.faults.set(author.stack, fault);
+    await this.#checked(args).finally(() => this.#hosts.faults.delete(author.stack));
+    this.#transcript.push('# the registry has recovered');
+    await this.#redeploy(args, 'registry failure');
+  }
+
+  /** Changes a file of the project in a bind, after the service has written to that bind. */
+  async #editWrittenBind(): Promise<void> {
+    const author = this.#author;
+    const binds = author.project.services.flatMap(({ name, mounts }) =>
+      mounts.filter(({ kind }) => kind === 'bind').map((mount) => ({ name, ...mount })),
+    );
+    if (binds.length === 0) return;
+    const { name, source, path } = this.#hazards.pick(binds);
+    for (const container of this.#state.containers.filter(({ service }) => service === name))
+      for (const mount of container.mounts.filter((one) => one.path === path && one.isWritable))
+        await this.#observer.write(container, mount, `row${++this.#rows}`);
+    this.#state = { ...this.#state, containers: this.#observer.containers() };
+    this.#transcript.push(`# change ./${source}/${SEED_FILE} after ${name} has written to ${path}`);
+    author.project.files[`${source}/${SEED_FILE}`] = author.value();
+    await this.#redeploy(['deploy', TIMEOUT], 'edit of a written bind');
+  }
+
+  async #redeploy(args: readonly string[], event: string): Promise<void> {
+    this.#record(await this.#attempt(args, this.#hazards.fork()));
+    this.#events.push(event);
+  }
+
+  /** Returns the token of the stack's operator for some of the commands. */
+  async #drawToken(): Promise<string | undefined> {
+    if (!this.#options.drawsHazards || !this.#hazards.chance(0.35)) return undefined;
+    const { cli } = this.#options;
+    this.#token ??= await this.#hosts.createToken(cli, this.#author.stack, this.#directory);
+    return this.#token;
+  }
+
+  /** Throws unless the plan of a token has the findings of the administrator's. */
+  async #comparePlans(token: string): Promise<void> {
+    const findingsOf = async (user?: string) => {
+      const args = ['stack', 'diff', '--prune', '--format=json'];
+      const { output } = await this.#hosts.shoal(this.#options.cli, this.#directory, args, user);
+      const json = output.slice(output.search(/^\{/m), output.lastIndexOf('}') + 1);
+      const { plan } = JSON.parse(json) as { plan: Readonly<{ code: string; service?: string }>[] };
+      // Each of the two users is warned about the releases of the other.
+      const own = plan.filter(({ code }) => code !== 'change-overwritten');
+      return own
+        .map(({ code, service }) => `${code} ${service}`)
+        .sort()
+        .join(', ');
+    };
+    const [ofAdmin, ofToken] = [await findingsOf(), await findingsOf(token)];
+    this.#events.push('plan of a token');
+    if (ofAdmin === ofToken) return;
+    const text = `the administrator's plan has "${ofAdmin}", but that of the token has "${ofToken}"`;
+    throw new Failure([{ rule: 'token', text }]);
   }
 
   /** Writes to most mounts. The others may stay unwritten, and the plan must not rely on a periodic report. */
@@ -142,8 +252,8 @@ class Session {
     this.#state = { ...this.#state, containers: this.#observer.containers() };
   }
 
-  async #deploy(): Promise<void> {
-    const author = this.#author;
+  /** Returns false if the user has given up. */
+  async #deploy(): Promise<boolean> {
     const random = this.#random.fork();
     const flags = [
       ...(random.chance(0.6) ? ['--prune'] : []),
@@ -151,7 +261,15 @@ class Session {
       ...(random.chance(0.1) ? ['--atomic'] : []),
       ...(random.chance(0.1) ? ['--keep-data'] : []),
     ];
-    if (await this.#attempt(['deploy', TIMEOUT, ...flags], random)) {
+    const isDeployed = await this.#attempt(['deploy', TIMEOUT, ...flags], random);
+    this.#record(isDeployed);
+    return isDeployed;
+  }
+
+  /** Keeps the project as a version, or returns to the last version. */
+  #record(isDeployed: boolean): void {
+    const author = this.#author;
+    if (isDeployed) {
       author.versions.push(structuredClone(author.project));
     } else {
       this.#transcript.push('# return to the version that was deployed last');
@@ -176,7 +294,7 @@ class Session {
 
   async #rollBack(): Promise<void> {
     const random = this.#random.fork();
-    const earlier = (await this.#releases()).slice(1, 6);
+    const earlier = (await this.#releases()).slice(1, 6).filter(({ State }) => State !== 'failed');
     if (earlier.length === 0) return;
     const to = random.chance(0.5) ? [`--to=${random.pick(earlier).Number}`] : [];
     await this.#attempt(['rollback', TIMEOUT, ...to], random);
@@ -270,7 +388,9 @@ class Session {
   async #checked(args: readonly string[]): Promise<Result> {
     this.#writeProject();
     const objects = await this.#objects();
-    const result = await this.#shoal(args);
+    const token = await this.#drawToken();
+    if (token && args[0] === 'deploy' && this.#hazards.chance(0.5)) await this.#comparePlans(token);
+    const result = await this.#shoal(args, token);
     const before = this.#state;
     this.#state = await this.#observer.settled();
     const violations =
@@ -316,6 +436,12 @@ class Session {
         isDeployment && !args.includes('--pull=always') ? pinned.map(({ name }) => name) : [],
       ),
     });
+    for (const source of carriedBinds(output)) this.#carried.add(source);
+    if (isDeployment) {
+      const [{ builds }, reports] = [this.#author, await this.#observer.reports()];
+      const carried = this.#carried;
+      violations.push(...checkServed({ stack, project, args, output, builds, carried, reports }));
+    }
     for (const path of temporaryPaths(output)) this.#temporary.add(path);
     // A content that the user has knowingly brought back is the current one again.
     for (const content of after.containers.flatMap(({ secrets }) => Object.values(secrets)))
@@ -323,10 +449,14 @@ class Session {
     return violations;
   }
 
-  async #shoal(args: readonly string[]): Promise<Result> {
-    const result = await this.#hosts.shoal(this.#options.cli, this.#directory, args);
+  async #shoal(args: readonly string[], token?: string): Promise<Result> {
+    const result = await this.#hosts.shoal(this.#options.cli, this.#directory, args, token);
+    if (token) this.#events.push('command with a token');
     const status = result.code === 0 ? '' : `[exit code ${result.code}]`;
-    this.#transcript.push(`$ shoal ${args.join(' ')}`, `${result.output}${status}`.trimEnd());
+    this.#transcript.push(
+      `$ ${token ? 'SHOAL_TOKEN=... ' : ''}shoal ${args.join(' ')}`,
+      `${result.output}${status}`.trimEnd(),
+    );
     return result;
   }
 

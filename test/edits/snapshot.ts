@@ -33,3 +33,6 @@ export type Snapshot = Readonly<{
   /** The service that answers on each public port and host name. */
   endpoints: Readonly<Record<string, string>>;
 }>;
+
+/** What the program in a container has reported. `values` has its `build`, its variables by name, and its files by path. */
+export type Report = Readonly<{ service: string; values: Readonly<Record<string, string>> }>;

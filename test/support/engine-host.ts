@@ -203,6 +203,13 @@ const EMPTY_ACCESS_LOG: NodeAccessLog = {
   },
 };
 
+/** The played containers have no file system, so a search finds nothing in them. */
+class UnwrittenFiles extends ContainerFiles {
+  override async written() {
+    return { Directories: [], Volumes: [], Complete: true };
+  }
+}
+
 export class EngineHost {
   readonly folder: string;
   readonly socketPath: string;
@@ -433,7 +440,7 @@ export class EngineHost {
       plugins,
       ...ownArchives,
       volumeClaims: this.volumeClaims,
-      files: new ContainerFiles({
+      files: new UnwrittenFiles({
         runtime: this.runtime,
         tool: new FileTool('/missing'),
         layers: { directories: async () => [], user: async () => ({ uid: 0, gid: 0 }) },

@@ -1,4 +1,6 @@
 import { aborted } from '../../shared/async/abort.ts';
+import { checked, TIMED_OUT, unchecked } from '../../shared/checked.ts';
+import { messageOf } from '../../shared/errors.ts';
 import { exactInteger, parseExactJson } from '../../shared/json/integers.ts';
 import { statusOfError } from '../../shared/project/resolve/client.ts';
 import { type ClusterApi, changeObject } from '../../shared/project/steps/apply.ts';
@@ -89,10 +91,11 @@ function withTimeout(signal?: AbortSignal): AbortSignal {
 export const cluster: ClusterApi = {
   get: (path) => get(path.slice(1)),
   tryGet: <T>(path: string, deadline: AbortSignal) => {
-    const found = get<T>(path.slice(1)).catch((error: unknown) => {
+    const found = get<T>(path.slice(1)).then(checked, (error: unknown) => {
       if (statusOfError(error) === undefined) throw error;
+      return unchecked(messageOf(error));
     });
-    return Promise.race([found, aborted(deadline)]) as Promise<T | undefined>;
+    return Promise.race([found, aborted(deadline).then(() => TIMED_OUT)]);
   },
   getForUpdate: async <T>(path: string) =>
     parseExactJson(await (await read(API + path.slice(1))).text(), exactInteger) as T,

@@ -3,8 +3,9 @@ import { useState } from 'preact/hooks';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { DifferenceLine } from '../../shared/project/steps/io/difference.ts';
 import { changesText } from '../../shared/project/steps/release.ts';
+import { stateText, verdictLines } from '../../shared/project/verdict/text.ts';
 import { modifications, releaseDifference } from '../io/releases.ts';
-import { RELEASE_LEVELS, stateText } from '../releases.ts';
+import { releaseLevel } from '../releases.ts';
 import { Difference } from './difference.ts';
 import { ActionButton, Age, StatusDot } from './parts.ts';
 import { StackRollback } from './rollback.ts';
@@ -50,7 +51,7 @@ export function Releases({ releases, revision, deniedReason }: Props) {
           h(
             'button',
             { 'aria-pressed': each === shown, onClick: () => setSelected(each.Number) },
-            h('b', null, h(StatusDot, { level: RELEASE_LEVELS[each.State] }), each.Number),
+            h('b', null, h(StatusDot, { level: releaseLevel(each) }), each.Number),
             h('span', null, stateText(each)),
             h('span', null, changesText(each), each.Note && h('small', null, each.Note)),
             h('span', { class: 'quiet' }, each.User),
@@ -80,6 +81,7 @@ export function Releases({ releases, revision, deniedReason }: Props) {
         ),
         ...shown.Warnings,
       ].map((text) => h('p', { key: text, class: 'hint' }, text)),
+      h(Verdict, { release: shown }),
       Modified.length > 0 &&
         h(Changes, {
           key: `modified ${number} ${revision} ${Modified.join()}`,
@@ -96,6 +98,13 @@ export function Releases({ releases, revision, deniedReason }: Props) {
     ),
     target && h(StackRollback, { stack: Stack, to: target.Number, close: closeRollback }),
   );
+}
+
+function Verdict({ release }: Readonly<{ release: ReleaseJson }>) {
+  const lines = verdictLines(release.Verdict).map(({ severity, text }) =>
+    h('li', { key: text, class: severity === 'none' ? 'quiet' : 'hint' }, text),
+  );
+  return lines.length > 0 ? h('ul', { class: 'verdict', 'aria-label': 'verdict' }, lines) : null;
 }
 
 function Changes({

@@ -1,3 +1,4 @@
+import { can } from '../../../shared/access/can.ts';
 import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import {
@@ -48,17 +49,23 @@ export function nodeBindSourceRoutes(probe: Probe): Route[] {
 }
 
 async function clusterSources(deps: BindSourceDeps, call: Call): Promise<Reply> {
-  const sources = sourcesOf(call);
+  const isUnlimited = usesHosts(call.caller);
+  const isOwnVolume = (name: string) =>
+    isVolumeName(name) && can(call.caller, 'use', { kind: 'volume', name, labels: {} });
+  const sources = sourcesOf(call).filter((source) => isUnlimited || isOwnVolume(source));
   const { objects: nodes } = await deps.access.control(call.caller).list('node', {}, call.signal);
   const Features = FEATURES.filter((feature) => blockingNode(nodes, feature) === undefined);
-  if (!usesHosts(call.caller)) return json({ Features } satisfies BindSourcesJson);
+  if (!isUnlimited && sources.length === 0) return json({ Features } satisfies BindSourcesJson);
   const limiter = new Limiter(CONCURRENT_NODES);
   // A failed join leaves a node that has never connected. It has no data of the cluster, and would block deployments.
   const joined = nodes.filter(({ description }) => description !== undefined);
   const Nodes = await Promise.all(
     joined.map((node) => limiter.run(() => nodeSources(deps, call, node, sources), call.signal)),
   );
-  return json({ Features, Nodes } satisfies BindSourcesJson);
+  const found: BindSourcesJson = isUnlimited
+    ? { Features, Nodes }
+    : { Features, VolumeNodes: Nodes };
+  return json(found);
 }
 
 async function nodeSources(
@@ -76,7 +83,8 @@ async function nodeSources(
   if (isDown(node)) return { ...base, Problem: 'it is down', Down: true };
   try {
     const states = await withDeadline(deps.clock, NODE_TIMEOUT_MS, call.signal, async (signal) => {
-      const relayed = toRelayedCall({ ...call, signal }, '', NODE_SOURCES_PATH, undefined);
+      const query = new URLSearchParams(sources.map((one): [string, string] => ['source', one]));
+      const relayed = toRelayedCall({ ...call, query, signal }, '', NODE_SOURCES_PATH, undefined);
       const reply = await deps.hosts.send(location, relayed);
       if (reply.kind !== 'stream') throw new Error('its response is empty');
       await checkResponse(reply);

@@ -21,7 +21,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /swarm/unlockkey',
   'POST /swarm/update',
   'GET /cluster/load',
-  // The handler looks up paths only for a caller that `usesHosts`.
+  // Unless the caller `usesHosts`, the handler looks up only the volumes in its scope.
   'GET /cluster/bind-sources',
   'GET /cluster/replication',
   // The handler returns only the caller's volumes, unless the caller `usesHosts`.
@@ -142,6 +142,10 @@ export const OPERATOR_ROUTES: ReadonlySet<string> = new Set([
   'POST /service-images/chunks',
   'POST /service-images/build',
   'POST /service-images/load',
+  'GET /images/{name*}/files',
+  // For such a caller, `relayedRoutes` has the manager authorize the task's service.
+  'GET /containers/{id}/written-files',
+  'GET /containers/{id}/hidden-files',
 ]);
 
 const EXEC_ADVICE =

@@ -3,10 +3,12 @@ import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { TaskContainer } from '../../../shared/gen/shoal/v1/control.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Container, Runtime } from '../../containers/runtime/types.ts';
+import { usesHosts } from '../engine/permissions.ts';
 import { findContainer } from '../engine/routes/find-container.ts';
 import type { ControlClient } from '../engine/types.ts';
-import { type Call, type Handler, json, type Reply } from '../http/http.ts';
+import { type Call, type Handler, HttpError, json, type Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
+import { SUMMARY_CALLS, withoutMounts } from './file-summaries.ts';
 import { RelayedExecs } from './relayed-execs.ts';
 import { isExecCall, STREAM_CALLS, TASK_CALLS } from './task-calls.ts';
 
@@ -77,6 +79,8 @@ async function atContainer(
   handler: Handler,
   original: Call,
 ): Promise<Reply> {
+  if (SUMMARY_CALLS.has(pattern) && !usesHosts(original.caller))
+    return ownSummary(deps, pattern, handler, original);
   const named = original.params.id ?? '';
   const action = TASK_CALLS[pattern] ?? '';
   const here = await localContainer(deps, named);
@@ -96,6 +100,25 @@ async function atContainer(
   const sent = pattern.startsWith('PUT ') ? call.body : encodeBody(body);
   const reply = await deps.hosts.send(found, toRelayedCall(call, pattern, path, sent));
   return action === 'exec' ? recordExec(execs, found, reply) : reply;
+}
+
+/** Serves a summary to a caller without the hosts permission. Only the manager can authorize that, so there is no fallback. */
+async function ownSummary(
+  deps: RelayDeps,
+  pattern: string,
+  handler: Handler,
+  call: Call,
+): Promise<Reply> {
+  const request = { container: call.params.id ?? '', action: '', command: '', isSummary: true };
+  const found = await deps.control(call.caller)?.findTaskContainer(request, call.signal);
+  if (found === undefined)
+    throw new HttpError(403, 'without the hosts permission, only a manager serves this request');
+  const id = found.containerId;
+  const path = call.path.replace(/^\/containers\/[^/]+/, `/containers/${id}`);
+  const reply = (await deps.runtime.get(id))
+    ? await handler({ ...call, params: { id } })
+    : await deps.hosts.send(found, toRelayedCall(call, pattern, path, undefined));
+  return withoutMounts(reply, found.denied?.targets ?? []);
 }
 
 async function localContainer(

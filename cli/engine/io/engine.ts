@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
 import { type Duplex, Readable } from 'node:stream';
+import { type Checked, checked, TIMED_OUT, unchecked } from '../../../shared/checked.ts';
 import { CLUSTER_HEADER, MISDIRECTED } from '../../../shared/docker/api/identity.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import {
@@ -179,17 +180,20 @@ export class Engine {
 
   /**
    * Reads something that the command can do without, such as a search on another node. The request is not repeated, and ends
-   * at `deadline`. Returns undefined then, and if the daemon has refused it or is unreachable.
+   * at `deadline`. There is no result then, or if the daemon has refused it or is unreachable.
    */
-  async tryGet<T>(path: string, deadline: AbortSignal): Promise<T | undefined> {
+  async tryGet<T>(path: string, deadline: AbortSignal): Promise<Checked<T>> {
     try {
       const { status, body } = await this.#request('GET', path, { signal: deadline });
       const text = await readAll(body);
-      return status < 400 ? (JSON.parse(text) as T) : undefined;
+      if (status < 400) return checked(JSON.parse(text) as T);
+      const error = errorOf(path, status, text, true);
+      return unchecked(isUnknownRoute(error) ? 'a node runs an older version' : error.message);
     } catch (error) {
       const isUnreachable =
         error instanceof ConnectionLostError || error instanceof DaemonGoneError;
-      if (deadline.aborted || isUnreachable) return undefined;
+      if (deadline.aborted) return TIMED_OUT;
+      if (isUnreachable) return unchecked(error.message);
       throw error;
     }
   }

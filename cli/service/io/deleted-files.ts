@@ -1,5 +1,6 @@
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
-import { readWrittenFiles } from '../../../shared/project/preview/read-facts.ts';
+import { findingText } from '../../../shared/project/plan/text.ts';
+import { TaskSearches } from '../../../shared/project/preview/task-searches.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 
@@ -9,6 +10,7 @@ export async function deletedFilesWarnings(
   services: readonly ServiceJson[],
 ): Promise<string[]> {
   const warnings: string[] = [];
+  const searches = new TaskSearches(engine);
   for (const { ID, Spec } of services) {
     if (Spec.Mode.ReplicatedJob || Spec.Mode.GlobalJob) continue;
     const tasks = await engine.get<TaskJson[]>('/tasks', {
@@ -16,7 +18,12 @@ export async function deletedFilesWarnings(
       'desired-state': ['running'],
     });
     const replicas = tasks.filter(({ PreStartStep }) => PreStartStep === undefined);
-    const { directories, volumes } = await readWrittenFiles(engine, replicas);
+    const { found, gaps } = await searches.writtenFiles(replicas);
+    const { directories, volumes } = found;
+    for (const reason of gaps)
+      warnings.push(
+        findingText({ code: 'unchecked', service: Spec.Name, check: 'written-files', reason }),
+      );
     const mounts = Spec.TaskTemplate.ContainerSpec?.Mounts ?? [];
     const named = mounts.flatMap(({ Source, Target }) =>
       Source ? Target?.replace(/\/+$/, '') : [],

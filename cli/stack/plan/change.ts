@@ -15,6 +15,7 @@ import { existingNetworkNotes } from '../../../shared/project/resolve/existing-n
 import { heldImagesOf } from '../../../shared/project/resolve/image-choice.ts';
 import { withLiveSettings } from '../../../shared/project/resolve/live-settings.ts';
 import type { ReplicationSteps } from '../../../shared/project/resolve/replication.ts';
+import { skippedInputsOf } from '../../../shared/project/resolve/skipped-inputs.ts';
 import { type DifferenceLine, differenceOf } from '../../../shared/project/steps/io/difference.ts';
 import { recordingMeaning, type Step, stepsBetween } from '../../../shared/project/steps/steps.ts';
 import {
@@ -22,6 +23,7 @@ import {
   volumeSteps,
   withVolumes,
 } from '../../../shared/project/steps/volume-steps.ts';
+import type { SkippedInput } from '../../../shared/project/verdict/inputs.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { bytesIn } from '../../files/io/input-file.ts';
 import { formerStackFindings, servicesIn } from '../../project/stack-name.ts';
@@ -32,7 +34,7 @@ import type { HeldChange } from '../load/meanings.ts';
 import { fileSteps, type OutdatedFiles, shipmentSteps } from './file-steps.ts';
 import { fileVariables } from './file-variables.ts';
 import { filesOf, type PlanInput, transitionOf } from './findings.ts';
-import { withLiveImages, withWantedImages } from './images.ts';
+import { uncheckedImages, withLiveImages, withWantedImages } from './images.ts';
 import { type Notes, notesOf } from './notes.ts';
 import { readRerunStates, rerunSteps } from './rerun-steps.ts';
 
@@ -45,6 +47,8 @@ export type StackChange = Readonly<{
   hasReleases: boolean;
   /** Whether a release converts its volumes itself. Otherwise the client does that first. */
   hasReleaseConversions: boolean;
+  /** Whether a release stores a verdict. */
+  hasVerdicts: boolean;
   /** The stack's newest release. It is read only for a change that will be deployed. */
   newest: ReleaseJson | undefined;
   /** The files and variables to store with the release, if the cluster can store them. */
@@ -53,6 +57,7 @@ export type StackChange = Readonly<{
   /** The volumes that become replicated or local before the services change. */
   conversions: ReplicationSteps['conversions'];
   needs: readonly Need[];
+  skipped: readonly SkippedInput[];
   planInput: PlanInput;
   difference: readonly DifferenceLine[];
   /** Names of all services in the Compose file. */
@@ -100,8 +105,8 @@ export async function stackChange(
   const networkNames = new Map(networks.map(({ Id, Name }) => [Id, Name]));
   const before = withLiveImages(stackOf(specs, stack, networkNames), specs);
   const renamed = withFileVersions(wanted, files.names);
-  const { stack: pinned, warnings } = withWantedImages(renamed, wanted.images);
-  const after = withLiveSettings(pinned, specs, features);
+  const after = withLiveSettings(withWantedImages(renamed, wanted.images), specs, features);
+  const skipped = skippedInputsOf(wanted);
   const inFile = new Set(after.services.map(({ Name }) => Name));
   const others = specs.map(({ Name }) => Name).filter((name) => !inFile.has(name));
   const kept =
@@ -124,6 +129,7 @@ export async function stackChange(
     isNew: specs.length === 0,
     hasReleases,
     hasReleaseConversions: features.has('release-conversions'),
+    hasVerdicts: features.has('release-verdicts'),
     newest: releases[0],
     source:
       isBuilt && hasSources
@@ -138,9 +144,10 @@ export async function stackChange(
     ],
     conversions: replication.conversions,
     needs: after.needs,
+    skipped,
     planInput: {
       transition: transitionOf(specs, serviceSteps, networkNames, replication.names),
-      findings: [...elsewhere, ...replication.findings],
+      findings: [...elsewhere, ...uncheckedImages(skipped), ...replication.findings],
       facts: {
         rotatedSecrets: files.rotated,
         heldImages: heldImagesOf(wanted.images),
@@ -154,11 +161,7 @@ export async function stackChange(
     ...notesOf(loaded, {
       changed: new Set(steps.map(({ name }) => name)),
       ofFiles: files.notes,
-      ofOtherObjects: [
-        ...volumes.notes,
-        ...existingNetworkNotes(after.networks, networks),
-        ...warnings,
-      ],
+      ofOtherObjects: [...volumes.notes, ...existingNetworkNotes(after.networks, networks)],
     }),
     services: [...inFile],
     specs: after.services,

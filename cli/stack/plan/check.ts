@@ -12,6 +12,7 @@ import {
 } from '../../../shared/project/steps/release.ts';
 import { foreignVolumeText } from '../../../shared/project/steps/release-limits.ts';
 import { claimsOf, type Step } from '../../../shared/project/steps/steps.ts';
+import { unappliedRefusals } from '../../../shared/project/verdict/inputs.ts';
 import { isOutsideError, missingFile, missingNetwork } from '../../../shared/reasons/outside.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
@@ -27,7 +28,7 @@ type CheckOptions = Partial<
   Pick<DeployOptions, 'expiresInMs' | 'allowDowntime' | 'allowSharedVolumes' | 'consent'>
 >;
 
-/** `refusals` has a message for each step that the managers would reject, whatever the plan's findings are. */
+/** `refusals` has a message for each input that cannot be applied and each step that the managers would reject, whatever the plan's findings are. */
 export type CheckedChange = Pick<ReleaseCheck, 'refusals' | 'warnings'> &
   Readonly<{ findings: readonly Finding[] }>;
 
@@ -42,7 +43,8 @@ export async function checkChange(
   if (keepsData && !(await clusterFeatures(engine)).has('data-carries'))
     throw unsupportedFlag('--keep-data');
   const { refusals, warnings = [], facts } = await managersCheck(engine, change, options);
-  return { refusals, warnings, findings: await findingsOf(engine, change, facts, keepsData) };
+  const findings = await findingsOf(engine, change, facts, keepsData);
+  return { refusals: [...unappliedRefusals(change.skipped), ...refusals], warnings, findings };
 }
 
 /** Returns the dry run of a deployment with `--keep-data`. */

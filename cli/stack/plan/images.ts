@@ -1,11 +1,12 @@
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import type { Stack } from '../../../shared/project/compose/stack.ts';
+import type { Finding } from '../../../shared/project/plan/findings.ts';
 import {
   type ImageChoice,
   imageOf,
   withChosenImage,
 } from '../../../shared/project/resolve/image-choice.ts';
-import { printable } from '../../../shared/text/text.ts';
+import type { SkippedInput } from '../../../shared/project/verdict/inputs.ts';
 
 /** Replaces each image with the digest-pinned reference that the running service uses. */
 export function withLiveImages(
@@ -21,16 +22,14 @@ export function withLiveImages(
 }
 
 /** Pins the chosen images. A tag that has moved in the registry then counts as a changed image. */
-export function withWantedImages(
-  after: Stack,
-  choices: ReadonlyMap<string, ImageChoice>,
-): Readonly<{ stack: Stack; warnings: readonly string[] }> {
-  const warnings = after.services.flatMap((spec) => {
-    const { problem } = choices.get(spec.Name) ?? {};
-    return problem === undefined
-      ? []
-      : `image ${imageOf(spec)} could not be accessed on its registry: ${problem}. The service keeps its current image, which may be outdated.`;
-  });
+export function withWantedImages(after: Stack, choices: ReadonlyMap<string, ImageChoice>): Stack {
   const services = after.services.map((spec) => withChosenImage(spec, choices.get(spec.Name)));
-  return { stack: { ...after, services }, warnings: [...new Set(warnings)].map(printable) };
+  return { ...after, services };
+}
+
+/** Returns a finding for each service whose registry could not be asked for a newer image. */
+export function uncheckedImages(skipped: readonly SkippedInput[]): Finding[] {
+  return skipped
+    .filter(({ kind, result }) => kind === 'image' && result === 'unchecked')
+    .map(({ service, reason }) => ({ code: 'unchecked', service, check: 'newer-image', reason }));
 }

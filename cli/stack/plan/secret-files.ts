@@ -6,12 +6,14 @@ import type { Transition } from '../../../shared/project/plan/facts.ts';
 import type { Finding } from '../../../shared/project/plan/findings.ts';
 import { dockerfileOf } from '../../build/io/build-files.ts';
 import { contextFiles } from '../../build/io/context-files.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
 import type { ComposeBuild } from '../load/builds.ts';
 
 const MAX_DEPTH = 2;
 const MAX_FILE_BYTES = 64 << 10;
 const MAX_FILES = 20;
+/** Leaves time for the manager's own limit of the search. */
+const SEARCH_MS = 10_000;
 /** The document roots of the official images of nginx, httpd and Caddy. */
 const DOCUMENT_ROOT = /^\/usr\/(share\/nginx\/html|local\/apache2\/htdocs|share\/caddy)\//;
 const ENV_FILE = /(^\.env(\.|$)|\.env$)/;
@@ -35,7 +37,7 @@ export function holdsSecret(name: string, text: string): boolean {
   });
 }
 
-/** Returns a finding for each new image with secret files. An image that the manager cannot search has none. */
+/** Returns a finding for each new image with secret files. An image that the manager cannot search is reported as unchecked. */
 export async function secretFileFindings(
   engine: Engine,
   stack: string,
@@ -51,18 +53,20 @@ export async function secretFileFindings(
     const files = await secretFilesOf(build);
     if (files.length === 0) return [];
     const query = new URLSearchParams(files.map(({ name }): [string, string] => ['name', name]));
-    const found = await engine
-      .get<ImageFilesJson>(`/images/${image}/files?${query}`)
-      .catch((error: unknown) => {
-        if (!(error instanceof EngineError)) throw error;
-      });
-    const paths = (found?.Files ?? []).flatMap(({ Path, SizeBytes }) =>
+    const path = `/images/${image}/files?${query}`;
+    const found = await engine.tryGet<ImageFilesJson>(path, AbortSignal.timeout(SEARCH_MS));
+    const gap = (reason: string): Finding[] => [
+      { code: 'unchecked', service, check: 'secret-files', reason },
+    ];
+    if (found.kind === 'unchecked') return gap(found.reason);
+    const paths = found.value.Files.flatMap(({ Path, SizeBytes }) =>
       files.some(({ name, sizeBytes }) => Path.endsWith(`/${name}`) && sizeBytes === SizeBytes)
         ? Path
         : [],
     );
     const isServed = paths.some((path) => DOCUMENT_ROOT.test(path));
-    return paths.length === 0 ? [] : [{ code: 'secret-in-image', service, paths, isServed }];
+    if (paths.length > 0) return [{ code: 'secret-in-image', service, paths, isServed }];
+    return found.value.Complete ? [] : gap('the image is too large for a complete search');
   });
   return (await Promise.all(findings)).flat();
 }

@@ -1,5 +1,6 @@
 // Warns about what a release has done to the files of its tasks.
 
+import type { Checked } from '../../../shared/checked.ts';
 import type { HiddenFilesJson } from '../../../shared/docker/api/image-files.ts';
 import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
@@ -12,14 +13,12 @@ import {
   staleVolumeWarnings,
 } from '../../../shared/project/plan/hidden-files.ts';
 import type { ServiceView } from '../../../shared/project/plan/service-view.ts';
+import { TaskSearches } from '../../../shared/project/preview/task-searches.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { type Engine, isNotFound } from '../../engine/io/engine.ts';
 import { warn } from '../../output/io/output.ts';
 import { lastOutput } from '../../service/io/service-logs.ts';
 import type { FollowOptions } from './follow.ts';
-
-/** How long a deployment waits for a node's search. */
-const SEARCH_MS = 2_000;
 
 /** A service with mounts that gets new tasks. */
 type Watched = Readonly<{
@@ -27,7 +26,7 @@ type Watched = Readonly<{
   /** The IDs of the tasks from before the release. */
   earlier: ReadonlySet<string>;
   /** What the volumes `targets` hide of the old image, if the release changes the image and keeps those volumes. */
-  old?: Readonly<{ hidden: HiddenFilesJson; targets: readonly string[] }>;
+  old?: Readonly<{ hidden: Checked<HiddenFilesJson>; targets: readonly string[] }>;
 }>;
 
 /** Waits for a release, prints the warnings about its new tasks, and returns the release's own result. */
@@ -40,6 +39,7 @@ export async function startFileChecks(
   { signal, detach }: FollowOptions,
 ): Promise<FileChecks> {
   if (detach) return (release) => release;
+  const searches = new TaskSearches(engine);
   const all = after.map(async (service): Promise<Watched[]> => {
     // The files of a read-only bind are a secret.
     if (service.mounts.length + service.secrets.length === 0) return [];
@@ -52,15 +52,16 @@ export async function startFileChecks(
       (one) => one.Status.State === 'running' && one.DesiredState === 'running',
     );
     const isCompared = targets.length > 0 && old.image !== service.image;
-    const hidden = isCompared ? await hiddenOf(engine, running) : undefined;
+    const hidden = isCompared && running ? await searches.hiddenFiles(running) : undefined;
     const earlier = new Set(tasks.map(({ ID }) => ID));
     return [{ service, earlier, ...(hidden && { old: { hidden, targets } }) }];
   });
   const watched = (await Promise.all(all)).flat();
   const report = async (isDeployed: boolean) => {
     if (signal.aborted) return;
+    const later = new TaskSearches(engine);
     const warnings = watched.map((one) =>
-      warningsOf(engine, one, isDeployed).catch((error: unknown) =>
+      warningsOf(engine, later, one, isDeployed).catch((error: unknown) =>
         // A failed release may not have created the service.
         isNotFound(error)
           ? []
@@ -78,6 +79,7 @@ export async function startFileChecks(
 
 async function warningsOf(
   engine: Engine,
+  searches: TaskSearches,
   { service, earlier, old }: Watched,
   isDeployed: boolean,
 ): Promise<string[]> {
@@ -90,14 +92,28 @@ async function warningsOf(
     );
   const failed = isDeployed ? undefined : inState('failed');
   const interrupted = tasks.find(({ Status }) => Status.IncompleteData);
-  const hidden = await hiddenOf(engine, failed ?? (old && inState('running')));
+  const task = failed ?? (old && inState('running'));
+  const hidden = task && (await searches.hiddenFiles(task));
   return [
     ...(interrupted ? [await interruptionText(engine, service, interrupted)] : []),
-    ...[
-      ...(hidden && old ? staleVolumeWarnings(service.name, old.targets, old.hidden, hidden) : []),
-      ...(hidden && failed ? hiddenDirectoryHints(service.name, hidden) : []),
-    ].map(printable),
+    ...(hidden ? hiddenFileWarnings(service.name, old, hidden, task === failed) : []).map(
+      printable,
+    ),
   ];
+}
+
+function hiddenFileWarnings(
+  service: string,
+  old: Watched['old'],
+  hidden: Checked<HiddenFilesJson>,
+  hasFailed: boolean,
+): string[] {
+  const gap = `cannot check whether the mounts of ${service} hide files of its new image`;
+  if (hidden.kind === 'unchecked') return [`${gap}: ${hidden.reason}`];
+  const hints = hasFailed ? hiddenDirectoryHints(service, hidden.value) : [];
+  if (old === undefined) return hints;
+  if (old.hidden.kind === 'unchecked') return [`${gap}: ${old.hidden.reason}`, ...hints];
+  return [...staleVolumeWarnings(service, old.targets, old.hidden.value, hidden.value), ...hints];
 }
 
 async function interruptionText(
@@ -115,15 +131,4 @@ async function tasksOf(engine: Engine, { name }: ServiceView): Promise<TaskJson[
   return (await engine.get<TaskJson[]>('/tasks', { service: [name] }))
     .filter(({ PreStartStep }) => PreStartStep === undefined)
     .sort((a, b) => Date.parse(b.CreatedAt ?? '') - Date.parse(a.CreatedAt ?? ''));
-}
-
-/** Returns undefined if the task's node is older than 0.6.0 or does not respond. */
-async function hiddenOf(
-  engine: Engine,
-  task: TaskJson | undefined,
-): Promise<HiddenFilesJson | undefined> {
-  const id = task?.Status.ContainerStatus?.ContainerID;
-  if (!id) return undefined;
-  const path = `/containers/${id}/hidden-files`;
-  return engine.tryGet<HiddenFilesJson>(path, AbortSignal.timeout(SEARCH_MS));
 }

@@ -52,6 +52,7 @@ async function recordRelease(
     ...{ steps, services, needs, source, note, atomic, expiresInMs, allowDowntime, timeoutMs },
     expiresVolumes: options.expiresVolumes,
     allowSharedVolumes,
+    skipped: change.hasVerdicts ? change.skipped : [],
     conversions: change.hasReleaseConversions ? change.conversions : [],
     plan: planFields(change, options.consent, findings),
     loginFor: (image) => engine.loginFor(image),

@@ -1,10 +1,11 @@
 // Step 7 of a deployment or a rollback prints its result, visits the URLs of the stack and reads its metric sources.
 
-import type { ReleaseJson } from '../../../shared/docker/api/release.ts';
+import type { ReleaseJson, VerdictJson } from '../../../shared/docker/api/release.ts';
 import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { formatCompactDuration } from '../../../shared/docker/duration.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { verdictLines } from '../../../shared/project/verdict/text.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { readHttpsPort, readServerLoss } from '../../engine/io/problems.ts';
@@ -44,7 +45,10 @@ export async function report(
     );
     return;
   }
-  await printUrls(engine, stack, reporting);
+  const verdict = ended?.Verdict;
+  await printUrls(engine, stack, reporting, verdict);
+  for (const { severity, text } of verdictLines(verdict && { ...verdict, Addresses: [] }))
+    if (severity !== 'none') warn(text);
 }
 
 /** Names a failed release with its cluster and its duration. */
@@ -73,7 +77,12 @@ function durationOf({ CreatedAt, FinishedAt = CreatedAt }: ReleaseJson): string 
 }
 
 /** The deployment has succeeded, so a failed read is only a warning. */
-async function printUrls(engine: Engine, stack: string, reporting: Reporting): Promise<void> {
+async function printUrls(
+  engine: Engine,
+  stack: string,
+  reporting: Reporting,
+  verdict: VerdictJson | undefined,
+): Promise<void> {
   try {
     const [services, losses = [], httpsPort, managers] = await Promise.all([
       engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] }),
@@ -84,7 +93,7 @@ async function printUrls(engine: Engine, stack: string, reporting: Reporting): P
     const { advice } = reporting;
     advice.load(services);
     const base = { httpsPort, nodeAddress: readyAddress(managers) };
-    const warnings = await printVisits(engine, services, base, advice);
+    const warnings = await printVisits(engine, services, base, advice, verdict);
     warnings.push(...(await printSources(engine, services)));
     concludeAdvice(advice, losses);
     for (const warning of warnings) warn(warning);

@@ -21,6 +21,9 @@ const SOME_NODE = 'NODE';
 export type Address = Readonly<{
   url: string;
   serviceId: string;
+  serviceName: string;
+  /** The host name of a route. */
+  host?: string | undefined;
   route?: string;
   publishedPort?: number;
 }>;
@@ -36,11 +39,11 @@ export function serviceUrls(services: readonly ServiceJson[], base: UrlBase): st
 export function serviceAddresses(services: readonly ServiceJson[], base: UrlBase): Address[] {
   const sorted = services.toSorted((a, b) => a.Spec.Name.localeCompare(b.Spec.Name, 'en'));
   const routes = sorted
-    .flatMap(({ ID, Spec }) => routesOf(Spec.Labels ?? {}).map((route) => ({ ID, route })))
+    .flatMap(({ ID, Spec }) => routesOf(Spec.Labels ?? {}).map((route) => ({ ID, Spec, route })))
     .sort(
       (a, b) => Number(a.route.redirectTo !== undefined) - Number(b.route.redirectTo !== undefined),
     )
-    .flatMap(({ ID, route }) => {
+    .flatMap(({ ID, Spec, route }) => {
       const visited = Math.max(
         0,
         route.hosts.findIndex((host) => !host.startsWith('*')),
@@ -48,15 +51,18 @@ export function serviceAddresses(services: readonly ServiceJson[], base: UrlBase
       return routeUrls(route, base).map((url, at) => ({
         url,
         serviceId: ID,
+        serviceName: Spec.Name,
+        host: route.hosts[at],
         ...(at === visited && { route: route.name }),
       }));
     });
-  const ports = sorted.flatMap(({ ID, Endpoint }) =>
+  const ports = sorted.flatMap(({ ID, Spec, Endpoint }) =>
     (Endpoint?.Ports ?? []).flatMap((port) => {
       const { PublishedPort: publishedPort = 0, Protocol = 'tcp' } = port;
       return portAddresses(port, base).map((url, at) => ({
         url,
         serviceId: ID,
+        serviceName: Spec.Name,
         ...(at === 0 && Protocol === 'tcp' && { publishedPort }),
       }));
     }),

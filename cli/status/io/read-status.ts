@@ -1,5 +1,7 @@
 import type { OperationJson } from '../../../shared/docker/api/operations.ts';
+import type { ReleaseJson } from '../../../shared/docker/api/release.ts';
 import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import { stackPath } from '../../../shared/project/steps/release.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import {
   ifUnsupported,
@@ -28,6 +30,16 @@ export async function readStatus(engine: Reader): Promise<StatusFacts> {
     get: (path, filters) => engine.get(`${path}${path.includes('?') ? '&' : '?'}stale=1`, filters),
   };
   return { ...(await readObjects(replica, false)), problems };
+}
+
+/** Returns undefined if the stack or the cluster has no releases. */
+export async function readNewestRelease(
+  engine: Reader,
+  stack: string,
+): Promise<ReleaseJson | undefined> {
+  return (
+    await engine.get<ReleaseJson[]>(`${stackPath(stack)}/releases`).catch(ifUnsupported)
+  )?.[0];
 }
 
 async function readObjects(

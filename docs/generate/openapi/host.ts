@@ -47,8 +47,9 @@ export const HOST: Section = {
     'GET /containers/{id}/written-files': {
       id: 'ContainerWrittenFiles',
       summary: 'List the directories in which a container has written data outside its mounts',
+      role: 'operator',
       description:
-        'The search reads at most 10,000 entries. A manager also reaches tasks on other nodes.',
+        "The search reads at most 10,000 entries. A manager also reaches tasks on other nodes. Without the hosts permission, you must be allowed to change the task's service.",
       query: {
         'ready?': integer(
           'Omit the files that were last changed before this Unix time in milliseconds, but only within two minutes after the start.',
@@ -59,8 +60,9 @@ export const HOST: Section = {
     'GET /containers/{id}/hidden-files': {
       id: 'ContainerHiddenFiles',
       summary: "List the files of a container's image that its mounts hide",
+      role: 'operator',
       description:
-        'The search reads at most 2,000 entries and 32 MiB for each mount, and compares files above 4 MiB by size. A manager also reaches tasks on other nodes.',
+        "The search reads at most 2,000 entries and 32 MiB for each mount, and compares files above 4 MiB by size. A manager also reaches tasks on other nodes. Without the hosts permission, you must be allowed to change the task's service.",
       responses: returns('The mounts.', ref('HiddenFiles')),
     },
     'GET /containers/{id}/ports/{port}': {

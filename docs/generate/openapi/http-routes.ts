@@ -70,6 +70,7 @@ export const HTTP_ROUTES: Section = {
         'probe?': string(
           'The ID of a service whose routes and published web ports are visited first. It can be repeated.',
         ),
+        'dns?': string('The ID of a service whose host names are looked up. It can be repeated.'),
       },
       responses: returns("The routes and proxy problems in the caller's scope.", ref('Routes')),
     },

@@ -132,8 +132,9 @@ export const IMAGES: Section = {
     'GET /images/{name*}/files': {
       id: 'ImageFiles',
       summary: 'Find files in an image by their names',
+      role: 'operator',
       description:
-        'The search reads at most 10,000 entries, and omits the directories of packages.',
+        'The search reads at most 10,000 entries, and omits the directories of packages. Without the hosts permission, the image must have been built or uploaded in your scope.',
       query: { name: array(string(), 'Up to 20 file names.') },
       responses: returns('The files.', ref('ImageFiles')),
     },

@@ -61,6 +61,16 @@ const DEPLOYMENT = object({
     'The volumes that change their kind before any service changes, as in `POST /cluster/volume-replacements`.',
   ),
   'OwnVolumes?': array(string(), 'The cluster volumes that the files declare without `external`.'),
+  'Skipped?': array(
+    object({
+      Service: string(),
+      Kind: oneOf(['image', 'file', 'variable', 'secret']),
+      Names: array(string()),
+      Result: oneOf(['held', 'unchecked']),
+      Reason: string(),
+    }),
+    "The inputs that the client has held back on purpose, or could not check. They become part of the release's verdict.",
+  ),
   'EnvFiles?': array(string(), 'The env files that have supplied the variables.'),
   'Edit?': boolean(
     "Marks a deployment that edits the stored files, which the users' own files then lack.",

@@ -1,7 +1,6 @@
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import type { RouteSample } from '../../../shared/gen/shoal/v1/ingress.ts';
-import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { Visit } from '../../../shared/gen/shoal/v1/route_status.ts';
+import type { Service, Visit } from '../../../shared/gen/shoal/v1/objects.ts';
 import { PROBE_INTERVAL_MS } from '../../../shared/model/http/probe.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Target, targetsOf } from './targets.ts';

@@ -1,7 +1,6 @@
 import { aborted } from '../../../shared/async/abort.ts';
-import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Service, Visit } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
-import type { Visit } from '../../../shared/gen/shoal/v1/route_status.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import type { WatchableStore } from '../../store/types.ts';
 import { type Counts, emptyCounts } from './counts.ts';
@@ -82,10 +81,6 @@ export class TrafficMonitor implements TrafficReader {
   /** See `RouteChecker`. The visits return undefined if no task is ready, or no node can send a probe. */
   async visit(service: Service, target: Target, signal: AbortSignal): Promise<Visit | undefined> {
     return this.#checker?.visit(service, target, signal);
-  }
-
-  async visitForRelease(service: Service, target: Target): Promise<Visit | undefined> {
-    return this.#checker?.visitForRelease(service, target);
   }
 
   async preview(service: Service, target: Target, signal: AbortSignal): Promise<Visit | undefined> {

@@ -3,8 +3,13 @@
 import type { Clock } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { HttpRoute } from '../../../shared/gen/shoal/v1/ingress.ts';
-import type { Node, PortConfig, Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { Visit } from '../../../shared/gen/shoal/v1/route_status.ts';
+import type {
+  Node,
+  PortConfig,
+  Service,
+  Task,
+  Visit,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
 import type { Log } from '../../../shared/log.ts';
 import {

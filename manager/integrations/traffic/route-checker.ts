@@ -1,8 +1,7 @@
 import { Limiter } from '../../../shared/async/limiter.ts';
 import { sleepOrAbort } from '../../../shared/clock.ts';
 import type { HttpRoute, ProxySample } from '../../../shared/gen/shoal/v1/ingress.ts';
-import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { Visit } from '../../../shared/gen/shoal/v1/route_status.ts';
+import type { Service, Visit } from '../../../shared/gen/shoal/v1/objects.ts';
 import { PROBE_INTERVAL_MS } from '../../../shared/model/http/probe.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { backendsOf } from './backends.ts';
@@ -26,8 +25,6 @@ const CONCURRENT_PROBES = 16;
 /** After a deployment, the proxy may not have the new tasks yet, so a failed probe is repeated. */
 const ATTEMPTS = 3;
 const RETRY_MS = 700;
-/** How long the visit of a release waits for the client that prints it. */
-const UNCLAIMED_MS = 5_000;
 
 /** Keeps the health of each route during one term of a leader, visits sites, and probes those that fail. */
 export class RouteChecker {
@@ -41,8 +38,6 @@ export class RouteChecker {
   readonly #suspects = new Set<string>();
   /** The services that are being probed, or were probed less than an interval ago. */
   readonly #probing = new Set<string>();
-  /** The visits of releases, by service ID and target key. */
-  readonly #unclaimed = new Map<string, Promise<Visit | undefined>>();
   #scannedAtMs = Number.NEGATIVE_INFINITY;
   #turn = 0;
 
@@ -92,27 +87,9 @@ export class RouteChecker {
     return (await this.#send(service, target, AbortSignal.any([signal, this.#signal])))?.visit;
   }
 
-  /** Visits an address, or returns the visit that a release has just started. A failure is a problem until the address works. */
-  visit(service: Service, target: Target, signal: AbortSignal): Promise<Visit | undefined> {
-    const key = `${service.id} ${target.key}`;
-    const started = this.#unclaimed.get(key);
-    this.#unclaimed.delete(key);
-    return started ?? this.#visit(service, target, AbortSignal.any([signal, this.#signal]));
-  }
-
-  /** Visits an address, and keeps the result for the next call of `visit`, so that a deployment sends one request. */
-  async visitForRelease(service: Service, target: Target): Promise<Visit | undefined> {
-    const key = `${service.id} ${target.key}`;
-    const started = this.#visit(service, target, this.#signal);
-    this.#unclaimed.set(key, started);
-    const visit = await started;
-    void sleepOrAbort(this.#deps.clock, visit ? UNCLAIMED_MS : 0, this.#signal).then(
-      () => this.#unclaimed.get(key) === started && this.#unclaimed.delete(key),
-    );
-    return visit;
-  }
-
-  async #visit(service: Service, target: Target, signal: AbortSignal): Promise<Visit | undefined> {
+  /** Visits an address. A failure is a problem until the address works. */
+  async visit(service: Service, target: Target, given: AbortSignal): Promise<Visit | undefined> {
+    const signal = AbortSignal.any([given, this.#signal]);
     for (let attempt = 1; ; attempt++) {
       const visit = (await this.#probe(service, target, signal))?.visit;
       // The proxies start with the first route of a cluster.

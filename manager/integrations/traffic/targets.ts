@@ -36,6 +36,30 @@ export function targetsOf(service: Service): Target[] {
   return [...new Map(all.map((target) => [target.key, target])).values()];
 }
 
+/** A route or a published port that receives no probes. */
+export type Unprobed = Pick<Target, 'route' | 'port'> & Readonly<{ reason: string }>;
+
+/** Returns the public addresses of a service that `targetsOf` omits. */
+export function unprobedOf({ spec, endpoint }: Service): Unprobed[] {
+  if (spec === undefined || isJob(spec)) return [];
+  const [routes, setting] = [routesOfSpec(spec), portProbeOf(spec.labels)];
+  const off = 'its probe is turned off';
+  const ofRoutes = routes
+    .filter((route) => isPublic(route) && probePathOf(route) === undefined)
+    .map((route) => {
+      const unset = route.probe === 'false' ? off : 'its "probe" names no path';
+      return { route, reason: route.redirectTo ? 'it is a redirect' : unset };
+    });
+  const ofPorts = (endpoint?.ports ?? [])
+    .filter((port) => port.publishedPort !== 0 && portPathOf(port, routes, setting) === undefined)
+    .map((port) => {
+      const isRouted = routes.some((route) => route.port === port.targetPort);
+      const unset = isRouted ? 'its route receives no probes' : 'it is not a usual web port';
+      return { port, reason: setting === 'false' ? off : unset };
+    });
+  return [...ofRoutes, ...ofPorts];
+}
+
 /** Returns undefined if the route receives no probes. */
 export function routeTarget(route: HttpRoute): Target | undefined {
   const path = probePathOf(route);

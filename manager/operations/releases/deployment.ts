@@ -20,6 +20,7 @@ import {
 } from './data-checks.ts';
 import { groupRenameRefusals } from './group-renames.ts';
 import { declaredSpec, isEquivalent, isUpdating, servicesOf, specOf } from './history.ts';
+import { skippedResults } from './input-results.ts';
 import { withRunnableUndo } from './pending-steps.ts';
 import {
   checkRefusals,
@@ -32,6 +33,7 @@ import {
   withDeferredRemovals,
 } from './plan.ts';
 import { needsOf } from './step.ts';
+import { storedVerdict } from './verdict.ts';
 
 const MAX_CHANGES = 5000;
 const MAX_NAMES_LENGTH = 65_536;
@@ -65,7 +67,12 @@ export async function planDeployment(
   const undoable = entries.map((entry) => withRunnableUndo(draft.store, actor, entry));
   const warnings = [...foreign, ...startFirstWarnings(draft.store, entries)];
   const envFiles = isEdit ? facts.newest?.envFiles : deployment.envFiles;
-  const origin = { ownVolumes, isEdit, envFiles };
+  const inputs = skippedResults(deployment.skipped);
+  const verdict =
+    inputs.length > 0
+      ? storedVerdict(draft.store, { inputs, addresses: [], omitted: 0 })
+      : undefined;
+  const origin = { ownVolumes, isEdit, envFiles, verdict };
   return { kind: 'deploy', entries: undoable, needs, atomic, warnings, ...origin };
 }
 
@@ -119,7 +126,7 @@ export function entriesOf(
 
 function checkDeployment(
   stack: string,
-  { changes, watched, needs, ownVolumes, envFiles }: Deployment,
+  { changes, watched, needs, ownVolumes, envFiles, skipped }: Deployment,
   live: ReadonlyMap<string, Service>,
 ): void {
   if (changes.length > MAX_CHANGES)
@@ -139,7 +146,8 @@ function checkDeployment(
     if (action === 'remove') after.delete(name);
     else after.add(name);
   }
-  const missing = [...watched, ...needs.map(({ on }) => on)].find((name) => !after.has(name));
+  const named = [...watched, ...needs.map(({ on }) => on), ...skipped.map((one) => one.service)];
+  const missing = named.find((name) => !after.has(name));
   if (missing !== undefined) throw notFound('service', missing);
   const unknown = needs.find(({ until }) => !CONDITIONS.includes(until));
   if (unknown !== undefined)

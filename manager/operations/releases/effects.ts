@@ -17,6 +17,7 @@ import {
 import type { Handover } from '../../safety/writers.ts';
 import { createAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
+import type { Visited } from './address-results.ts';
 import { REQUIRE_CARRIES } from './carries.ts';
 import { applyChange, callerOfAuthor, draftOf } from './changes.ts';
 import { declaredSpec, specOf, storedReleases } from './history.ts';
@@ -28,6 +29,7 @@ import { identityActions, withCarriedMounts } from './retirement.ts';
 import { planUndo } from './rollback.ts';
 import type { FoundSources } from './sources.ts';
 import type { Failure } from './step.ts';
+import { withVerdict } from './verdict.ts';
 import { failedVersions, withMigrationMarks } from './working-versions.ts';
 
 const MAX_MESSAGE = 4000;
@@ -199,7 +201,8 @@ export function finishActions(
 ): StoreAction[] {
   const services = release.services.map((one) => ({ ...one, baseSpecId: '', undoSpecId: '' }));
   const fields = { services, warnings: [...release.warnings, ...warnings], finishedAtMs: nowMs };
-  return reportActions({ ...release, ...fields, workingAddresses: [] }, 'deployed', '');
+  const baseline = { workingAddresses: [], respondingAddresses: [] };
+  return reportActions({ ...release, ...fields, ...baseline }, 'deployed', '');
 }
 
 /** Marks a release as failed. Its undo is created in the same transaction, so no leader sees one without the other. */
@@ -208,15 +211,17 @@ export async function fail(
   release: Release,
   failure: Failure,
   found: FoundSources,
+  visited?: Visited,
 ): Promise<void> {
   const { store, writer, clock, random } = deps;
   const { stack, number, author, expiresAtMs, expiresVolumes, allowDowntime } = release;
-  const ended = {
-    ...release,
+  const fields = {
     failedService: failure.service,
     failedTaskId: failure.taskId,
     finishedAtMs: clock.now(),
   };
+  const ending = failure.undoes ? 'undone' : 'failed';
+  const ended = withVerdict(store, { ...release, ...fields }, ending, visited);
   const message = failure.message.slice(0, MAX_MESSAGE);
   if (!failure.undoes) {
     const { actions, warnings } = failedVersions(store, ended);

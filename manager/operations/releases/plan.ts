@@ -59,6 +59,7 @@ export type Plan = Readonly<{
       | 'envFiles'
       | 'carries'
       | 'conversions'
+      | 'verdict'
     >
   >;
 

@@ -98,6 +98,7 @@ import { dataDeletion, disowned, stackDataOf, surveyNodes } from './stack-data.t
 import { stackVolumes } from './stack-volumes.ts';
 import { statusOf } from './status.ts';
 import { isConverted, plannedConversions } from './transfers.ts';
+import { withVerdict } from './verdict.ts';
 
 export type ReleasesDeps = Pick<ControlDeps, 'store' | 'consensus' | 'clock'> &
   Pick<SourceDeps, 'getFromNode'> &
@@ -197,7 +198,7 @@ export class Releases {
       if (newest === undefined || !isRunning(newest))
         throw precondition(`stack ${stack} has no release in progress: see "shoal stack history"`);
       checkOwner(store, caller, newest);
-      const ended = { ...newest, finishedAtMs: clock.now() };
+      const ended = { ...withVerdict(store, newest, 'stopped'), finishedAtMs: clock.now() };
       await writer.write(reportActions(ended, 'cancelled', `cancelled by ${caller.name}`));
       const stored = store.get('release', newest.id);
       const options = { isNewest: true, withSpecs: false };
@@ -535,7 +536,10 @@ async function create(
       message: '',
       finishedAtMs: clock.now(),
     };
-    actions.unshift(updateAction('release', { ...newest, ...(isRunning(newest) && end) }));
+    const previous = isRunning(newest)
+      ? { ...withVerdict(store, newest, 'stopped'), ...end }
+      : newest;
+    actions.unshift(updateAction('release', { ...previous }));
   }
   await recorder.write(writer, files.actions, actions);
   return { release: statusFor(release.id) };

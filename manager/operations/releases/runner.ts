@@ -18,6 +18,7 @@ import { recordsIdentities } from '../../model/volumes/locations/identity.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import { splitActions } from '../../store/writer.ts';
+import type { Visited } from './address-results.ts';
 import { callerOfAuthor, draftOf } from './changes.ts';
 import {
   applyEntry,
@@ -45,6 +46,7 @@ import {
   step,
 } from './step.ts';
 import { carryStep, conversionStep, type TransferStep } from './transfers.ts';
+import { failureOf, storedVerdict, verdictOf } from './verdict.ts';
 import { ReleaseVisits, type VisitDeps } from './visits.ts';
 
 export type RunnerDeps = Pick<LeaderDeps, 'store' | 'clock' | 'random' | 'log' | 'liveness'> &
@@ -195,9 +197,9 @@ class Runner {
     const visits =
       this.#visits.get(instanceOf(release)) ?? new ReleaseVisits(this.#deps, this.#wake);
     this.#visits.set(instanceOf(release), visits);
-    const working = visits.before(release);
-    if (working === undefined) return;
-    if (working.length > 0) return this.#update({ ...release, workingAddresses: [...working] });
+    const baseline = visits.before(release);
+    if (baseline === 'open') return;
+    if (baseline !== 'done') return this.#update({ ...release, ...baseline });
     // An undo reverses the order of a deployment, because the earlier specs may be needed for the earlier kind of a volume.
     const isUndo = kindOf(release) === 'undo';
     const converts =
@@ -225,17 +227,31 @@ class Runner {
       return;
     if (effect.kind === 'finish') {
       if (await this.#awaits(release, convert())) return;
-      const verdict = visits.after(release);
-      if (verdict.kind === 'fail') return this.#fail(release, verdict);
-      if (verdict.warnings.length > 0)
-        return this.#update({ ...release, warnings: [...release.warnings, ...verdict.warnings] });
-      if (verdict.kind === 'open') return;
+      return this.#conclude(release, visits, effect.warnings);
     }
     const failure =
       effect.kind === 'fail'
         ? effect
         : await this.#locked((deps) => this.#carryOut(deps, release, effect, progress));
     if (failure !== undefined) await this.#fail(release, failure);
+  }
+
+  /** Ends a release whose services are ready, once its addresses are visited. Its verdict decides whether it has succeeded. */
+  async #conclude(
+    release: Release,
+    visits: ReleaseVisits,
+    ofServices: readonly string[],
+  ): Promise<void> {
+    const { store, clock } = this.#deps;
+    const { visited, warnings } = visits.after(release);
+    if (warnings.length > 0)
+      return this.#update({ ...release, warnings: [...release.warnings, ...warnings] });
+    if (visited === undefined) return;
+    const verdict = verdictOf(store, release, 'ready', visited);
+    const failure = failureOf(verdict, release);
+    if (failure !== undefined) return this.#fail(release, failure, visited);
+    const ended = { ...release, verdict: storedVerdict(store, verdict) };
+    await this.#locked(({ writer }) => writer.write(finishActions(ended, ofServices, clock.now())));
   }
 
   /** Performs a step that transfers data. Reports whether there is one, so that the release cannot continue yet. */
@@ -255,11 +271,11 @@ class Runner {
     );
   }
 
-  async #fail(release: Release, failure: Failure): Promise<void> {
+  async #fail(release: Release, failure: Failure, visited?: Visited): Promise<void> {
     const found = failure.undoes
       ? await lookUpSources(this.#deps, release.stack, this.#signal)
       : new Map();
-    await this.#locked((deps) => fail(deps, release, failure, found));
+    await this.#locked((deps) => fail(deps, release, failure, found, visited));
     this.#deps.log.warn('a release has failed', { release: release.id, error: failure.message });
   }
 
@@ -276,16 +292,12 @@ class Runner {
   async #carryOut(
     deps: EffectDeps,
     release: Release,
-    effect: Exclude<Effect, Failure>,
+    effect: Exclude<Effect, { kind: 'fail' | 'finish' }>,
     progress: Progress,
   ): Promise<Failure | undefined> {
     const { store, writer, clock } = deps;
-    if (effect.kind === 'report' || effect.kind === 'finish') {
-      await writer.write(
-        effect.kind === 'report'
-          ? reportActions(release, effect.state, effect.message)
-          : finishActions(release, effect.warnings, clock.now()),
-      );
+    if (effect.kind === 'report') {
+      await writer.write(reportActions(release, effect.state, effect.message));
       return undefined;
     }
     const { entry } = effect;

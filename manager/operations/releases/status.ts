@@ -71,6 +71,8 @@ export function statusOf(
       carries: [],
       conversions: [],
       workingAddresses: [],
+      respondingAddresses: [],
+      verdict: isRunning(release) ? undefined : visibleVerdict(release, visible),
       omission: undefined,
       author: ReleaseAuthor.fromPartial({ name: release.author?.name ?? '' }),
       needs: withSource && isComplete ? declaredNeeds(view, release) : [],
@@ -92,4 +94,14 @@ export function statusOf(
       .filter(({ name }) => visible.has(name))
       .map(({ name, text, notice = '', noticeKind = '' }) => ({ name, text, notice, noticeKind })),
   };
+}
+
+function visibleVerdict({ verdict }: Release, visible: ReadonlySet<string>): Release['verdict'] {
+  return (
+    verdict && {
+      ...verdict,
+      inputs: verdict.inputs.filter(({ service }) => visible.has(service)),
+      addresses: verdict.addresses.filter(({ service }) => visible.has(service)),
+    }
+  );
 }

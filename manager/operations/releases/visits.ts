@@ -1,35 +1,51 @@
-// Visits a stack's addresses before and after a release, and fails the release if it has broken one.
+// Visits a stack's addresses before and after a release.
 
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import {
+  type AddressResult,
   type Release,
   type Service,
   type Task,
   TaskState,
+  type Visit,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { Visit } from '../../../shared/gen/shoal/v1/route_status.ts';
+import { PORT_PROBE_LABEL } from '../../../shared/labels/names.ts';
 import { MAX_IMPORT_MS } from '../../../shared/model/http/stop-time.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { blockingNode } from '../../../shared/version-gates/support.ts';
+import { backendsOf } from '../../integrations/traffic/backends.ts';
 import type { TrafficMonitor } from '../../integrations/traffic/monitor.ts';
-import { type Target, targetsOf } from '../../integrations/traffic/targets.ts';
 import { kindOf } from '../../model/services/releases.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import type { ReadView } from '../../store/types.ts';
-import type { Failure } from './step.ts';
+import {
+  type Address,
+  addressesOf,
+  addressKey,
+  failed,
+  unchecked,
+  type Visited,
+  visitResult,
+} from './address-results.ts';
+import { observe } from './observe.ts';
+import { releaseId } from './record.ts';
+import { storesVerdicts } from './verdict.ts';
 
 export type VisitDeps = Readonly<{
   store: ReadView;
   clock: Clock;
-  traffic: Pick<TrafficMonitor, 'preview' | 'visitForRelease'>;
+  traffic: Pick<TrafficMonitor, 'preview' | 'visit'>;
 }>;
 
-/** `warnings` are those that the release does not have yet. */
-export type Verdict = Failure | Readonly<{ kind: 'open' | 'passed'; warnings: readonly string[] }>;
+/** The addresses that have responded before a release. */
+type Baseline = Pick<Release, 'workingAddresses' | 'respondingAddresses'>;
 
-/** Status 503 is missing, because sites use it for maintenance and during their start. */
-const BROKEN_STATUSES = new Set([500, 502, 504]);
+/** `visited` is set once all visits have ended, or one has failed the release. `warnings` are those that the release does not have yet. */
+type VisitProgress = Readonly<{ visited: Visited | undefined; warnings: readonly string[] }>;
+
+/** Sites use this status for maintenance and during their start, so it fails no release. */
+const UNAVAILABLE = 503;
 /** A proxy returns these statuses if its upstream does not listen. */
 const GATEWAY_STATUSES = new Set([502, 504]);
 const BROKEN_MS = 30_000;
@@ -37,23 +53,31 @@ const NOTICE_MS = 5_000;
 const REPEAT_MS = 2_000;
 /** A site that hangs must not delay its own repair. */
 const PREVIEW_MS = 2_000;
-
-type Address = Readonly<{ service: Service; target: Target }>;
+/** A task can close the connection of a visit by exiting, which its node reports only afterwards. */
+const EXIT_REPORT_MS = 500;
+const NO_BASELINE: Baseline = { workingAddresses: [], respondingAddresses: [] };
+const NO_TASKS = 'the service is scaled to zero';
+const NO_PROBE = 'no node could send a probe';
 
 /** A service that counts as ready, but has not opened a port yet. */
 type Starter = Readonly<{ name: string; isImporting: boolean }>;
 
 /** The visits since the services have become ready. `open` counts the addresses without a result. */
-type Watch = { stop: AbortController; open: number; warnings: string[]; failure?: Failure };
+type Watch = {
+  stop: AbortController;
+  open: number;
+  warnings: string[];
+  results: Map<string, AddressResult>;
+};
 
 /**
  * The visits of one release on one leader. They run in the background, so a slow site delays no other stack. Only the
- * addresses that worked are stored, so a new leader starts the 30 s again.
+ * baseline is stored, so a new leader starts the 30 s again.
  */
 export class ReleaseVisits {
   readonly #deps: VisitDeps;
   readonly #wake: () => void;
-  #preview: { working?: readonly string[] } | undefined;
+  #preview: { baseline?: Baseline } | undefined;
   #watch: Watch | undefined;
 
   /** `wake` is called when a method may return another result. */
@@ -62,27 +86,31 @@ export class ReleaseVisits {
     this.#wake = wake;
   }
 
-  /** Returns the working addresses that must be stored before the first change, or undefined while they are visited. */
-  before(release: Release): readonly string[] | undefined {
+  /** Returns the baseline that must be stored before the first change, `open` while it is determined, and otherwise `done`. */
+  before(release: Release): Baseline | 'open' | 'done' {
     const { store } = this.#deps;
-    const hasBegun =
-      release.workingAddresses.length > 0 || release.services.some((one) => one.applied);
-    if (hasBegun || kindOf(release) === 'undo') return [];
+    const hasBegun = !isEmpty(release) || release.services.some((one) => one.applied);
+    if (hasBegun || kindOf(release) === 'undo') return 'done';
     if (this.#preview === undefined) {
       const addresses = addressesOf(store, release);
       const isSkipped = addresses.length === 0 || blockingNode(store.all('node'), 'site-visits');
-      this.#preview = isSkipped ? { working: [] } : {};
-      if (!isSkipped) void this.#findWorking(addresses);
+      this.#preview = isSkipped ? { baseline: NO_BASELINE } : {};
+      if (!isSkipped) void this.#findBaseline(release, addresses);
     }
-    return this.#preview.working;
+    const { baseline } = this.#preview;
+    if (baseline === undefined) return 'open';
+    return isEmpty(baseline) ? 'done' : baseline;
   }
 
-  /** Visits all addresses of a release whose services are ready. Only those that worked before, or that may need a starting service, can hold it up. */
-  after(release: Release): Verdict {
+  /** Visits all addresses of a release whose services are ready. */
+  after(release: Release): VisitProgress {
     this.#watch ??= this.#visitAll(release);
-    const { open, warnings, failure } = this.#watch;
-    const unwritten = warnings.filter((text) => !release.warnings.includes(text));
-    return failure ?? { kind: open > 0 ? 'open' : 'passed', warnings: unwritten };
+    const { open, warnings, results } = this.#watch;
+    const isOver = open === 0 || results.values().some(({ severity }) => severity === 'failure');
+    return {
+      visited: isOver ? results : undefined,
+      warnings: warnings.filter((text) => !release.warnings.includes(text)),
+    };
   }
 
   /** Discards the results of `after`, because the release has ended or a service is no longer ready. */
@@ -91,44 +119,53 @@ export class ReleaseVisits {
     this.#watch = undefined;
   }
 
-  async #findWorking(addresses: readonly Address[]): Promise<void> {
-    const { clock, traffic } = this.#deps;
-    const working: string[] = [];
+  async #findBaseline({ stack, number }: Release, addresses: readonly Address[]): Promise<void> {
+    const { store, clock, traffic } = this.#deps;
+    // Only a successful release clears its baseline. Without it, a second attempt would accept what the first one broke.
+    const inherited = store.get('release', releaseId(stack, number - 1)) ?? NO_BASELINE;
+    const working = new Set(inherited.workingAddresses);
+    const responding = new Set(inherited.respondingAddresses);
     const ended = new AbortController();
     const visits = addresses.map(async ({ service, target }) => {
-      const visit = await traffic.preview(service, target, ended.signal);
-      if (visit && !visit.error && visit.status > 0 && visit.status < 400) working.push(target.key);
+      const { status = 0, error } = (await traffic.preview(service, target, ended.signal)) ?? {};
+      if (status > 0) (status < 400 && !error ? working : responding).add(target.key);
     });
     await Promise.race([Promise.all(visits), sleepOrAbort(clock, PREVIEW_MS, ended.signal)]);
     ended.abort();
-    this.#preview = { working: working.toSorted() };
+    const existing = addresses.map(({ target }) => target.key).sort();
+    const among = (keys: ReadonlySet<string>) => existing.filter((key) => keys.has(key));
+    const respondingAddresses = storesVerdicts(store) ? among(responding) : [];
+    this.#preview = { baseline: { workingAddresses: among(working), respondingAddresses } };
     this.#wake();
   }
 
   #visitAll(release: Release): Watch {
-    const watch: Watch = { stop: new AbortController(), open: 0, warnings: [] };
-    const isStarting = starterOf(this.#deps.store, release) !== undefined;
+    const watch: Watch = { stop: new AbortController(), open: 0, warnings: [], results: new Map() };
+    const known = new Set([...release.workingAddresses, ...release.respondingAddresses]);
     for (const address of addressesOf(this.#deps.store, release)) {
-      const { service, target } = address;
-      const hasWorked = release.workingAddresses.includes(target.key);
-      if (!hasWorked && !isStarting) {
-        void this.#deps.traffic.visitForRelease(service, target);
-        continue;
-      }
       watch.open++;
-      const visits = hasWorked
+      const visits = known.has(address.target.key)
         ? this.#repeatWhileBroken(release, address, watch)
         : this.#repeatWhileStarting(release, address, watch);
-      void visits.finally(() => {
-        watch.open--;
-        this.#wake();
-      });
+      void visits
+        .then((result) => result && watch.results.set(addressKey(address), result))
+        .finally(() => {
+          watch.open--;
+          this.#wake();
+        });
     }
     return watch;
   }
 
-  /** A new site fails until its database has been initialized or its upstream listens, which is no fault of the site. */
-  async #repeatWhileStarting(release: Release, address: Address, watch: Watch): Promise<void> {
+  /**
+   * Visits an address that has not responded before. A new site fails until its database has been initialized or its
+   * upstream listens, which is no fault of the site. Returns undefined if the watch is stopped.
+   */
+  async #repeatWhileStarting(
+    release: Release,
+    address: Address,
+    watch: Watch,
+  ): Promise<AddressResult | undefined> {
     const { store, clock, traffic } = this.#deps;
     const { signal } = watch.stop;
     const startMs = clock.monotonicMs();
@@ -136,61 +173,100 @@ export class ReleaseVisits {
       // An import can end during the visit, so one more visit follows its end.
       const starter = starterOf(store, release);
       const service = store.get('service', address.service.id);
-      const visit = service && (await traffic.visitForRelease(service, address.target));
-      if (starter === undefined || visit === undefined) return;
+      if (service === undefined || replicasOf(service.spec) === 0)
+        return unchecked(address, NO_TASKS, 'none');
+      const visit = await traffic.visit(service, address.target, signal);
+      if (visit === undefined && hasBackend(store, service, address))
+        return unchecked(address, NO_PROBE, 'warning');
+      const waitedMs = clock.monotonicMs() - startMs;
+      if (!visit?.status) {
+        await sleepOrAbort(clock, EXIT_REPORT_MS, signal);
+        // A further crash stops the watch, and the rules for crash loops then decide.
+        if (waitedMs < BROKEN_MS && hasCrashed(store, release, service)) continue;
+      }
+      if (visit === undefined) return failed(address, 'no task is ready', 'warning');
+      if (starter === undefined) return visitResult(address, visit);
       const { name, isImporting } = starter;
       const isExplained = isImporting ? visit.status >= 500 : GATEWAY_STATUSES.has(visit.status);
-      const waitedMs = clock.monotonicMs() - startMs;
-      if (!isExplained || waitedMs >= (isImporting ? MAX_IMPORT_MS : BROKEN_MS)) return;
+      if (!isExplained || waitedMs >= (isImporting ? MAX_IMPORT_MS : BROKEN_MS))
+        return visitResult(address, visit);
       const notice = `${name} has not opened a port yet or listens only on localhost, so the release waits for the sites that may need it`;
       if (waitedMs >= NOTICE_MS && !watch.warnings.includes(notice)) watch.warnings.push(notice);
     }
+    return undefined;
   }
 
-  async #repeatWhileBroken(release: Release, address: Address, watch: Watch): Promise<void> {
+  /** Visits an address that has responded before. Returns undefined if the watch is stopped. */
+  async #repeatWhileBroken(
+    release: Release,
+    address: Address,
+    watch: Watch,
+  ): Promise<AddressResult | undefined> {
     const { store, clock, traffic } = this.#deps;
     const { signal } = watch.stop;
+    const { target } = address;
     const name = address.service.spec?.name ?? '';
+    const hasWorked = release.workingAddresses.includes(target.key);
+    const regression = `${hasWorked ? 'worked' : 'responded'} before this release, and has failed for ${BROKEN_MS / 1000} s`;
     let visitedAtMs = clock.monotonicMs();
     let brokenSinceMs: number | undefined;
     let notice: string | undefined;
     for (; !signal.aborted; await sleepOrAbort(clock, REPEAT_MS, signal)) {
       const service = store.get('service', address.service.id);
-      if (service === undefined || replicasOf(service.spec) === 0) return;
-      const visit = await traffic.visitForRelease(service, { ...address.target, isHttp: true });
+      if (service === undefined || replicasOf(service.spec) === 0)
+        return unchecked(address, NO_TASKS, 'none');
+      const sentAtMs = clock.monotonicMs();
+      const visit = await traffic.visit(service, { ...target, isHttp: true }, signal);
       const nowMs = clock.monotonicMs();
       if (visit === undefined) {
         if (nowMs - visitedAtMs < BROKEN_MS) continue;
+        if (!hasBackend(store, service, address))
+          return failed(address, `${regression}: no task is ready`, 'failure');
         watch.warnings.push(
           `${name} worked before this release, and could not be visited afterwards: run "shoal service explain ${name}"`,
         );
-        return;
+        return unchecked(address, NO_PROBE, 'warning');
       }
       // The proxy returns 503 for a task on a failed node. Its replacement is visited again, so the release must not pass yet.
-      const isInDoubt = visit.status === 503 && brokenSinceMs !== undefined;
+      const isInDoubt = visit.status === UNAVAILABLE && brokenSinceMs !== undefined;
       if (isInDoubt && nowMs - visitedAtMs < BROKEN_MS) continue;
-      // A site that returns an error and then hangs has not recovered.
-      const isStillBroken = visit.status === 0 && brokenSinceMs !== undefined;
-      if (!BROKEN_STATUSES.has(visit.status) && !isStillBroken) return;
+      const isSilent = visit.status === 0;
+      if (!isSilent && !(hasWorked && isBroken(visit))) return visitResult(address, visit);
       visitedAtMs = nowMs;
-      brokenSinceMs ??= nowMs;
+      brokenSinceMs ??= isSilent ? sentAtMs : nowMs;
       if (nowMs - brokenSinceMs >= BROKEN_MS) {
-        watch.failure ??= failureOf(release, visit);
-        return;
+        const remedy =
+          isSilent && target.port
+            ? `. If the port no longer serves HTTP, set ${PORT_PROBE_LABEL}=false in "deploy.labels"`
+            : '';
+        return failed(address, `${regression}: ${visit.error}${remedy}`, 'failure', visit);
       }
       if (notice === undefined && nowMs - brokenSinceMs >= NOTICE_MS) {
-        notice = `${name}: ${visit.address} ${visit.status ? `returns status ${visit.status}` : 'does not respond'}, so the release waits up to ${BROKEN_MS / 1000} s for it to work again`;
+        notice = `${name}: ${visit.address} ${isSilent ? 'does not respond' : `returns status ${visit.status}`}, so the release waits up to ${BROKEN_MS / 1000} s for it to work again`;
         watch.warnings.push(notice);
       }
     }
+    return undefined;
   }
 }
 
-/** Includes the unchanged services, because a change of a database can break a site. */
-function addressesOf(view: ReadView, { services }: Release): Address[] {
-  return services
-    .flatMap(({ serviceId }) => view.get('service', serviceId) ?? [])
-    .flatMap((service) => targetsOf(service).map((target) => ({ service, target })));
+function isEmpty({ workingAddresses, respondingAddresses }: Baseline): boolean {
+  return workingAddresses.length + respondingAddresses.length === 0;
+}
+
+/** Reports whether a response is a server error or a redirect loop. */
+function isBroken({ status, error }: Visit): boolean {
+  return status >= 500 ? status !== UNAVAILABLE : status < 400 && error !== undefined;
+}
+
+function hasBackend(view: ReadView, service: Service, { target }: Address): boolean {
+  return backendsOf(view, service, target.route ?? { port: target.port.targetPort }).length > 0;
+}
+
+/** Reports whether the last task of one of the replicas has failed, in a service that the release waits for. */
+function hasCrashed(view: ReadView, { services }: Release, { id }: Service): boolean {
+  const entry = services.find(({ serviceId, isWatched }) => serviceId === id && isWatched);
+  return entry !== undefined && (observe(view, entry)?.failing.length ?? 0) > 0;
 }
 
 /** Returns a service that the release has changed and that is still starting, preferably one that imports its new data. */
@@ -205,9 +281,4 @@ function starterOf(view: ReadView, { services }: Release): Starter | undefined {
 /** Reports whether a task runs without a port. That includes an unready one, for which an update of silent tasks does not wait. */
 export function lacksPort({ status }: Task): boolean {
   return status?.state === TaskState.RUNNING && (status.silent === true || !status.healthy);
-}
-
-function failureOf({ atomic }: Release, { serviceName, address, error, taskId }: Visit): Failure {
-  const message = `${serviceName}: ${address} worked before this release, and has failed for ${BROKEN_MS / 1000} s: ${error}`;
-  return { kind: 'fail', message, service: serviceName, taskId, undoes: atomic };
 }

@@ -23,6 +23,8 @@ export type BindSourcesJson = Readonly<{
   Features: readonly string[];
   /** Absent if the caller lacks the hosts permission. */
   Nodes?: readonly NodeSourcesJson[];
+  /** Replaces `Nodes` for an operator without that permission, and has only the volumes in the operator's scope. */
+  VolumeNodes?: readonly NodeSourcesJson[];
 }>;
 
 /** Maximum number of sources in one request. */

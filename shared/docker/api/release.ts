@@ -1,4 +1,5 @@
 import type { Integer, StringMap } from './common.ts';
+import type { VisitJson } from './routes.ts';
 import type { ServiceSpecJson } from './service-spec.ts';
 
 export type ReleaseState =
@@ -39,6 +40,8 @@ export type ReleaseJson = Readonly<{
   /** The task whose exit caused the failure. */
   FailedTaskID?: string;
   Warnings: readonly string[];
+  /** Present once the release has ended, if all managers had version 0.7.0 or later. */
+  Verdict?: VerdictJson;
   /** The stack's services in the caller's scope. */
   Services: readonly ReleaseServiceJson[];
   /** The data that the release copies or converts. Present if there is any, and the caller can read all services. */
@@ -55,6 +58,47 @@ export type ReleaseJson = Readonly<{
   VariablesFiles?: readonly string[];
   /** Set if the source was requested and exists, but the caller is not allowed to read it. */
   SourceWithheld?: true;
+}>;
+
+/** What a release has achieved, for the services in the caller's scope. A result with the severity `failure` fails the release. */
+export type VerdictJson = Readonly<{
+  /** The inputs that the release changes, and those that its client has held back or could not check. */
+  Inputs: readonly InputResultJson[];
+  Addresses: readonly AddressResultJson[];
+  /** The number of results that exceed the size limit. The least severe ones are omitted. */
+  Omitted?: Integer;
+}>;
+
+/** `none` is a success, or a result that the user has asked for, as with `probe: false`. */
+export type ResultSeverity = 'none' | 'warning' | 'failure';
+
+export type InputResultJson = Readonly<{
+  Service: string;
+  /** A `file` is a config, or the shipped files of a bind. */
+  Kind: 'image' | 'file' | 'variable' | 'secret';
+  /** The names of the inputs that have this result. The values of variables and secrets are never included. */
+  Names: readonly string[];
+  /** `held` is an input that stays as it is on purpose, like the image of a database. */
+  Result: 'applied' | 'held' | 'not-applied' | 'unchecked';
+  Severity: ResultSeverity;
+  /** Empty for an applied input. */
+  Reason: string;
+}>;
+
+export type AddressResultJson = Readonly<{
+  Service: string;
+  /** The host name and path of a route, or a published port. */
+  Address: string;
+  /** The name of the route. */
+  Route?: string;
+  /** Present for a TCP port. */
+  PublishedPort?: Integer;
+  Result: 'responded' | 'failed' | 'unchecked';
+  Severity: ResultSeverity;
+  /** Empty if the address has responded. */
+  Reason: string;
+  /** The last visit, if there was one. */
+  Visit?: VisitJson;
 }>;
 
 /** The files and variables from which a deployment was computed. File names are relative to `Directory` if possible. */

@@ -79,6 +79,8 @@ export type RouteHostJson = Readonly<{
   CertificatePending: boolean;
   /** Why a certificate could not be obtained or renewed. */
   CertificateError?: string;
+  /** Whether DNS has an address for the name. Present for the services that the request has named in `dns`, unless Shoal keeps the record or the name is local. */
+  Dns?: 'found' | 'missing' | 'unknown';
 }>;
 
 /** Durations are in nanoseconds. */

@@ -26,7 +26,16 @@ export type WrittenFiles = Readonly<{
   isComplete: boolean;
 }>;
 
+/** A check of the plan that has no result, so that the findings which it could have caused are missing. */
+export type UncheckedFact = Readonly<{
+  service: string;
+  check: 'written-files' | 'image-volumes' | 'secret-files' | 'newer-image';
+  reason: string;
+}>;
+
 export type Facts = Readonly<{
+  /** The facts that the caller has tried to read, without success. */
+  unchecked?: readonly UncheckedFact[];
   /** The states of the volumes and host paths that `storageInQuestion` lists. One without a state counts as written. */
   storage?: ReadonlyMap<string, StorageState>;
   /** The `VOLUME` paths of the images that services run now, by service. `servicesWithNewVolumes` lists the services. */

@@ -1,6 +1,6 @@
 // The result of the plan. A finding is a code with fields. `text.ts` renders it, and it never holds the value of a variable.
 
-import type { HeldImage, WrittenDirectory } from './facts.ts';
+import type { HeldImage, UncheckedFact, WrittenDirectory } from './facts.ts';
 
 export type ChangeClass = 'destructive' | 'surprising' | 'ordinary';
 
@@ -123,6 +123,7 @@ type Fields = {
   'replication-ended': { volume: string; services: readonly string[] };
   /** The first deployment of an environment creates a stack, although the project already runs as `other`. */
   'project-runs-elsewhere': { environment: string; stack: string; other: string };
+  unchecked: UncheckedFact;
   'other-env-files': { before: readonly string[] | undefined; after: readonly string[] };
 
   /** The release copies the data that the service `former` has in `from`. That service differs only after a rename. */
@@ -194,6 +195,7 @@ const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
   'variable-emptied': 'surprising',
   'change-overwritten': 'surprising',
   'other-env-files': 'surprising',
+  unchecked: 'surprising',
   'project-runs-elsewhere': 'surprising',
   'replication-ended': 'surprising',
   'original-in-use': 'surprising',

@@ -26,6 +26,7 @@ export function planChanges(given: Transition, facts: Facts = {}): Finding[] {
     ...databaseSettingFindings(transition, facts),
     ...settingFindings(transition, facts),
     ...overwrittenChanges(transition, facts),
+    ...(facts.unchecked ?? []).map((fact): Finding => ({ code: 'unchecked', ...fact })),
     ...ordinary,
     ...databaseFindings(transition),
     ...(facts.heldImages ?? []).map((held): Finding => ({ code: 'image-held', ...held })),

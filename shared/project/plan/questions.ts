@@ -17,6 +17,7 @@ function hasEvidence(finding: Finding): boolean {
       return finding.isEmptied;
     case 'secret-in-image':
       return finding.isServed;
+    case 'unchecked':
     case 'initialization-skipped':
       return false;
     default:

@@ -6,7 +6,7 @@ import { POSTGRES, POSTGRES_HOME, SCRIPT_DIRECTORY } from '../../model/service/d
 import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { printable } from '../../text/text.ts';
 import { briefFinding } from './brief.ts';
-import type { WrittenDirectory } from './facts.ts';
+import type { UncheckedFact, WrittenDirectory } from './facts.ts';
 import {
   byClass,
   type CarryObstacle,
@@ -67,6 +67,15 @@ const UNREPLICATED: Readonly<
   pinned: (service) => `the constraints or the host paths of ${service} allow only one node`,
   'unknown-copy': (_, volume) =>
     `its current copy is unknown: run "shoal volume use ${volume} NODE", and deploy again`,
+};
+
+const UNCHECKED: Readonly<Record<UncheckedFact['check'], (service: string) => string>> = {
+  'written-files': (service) =>
+    `this deletes files that ${service} has written outside its volumes`,
+  'image-volumes': (service) => `a new volume of ${service} replaces an anonymous one with data`,
+  'secret-files': (service) =>
+    `the image of ${service} contains the secret files of its build context`,
+  'newer-image': (service) => `${service} gets the newest image of its tag`,
 };
 
 const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => string } = {
@@ -139,6 +148,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     `this overwrites a change of ${service} ${changedBy ? `from release ${changedBy.release} by ${changedBy.user}` : 'that was made after the last release'}: ${differencesText(differences, true)}`,
   'project-runs-elsewhere': ({ environment, stack, other }) =>
     `the project already runs as the stack ${other}, which keeps running and keeps its data. ${stack} is a second stack, and its own volumes start empty. To make ${other} the environment ${environment} instead, add "x-environments: {${environment}: {stack: ${other}}}" to the Compose file`,
+  unchecked: ({ service, check, reason }) =>
+    `cannot check whether ${UNCHECKED[check](service)}: ${reason}`,
   'other-env-files': ({ before, after }) =>
     `the variables come from ${envFiles(after)}, but ${before ? `the last deployment used ${envFiles(before)}` : 'the last release has other values, and no record of its env files'}. Check that this is the right stack and directory`,
   'data-carried': ({ service, stopped, path, from, to }) =>

@@ -2,11 +2,16 @@
 
 import type { ReleaseJson } from '../../docker/api/release.ts';
 import type { TaskJson } from '../../docker/api/swarm.ts';
-import type { WrittenFilesJson } from '../../docker/api/written-files.ts';
-import { dataVolumesOf, writtenFilesPath } from '../../model/container/written-files.ts';
 import { isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { isVolumeName } from '../../model/volume/volume-name.ts';
-import type { EarlierSpec, Facts, StorageState, Transition, WrittenFiles } from '../plan/facts.ts';
+import type {
+  EarlierSpec,
+  Facts,
+  StorageState,
+  Transition,
+  UncheckedFact,
+  WrittenFiles,
+} from '../plan/facts.ts';
 import { viewOfJson } from '../plan/json-view.ts';
 import { isPerNode, placesOf } from '../plan/places.ts';
 import { servicesWithNewVolumes, storageInQuestion } from '../plan/plan.ts';
@@ -16,72 +21,45 @@ import { ImageLookups } from '../resolve/image-lookups.ts';
 import { lookUpSources } from '../resolve/source-lookup.ts';
 import type { ClusterApi } from '../steps/apply.ts';
 import { stackPath } from '../steps/release.ts';
+import { TaskSearches } from './task-searches.ts';
 
 export type FactReader = Pick<ClusterApi, 'get' | 'tryGet'>;
 
-type ContainerFacts = Pick<Facts, 'imageVolumes' | 'stopped' | 'writtenFiles'>;
+type ContainerFacts = Required<
+  Pick<Facts, 'imageVolumes' | 'stopped' | 'writtenFiles' | 'unchecked'>
+>;
 
-/** Limits the search in a service with many replicas. */
-const MAX_SEARCHED_TASKS = 8;
-/** How long a plan waits for a node's search. */
-const SEARCH_MS = 2_000;
-
-/** Finds out what the tasks that a release replaces have written. An unreadable image has no entry. */
+/** Finds out what the tasks that a release replaces have written. */
 export async function readContainerFacts(
   api: FactReader,
   transition: Transition,
 ): Promise<ContainerFacts> {
   const gainsVolume = servicesWithNewVolumes(transition);
-  const lookups = new ImageLookups(api);
+  const [lookups, searches] = [new ImageLookups(api), new TaskSearches(api)];
   const imageVolumes = new Map<string, readonly string[]>();
   const writtenFiles = new Map<string, WrittenFiles>();
   const stopped: string[] = [];
-  await Promise.all(
-    replacedServices(transition).map(async ({ name, image }) => {
-      const filters = encodeURIComponent(JSON.stringify({ service: [name] }));
+  const unchecked = await Promise.all(
+    replacedServices(transition).map(async ({ name: service, image }): Promise<UncheckedFact[]> => {
+      const filters = encodeURIComponent(JSON.stringify({ service: [service] }));
       const tasks = await api.get<TaskJson[]>(`/tasks?filters=${filters}`);
       const running = tasks.filter(({ Status }) => ['starting', 'running'].includes(Status.State));
-      if (tasks.length > 0 && running.length === 0) stopped.push(name);
+      if (tasks.length > 0 && running.length === 0) stopped.push(service);
       const replicas = running.filter(
         (one) => one.PreStartStep === undefined && one.DesiredState === 'running',
       );
-      writtenFiles.set(name, await readWrittenFiles(api, replicas));
-      if (!gainsVolume.includes(name)) return;
-      const found = await lookups.volumes(image);
-      if ('paths' in found) imageVolumes.set(name, found.paths);
+      const { found, gaps } = await searches.writtenFiles(replicas);
+      writtenFiles.set(service, found);
+      const facts = gaps.map((reason) => ({ service, check: 'written-files', reason }) as const);
+      if (!gainsVolume.includes(service)) return facts;
+      const declared = await lookups.volumes(image);
+      if ('problem' in declared)
+        return [...facts, { service, check: 'image-volumes', reason: declared.problem }];
+      imageVolumes.set(service, declared.paths);
+      return facts;
     }),
   );
-  return { imageVolumes, stopped, writtenFiles };
-}
-
-/** The result is incomplete if a node is older than 0.6.0 or does not respond. */
-export async function readWrittenFiles(
-  api: FactReader,
-  tasks: readonly TaskJson[],
-): Promise<WrittenFiles> {
-  const deadline = AbortSignal.timeout(SEARCH_MS);
-  const search = ({ Status }: TaskJson) => {
-    const id = Status.ContainerStatus?.ContainerID;
-    // What a task writes before it is ready, its replacement writes again.
-    if (!id || Status.State !== 'running') return undefined;
-    const path = `${writtenFilesPath(id)}?ready=${Date.parse(Status.Timestamp)}`;
-    return api.tryGet<WrittenFilesJson>(path, deadline);
-  };
-  const results = await Promise.all(tasks.slice(0, MAX_SEARCHED_TASKS).map(search));
-  const reports = results.flatMap((one) => one ?? []);
-  const byPath = Map.groupBy(
-    reports.flatMap(({ Directories }) => Directories),
-    ({ Path }) => Path,
-  );
-  return {
-    directories: Array.from(byPath, ([path, all]) => ({
-      path,
-      files: all.reduce((sum, { Files }) => sum + Files, 0),
-      sizeBytes: all.reduce((sum, { SizeBytes }) => sum + SizeBytes, 0),
-    })),
-    volumes: reports.flatMap(dataVolumesOf),
-    isComplete: reports.length === tasks.length && reports.every(({ Complete }) => Complete),
-  };
+  return { imageVolumes, stopped, writtenFiles, unchecked: unchecked.flat() };
 }
 
 /** Asks the nodes for the storage that the plan depends on. Managers of 0.5.0 and later report these states themselves. */

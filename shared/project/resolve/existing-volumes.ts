@@ -35,7 +35,7 @@ const staysWithVolume = (spec: ServiceSpecJson) =>
 
 /**
  * Looks up the volumes that no deployed service of the stack mounts. Throws ShoalError `invalid-argument` if an external
- * volume exists on no node. Without the hosts permission, the nodes cannot be asked and nothing is found.
+ * volume exists on no node. Without the hosts permission, only the volumes in the caller's scope are found, and none is adopted.
  */
 export async function findExistingVolumes(
   engine: ClusterReader,
@@ -52,7 +52,7 @@ export async function findExistingVolumes(
   const byVolume = Map.groupBy(uses, ({ mount }) => mount.Source ?? '');
   const [adoptions, summary, notes]: [Adoption[], SummaryLine[], string[]] = [[], [], []];
   if (byVolume.size === 0) return { adoptions, summary, notes };
-  const { Nodes = [], Features } = await lookUp([...byVolume.keys()]);
+  const { Features, VolumeNodes, Nodes = VolumeNodes ?? [] } = await lookUp([...byVolume.keys()]);
   for (const [volume, all] of byVolume) {
     const inState = (...states: string[]) =>
       Nodes.filter(({ Sources }) => states.includes(Sources[volume] ?? ''));
@@ -68,6 +68,14 @@ export async function findExistingVolumes(
     if (!Features.includes('volume-copies') || !all.every(({ spec }) => staysWithVolume(spec))) {
       if (having.length < Nodes.length)
         notes.push(`${where}, and a task on another node starts with an empty volume`);
+      continue;
+    }
+    if (VolumeNodes !== undefined) {
+      // Reading and recording the node of a volume require the hosts permission.
+      if (having.length < Nodes.length)
+        notes.push(
+          `${where}. Unless a service has used it there, a task on another node starts with an empty volume. To prevent that, ask an administrator to run "shoal volume use ${volume} ${having.length > 1 ? 'NODE' : first.Hostname}"`,
+        );
       continue;
     }
     if ((await readLocations(engine, { volume })).length > 0) continue;

@@ -32,8 +32,10 @@ export type ImageChoice = Readonly<{
   image: FoundImage;
   /** Set if the tag has moved in its registry, and the service stays on its digest because of its data or its policy. */
   heldBy?: HeldImage['heldBy'];
-  /** Why the registry could not be asked about a tag that the service already runs. */
+  /** Why the registry could not be asked about a tag of which the cluster already has an image. */
   problem?: string;
+  /** With `problem`, whether the tag is known to have moved, or the policy is `always`. */
+  isRequired?: boolean;
   /** The time to record with a new digest, for a policy that has an interval. */
   pulledAt?: string;
 }>;
@@ -83,7 +85,7 @@ export class ImageChooser {
 
   async #chooseFirst(spec: ServiceSpecJson, policy: PullPolicy | undefined): Promise<ImageChoice> {
     const tag = imageOf(spec);
-    if (policy !== 'never') return { image: await this.#resolved(tag) };
+    if (policy !== 'never') return this.#resolved(tag, policy);
     const found = await this.#lookups.current(tag, 'nodes');
     if ('name' in found) return { image: found };
     throw new ShoalError(
@@ -103,7 +105,8 @@ export class ImageChooser {
     const heldBy = () => this.#heldBy(tag, policy, source);
     if (this.#rules.resolve === 'never') return (await heldBy()) ? kept : { image: named(tag) };
     const current = await this.#lookups.current(tag, policy === 'never' ? 'nodes' : 'digest');
-    if ('problem' in current) return (await heldBy()) ? kept : { ...kept, ...current };
+    if ('problem' in current)
+      return (await heldBy()) ? kept : { ...kept, ...current, isRequired: policy === 'always' };
     if (digestOfName(current.name) === digestOfName(imageOf(source))) return kept;
     // The user has built or loaded this image, which no policy prevents.
     if (current.isLocal) return { image: current };
@@ -112,7 +115,7 @@ export class ImageChooser {
     if (reason && (policy === 'never' || !imageOf(source).includes('@'))) return kept;
     if (reason) return { ...kept, heldBy: reason };
     const found = await this.#lookups.resolve(tag);
-    return 'name' in found ? { image: found } : { ...kept, ...found };
+    return 'name' in found ? { image: found } : { ...kept, ...found, isRequired: true };
   }
 
   /** Returns why a tag that `source` runs must not be pulled again, if there is a reason. */
@@ -161,9 +164,17 @@ export class ImageChooser {
   }
 
   /** If the lookup fails, the manager tries again when it receives the spec, and returns its own warning. */
-  async #resolved(tag: string): Promise<FoundImage> {
-    const found = this.#rules.resolve === 'never' ? undefined : await this.#lookups.resolve(tag);
-    return found && 'name' in found ? found : named(tag);
+  async #resolved(tag: string, policy: PullPolicy | undefined): Promise<ImageChoice> {
+    const unresolved = { image: named(tag) };
+    if (this.#rules.resolve === 'never') return unresolved;
+    const found = await this.#lookups.resolve(tag);
+    if ('name' in found) return { image: found };
+    // Without a copy on a node, the tasks pull the current image or fail.
+    const mayBeOutdated =
+      policy !== 'missing' && 'name' in (await this.#lookups.current(tag, 'nodes'));
+    return mayBeOutdated
+      ? { ...unresolved, ...found, isRequired: policy === 'always' }
+      : unresolved;
   }
 }
 

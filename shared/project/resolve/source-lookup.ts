@@ -32,15 +32,20 @@ export async function lookUpSources(
     if (statusOfError(error) === 404) return { Features: [] };
     throw error;
   }
-  const byNode = Map.groupBy(
-    responses.flatMap(({ Nodes = [] }) => Nodes),
-    ({ ID }) => ID,
+  const Nodes = merged(responses.flatMap((one) => one.Nodes ?? []));
+  const VolumeNodes = merged(responses.flatMap((one) => one.VolumeNodes ?? []));
+  return {
+    Features: responses[0]?.Features ?? [],
+    ...(responses[0]?.Nodes && { Nodes }),
+    ...(VolumeNodes.length > 0 && { VolumeNodes }),
+  };
+}
+
+/** Returns one entry for each node, with the sources of all responses. */
+function merged(entries: readonly NodeSourcesJson[]): NodeSourcesJson[] {
+  return [...Map.groupBy(entries, ({ ID }) => ID).values()].map((parts) =>
+    Object.assign({}, ...parts, {
+      Sources: Object.assign({}, ...parts.map(({ Sources }) => Sources)),
+    }),
   );
-  const Nodes = [...byNode.values()].map(
-    (parts): NodeSourcesJson =>
-      Object.assign({}, ...parts, {
-        Sources: Object.assign({}, ...parts.map(({ Sources }) => Sources)),
-      }),
-  );
-  return { Features: responses[0]?.Features ?? [], ...(responses[0]?.Nodes && { Nodes }) };
 }

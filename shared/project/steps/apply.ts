@@ -1,4 +1,5 @@
 import { retryConflicts } from '../../async/retry-conflicts.ts';
+import type { Checked } from '../../checked.ts';
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import type { ServiceJson } from '../../docker/api/swarm.ts';
 import { messageOf } from '../../errors.ts';
@@ -11,8 +12,8 @@ import type { Step } from './steps.ts';
 /** The subset of the Engine API that stack operations use. */
 export interface ClusterApi {
   get<T>(path: string): Promise<T>;
-  /** Sends one request that ends at `deadline`, and returns undefined if it fails. */
-  tryGet<T>(path: string, deadline: AbortSignal): Promise<T | undefined>;
+  /** Sends one request that ends at `deadline`, and returns the reason if it fails. */
+  tryGet<T>(path: string, deadline: AbortSignal): Promise<Checked<T>>;
   /** Like `get`, but keeps integers beyond 2^53 exact for sending the object back. */
   getForUpdate<T>(path: string): Promise<T>;
   post<T>(path: string, body?: unknown): Promise<T>;

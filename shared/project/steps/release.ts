@@ -12,6 +12,7 @@ import type { ServiceJson } from '../../docker/api/swarm.ts';
 import type { VolumeContentJson } from '../../docker/api/volume-replacement.ts';
 import type { Need } from '../compose/stack.ts';
 import type { Finding } from '../plan/findings.ts';
+import type { SkippedInput } from '../verdict/inputs.ts';
 import type { ClusterApi } from './apply.ts';
 import { readTogether } from './read-together.ts';
 import type { Step } from './steps.ts';
@@ -26,6 +27,8 @@ export type ReleaseRequest = Readonly<{
   source?: StackSourceJson | undefined;
   /** The cluster must have the feature `release-conversions`, unless the list is empty. */
   conversions?: readonly VolumeContentJson[];
+  /** The cluster must have the feature `release-verdicts`, unless the list is empty. */
+  skipped?: readonly SkippedInput[];
   note?: string | undefined;
   atomic?: boolean | undefined;
   allowDowntime?: boolean | undefined;
@@ -142,6 +145,15 @@ async function bodyOf(
     ExpiresInMs: options.expiresInMs,
     ...(options.expiresVolumes && { ExpiresVolumes: true }),
     ...(options.conversions?.length && { Conversions: options.conversions }),
+    ...(options.skipped?.length && {
+      Skipped: options.skipped.map(({ service, kind, name, result, reason }) => ({
+        Service: service,
+        Kind: kind,
+        Names: [name],
+        Result: result,
+        Reason: reason,
+      })),
+    }),
     ...(options.allowDowntime && { AllowDowntime: true }),
     ...(options.allowSharedVolumes && { AllowSharedVolumes: true }),
     ...(options.plan && {

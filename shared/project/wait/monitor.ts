@@ -6,6 +6,7 @@ import { withRemedy } from './remedies.ts';
 import {
   type FailingReplica,
   isOpen,
+  MAX_MONITOR_MS,
   type Obstacle,
   type ServiceState,
   type ServiceStates,
@@ -19,6 +20,8 @@ const OBSTACLE_MS = { permanent: 2_000, lasting: 30_000 };
 const OBSTACLE_CHECK_MS = 1_000;
 /** The scheduler avoids a node after five failures, so a sixth one shows that no other node can run the replica. */
 const LAST_NODE_FAILURES = 6;
+/** The replacement of a crashed task has to stay up this many times as long as that task did. */
+const OUTLIVE_FACTOR = 1.5;
 const NEVER = Number.NEGATIVE_INFINITY;
 
 export type Now = Readonly<{ monotonicMs: number; wallMs: number }>;
@@ -33,6 +36,8 @@ type SeenFailure = Readonly<{
   isRepeated: boolean;
   /** The number of the replica's failures that were observed, by node id. */
   countByNode: ReadonlyMap<string, number>;
+  /** How long the task's replacement has to stay up, if the failure has shown that the monitor period can be too short. */
+  monitorMs: number;
 }>;
 
 /** What a wait has observed of one service. All times are monotonic. */
@@ -80,9 +85,6 @@ function observe(given: ServiceState, before: Observed | undefined, now: Now) {
       return [id, before?.runningSinceMs.get(id) ?? nowMs - ageMs];
     }),
   );
-  const stableAtMs =
-    [...runningSinceMs.values()].reduce((a, b) => Math.max(a, b), NEVER) + given.monitorMs;
-  const state = { ...given, isStable: stableAtMs <= nowMs };
   const failures = given.failing.map(({ key, failure }): [string, SeenFailure] => {
     const {
       task,
@@ -97,8 +99,20 @@ function observe(given: ServiceState, before: Observed | undefined, now: Now) {
     const countByNode = new Map(known?.countByNode);
     countByNode.set(task.nodeId, (countByNode.get(task.nodeId) ?? 0) + 1);
     const atMs = before === undefined ? NEVER : nowMs;
-    return [key, { taskId: task.id, atMs, count: total, kind, isRepeated, countByNode }];
+    // A visit shows whether a service with clients works.
+    const isUnproven = kind === 'crash' && !task.hasClients;
+    const ranMs = nowMs - (before?.runningSinceMs.get(task.id) ?? nowMs);
+    const monitorMs = isUnproven && ranMs < MAX_MONITOR_MS ? Math.round(ranMs * OUTLIVE_FACTOR) : 0;
+    return [key, { taskId: task.id, atMs, count: total, kind, isRepeated, countByNode, monitorMs }];
   });
+  // A task that has passed a health check is known to work.
+  const monitorMs = (given.isUnchecked ? failures : []).reduce(
+    (longest, [, one]) => Math.max(longest, Math.min(one.monitorMs, MAX_MONITOR_MS)),
+    given.monitorMs,
+  );
+  const stableAtMs =
+    [...runningSinceMs.values()].reduce((a, b) => Math.max(a, b), NEVER) + monitorMs;
+  const state = { ...given, monitorMs, isStable: stableAtMs <= nowMs };
   const seen: Observed = {
     runningSinceMs,
     failures: new Map(failures),

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { Engine } from '../../../cli/engine/io/engine.ts';
+import { checked, TIMED_OUT, unchecked } from '../../../shared/checked.ts';
 
 test('tryGet() does not repeat a request, and closes it at the deadline', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'shoal-try-get-'));
@@ -12,7 +13,8 @@ test('tryGet() does not repeat a request, and closes it at the deadline', async 
   const hanging = Promise.withResolvers<IncomingMessage>();
   const server = createServer((request, response) => {
     if (request.url?.endsWith('/hangs')) return hanging.resolve(request);
-    response.writeHead(request.url?.endsWith('/down') ? 503 : 200).end('{"Complete":true}');
+    if (request.url?.endsWith('/down')) response.writeHead(503).end('{"message":"h2 is down"}');
+    else response.end('{"Complete":true}');
   }).listen(socket);
   t.teardown(() => {
     server.close().closeAllConnections();
@@ -22,11 +24,11 @@ test('tryGet() does not repeat a request, and closes it at the deadline', async 
   const engine = new Engine(`unix://${socket}`);
   engine.useRetries(() => Promise.reject(new Error('the request must not be repeated')), true);
   const deadline = new AbortController();
-  t.deepEqual(await engine.tryGet('/up', deadline.signal), { Complete: true });
-  t.is(await engine.tryGet('/down', deadline.signal), undefined);
+  t.deepEqual(await engine.tryGet('/up', deadline.signal), checked({ Complete: true }));
+  t.deepEqual(await engine.tryGet('/down', deadline.signal), unchecked('h2 is down'));
   const result = engine.tryGet('/hangs', deadline.signal);
   const closed = once((await hanging.promise).socket, 'close');
   deadline.abort();
-  t.is(await result, undefined);
+  t.is(await result, TIMED_OUT);
   await closed;
 });

@@ -74,7 +74,10 @@ test.serial(
     const { stdout } = await stack('history', 'shop');
     t.regex(stdout, /\n1 .* root +deployed +db, web +first commit\n/);
     t.regex(stdout, /\n4 .* deployed, modified +automatic rollback to 2 *\n/);
-    t.regex(stdout, /\nRelease 3 failed: shop_web: .*\nChanged after release 4: shop_db\n$/);
+    t.regex(
+      stdout,
+      /\nRelease 3 failed: shop_web: .*\nVerdict of release 3:\n {2}Not applied: image db:3 of shop_db; image missing:latest of shop_web \(the release is rolled back\)\nChanged after release 4: shop_db\n$/,
+    );
     const diff = await stack('diff', '--release', '1', 'shop');
     t.regex(
       diff.stdout,

@@ -18,6 +18,7 @@ test('every name that was ever announced is still announced', (t) => {
     'data-deletion',
     'internal-routes',
     'job-queues',
+    'release-verdicts',
     'route-queues',
   ];
   t.deepEqual([...FEATURES].sort(), [...FEATURES_OF_A48E61F88, ...unreleased].sort());

@@ -6,12 +6,12 @@ import type {
   VisitJson,
 } from '../../../../shared/docker/api/routes.ts';
 import { msToNs } from '../../../../shared/docker/units.ts';
+import type { Visit } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type {
   ListRoutesResponse,
   RouteHost,
   RouteStatus,
   RouteTraffic,
-  Visit,
 } from '../../../../shared/gen/shoal/v1/route_status.ts';
 
 export function routesJson(
@@ -31,7 +31,7 @@ export function routesJson(
   };
 }
 
-function visitJson(visit: Visit): VisitJson {
+export function visitJson(visit: Visit): VisitJson {
   return {
     ServiceID: visit.serviceId,
     ServiceName: visit.serviceName,

@@ -1,14 +1,20 @@
 import type {
+  AddressResultJson,
+  InputResultJson,
   PlanFactsJson,
   ReleaseJson,
+  ResultSeverity,
   StackSourceJson,
+  VerdictJson,
 } from '../../../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
 import {
   type EnvFileNames,
+  type InputResult,
   Release,
   type ReleaseNeed,
   ReleaseSource,
+  type ReleaseVerdict,
   type VolumeConversion,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type {
@@ -29,6 +35,7 @@ import {
   uint64,
   via,
 } from '../../../../shared/json/codec.ts';
+import { visitJson } from './http-routes.ts';
 import { rfc3339 } from './meta.ts';
 import { serviceSpec } from './service.ts';
 import { shownSpec } from './service-defaults.ts';
@@ -58,6 +65,18 @@ const conversion = via(
     limitBytes: ['LimitBytes', uint64],
   }),
   (one): VolumeConversion => ({ ...one, replacementId: '' }),
+  (one) => one,
+);
+
+const skippedInput = via(
+  exact<Omit<InputResult, 'severity'>>({
+    service: ['Service', text],
+    kind: ['Kind', text],
+    names: ['Names', texts],
+    result: ['Result', text],
+    reason: ['Reason', text],
+  }),
+  (one): InputResult => ({ ...one, severity: '' }),
   (one) => one,
 );
 
@@ -114,6 +133,7 @@ export const deploymentBody = exact<
     ownVolumes: string[];
     anonymousVolumes: ServicePath[];
     conversions: VolumeConversion[];
+    skipped: InputResult[];
     isEdit: boolean;
     envFiles: EnvFileNames | undefined;
     expiresInMs: number | undefined;
@@ -132,6 +152,7 @@ export const deploymentBody = exact<
     list(exact<ServicePath>({ service: ['Service', text], path: ['Path', text] })),
   ],
   conversions: ['Conversions', list(conversion)],
+  skipped: ['Skipped', list(skippedInput)],
   isEdit: ['Edit', flag],
   envFiles: [
     'EnvFiles',
@@ -194,6 +215,7 @@ export function releaseJson(status: ReleaseStatus): ReleaseJson {
     ...(failedService !== '' && { FailedService: failedService }),
     ...(failedTaskId !== '' && { FailedTaskID: failedTaskId }),
     Warnings: release.warnings,
+    ...(release.verdict && { Verdict: verdictJson(release.verdict) }),
     Services: release.services.map(({ name, action, applied }) => {
       const spec = Object.hasOwn(specs, name) ? specs[name] : undefined;
       return {
@@ -230,6 +252,30 @@ export function releaseJson(status: ReleaseStatus): ReleaseJson {
     ...(source && { Source: sourceJson(source) }),
     ...(source && release.envFiles && { VariablesFiles: release.envFiles.names }),
     ...(status.isSourceWithheld && { SourceWithheld: true }),
+  };
+}
+
+function verdictJson({ inputs, addresses, omitted }: ReleaseVerdict): VerdictJson {
+  return {
+    Inputs: inputs.map((one) => ({
+      Service: one.service,
+      Kind: one.kind as InputResultJson['Kind'],
+      Names: one.names,
+      Result: one.result as InputResultJson['Result'],
+      Severity: one.severity as ResultSeverity,
+      Reason: one.reason,
+    })),
+    Addresses: addresses.map((one) => ({
+      Service: one.service,
+      Address: one.address,
+      ...(one.route !== '' && { Route: one.route }),
+      ...(one.publishedPort > 0 && { PublishedPort: one.publishedPort }),
+      Result: one.result as AddressResultJson['Result'],
+      Severity: one.severity as ResultSeverity,
+      Reason: one.reason,
+      ...(one.visit && { Visit: visitJson(one.visit) }),
+    })),
+    ...(omitted > 0 && { Omitted: omitted }),
   };
 }
 

@@ -1,4 +1,5 @@
 import { messageOf } from '../../../../shared/errors.ts';
+import type { Cluster } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { zoneOf } from '../../../../shared/model/http/dns-settings.ts';
 import type { Call } from '../../http/http.ts';
 import type { EngineDeps } from '../deps.ts';
@@ -17,15 +18,9 @@ export async function dnsWarnings(
   try {
     const control = deps.access.control(caller);
     const { cluster } = await control.getCluster(signal);
-    const dns = cluster?.spec?.dns;
-    // The leader is about to create the records of these names, and a lookup would make the resolver cache their absence.
-    const isKept = (name: string) => dns?.provider && !dns.suspended && zoneOf(dns, name);
-    const others = [...new Set(names)].filter((name) => !isKept(name));
-    const lookups = others.slice(0, MAX_NAMES).map(async (name) => {
-      const addresses = await deps.resolveName(name);
-      return addresses === undefined ? [] : [{ name, addresses }];
-    });
-    const resolved = (await Promise.all(lookups)).flat();
+    const resolved = [...(await lookUpNames(deps, cluster, names))].flatMap(([name, addresses]) =>
+      addresses === undefined ? [] : [{ name, addresses }],
+    );
     if (resolved.length === 0) return [];
     const { objects: nodes } = await control.list('node', {}, signal);
     return hostNameWarnings(
@@ -37,4 +32,19 @@ export async function dnsWarnings(
     deps.log.debug('cannot check the host names of routes', { error: messageOf(error) });
     return [];
   }
+}
+
+/** Returns the addresses of the names whose records Shoal does not keep. The value is undefined if the lookup has failed or was skipped. */
+export async function lookUpNames(
+  { resolveName }: Pick<EngineDeps, 'resolveName'>,
+  cluster: Cluster | undefined,
+  names: readonly string[],
+): Promise<Map<string, readonly string[] | undefined>> {
+  const dns = cluster?.spec?.dns;
+  // The leader is about to create the records of these names, and a lookup would make the resolver cache their absence.
+  const isKept = (name: string) => dns?.provider && !dns.suspended && zoneOf(dns, name);
+  const lookups = [...new Set(names)]
+    .filter((name) => !isKept(name))
+    .map(async (name, at) => [name, at < MAX_NAMES ? await resolveName(name) : undefined] as const);
+  return new Map(await Promise.all(lookups));
 }

@@ -1,9 +1,14 @@
 import { Channel } from '../../../../shared/async/channel.ts';
-import { familiarName, parseReference } from '../../../../shared/docker/reference.ts';
+import {
+  familiarName,
+  parseReference,
+  withoutDigest,
+} from '../../../../shared/docker/reference.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { applyChanges } from '../../../builder/language/changes.ts';
 import { imageUsers } from '../../../containers/common/image-users.ts';
 import type { Platform } from '../../../image/manifest.ts';
+import { isOwnedBy, ownerOf } from '../../../image/owner.ts';
 import { imageSizes } from '../../../image/sizes.ts';
 import type { Image, ImageProgress, RegistryAuth } from '../../../image/types.ts';
 import { matchesPlatform } from '../../../image/variants.ts';
@@ -23,6 +28,7 @@ import { availableImages, imageFor, parsePlatformQuery } from '../images/image-p
 import { filterFound, SEARCH_FILTERS, searchLimit } from '../images/image-search.ts';
 import { registryAuth } from '../images/registry-auth.ts';
 import { historyJson, imageJson, imageSummaryJson, manifestsJson } from '../json/image.ts';
+import { checkHostUse } from '../permissions.ts';
 import { parseFilters } from '../query/filters.ts';
 import { resolveImage, resolveWithoutPull, volumesOfImage } from '../services/cluster-image.ts';
 import { primed } from '../streams/primed.ts';
@@ -265,7 +271,7 @@ async function sbom(deps: Deps, { params, signal }: Call): Promise<Reply> {
 }
 
 /** Finds files in an image by their names. Docker has no equivalent. */
-async function files(deps: Deps, { params, query, signal }: Call): Promise<Reply> {
+async function files(deps: Deps, { caller, params, query, signal }: Call): Promise<Reply> {
   const names = [...new Set(query.getAll('name'))];
   if (
     names.length === 0 ||
@@ -273,7 +279,11 @@ async function files(deps: Deps, { params, query, signal }: Call): Promise<Reply
     !names.every((name) => /^[^/\0]{1,255}$/.test(name))
   )
     throw new HttpError(400, `name must be a file name, and must occur 1 to ${MAX_NAMES} times`);
-  const image = await deps.images.get(params.name ?? '');
+  const [owner, name] = [ownerOf(caller), params.name ?? ''];
+  // A digest can select any image of the host, but only an owner's builds have its tags.
+  const reference = owner === undefined ? name : withoutDigest(name);
+  if (owner !== undefined && !isOwnedBy(owner, reference)) checkHostUse(caller);
+  const image = await deps.images.get(reference);
   return json(
     await withDeadline(deps.clock, FILES_MS, signal, (limited) =>
       deps.packages.files(image, names, limited),

@@ -14,12 +14,15 @@ export type ResolvedName = Readonly<{ name: string; addresses: readonly string[]
 export function addedHostNames(spec: ServiceSpec | undefined, before?: ServiceSpec): string[] {
   const namesOf = (of?: ServiceSpec) => new Set(routesOfSpec(of).flatMap(({ hosts }) => hosts));
   const known = namesOf(before);
-  return [...namesOf(spec)].filter(
-    (name) =>
-      !known.has(name) &&
-      name.includes('.') &&
-      !/^\*|\.(localhost|local)$/.test(name) &&
-      canonicalHostAddress(name) === undefined,
+  return [...namesOf(spec)].filter((name) => !known.has(name) && isDnsName(name));
+}
+
+/** Reports whether DNS can resolve the host name of a route. */
+export function isDnsName(name: string): boolean {
+  return (
+    name.includes('.') &&
+    !/^\*|\.(localhost|local)$/.test(name) &&
+    canonicalHostAddress(name) === undefined
   );
 }
 

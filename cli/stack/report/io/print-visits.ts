@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { addressText } from '../../../../shared/dashboard/route-text.ts';
+import type { VerdictJson } from '../../../../shared/docker/api/release.ts';
 import type { RouteJson, RoutesJson, VisitJson } from '../../../../shared/docker/api/routes.ts';
 import type { ServiceJson, TaskJson } from '../../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../../shared/errors.ts';
@@ -18,13 +19,18 @@ const CLOCK_MARGIN_MS = 100;
 /** A server can log an error after it has sent the response. */
 const LOG_DELAY_MS = 500;
 
-/** Prints each address of a stack with the result of its visit. Returns the warnings about what the cluster has observed. */
+/**
+ * Prints each address of a stack with the result of its visit. Returns the warnings about what the cluster has observed.
+ * Without a complete verdict, the leader visits the addresses now.
+ */
 export async function printVisits(
   engine: Engine,
   services: readonly ServiceJson[],
   base: UrlBase,
   advice: GivenAdvice,
+  stored?: VerdictJson,
 ): Promise<string[]> {
+  const verdict = stored?.Omitted ? undefined : stored;
   const warnings: string[] = [];
   const failed = (action: string) => (error: unknown) => {
     warnings.push(`cannot ${action}: ${messageOf(error)}`);
@@ -34,8 +40,8 @@ export async function printVisits(
   const ids = new Set(
     serviceAddresses(services, { ...base, httpsPort: 443 }).map((one) => one.serviceId),
   );
-  const query = [...ids].map((id) => `probe=${id}`).join('&');
-  const [routes, problems] = await Promise.all([
+  const query = [...ids].map((id) => `dns=${id}${verdict ? '' : `&probe=${id}`}`).join('&');
+  const [listed, problems] = await Promise.all([
     ids.size > 0
       ? engine
           .get<RoutesJson>(`/routes?${query}`)
@@ -44,8 +50,10 @@ export async function printVisits(
       : undefined,
     readProblems(engine).catch(failed('read the problems of the stack')),
   ]);
+  const Visits = verdict?.Addresses.flatMap(({ Visit }) => Visit ?? []);
+  const routes = Visits ? { Routes: [], Proxies: 0, ProxyProblems: [], ...listed, Visits } : listed;
   const addresses = serviceAddresses(services, base);
-  for (const address of addresses) printLine(`  ${addressLine(address, routes)}`);
+  for (const address of addresses) printLine(`  ${addressLine(address, routes, verdict)}`);
   if (ids.size === 0)
     printLine('  No public address: no service has "ports" or a host name in "x-http"');
 

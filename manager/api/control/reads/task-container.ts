@@ -1,4 +1,5 @@
 import type { Caller } from '../../../../shared/access/caller.ts';
+import { can } from '../../../../shared/access/can.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type {
   FindTaskContainerRequest,
@@ -8,9 +9,11 @@ import type { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { slotName, taskName } from '../../../../shared/model/service/task-name.ts';
 import { serverOf } from '../../../model/nodes/node-server.ts';
 import type { Consensus } from '../../../raft/client/consensus.ts';
+import { toStoreObject } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { AuditTrail } from '../../audit/audit-log.ts';
-import { checkPermission, nameless } from '../permissions/method-permissions.ts';
+import { checkPermission, nameless, subjectOf } from '../permissions/method-permissions.ts';
+import { transferDenial } from '../permissions/transfers.ts';
 
 /**
  * Matches a container id or its prefix. Docker prints 12 digits, and a shorter string could be part of an unrelated
@@ -33,13 +36,13 @@ export type TaskContainerDeps = Readonly<{
 }>;
 
 /**
- * Finds the node that runs a task's container. Requires the permission to use hosts. Records the action in the audit
- * log, even if it is denied. Throws ShoalError `not-found` or `permission-denied`.
+ * Finds the node that runs a task's container. Requires the permission to use hosts, except for a summary of the files of
+ * a task that the caller can change. Records the action in the audit log, even if it is denied. Throws ShoalError `not-found` or `permission-denied`.
  */
 export async function findTaskContainer(
   { store, consensus, audit }: TaskContainerDeps,
   caller: Caller,
-  { container, action, command }: FindTaskContainerRequest,
+  { container, action, command, isSummary }: FindTaskContainerRequest,
   signal: AbortSignal,
 ): Promise<TaskContainer> {
   const reference = container.replace(/^\//, '');
@@ -49,6 +52,13 @@ export async function findTaskContainer(
   if (task === undefined && isTaskReference && consensus.status().leaderRaftId !== undefined) {
     await consensus.readBarrier(signal);
     task = taskWithContainer(store, reference);
+  }
+  const isLimited = isSummary && action === '' && !can(caller, 'use', nameless('host'));
+  if (isLimited && task && can(caller, 'change', subjectOf(store, toStoreObject('task', task)))) {
+    const targets = (task.spec?.container?.mounts ?? [])
+      .filter((mount) => transferDenial(store, caller, [mount]) !== undefined)
+      .map(({ target }) => target);
+    return { ...placeOf(store, task), denied: { targets } };
   }
   const find = async () => {
     checkPermission(caller, 'use', nameless('host'));

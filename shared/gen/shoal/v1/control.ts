@@ -204,6 +204,8 @@ export interface FindTaskContainerRequest {
   action: string;
   /** The command of an exec, or the path or port of another action. */
   command: string;
+  /** True for a summary of written or hidden files, which everyone who can change the task's service is allowed to read. */
+  isSummary?: boolean | undefined;
 }
 
 export interface FindVolumeHostRequest {
@@ -221,6 +223,13 @@ export interface TaskContainer {
   nodeName: string;
   /** The host:port at which managers reach the node. Empty if the node is down or is not listening. */
   address: string;
+  /** Set for a summary that a caller without the hosts permission has requested. */
+  denied?: DeniedMounts | undefined;
+}
+
+/** The mounts of a task that the caller is not allowed to use. */
+export interface DeniedMounts {
+  targets: string[];
 }
 
 export interface GetTaskSummaryRequest {
@@ -1747,7 +1756,7 @@ export const RefusedChange: MessageFns<RefusedChange> = {
 };
 
 function createBaseFindTaskContainerRequest(): FindTaskContainerRequest {
-  return { container: "", action: "", command: "" };
+  return { container: "", action: "", command: "", isSummary: undefined };
 }
 
 export const FindTaskContainerRequest: MessageFns<FindTaskContainerRequest> = {
@@ -1760,6 +1769,9 @@ export const FindTaskContainerRequest: MessageFns<FindTaskContainerRequest> = {
     }
     if (message.command !== "") {
       writer.uint32(26).string(message.command);
+    }
+    if (message.isSummary !== undefined) {
+      writer.uint32(32).bool(message.isSummary);
     }
     return writer;
   },
@@ -1801,6 +1813,14 @@ export const FindTaskContainerRequest: MessageFns<FindTaskContainerRequest> = {
             message.command = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isSummary = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1821,6 +1841,7 @@ export const FindTaskContainerRequest: MessageFns<FindTaskContainerRequest> = {
     message.container = object.container ?? "";
     message.action = object.action ?? "";
     message.command = object.command ?? "";
+    message.isSummary = object.isSummary ?? undefined;
     return message;
   },
 };
@@ -1905,7 +1926,7 @@ export const FindVolumeHostRequest: MessageFns<FindVolumeHostRequest> = {
 };
 
 function createBaseTaskContainer(): TaskContainer {
-  return { containerId: "", nodeId: "", nodeName: "", address: "" };
+  return { containerId: "", nodeId: "", nodeName: "", address: "", denied: undefined };
 }
 
 export const TaskContainer: MessageFns<TaskContainer> = {
@@ -1921,6 +1942,9 @@ export const TaskContainer: MessageFns<TaskContainer> = {
     }
     if (message.address !== "") {
       writer.uint32(34).string(message.address);
+    }
+    if (message.denied !== undefined) {
+      DeniedMounts.encode(message.denied, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -1970,6 +1994,14 @@ export const TaskContainer: MessageFns<TaskContainer> = {
             message.address = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.denied = DeniedMounts.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1991,6 +2023,64 @@ export const TaskContainer: MessageFns<TaskContainer> = {
     message.nodeId = object.nodeId ?? "";
     message.nodeName = object.nodeName ?? "";
     message.address = object.address ?? "";
+    message.denied = (object.denied !== undefined && object.denied !== null)
+      ? DeniedMounts.fromPartial(object.denied)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseDeniedMounts(): DeniedMounts {
+  return { targets: [] };
+}
+
+export const DeniedMounts: MessageFns<DeniedMounts> = {
+  encode(message: DeniedMounts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.targets) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DeniedMounts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDeniedMounts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.targets.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DeniedMounts>): DeniedMounts {
+    return DeniedMounts.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DeniedMounts>): DeniedMounts {
+    const message = createBaseDeniedMounts();
+    message.targets = object.targets?.map((e) => e) || [];
     return message;
   },
 };

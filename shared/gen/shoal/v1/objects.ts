@@ -2275,7 +2275,67 @@ export interface Release {
   /** The keys of the routes and ports that worked just before the first change. The release fails if it breaks one. */
   workingAddresses: string[];
   /** If true, the expiry also deletes the stack's own volumes. */
-  expiresVolumes?: boolean | undefined;
+  expiresVolumes?:
+    | boolean
+    | undefined;
+  /** Until the release has ended, it has only the inputs that the client has skipped. Absent before 0.7.0. */
+  verdict?:
+    | ReleaseVerdict
+    | undefined;
+  /** Like `working_addresses`, for those that responded with an error status. The release fails if one stops responding. */
+  respondingAddresses: string[];
+}
+
+/** What a release has achieved. `VerdictJson` in shared/docker/api/release.ts describes the values. */
+export interface ReleaseVerdict {
+  inputs: InputResult[];
+  addresses: AddressResult[];
+  /** The number of results that exceed the size limit. */
+  omitted: number;
+}
+
+export interface InputResult {
+  service: string;
+  kind: string;
+  names: string[];
+  result: string;
+  severity: string;
+  reason: string;
+}
+
+export interface AddressResult {
+  service: string;
+  address: string;
+  /** Either the name of a route or a published TCP port is set, unless the port has another protocol. */
+  route: string;
+  publishedPort: number;
+  result: string;
+  severity: string;
+  reason: string;
+  /** The last visit, if there was one. */
+  visit?: Visit | undefined;
+}
+
+/** The result of a probe and of the redirects that it has followed. */
+export interface Visit {
+  serviceId: string;
+  serviceName: string;
+  /** Either the name of a route or a published port is set. */
+  route: string;
+  publishedPort: number;
+  /** The host name and path of the route, or a node's address with the port. */
+  address: string;
+  /** The status of the last response, or 0 if there was none. */
+  status: number;
+  title: string;
+  /** The path of the last request as the task has received it, or `/` for the address itself. */
+  path: string;
+  /** The target of a redirect that was not followed. */
+  location: string;
+  /** Set if the site does not work. */
+  error?: string | undefined;
+  taskId: string;
+  atMs: number;
 }
 
 export interface VolumeConversion {
@@ -19938,6 +19998,8 @@ function createBaseRelease(): Release {
     conversions: [],
     workingAddresses: [],
     expiresVolumes: undefined,
+    verdict: undefined,
+    respondingAddresses: [],
   };
 }
 
@@ -20032,6 +20094,12 @@ export const Release: MessageFns<Release> = {
     }
     if (message.expiresVolumes !== undefined) {
       writer.uint32(360).bool(message.expiresVolumes);
+    }
+    if (message.verdict !== undefined) {
+      ReleaseVerdict.encode(message.verdict, writer.uint32(402).fork()).join();
+    }
+    for (const v of message.respondingAddresses) {
+      writer.uint32(410).string(v!);
     }
     return writer;
   },
@@ -20289,6 +20357,22 @@ export const Release: MessageFns<Release> = {
             message.expiresVolumes = reader.bool();
             continue;
           }
+          case 50: {
+            if (tag !== 402) {
+              break;
+            }
+
+            message.verdict = ReleaseVerdict.decode(reader, reader.uint32());
+            continue;
+          }
+          case 51: {
+            if (tag !== 410) {
+              break;
+            }
+
+            message.respondingAddresses.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -20340,6 +20424,552 @@ export const Release: MessageFns<Release> = {
     message.conversions = object.conversions?.map((e) => VolumeConversion.fromPartial(e)) || [];
     message.workingAddresses = object.workingAddresses?.map((e) => e) || [];
     message.expiresVolumes = object.expiresVolumes ?? undefined;
+    message.verdict = (object.verdict !== undefined && object.verdict !== null)
+      ? ReleaseVerdict.fromPartial(object.verdict)
+      : undefined;
+    message.respondingAddresses = object.respondingAddresses?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseReleaseVerdict(): ReleaseVerdict {
+  return { inputs: [], addresses: [], omitted: 0 };
+}
+
+export const ReleaseVerdict: MessageFns<ReleaseVerdict> = {
+  encode(message: ReleaseVerdict, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.inputs) {
+      InputResult.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.addresses) {
+      AddressResult.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.omitted !== 0) {
+      writer.uint32(24).uint32(message.omitted);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReleaseVerdict {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReleaseVerdict();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.inputs.push(InputResult.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.addresses.push(AddressResult.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.omitted = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReleaseVerdict>): ReleaseVerdict {
+    return ReleaseVerdict.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReleaseVerdict>): ReleaseVerdict {
+    const message = createBaseReleaseVerdict();
+    message.inputs = object.inputs?.map((e) => InputResult.fromPartial(e)) || [];
+    message.addresses = object.addresses?.map((e) => AddressResult.fromPartial(e)) || [];
+    message.omitted = object.omitted ?? 0;
+    return message;
+  },
+};
+
+function createBaseInputResult(): InputResult {
+  return { service: "", kind: "", names: [], result: "", severity: "", reason: "" };
+}
+
+export const InputResult: MessageFns<InputResult> = {
+  encode(message: InputResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.service !== "") {
+      writer.uint32(10).string(message.service);
+    }
+    if (message.kind !== "") {
+      writer.uint32(18).string(message.kind);
+    }
+    for (const v of message.names) {
+      writer.uint32(26).string(v!);
+    }
+    if (message.result !== "") {
+      writer.uint32(34).string(message.result);
+    }
+    if (message.severity !== "") {
+      writer.uint32(42).string(message.severity);
+    }
+    if (message.reason !== "") {
+      writer.uint32(50).string(message.reason);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): InputResult {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseInputResult();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.service = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.names.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.result = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.severity = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<InputResult>): InputResult {
+    return InputResult.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<InputResult>): InputResult {
+    const message = createBaseInputResult();
+    message.service = object.service ?? "";
+    message.kind = object.kind ?? "";
+    message.names = object.names?.map((e) => e) || [];
+    message.result = object.result ?? "";
+    message.severity = object.severity ?? "";
+    message.reason = object.reason ?? "";
+    return message;
+  },
+};
+
+function createBaseAddressResult(): AddressResult {
+  return {
+    service: "",
+    address: "",
+    route: "",
+    publishedPort: 0,
+    result: "",
+    severity: "",
+    reason: "",
+    visit: undefined,
+  };
+}
+
+export const AddressResult: MessageFns<AddressResult> = {
+  encode(message: AddressResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.service !== "") {
+      writer.uint32(10).string(message.service);
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.route !== "") {
+      writer.uint32(26).string(message.route);
+    }
+    if (message.publishedPort !== 0) {
+      writer.uint32(32).uint32(message.publishedPort);
+    }
+    if (message.result !== "") {
+      writer.uint32(42).string(message.result);
+    }
+    if (message.severity !== "") {
+      writer.uint32(50).string(message.severity);
+    }
+    if (message.reason !== "") {
+      writer.uint32(58).string(message.reason);
+    }
+    if (message.visit !== undefined) {
+      Visit.encode(message.visit, writer.uint32(66).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AddressResult {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAddressResult();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.service = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.route = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.publishedPort = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.result = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.severity = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.visit = Visit.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AddressResult>): AddressResult {
+    return AddressResult.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AddressResult>): AddressResult {
+    const message = createBaseAddressResult();
+    message.service = object.service ?? "";
+    message.address = object.address ?? "";
+    message.route = object.route ?? "";
+    message.publishedPort = object.publishedPort ?? 0;
+    message.result = object.result ?? "";
+    message.severity = object.severity ?? "";
+    message.reason = object.reason ?? "";
+    message.visit = (object.visit !== undefined && object.visit !== null) ? Visit.fromPartial(object.visit) : undefined;
+    return message;
+  },
+};
+
+function createBaseVisit(): Visit {
+  return {
+    serviceId: "",
+    serviceName: "",
+    route: "",
+    publishedPort: 0,
+    address: "",
+    status: 0,
+    title: "",
+    path: "",
+    location: "",
+    error: undefined,
+    taskId: "",
+    atMs: 0,
+  };
+}
+
+export const Visit: MessageFns<Visit> = {
+  encode(message: Visit, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceId !== "") {
+      writer.uint32(10).string(message.serviceId);
+    }
+    if (message.serviceName !== "") {
+      writer.uint32(18).string(message.serviceName);
+    }
+    if (message.route !== "") {
+      writer.uint32(26).string(message.route);
+    }
+    if (message.publishedPort !== 0) {
+      writer.uint32(32).uint32(message.publishedPort);
+    }
+    if (message.address !== "") {
+      writer.uint32(42).string(message.address);
+    }
+    if (message.status !== 0) {
+      writer.uint32(48).uint32(message.status);
+    }
+    if (message.title !== "") {
+      writer.uint32(58).string(message.title);
+    }
+    if (message.path !== "") {
+      writer.uint32(66).string(message.path);
+    }
+    if (message.location !== "") {
+      writer.uint32(74).string(message.location);
+    }
+    if (message.error !== undefined) {
+      writer.uint32(82).string(message.error);
+    }
+    if (message.taskId !== "") {
+      writer.uint32(90).string(message.taskId);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(96).int64(message.atMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Visit {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVisit();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.serviceName = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.route = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.publishedPort = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.status = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.title = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.path = reader.string();
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.location = reader.string();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.error = reader.string();
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.taskId = reader.string();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.atMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Visit>): Visit {
+    return Visit.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Visit>): Visit {
+    const message = createBaseVisit();
+    message.serviceId = object.serviceId ?? "";
+    message.serviceName = object.serviceName ?? "";
+    message.route = object.route ?? "";
+    message.publishedPort = object.publishedPort ?? 0;
+    message.address = object.address ?? "";
+    message.status = object.status ?? 0;
+    message.title = object.title ?? "";
+    message.path = object.path ?? "";
+    message.location = object.location ?? "";
+    message.error = object.error ?? undefined;
+    message.taskId = object.taskId ?? "";
+    message.atMs = object.atMs ?? 0;
     return message;
   },
 };

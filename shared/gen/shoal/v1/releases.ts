@@ -3,7 +3,15 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
-import { EnvFileNames, Release, ReleaseNeed, ReleaseSource, ServiceSpec, VolumeConversion } from "./objects.ts";
+import {
+  EnvFileNames,
+  InputResult,
+  Release,
+  ReleaseNeed,
+  ReleaseSource,
+  ServiceSpec,
+  VolumeConversion,
+} from "./objects.ts";
 
 export interface CreateReleaseRequest {
   stack: string;
@@ -78,6 +86,8 @@ export interface Deployment {
   /** With `keep_data`, the anonymous volumes to copy. The specs do not show those of an image's `VOLUME`. */
   anonymousVolumes: ServicePath[];
   conversions: VolumeConversion[];
+  /** The inputs that the client has held back on purpose, or could not check. Their severity is ignored. */
+  skipped: InputResult[];
 }
 
 export interface ServicePath {
@@ -746,6 +756,7 @@ function createBaseDeployment(): Deployment {
     envFiles: undefined,
     anonymousVolumes: [],
     conversions: [],
+    skipped: [],
   };
 }
 
@@ -786,6 +797,9 @@ export const Deployment: MessageFns<Deployment> = {
     }
     for (const v of message.conversions) {
       VolumeConversion.encode(v!, writer.uint32(170).fork()).join();
+    }
+    for (const v of message.skipped) {
+      InputResult.encode(v!, writer.uint32(242).fork()).join();
     }
     return writer;
   },
@@ -899,6 +913,14 @@ export const Deployment: MessageFns<Deployment> = {
             message.conversions.push(VolumeConversion.decode(reader, reader.uint32()));
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.skipped.push(InputResult.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -930,6 +952,7 @@ export const Deployment: MessageFns<Deployment> = {
       : undefined;
     message.anonymousVolumes = object.anonymousVolumes?.map((e) => ServicePath.fromPartial(e)) || [];
     message.conversions = object.conversions?.map((e) => VolumeConversion.fromPartial(e)) || [];
+    message.skipped = object.skipped?.map((e) => InputResult.fromPartial(e)) || [];
     return message;
   },
 };

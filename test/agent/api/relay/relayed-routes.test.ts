@@ -2,6 +2,7 @@ import test from 'ava';
 import { engineDispatch } from '../../../../agent/api/engine/dispatch.ts';
 import { json } from '../../../../agent/api/http/http.ts';
 import type { Route } from '../../../../agent/api/http/router.ts';
+import { withoutMounts } from '../../../../agent/api/relay/file-summaries.ts';
 import { type RelayDeps, relayedRoutes } from '../../../../agent/api/relay/relayed-routes.ts';
 import { TASK_CALLS } from '../../../../agent/api/relay/task-calls.ts';
 import { taskRoutes } from '../../../../agent/api/relay/task-routes.ts';
@@ -16,7 +17,7 @@ const id = (digit: string) => digit.repeat(64);
 const FAR = id('f');
 
 /** Creates a host with one task and one standalone container. A second host runs another task. */
-function host(find?: () => Error) {
+function host(find?: () => Error, caller = SOCKET_CALLER) {
   const runtime = new FakeRuntime();
   runtime.add(containerConfig('', { id: id('1') }));
   const standalone = standaloneRecord();
@@ -57,7 +58,7 @@ function host(find?: () => Error) {
     const [method = '', target = ''] = line.split(' ');
     const text = body === undefined ? '' : JSON.stringify(body);
     const { reply } = await dispatch({
-      caller: SOCKET_CALLER,
+      caller,
       method,
       target,
       headers:
@@ -151,4 +152,28 @@ test('other hosts can reach only task containers, and only through the relayed r
   ] as const) {
     t.is(await statusOf(line), status, line);
   }
+});
+
+test('a summary for an operator needs the consent of the manager, also for a local container', async (t) => {
+  const operator = {
+    ...SOCKET_CALLER,
+    role: 'operator',
+    mayUseHosts: false,
+    way: 'token',
+  } as const;
+  const { ask, asked, sent } = host(undefined, operator);
+  await ask(`GET /containers/${FAR}/written-files?ready=1`);
+  t.like(asked, [{ container: FAR, isSummary: true }]);
+  t.regex(sent.join(), /^GET h2 \S+\/written-files\?ready=1$/);
+  t.like(await ask(`GET /containers/${id('2')}/hidden-files`), { status: 404 });
+  t.like(await ask(`GET /containers/${id('1')}/changes`), { status: 403 });
+  const down = host(() => new ShoalError('unavailable', 'no manager'), operator);
+  t.like(await down.ask(`GET /containers/${id('1')}/written-files`), { status: 503 });
+});
+
+test('withoutMounts() removes what a summary has found in a denied mount', async (t) => {
+  const hidden = json({ Mounts: [{ Target: '/own' }, { Target: '/foreign' }] });
+  t.deepEqual(await withoutMounts(hidden, ['/foreign/']), json({ Mounts: [{ Target: '/own' }] }));
+  const written = (...EmptyVolumes: string[]) => json({ Directories: [], EmptyVolumes });
+  t.deepEqual(await withoutMounts(written('/own', '/foreign'), ['/foreign']), written('/own'));
 });

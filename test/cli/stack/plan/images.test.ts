@@ -104,3 +104,37 @@ test.serial(
     t.deepEqual(specOf('limited_db'), created);
   },
 );
+
+test.serial(
+  'a failing registry refuses a pull, and otherwise leaves the image unchecked',
+  async (t) => {
+    const web = (COMMIT: string) => ({ web: { image: 'acme/site', environment: { COMMIT } } });
+    build = 'a';
+    await deploy('outage', web('1'));
+    const created = specOf('outage_web');
+    build = undefined;
+    const refused = await deploy('outage', web('2'), '--pull', 'always');
+    t.is(refused.code, 1);
+    t.regex(
+      refused.stderr,
+      /cannot apply image acme\/site\S* of outage_web: .*toomanyrequests.*--pull missing\nNothing was changed/,
+    );
+    t.deepEqual(specOf('outage_web'), created);
+
+    const { code, stderr } = await deploy('outage', web('2'));
+    t.is(code, 0);
+    t.regex(
+      stderr,
+      /^Warning: cannot check whether outage_web gets the newest image of its tag: /m,
+    );
+    t.regex(
+      (await shoal('stack', 'history', 'outage')).stdout,
+      /^2 .* deployed, not fully checked .*\n\nVerdict of release 2:\n {2}Not checked: image acme\/site\S* of outage_web \(.*toomanyrequests/m,
+    );
+    t.regex(
+      (await shoal('status', '--project-name', 'outage')).stdout,
+      /^Release 2: deployed, not fully checked\n {2}Not checked: image/m,
+    );
+    t.like(await deploy('outage', web('3'), '--pull', 'missing'), { code: 0 });
+  },
+);

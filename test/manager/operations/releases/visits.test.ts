@@ -83,13 +83,60 @@ for (const [last, state] of [
     t.is((await ended(world)).state, state);
   });
 
-test('a published port that worked and then hangs is a problem', async (t) => {
+const PORT = { ports: [{ protocol: 'tcp', targetPort: 80, publishedPort: 8080 }] };
+
+for (const [before, word] of [
+  [200, 'worked'],
+  [404, 'responded'],
+] as const)
+  test(`a release is undone if a port that has returned ${before} stops responding`, async (t) => {
+    const world = t.context;
+    await world.deploy([spec('web', `web:${before}`, { endpoint: PORT })]);
+    await world.submit([spec('web', 'web:0', { endpoint: PORT })], { atomic: true });
+    await ended(world);
+    t.deepEqual(world.images(), { web: `web:${before}` });
+    const { message = '', verdict } = world.history()[1] ?? {};
+    t.regex(
+      message,
+      new RegExp(`:8080 ${word} before .* gets no response .*shoal.port-probe=false`),
+    );
+    t.like(verdict, {
+      inputs: [{ kind: 'image', result: 'not-applied', reason: 'the release is rolled back' }],
+      addresses: [{ publishedPort: 8080, result: 'failed', severity: 'failure' }],
+    });
+  });
+
+test('a second attempt does not accept the site that the first one has broken', async (t) => {
   const world = t.context;
-  const endpoint = { ports: [{ protocol: 'tcp', targetPort: 80, publishedPort: 8080 }] };
-  await world.deploy([spec('web', 'web:200', { endpoint })]);
-  t.is((await world.deploy([spec('web', 'web:0', { endpoint })])).state, 'deployed');
-  await world.cluster.run(2_000);
-  t.true([...world.store.all('alert')].some(({ kind }) => kind === 'route-visit-failed'));
+  await world.deploy([site(200)]);
+  for (const [status, state] of [
+    [0, 'failed'],
+    [0, 'failed'],
+    [501, 'failed'],
+    [200, 'deployed'],
+  ] as const) {
+    await world.submit([site(status)]);
+    t.is((await ended(world)).state, state, `status ${status}`);
+  }
+});
+
+test('a release fails if the task behind an address exits for good', async (t) => {
+  const world = t.context;
+  await world.deploy([spec('web', 'web:200', { endpoint: PORT })]);
+  const update = { order: 'stop-first', monitorNs: 1e8, failureAction: 'continue' };
+  const task = { restart: { condition: 'none' } };
+  const mode = { $case: 'replicated', value: { replicas: 1 } } as const;
+  await world.submit([spec('web', 'job:200', { endpoint: PORT, update, task, mode })]);
+  t.regex((await ended(world)).message, /worked before this release.*: no task is ready$/);
+});
+
+test('a new service that crashes without ever having responded fails its release', async (t) => {
+  const world = t.context;
+  const end = { state: TaskState.FAILED, afterMs: 400 };
+  world.cluster.behaviorOf = () => ({ pullMs: 10, readyMs: 0, stopMs: 10, end });
+  const task = { restart: { condition: 'any', delayNs: 1e9 } };
+  await world.submit([spec('web', 'web:0', { endpoint: PORT, task })]);
+  t.like(await ended(world), { state: 'failed', failedService: 'shop_web' });
 });
 
 test('a release waits for a site that recovers, and warns if it cannot be visited', async (t) => {

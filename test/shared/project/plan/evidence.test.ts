@@ -1,4 +1,5 @@
 import test from 'ava';
+import { checked, unchecked } from '../../../../shared/checked.ts';
 import type { HiddenFilesJson } from '../../../../shared/docker/api/image-files.ts';
 import type { Facts } from '../../../../shared/project/plan/facts.ts';
 import { ofClass } from '../../../../shared/project/plan/findings.ts';
@@ -140,13 +141,21 @@ test('the search for written files is incomplete if a node cannot search', async
   const get = async () => ['new', 'new', 'old'].map(task);
   const tryGet = async (path: string) =>
     path === '/containers/new/written-files?ready=7000'
-      ? { Directories, Volumes: [], Complete: true }
-      : undefined;
+      ? checked({ Directories, Volumes: [], Complete: true })
+      : unchecked('h2 is down');
   const transition = { before: viewsOf(APP), after: viewsOf(env(APP, { A: 'a' })) };
   const facts = await readContainerFacts({ get, tryGet } as FactReader, transition);
   t.regex(
     questionsOf(planChanges(transition, facts)).map(findingText).join(),
     /in \/up \(2 files, 6 B\), and possibly elsewhere\./,
+  );
+  t.deepEqual(
+    planChanges(transition, facts).flatMap((one) =>
+      one.code === 'unchecked' ? findingText(one) : [],
+    ),
+    [
+      'cannot check whether this deletes files that shop_db has written outside its volumes: h2 is down',
+    ],
   );
 });
 

@@ -59,6 +59,7 @@ test('a deployment that changes no mount asks for nothing', async (t) => {
     imageVolumes: new Map(),
     stopped: [],
     writtenFiles: new Map(),
+    unchecked: [],
   });
 });
 
@@ -68,13 +69,14 @@ test('readContainerFacts() reads the running image and the tasks of a service th
     ['rejected', ['shop_db']],
   ] as const) {
     const api = clusterWith({
-      '/tasks': [{ Status: { State } }],
+      '/tasks': [{ Status: { State }, DesiredState: 'shutdown' }],
       '/distribution/db:1/volumes': { Volumes: ['/data'] },
     });
     t.deepEqual(await readContainerFacts(api, specTransition(specsOf(), specsOf('a:/data'))), {
       writtenFiles: new Map([['shop_db', { directories: [], isComplete: true, volumes: [] }]]),
       imageVolumes: new Map([['shop_db', ['/data']]]),
       stopped,
+      unchecked: [],
     });
   }
 });

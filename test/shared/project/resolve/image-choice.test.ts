@@ -9,6 +9,7 @@ import {
   withChosenImage,
 } from '../../../../shared/project/resolve/image-choice.ts';
 import { ImageLookups } from '../../../../shared/project/resolve/image-lookups.ts';
+import { skippedInputsOf } from '../../../../shared/project/resolve/skipped-inputs.ts';
 
 const [OLD, NEW, ON_NODE] = ['a', 'b', 'c'].map((digit) => `sha256:${digit.repeat(64)}`);
 const DAY_MS = 86_400_000;
@@ -35,6 +36,8 @@ type World = Readonly<{
   live?: readonly ServiceSpecJson[];
   isLocal?: boolean;
   isUnreachable?: boolean;
+  /** The lookups that fail. */
+  failing?: readonly string[];
   volumes?: readonly string[];
 }>;
 
@@ -46,7 +49,8 @@ async function choose(service: Record<string, unknown>, world: World = {}) {
     if (path.endsWith('/volumes')) return { Volumes: volumes };
     const lookup = /lookup=(\w+)/.exec(path)?.[1] ?? 'pull';
     lookups.push(lookup);
-    if (world.isUnreachable) throw new EngineError(500, 'no answer');
+    if (world.isUnreachable || world.failing?.includes(lookup))
+      throw new EngineError(500, 'no answer');
     return { Descriptor: { digest: lookup === 'nodes' ? ON_NODE : NEW }, Local: isLocal };
   };
   const chooser = new ImageChooser(
@@ -56,7 +60,8 @@ async function choose(service: Record<string, unknown>, world: World = {}) {
   );
   const choice = await chooser.choose(specOf('db', service), parsePullPolicy(service.pull_policy));
   const { heldBy, problem, pulledAt, image } = choice;
-  return { digest: image.name.split('@')[1], heldBy, problem, pulledAt, lookups, image };
+  const result = skippedInputsOf({ images: new Map([['db', choice]]) })[0]?.result;
+  return { digest: image.name.split('@')[1], heldBy, problem, pulledAt, lookups, image, result };
 }
 
 const MYSQL = { image: 'mysql', ...DATA };
@@ -109,6 +114,29 @@ test('an unreachable registry is reported only if the service would have been up
   t.like(await choose(WEB, { isUnreachable: true }), { digest: OLD, problem: 'no answer' });
   t.like(await choose(MYSQL, { isUnreachable: true }), { digest: OLD, problem: undefined });
 });
+
+const [LIMITED, DOWN] = [['pull'], ['pull', 'digest']];
+const ALWAYS = { pull: 'always' } as const;
+
+for (const [title, service, world, result] of [
+  ['a moved tag at the pull limit', WEB, { failing: LIMITED }, 'not-applied'],
+  ['a registry that is down', WEB, { failing: DOWN }, 'unchecked'],
+  ['--pull always without a registry', WEB, { failing: DOWN, rules: ALWAYS }, 'not-applied'],
+  [
+    '--pull missing at the pull limit',
+    WEB,
+    { failing: LIMITED, rules: { pull: 'missing' } },
+    'held',
+  ],
+  ['a database at the pull limit', MYSQL, { failing: LIMITED }, 'held'],
+  ['a new service with a copy on a node', WEB, { failing: DOWN, live: [] }, 'unchecked'],
+  ['that copy and --pull always', WEB, { failing: DOWN, live: [], rules: ALWAYS }, 'not-applied'],
+  ['an image that its tasks must pull', WEB, { isUnreachable: true, live: [], rules: ALWAYS }],
+] satisfies [string, Record<string, unknown>, World, string?][]) {
+  test(`the result of the image is ${result ?? 'left to the release'} for ${title}`, async (t) => {
+    t.is<unknown, unknown>((await choose(service, world)).result, result);
+  });
+}
 
 test('a renamed service gets the digest and the platforms of the service whose data it mounts', async (t) => {
   const live = [

@@ -2,6 +2,10 @@ import test from 'ava';
 import type { ServiceJson, TaskJson } from '../../../../shared/docker/api/swarm.ts';
 import { stateOfJson } from '../../../../shared/project/wait/json-state.ts';
 import { monitor, type Observations } from '../../../../shared/project/wait/monitor.ts';
+import {
+  type FailingReplica,
+  waitingState,
+} from '../../../../shared/project/wait/service-state.ts';
 
 const MISSING_BIND = 'invalid mount config for type "bind": bind source path does not exist: /srv';
 
@@ -67,3 +71,36 @@ test('an error in creating a container fails a wait once it repeats', (t) => {
 test('a temporary error never fails a wait', (t) => {
   t.is(failureAfter('a'.repeat(20), REPLICATED, [OUTAGE]), undefined);
 });
+
+for (const [title, crashMs, hasClients, isUnchecked, expectedMs] of [
+  ['a worker that crashed after the monitor period', 8_000, false, true, 12_000],
+  ['a worker that crashed at once', 1_000, false, true, 5_000],
+  ['a worker that had run for long', 90_000, false, true, 5_000],
+  ['a service with a health check', 8_000, false, false, 5_000],
+  ['a site', 8_000, true, true, 5_000],
+] as const) {
+  test(`the replacement of ${title} has to stay up for ${expectedMs} ms`, (t) => {
+    const failure = { task: { id: 'first', hasClients }, cause: { kind: 'crash' }, count: 1 };
+    const failing = [{ key: '1', state: 'ready', failure } as unknown as FailingReplica];
+    let seen: Observations = new Map();
+    const isStableAt = (atMs: number) => {
+      const hasCrashed = atMs >= crashMs;
+      const state = {
+        ...waitingState('worker', ''),
+        reached: { started: true, healthy: true, completed: false },
+        running: [{ id: hasCrashed ? 'second' : 'first', sinceMs: 0 }],
+        failing: hasCrashed ? failing : [],
+        monitorMs: 5_000,
+        isUnchecked,
+      };
+      const result = monitor(new Map([['worker', state]]), seen, {
+        monotonicMs: atMs,
+        wallMs: atMs,
+      });
+      seen = result.observations;
+      return result.states.get('worker')?.isStable;
+    };
+    const times = [0, crashMs, crashMs + expectedMs - 1, crashMs + expectedMs];
+    t.deepEqual(times.map(isStableAt), [false, false, false, true]);
+  });
+}

@@ -99,3 +99,36 @@ test('container actions are audited, including denied ones, and reads are not', 
     { ...subject, action: 'attach', result: 'refused' },
   ]);
 });
+
+test('an operator finds only its own tasks for a summary, without the mounts of others', async (t) => {
+  const mounts = [
+    { type: 'volume', source: 'web-data', target: '/own' },
+    { type: 'volume', source: 'blog-data', target: '/foreign' },
+    { type: 'bind', source: '/etc', target: '/host' },
+  ];
+  const container = { containerId: 'c'.repeat(64) };
+  const own = taskFixture({
+    nodeId: NODE.id,
+    serviceName: 'web',
+    spec: { container: { mounts } },
+    status: { state: TaskState.RUNNING, container },
+  });
+  const { store, consensus } = await storeFixture({ node: [NODE], task: [own] });
+  const audit: AuditTrail = { follow: (_caller, _subject, change) => change() };
+  const find = (role: 'operator' | 'viewer', prefix: string, more = {}) =>
+    findTaskContainer(
+      { store, consensus, audit },
+      { ...VIEWER, role, scope: [{ prefixes: [prefix], labels: [] }] },
+      { container: container.containerId, action: '', command: '', isSummary: true, ...more },
+      new AbortController().signal,
+    );
+  t.deepEqual((await find('operator', 'web')).denied, { targets: ['/foreign', '/host'] });
+  for (const refused of [
+    () => find('operator', 'blog'),
+    () => find('viewer', 'web'),
+    () => find('operator', 'web', { isSummary: false }),
+    () => find('operator', 'web', { action: 'exec' }),
+    () => find('operator', 'web', { container: 'd'.repeat(64) }),
+  ])
+    t.true(isShoalError(await t.throwsAsync(refused), 'permission-denied'));
+});

@@ -1,0 +1,111 @@
+// Decides whether the images, files, variables and secrets that a release changes are in its services.
+
+import type { InputResultJson, ResultSeverity } from '../../../shared/docker/api/release.ts';
+import { withoutDigest } from '../../../shared/docker/reference.ts';
+import type {
+  InputResult,
+  Release,
+  ReleaseService,
+  ServiceSpec,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { differingKeys, type Parts, partsOf } from '../../../shared/project/plan/differences.ts';
+import { viewOfStored } from '../../../shared/project/plan/stored-view.ts';
+import { invalid } from '../../model/errors.ts';
+import { kindOf } from '../../model/services/releases.ts';
+import type { ReadView } from '../../store/types.ts';
+import { specOf } from './history.ts';
+import { observe } from './observe.ts';
+
+/** How a release ends. `ready` means that it has no service left to wait for, and `stopped` that it was cancelled or superseded. */
+export type Ending = 'ready' | 'failed' | 'undone' | 'stopped';
+
+type Outcome = Readonly<{
+  result: InputResultJson['Result'];
+  severity: ResultSeverity;
+  reason: string;
+}>;
+
+/** The kinds of inputs, by the plan's names of the settings. */
+const KINDS: ReadonlyMap<string, InputResultJson['Kind']> = new Map([
+  ['image', 'image'],
+  ['config', 'file'],
+  ['shipped files at', 'file'],
+  ['variable', 'variable'],
+  ['secret', 'secret'],
+  ['route secret', 'secret'],
+]);
+
+/** Returns one result for each changed service, kind of input and outcome. */
+export function inputResults(view: ReadView, release: Release, ending: Ending): InputResult[] {
+  return release.services.flatMap((entry) => {
+    if (entry.action !== 'create' && entry.action !== 'update') return [];
+    const spec = specOf(view, entry.specId);
+    const [base, wanted] = [inputsOf(specOf(view, entry.baseSpecId)), inputsOf(spec)];
+    const replaced = differingKeys(wanted, inputsOf(view.get('service', entry.serviceId)?.spec));
+    const [ofKept, ofReplaced] = [false, true].map((isReplaced) =>
+      outcomeOf(view, release, entry, ending, isReplaced),
+    );
+    const results = new Map<string, InputResult>();
+    for (const key of differingKeys(base, wanted)) {
+      const { setting = '', item } = wanted.get(key) ?? base.get(key) ?? {};
+      const [kind, outcome] = [KINDS.get(setting), replaced.includes(key) ? ofReplaced : ofKept];
+      if (kind === undefined || outcome === undefined) continue;
+      const group = `${kind} ${outcome.reason}`;
+      const result = results.get(group) ?? { service: entry.name, kind, names: [], ...outcome };
+      result.names.push(item ?? withoutDigest(spec?.task?.container?.image ?? ''));
+      results.set(group, result);
+    }
+    return [...results.values()];
+  });
+}
+
+/** Validates the inputs that a client has skipped. A client must not submit a release with an input that it could not apply. */
+export function skippedResults(skipped: readonly InputResult[]): InputResult[] {
+  const kinds = new Set<string>(KINDS.values());
+  return skipped.map((input) => {
+    const { kind, result } = input;
+    if (!kinds.has(kind))
+      throw invalid(`unknown kind of input ${JSON.stringify(kind)}: use ${[...kinds].join(', ')}`);
+    if (result !== 'held' && result !== 'unchecked')
+      throw invalid(`invalid result ${JSON.stringify(result)} of an input: use held or unchecked`);
+    return { ...input, severity: result === 'held' ? 'none' : 'warning' };
+  });
+}
+
+function inputsOf(spec: ServiceSpec | undefined): Parts {
+  return spec ? partsOf(viewOfStored(spec)) : new Map();
+}
+
+/** `isReplaced` is whether the service's present spec lacks the input. */
+function outcomeOf(
+  view: ReadView,
+  release: Release,
+  entry: ReleaseService,
+  ending: Ending,
+  isReplaced: boolean,
+): Outcome {
+  // An undo keeps the changes of others, and nothing could follow its failure.
+  const isFatal = ending === 'ready' ? kindOf(release) !== 'undo' : ending !== 'stopped';
+  const missing = (reason: string, fails = isFatal): Outcome => ({
+    result: 'not-applied',
+    severity: fails ? 'failure' : 'warning',
+    reason,
+  });
+  if (!entry.applied) return missing('the release ended first');
+  if (ending === 'undone') return missing('the release is rolled back');
+  const state = observe(view, entry);
+  if (state === undefined) return missing('the service was removed');
+  if (isReplaced)
+    return missing(
+      state.rollbackReason === undefined
+        ? 'another change of the service replaced it during the release'
+        : 'the update was rolled back',
+    );
+  if (state.reached.healthy || state.isRepeating)
+    return { result: 'applied', severity: 'none', reason: '' };
+  // Only an optional dependency can have failed in a release that is ready.
+  if (state.failure !== undefined || entry.name === release.failedService)
+    return missing('the service has failed', isFatal && ending !== 'ready');
+  const reason = 'the service was not ready when the release ended';
+  return { result: 'unchecked', severity: 'warning', reason };
+}

@@ -1,0 +1,76 @@
+// Has the nodes search the files of tasks.
+
+import { Limiter } from '../../async/limiter.ts';
+import { type Checked, TIMED_OUT, unchecked } from '../../checked.ts';
+import type { HiddenFilesJson } from '../../docker/api/image-files.ts';
+import type { TaskJson } from '../../docker/api/swarm.ts';
+import type { WrittenFilesJson } from '../../docker/api/written-files.ts';
+import { dataVolumesOf, writtenFilesPath } from '../../model/container/written-files.ts';
+import type { WrittenFiles } from '../plan/facts.ts';
+import type { ClusterApi } from '../steps/apply.ts';
+
+/** Limits the search in a service with many replicas. */
+const MAX_SEARCHED_TASKS = 100;
+/** A browser has six connections to a server, and a request that waits for one would use up its time. */
+const CONCURRENT_SEARCHES = 6;
+/** How long one search can take, from its own start. */
+const SEARCH_MS = 5_000;
+
+/** The searches of one command. Once a search on a node has timed out, the node gets no further ones. */
+export class TaskSearches {
+  readonly #api: Pick<ClusterApi, 'tryGet'>;
+  readonly #limiter = new Limiter(CONCURRENT_SEARCHES);
+  readonly #silentNodes = new Set<string | undefined>();
+
+  constructor(api: Pick<ClusterApi, 'tryGet'>) {
+    this.#api = api;
+  }
+
+  /** Returns what tasks have written outside their mounts. `gaps` has the reasons why further files can exist. */
+  async writtenFiles(
+    tasks: readonly TaskJson[],
+  ): Promise<Readonly<{ found: WrittenFiles; gaps: readonly string[] }>> {
+    // What a task writes before it is ready, its replacement writes again.
+    const ready = tasks.filter(({ Status }) => Status.State === 'running');
+    const results = await Promise.all(
+      ready.slice(0, MAX_SEARCHED_TASKS).map((task) => {
+        const query = `?ready=${Date.parse(task.Status.Timestamp)}`;
+        return this.#search<WrittenFilesJson>(task, (id) => writtenFilesPath(id) + query);
+      }),
+    );
+    const reports = results.flatMap((one) => (one.kind === 'checked' ? one.value : []));
+    const gaps = new Set(results.flatMap((one) => (one.kind === 'checked' ? [] : one.reason)));
+    if (reports.some(({ Complete }) => !Complete)) gaps.add('a task has changed too many files');
+    if (ready.length > results.length) gaps.add(`only ${results.length} tasks were searched`);
+    const byPath = Map.groupBy(
+      reports.flatMap(({ Directories }) => Directories),
+      ({ Path }) => Path,
+    );
+    const found = {
+      directories: Array.from(byPath, ([path, all]) => ({
+        path,
+        files: all.reduce((sum, { Files }) => sum + Files, 0),
+        sizeBytes: all.reduce((sum, { SizeBytes }) => sum + SizeBytes, 0),
+      })),
+      volumes: reports.flatMap(dataVolumesOf),
+      isComplete: gaps.size === 0 && ready.length === tasks.length,
+    };
+    return { found, gaps: [...gaps] };
+  }
+
+  /** Returns the files of a task's image that its mounts hide. */
+  hiddenFiles(task: TaskJson): Promise<Checked<HiddenFilesJson>> {
+    return this.#search(task, (id) => `/containers/${id}/hidden-files`);
+  }
+
+  #search<T>({ NodeID, Status }: TaskJson, pathOf: (id: string) => string): Promise<Checked<T>> {
+    return this.#limiter.run(async () => {
+      const id = Status.ContainerStatus?.ContainerID;
+      if (!id) return unchecked('a task has not reported its container');
+      if (this.#silentNodes.has(NodeID)) return TIMED_OUT;
+      const result = await this.#api.tryGet<T>(pathOf(id), AbortSignal.timeout(SEARCH_MS));
+      if (result === TIMED_OUT) this.#silentNodes.add(NodeID);
+      return result;
+    });
+  }
+}
