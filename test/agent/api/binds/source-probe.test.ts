@@ -85,3 +85,28 @@ test('only a caller with the hosts permission gets results, and none for a silen
     },
   ]);
 });
+
+test('an operator gets results only for the volumes in its scope', async (t) => {
+  const description = { features: ['stack-binds'] };
+  const objects = ['own', 'far'].map((id) => Node.fromPartial({ id, description }));
+  const asked: string[] = [];
+  const [[, handler] = []] = bindSourceRoutes({
+    access: { control: () => ({ list: async () => ({ objects }) }) as unknown as ControlClient },
+    probe: { states: async (all) => Object.fromEntries(all.map((one) => [one, 'written'])) },
+    hosts: {
+      send: async (_node, { target }) => {
+        asked.push(target.replace(/.*\?/, ''));
+        throw new Error('no route to host');
+      },
+    },
+    nodeId: () => 'own',
+    clock: new ManualClock(),
+  });
+  const scope = [{ prefixes: ['shop_'], labels: [] }];
+  const caller: Call['caller'] = { ...SOCKET_CALLER, role: 'operator', mayUseHosts: false, scope };
+  const query = new URLSearchParams('source=shop_db&source=blog_db&source=/srv');
+  const reply = await handler?.({ caller, query, signal: new AbortController().signal } as Call);
+  t.like(reply, { body: { Nodes: undefined, VolumeNodes: [{ ID: 'own' }, { ID: 'far' }] } });
+  t.regex(JSON.stringify(reply), /"Sources":\{"shop_db":"written"\}/);
+  t.deepEqual(asked, ['source=shop_db']);
+});
