@@ -13,6 +13,7 @@ type Load = (second: number) => Conditions;
 /** The time in which the last visitors are served or leave. */
 const TAIL_S = 12;
 const CHANGE_AT = 60;
+const SLOW = { dependencyMs: 3000 };
 
 const randomOf = (seed: number) => new SeededRandom(seed * 7919);
 
@@ -74,6 +75,26 @@ const afterIdle: Case = (server, seed) => {
   return { 'of the capacity': { value: served / 35 / capacity, bound: 0.85 } };
 };
 
+/**
+ * A dependency slows down 20 s after a route's first visitors, who arrive in groups. Without a queue, all are served. A
+ * proxy takes the groups for a surge only now and then, so the worst of several routes counts.
+ */
+const onNewRoute: Case = (server, seed) => {
+  const [routes, from, to] = [10, 20, 30];
+  const at: Load = (second) => ({
+    ...server,
+    rate: 30,
+    clump: 30,
+    filesPerPage: 0,
+    patienceMs: 5000,
+    ...(second >= from && SLOW),
+  });
+  const shares = Array.from({ length: routes }, (_, route) =>
+    runFixed(2 * (routes * seed + route), 1, to, at).servedOf(from, to),
+  );
+  return { 'of the worst route': { value: Math.min(...shares), bound: 0.95 } };
+};
+
 /** Compares the visitors who are served after `CHANGE_AT` with those of a route without a queue. */
 const harmless =
   (change: (rate: number) => Partial<Conditions>, bound: number, always = {}, quietS = 0): Case =>
@@ -118,7 +139,6 @@ const burst =
 
 const forAll = (run: Case) => ({ run, servers: SERVERS as Record<string, Server> });
 const forAsynchronous = (run: Case) => ({ run, servers: { asynchronous: ASYNCHRONOUS } });
-const SLOW = { dependencyMs: 3000 };
 
 export const QUEUE_CASES: Record<string, ReturnType<typeof forAll>> = {
   burst: forAll(burst(1, 1000, 0)),
@@ -146,6 +166,7 @@ export const QUEUE_CASES: Record<string, ReturnType<typeof forAll>> = {
   'slow dependency after a quiet time, in groups': forAsynchronous(
     harmless(() => SLOW, 0.95, { clump: 15 }, 40),
   ),
+  'slow dependency on a new route, in groups': forAsynchronous(onNewRoute),
   'slow dependency in a burst': forAsynchronous(
     harmless((rate) => ({ ...SLOW, rate: 10 * rate }), 0.95),
   ),

@@ -25,6 +25,7 @@ const CHECKED = [
   ['burst of slow pages', 'asynchronous'],
   ['slow dependency, visitors in groups', 'asynchronous'],
   ['slow dependency after a quiet time', 'asynchronous'],
+  ['slow dependency on a new route, in groups', 'asynchronous'],
   ['one endpoint hangs', 'asynchronous'],
 ] as const;
 
