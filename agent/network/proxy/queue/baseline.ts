@@ -79,6 +79,10 @@ export class Baseline {
         isEnough ? Math.exp(-Math.min(1, seconds) / MEMORY_S.latency) : 1,
       ).latency;
     }
+    // A latency that was learned from a backlog is so high that the responses of relieved tasks count as static files.
+    const { weight, pages, latency } = traffic.lately;
+    if (isLimited && this.latency > MIN_BUDGET_S && weight > MIN_PAGES && pages < weight / 4)
+      this.latency = Math.min(this.latency, latency);
     if (isLimited) return;
     this.#seconds = Math.min(MEMORY_S.rates, this.#seconds + seconds);
     const share = Math.min(1, seconds / this.#seconds);

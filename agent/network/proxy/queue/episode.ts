@@ -54,8 +54,8 @@ export class Episode {
   #relieved = 0;
   #stillSlow = 0;
   #givenUp = 0;
-  /** The budget and the latency when the first page was slow. */
-  #first: Readonly<{ budget: number; latency: number }> | undefined;
+  /** The latency of the first slow pages, and the lowest budget since then. */
+  #first: { budget: number; readonly latency: number } | undefined;
   #isLatencyConstant = false;
 
   constructor(traffic: Traffic, usual: Baseline) {
@@ -81,15 +81,18 @@ export class Episode {
     this.#givenUp += outcomes.givenUp;
     this.#isConfirmed ||= outcomes.pages + outcomes.givenUp > 0;
     if (outcomes.slow > 0) this.#first ??= { budget: usual.budget, latency: outcomes.slowLatency };
+    if (this.#first) this.#first.budget = Math.min(this.#first.budget, usual.budget);
 
     if (this.#withoutQueue > RELEASE_S) return {};
     // The surge consists of long polls, or of pages that are slow at any load.
     const wait = UNCONFIRMED_S[traffic.arrived > 2 * usual.rate + FEW ? 'inSurge' : 'afterSurge'];
     if (!this.#isConfirmed && this.#age > Math.max(usual.budget, wait)) return { pause: RELEASE_S };
     // The abandoned requests wait for something else than the tasks' capacity, and only block the others.
-    const { weight, latency, patience } = this.#sinceFailing;
+    const { weight, latency, patience, givenUp, excused } = this.#sinceFailing;
     const isQuick = weight > 0 && (patience === 0 || latency < patience / 2);
-    const isFutile = isHolding && this.#failing > FUTILE_S && isQuick;
+    // A few quick responses also occur in a collapse, but those do not overtake the abandoned requests.
+    const areOthersServed = isQuick && (weight > givenUp || excused >= givenUp / 5);
+    const isFutile = isHolding && this.#failing > FUTILE_S && areOthersServed;
     return isFutile ? { isFutile, pause: RELEASE_S } : undefined;
   }
 

@@ -33,6 +33,8 @@ export class Outcomes {
   /** The abandoned requests that were no long polls, and the sum of their waits. */
   givenUp = 0;
   waited = 0;
+  /** Those among them that have waited for something else than their task's capacity. `TaskLimit` decides that. */
+  excused = 0;
   /** The weights of the responses, and the weighted logarithms of their latencies. */
   weight = 0;
   #logarithms = 0;
@@ -95,6 +97,7 @@ export class Outcomes {
     this.abandoned = kept * this.abandoned + other.abandoned;
     this.givenUp = kept * this.givenUp + other.givenUp;
     this.waited = kept * this.waited + other.waited;
+    this.excused = kept * this.excused + other.excused;
     this.weight = kept * this.weight + other.weight;
     this.#logarithms = kept * this.#logarithms + other.#logarithms;
     return this;

@@ -8,7 +8,7 @@ import { LONG_POLL_MS, type QueuePolicy, type QueueReading } from './types.ts';
 
 /** The minimum number of slots with which a new task begins. */
 const FIRST_SLOTS = 2;
-/** A long poll takes at least this many times as long as the latest pages. */
+/** A long poll takes at least this many times as long as the latest pages, and as the budget. */
 const POLL_FACTOR = 2;
 
 /** Decides how many requests each task of one backend receives at once, and what happens to the others. */
@@ -72,7 +72,7 @@ export class RequestQueue {
     const seconds = Math.max(1, reading.elapsedMs) / 1000;
     const { slow, givenUp, latency } = this.#traffic.lately;
     const { latency: usual, budget } = this.#usual;
-    const poll = Math.max(LONG_POLL_MS / 1000, POLL_FACTOR * latency);
+    const poll = Math.max(LONG_POLL_MS / 1000, POLL_FACTOR * Math.max(latency, budget));
     const scale = { usual, budget, poll, ignoresFiles: slow + givenUp > 1 };
     const sums = { sent: 0, used: 0, earlier: -arrived, outcomes: new Outcomes() };
     const tick = { seconds, arrived, left, waiting, ...sums };

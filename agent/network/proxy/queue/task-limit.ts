@@ -70,11 +70,12 @@ export class TaskLimit {
     if (this.#sinceQuick < (this.#slots === undefined ? 1 : 2) * patience)
       this.#excused = 3 * patience;
     else this.#excused = pages > 0 && !isQuick ? 0 : this.#excused - seconds;
+    if (this.#excused > 0) outcomes.excused = outcomes.givenUp;
   }
 
   /** Raises the limit while requests wait and pages are timely, and lowers it while they are slow or abandoned. */
-  adjust({ margin, givenUp, latency }: Outcomes, floor: number, isWaiting: boolean): void {
-    const lost = this.#excused > 0 && this.#credit > 0 ? -givenUp : givenUp;
+  adjust({ margin, givenUp, excused, latency }: Outcomes, floor: number, isWaiting: boolean): void {
+    const lost = excused > 0 && this.#credit > 0 ? -givenUp : givenUp;
     this.#credit -= givenUp;
     if (lost !== 0 || latency > 0) this.#isBuried = lost > 0 && margin <= 0;
     this.isSaturated ||= margin < 0 || lost > 0;
