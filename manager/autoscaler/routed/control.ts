@@ -1,38 +1,91 @@
-import type { CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
+// One decision: checks a step, reviews a bottleneck or takes a first step, and returns the count.
+import type { Bottleneck, CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { ceil } from '../ratio.ts';
 import { withReadyCount } from '../trial/machine.ts';
-import { advance } from './advance.ts';
-import { demandOf, pointOf } from './comparison.ts';
-import { isFlood, isMet, isSilent, isUnanswered, type Situation, UTILIZATION } from './misses.ts';
-import { type Sizing, steadyCount } from './steady.ts';
-import { currentWindow } from './windows.ts';
+import { check } from './check.ts';
+import { demandOf, hasOtherDemand, hasRareMisses, servesLess } from './comparison.ts';
+import { isConclusive, isFlood, isMet, isMissed, isSilent, isUnanswered } from './misses.ts';
+import { learn, type Sizing, steadyCount } from './steady.ts';
+import { isBurst, measure, withStep } from './step.ts';
+import { ENOUGH, pointOf, type Situation, UTILIZATION, windowsSince } from './windows.ts';
 
-/** Returns the next state and the proposal of a latency or concurrency metric. The service has a ready task. */
-export function control(known: State, s: Situation): Sizing & { state: State } {
-  const window = currentWindow(s.windows);
+/** For this long after a change of the count, new tasks can be cold, and a miss is the result of a scale-down. */
+const RECENT_MS = 30_000;
+
+/** Returns the next state and the proposal of a latency or concurrency metric. */
+export function control(known: State, s: Situation): Sizing {
+  const { current, replicas, nowMs } = s;
+  if (s.ready === 0) {
+    const state = { ...known, ready: 0, trial: undefined, bottleneck: undefined };
+    // Held requests count as in progress, but have no latency yet.
+    return s.isLatency ? { replicas, state } : steadyCount(state, s);
+  }
   // Any other scale-up is checked like a step, because it can make things worse too.
   const hasGrown = s.ready > known.ready && known.ready > 0 && !known.trial && !known.bottleneck;
-  const step = { before: pointOf(window, known.ready), replicas: s.replicas, startedAtMs: s.nowMs };
+  const step = { before: pointOf(current, known.ready), replicas, startedAtMs: nowMs };
   const watched = hasGrown && { trial: { ...step, readyAtMs: 0, peakRate: 0, isConfirmed: false } };
   const state = advance(withReadyCount({ ...known, ...watched }, s), s);
   const { trial, bottleneck } = state;
   if (trial !== undefined) {
     const isCalm = !trial.capacity && !trial.before?.waiting && isMet(s.windows.short, s);
-    const steady = isCalm && !s.windows.queue && steadyCount(state, s);
-    const replicas = Math.max(trial.replicas, s.replicas, steady ? steady.replicas : 0);
-    return { ...steady, replicas, state };
+    const sizing = isCalm && !s.windows.queue ? steadyCount(state, s) : { replicas: 0, state };
+    return { ...sizing, replicas: Math.max(trial.replicas, replicas, sizing.replicas) };
   }
   // The count that a bottleneck allows falls with the demand, and with what one task is known to serve.
   const oneTask = Math.max(state.limitRate, state.provenRate, bottleneck?.peakRate ?? 0);
   const perTask = bottleneck?.after ? demandOf(bottleneck.after) / bottleneck.replicas : 0;
-  const allowed = ceil(window.arrivals / UTILIZATION / Math.max(perTask, oneTask / 2) || 1);
-  const sizing = bottleneck
-    ? { replicas: Math.min(bottleneck.replicas, allowed) }
-    : steadyCount(state, s);
+  const allowed = ceil(current.arrivals / UTILIZATION / Math.max(perTask, oneTask / 2) || 1);
+  const limited = bottleneck && { replicas: Math.min(bottleneck.replicas, allowed), state };
+  const sizing = limited ?? steadyCount(state, s);
   // While requests get no response, nothing shows that fewer tasks would do. The long polls that remain at night, and
   // the abandoned requests of one client, are too few to count.
-  const isOneClient = oneTask > 0 ? isFlood(s) && window.timed > 0 : s.isOneClient;
-  const matters = window.arrivals > Math.max(oneTask, 1) / 2 && !isOneClient;
-  const isBlind = (isUnanswered(window) && matters) || (bottleneck && isSilent(window));
-  return { ...sizing, replicas: Math.max(sizing.replicas, isBlind ? s.replicas : 0), state };
+  const isOneClient = oneTask > 0 ? isFlood(s) && current.timed > 0 : s.isOneClient;
+  const matters = current.arrivals > Math.max(oneTask, 1) / 2 && !isOneClient;
+  const isBlind = (isUnanswered(current) && matters) || (bottleneck && isSilent(current));
+  return { ...sizing, replicas: Math.max(sizing.replicas, isBlind ? replicas : 0) };
+}
+
+function advance(state: State, s: Situation): State {
+  const { trial, bottleneck, reducedAtMs, changedAtMs, wokenAtMs, endedAtMs } = state;
+  // A step for rare misses takes minutes to check, which must not delay the reaction to a burst.
+  if (trial?.before && !(hasRareMisses(trial.before) && isBurst(trial.before, s)))
+    return check(state, { ...trial, before: trial.before }, s);
+  const review = bottleneck && reviewOf(bottleneck, s);
+  if (review === 'holds') return state;
+  if (review === 'gone') return { ...state, bottleneck: undefined, endedAtMs: s.nowMs };
+  // The first task receives all held requests at once, so only a queue or lost requests count until it is warm.
+  const warm = windowsSince(s, wokenAtMs + s.warmupMs);
+  const windows = windowsSince(s, Math.max(endedAtMs, wokenAtMs, bottleneck ? reducedAtMs : 0));
+  // A burst that has ended stays in the longer windows, and so does the time before the load began.
+  const over = windows.findIndex((each) => each.timed >= ENOUGH && isMet(each, s));
+  const candidates = windows.slice(0, over < 0 ? undefined : over).filter((each) => {
+    const recent = [s.windows.short, each === s.windows.long ? s.windows.stable : each];
+    const isOutdated = recent.some((one) => hasOtherDemand(pointOf(one), pointOf(each)));
+    return isMissed(each, s) && !isOutdated && (each.lost > s.missBudget || warm.includes(each));
+  });
+  // A step that questions a bottleneck needs the most precise baseline of the current count.
+  const now = measure(candidates.at(bottleneck ? -1 : 0), changedAtMs, s);
+  if (now === undefined) return bottleneck ? state : learn(state, s);
+  const isRecent = s.nowMs - changedAtMs < RECENT_MS;
+  const flags = isRecent && (reducedAtMs > 0 ? { isConfirmed: true } : { isPeakUncertain: true });
+  return withStep(state, { ...flags, peakRate: bottleneck?.peakRate ?? 0 }, now, s);
+}
+
+/** A bottleneck is `doubted` if another step should be tried. */
+function reviewOf(bottleneck: Bottleneck, s: Situation): 'holds' | 'doubted' | 'gone' {
+  const { after, atMs, probeAtMs, replicas, isHarmful } = bottleneck;
+  if (after === undefined) return 'gone';
+  const windows = windowsSince(s, atMs);
+  const window = hasRareMisses(after) ? s.windows.long : s.current;
+  const isDue = s.nowMs >= probeAtMs;
+  if (windows.includes(s.windows.short) && isBurst(after, s)) return 'doubted';
+  if (!windows.includes(window)) return 'holds';
+  // Errors that remain without the added tasks have another cause.
+  if (isHarmful && s.ready <= replicas && window.failed > (after.failed || 1) / 2) return 'gone';
+  // Requests that hang reach the route's timeout. Without one for so long, they are WebSockets or streams.
+  if (isSilent(window)) return isDue ? 'gone' : 'holds';
+  const hasEnded = isDue || (!isHarmful && isConclusive(window, after, s));
+  if (isMet(window, s, replicas)) return hasEnded ? 'gone' : 'holds';
+  const hasLost = !isHarmful && s.ready <= replicas && servesLess(after, pointOf(window));
+  return isDue || hasLost ? 'doubted' : 'holds';
 }

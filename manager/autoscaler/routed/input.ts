@@ -5,7 +5,7 @@ import * as histogram from '../../integrations/traffic/counts.ts';
 import type { TrafficReader, TrafficWindow } from '../../integrations/traffic/types.ts';
 import type { Windows } from '../signals.ts';
 import type { MetricInput } from '../types.ts';
-import { FEW, LONG_WINDOW_MS, type RouteWindow, SHORT_WINDOW_MS } from './windows.ts';
+import { FEW, WINDOW_MS } from './windows.ts';
 
 /** A request that takes longer than `targetMs` is a miss. `percentile` is the fraction that must not miss. */
 export type MissRule = Readonly<{ targetMs?: number; percentile: number }>;
@@ -26,35 +26,37 @@ export function routedInput(
   { fastMs, stableMs }: Windows,
   rule: MissRule,
 ): MetricInput {
-  const lengths = [fastMs, SHORT_WINDOW_MS, stableMs, LONG_WINDOW_MS];
+  const lengths = [fastMs, WINDOW_MS.short, stableMs, WINDOW_MS.long];
   const all = lengths.flatMap((lengthMs) => traffic.recent(serviceId, lengthMs) ?? []);
   const [fast, short, stable, long] = all.map((window) => summarize(window, rule));
   if (!fast || !short || !stable || !long) return { kind: 'routed', windows: undefined };
   const queue = traffic.queue(serviceId);
   const isOneClient = all.some(({ counts }) => {
     const abandoned = histogram.abandonedOf(counts);
-    const budget = Math.max(FEW, (1 - rule.percentile) * (abandoned + counts.requests));
+    const budget = Math.max(
+      FEW,
+      (1 - rule.percentile) * (abandoned + counts.requests - counts.shed),
+    );
     return abandoned >= budget && histogram.largestClientShare(counts) >= ONE_CLIENT_SHARE;
   });
   const windows = { fast, short, stable, long, ...(queue && queue.waiting > 0 && { queue }) };
   return { kind: 'routed', windows, ...(isOneClient && { isOneClient }) };
 }
 
-function summarize(window: TrafficWindow, { targetMs, percentile }: MissRule): RouteWindow {
+function summarize(window: TrafficWindow, { targetMs = Infinity, percentile }: MissRule) {
   const { counts, windowMs } = window;
   const { arrived, requests, errors, rejected, shed, timed } = counts;
   // A client that leaves before the target time is no miss, unless most requests of many clients end that way.
-  const { EARLY_LEAVE_MS, withAbandoned } = histogram;
-  const all = withAbandoned(counts, Math.min(targetMs ?? Infinity, EARLY_LEAVE_MS));
-  const isCommon =
-    all.abandoned > requests && histogram.largestClientShare(counts) < ONE_CLIENT_SHARE;
-  const waits = isCommon || !targetMs ? all : withAbandoned(counts, targetMs);
+  const all = histogram.withAbandoned(counts, Math.min(targetMs, histogram.EARLY_LEAVE_MS));
+  const areMany = histogram.largestClientShare(counts) < ONE_CLIENT_SHARE;
+  const isCommon = targetMs === Infinity || (all.abandoned > requests && areMany);
+  const waits = isCommon ? all : histogram.withAbandoned(counts, targetMs);
   // A request that times out has no latency. Neither have most responses of a busy proxy, but those succeed.
   const untimed = timed < requests - errors ? 0 : Math.min(errors, requests - timed);
   const unserved = rejected + Math.max(shed, untimed);
   const answered = Math.max(0, requests - unserved);
   const ended = requests + waits.abandoned;
-  const within = histogram.responsesWithin(counts, targetMs ?? Infinity);
+  const within = histogram.responsesWithin(counts, targetMs);
   const quick = timed > 0 ? within / histogram.responsesOf(counts) : 1;
   const perSecond = (count: number) => rounded((Math.max(0, count) * 1000) / windowMs);
   const shareOf = (count: number, total = ended) => rounded(Math.max(0, count / total) || 0);

@@ -1,28 +1,11 @@
 // Decides whether the traffic in a window misses the target.
-import type { FilledAutoscaleSpec } from '../../../shared/model/autoscale/autoscale.ts';
-import type { Fleet } from '../trial/objective.ts';
-import type { RouteWindow, RouteWindows } from './windows.ts';
-import { countIn, currentWindow, ENOUGH, FEW, noiseOf } from './windows.ts';
-
-/** The inputs of one evaluation. `target` is in milliseconds, or in requests in progress per task. */
-export type Situation = Fleet &
-  Readonly<{
-    isLatency: boolean;
-    target: number;
-    /** A response that takes longer than this has waited for a task. */
-    slowMs: number;
-    /** The fraction of the requests that are allowed to miss the target. */
-    missBudget: number;
-    rules: FilledAutoscaleSpec;
-    windows: RouteWindows;
-    updating: boolean;
-    isOneClient: boolean;
-  }>;
+import type { OperatingPoint } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { falls, hasRareMisses } from './comparison.ts';
+import type { RouteWindow, Situation } from './windows.ts';
+import { countIn, ENOUGH, FEW, noiseOf, pointOf, UTILIZATION, WINDOW_MS } from './windows.ts';
 
 /** Hardly anyone is served if tasks respond to fewer than this fraction of the arrivals. */
 const NOBODY = 0.1;
-/** A task is given this fraction of its capacity. */
-export const UTILIZATION = 0.75;
 
 /** Reports whether the window gives no reason for more than `ready` tasks. */
 export function isMet(window: RouteWindow, s: Situation, ready = s.ready): boolean {
@@ -47,21 +30,28 @@ export function isMissed(window: RouteWindow, s: Situation): boolean {
   const tolerated = target * (isShort ? rules.fast.threshold : 1 + rules.toleranceUp);
   if (!s.isLatency) return window.medianMs > s.slowMs && busyOf(window) > tolerated * s.ready;
   const isSlow = (isShort ? window.medianMs : window.latencyMs) > tolerated;
-  return (
-    isSlow && window.missed > missBudget + chance && !isUnreachable(s, isShort ? undefined : window)
-  );
+  const isHopeless = isUnreachable(s, isShort ? s.current : window);
+  return isSlow && window.missed > missBudget + chance && !isHopeless;
 }
 
-/** Reports whether a window has enough misses to measure their share. Rare misses need the long window. */
-export const isTelling = (window: RouteWindow, { windows, slowMs }: Situation) =>
-  window === windows.long ||
-  window.medianMs > slowMs ||
-  window.timed === 0 ||
-  countIn(window.missed * window.rate, window) >= ENOUGH;
+/** Reports whether a window has enough misses to measure their share. Rare misses need a whole long window. */
+export function isTelling(window: RouteWindow, { slowMs }: Situation): boolean {
+  if (window.lengthMs >= WINDOW_MS.long || window.timed === 0) return true;
+  return window.medianMs > slowMs || countIn(window.missed * window.rate, window) >= ENOUGH;
+}
 
-/** Reports whether one client abandons its requests, while the others get quick responses. */
-export const isFlood = ({ isOneClient, windows: { long }, slowMs }: Situation) =>
-  isOneClient && long.timed > 0 && long.medianMs <= slowMs;
+/** Reports whether a window that meets the target shows that the misses at `before` have ended. Rare ones can pause by chance. */
+export function isConclusive(window: RouteWindow, before: OperatingPoint, s: Situation): boolean {
+  const { missed = 1 } = before;
+  const isLarge = countIn(window.rate, window) >= Math.max(ENOUGH, FEW / (missed || 1));
+  const isClear = window.missed <= s.missBudget / 2 || falls('missed', before, pointOf(window));
+  const isNoise = !isClear && hasRareMisses(before) && missed > s.missBudget;
+  return (isLarge || window.lengthMs >= WINDOW_MS.long) && !isNoise;
+}
+
+/** Reports whether one client abandons its requests, while the others get quick responses and no rejections. */
+export const isFlood = ({ isOneClient, windows: { long }, slowMs, missBudget }: Situation) =>
+  isOneClient && long.timed > 0 && long.medianMs <= slowMs && long.rejected <= missBudget;
 
 /** Reports whether requests arrive, and hardly any gets a response. */
 export function isUnanswered(window: RouteWindow): boolean {
@@ -75,14 +65,12 @@ export const isSilent = ({ timed, rate, concurrent }: RouteWindow) =>
   timed + rate === 0 && concurrent >= FEW / 2;
 
 /** Reports whether the latency would be above the target even without any queueing. */
-export function isUnreachable(s: Situation, window = currentWindow(s.windows)): boolean {
-  const { isLatency, target, windows, ready, missBudget } = s;
-  const busy = busyOf(window) / ready;
-  const isQuiet = busy < UTILIZATION && window.lost <= missBudget && !windows.queue;
-  return isLatency && isQuiet && window.latencyMs * (1 - busy) > target;
+export function isUnreachable(s: Situation, window = s.current): boolean {
+  const busy = busyOf(window) / s.ready;
+  const isQuiet = busy < UTILIZATION && window.lost <= s.missBudget && !s.windows.queue;
+  return s.isLatency && isQuiet && window.latencyMs * (1 - busy) > s.target;
 }
 
 /** Returns the mean number of requests in the tasks. The proxies' count includes WebSockets, so Little's law bounds it. */
-export function busyOf({ concurrent, rate, latencyMs, medianMs }: RouteWindow): number {
-  return Math.min(Math.max(concurrent, (rate * medianMs) / 1000), (2 * rate * latencyMs) / 1000);
-}
+export const busyOf = ({ concurrent, rate, latencyMs, medianMs }: RouteWindow): number =>
+  Math.min(Math.max(concurrent, (rate * medianMs) / 1000), (2 * rate * latencyMs) / 1000);

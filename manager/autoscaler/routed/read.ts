@@ -1,17 +1,16 @@
 import { nsToMs } from '../../../shared/docker/units.ts';
-import type { AutoscaleMetric, CapacityState } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type { AutoscaleMetric } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { metricName } from '../../../shared/model/autoscale/autoscale.ts';
 import { percentile } from '../../../shared/model/autoscale/values.ts';
 import { limitsAt } from '../limits.ts';
-import { proposeByTotal, toleranceOf } from '../ratio.ts';
 import { recallState } from '../trial/state.ts';
 import type { MetricInput, Question, Read } from '../types.ts';
 import { control } from './control.ts';
 import { missRuleOf } from './input.ts';
-import { isMet, type Situation } from './misses.ts';
+import { isMet } from './misses.ts';
 import { findingOf, summaryOf, valueIn, withRecords } from './report.ts';
-import { type Sizing, steadyCount } from './steady.ts';
-import { currentWindow, type RouteWindow, windowsSince } from './windows.ts';
+import { propose, type Sizing } from './steady.ts';
+import { countIn, ENOUGH, windowsSince } from './windows.ts';
 
 /** At zero replicas, a lower mean of requests in progress comes from requests that the proxies answer themselves. */
 const HELD_REQUEST = 0.5;
@@ -30,8 +29,7 @@ export function readRouted(
   const rule = missRuleOf(metric);
   const name = metricName(metric);
   const title = isLatency ? `${name} ${percentile.write(rule.percentile)}` : name;
-  const isByCount = kind?.$case === 'requests' || kind?.$case === 'concurrency';
-  const target = isLatency ? nsToMs(kind.value.targetNs) : isByCount ? kind.value.perReplica : 0;
+  const target = rule.targetMs ?? (kind && 'perReplica' in kind.value ? kind.value.perReplica : 0);
   const unit = isLatency ? 'ms' : kind?.$case === 'requests' ? '/s' : '';
   const ready = input.tasks.filter(({ phase }) => phase === 'ready').length;
   // What was learned about latency is valid only for one target.
@@ -48,50 +46,36 @@ export function readRouted(
   const slowMs = isLatency ? target : SLOWDOWN * (known?.usualMs || Infinity);
   const fleet = { replicas, ready, maxReplicas: limitsAt(rules, nowMs).max, nowMs, updating };
   const goal = { isLatency, target, slowMs, missBudget: 1 - rule.percentile };
-  const s = { ...fleet, ...goal, rules, windows, isOneClient: isOneClient === true };
-  const { state, fast, demand, ...sizing } = known ? byCapacity(known, s) : byRate(s);
+  const { fast, short, stable, long } = windows;
+  const isQuiet = Math.max(stable.timed, countIn(stable.arrivals, stable)) < ENOUGH;
+  const traffic = { windows, current: isQuiet ? long : stable, isOneClient: isOneClient === true };
+  const s = { ...fleet, ...goal, ...traffic, rules, warmupMs: nsToMs(rules.warmupNs) };
+  const load = { demand: stable.rate / target, burst: fast.rate / target };
+  const sizing: Sizing = known ? control(known, s) : { ...load, ...propose(load.demand, s) };
+  const { state, demand, burst, replicas: proposal } = sizing;
   // During and just after a step, only the last seconds count.
-  const usual = isLatency ? currentWindow(windows) : windows.stable;
-  const isStale =
-    state?.trial || !windowsSince(windows, state?.endedAtMs ?? 0, nowMs).includes(usual);
-  const window = isStale && windows.short.timed > 0 ? windows.short : usual;
+  const usual = isLatency ? s.current : stable;
+  const isStale = state?.trial || !windowsSince(s, state?.endedAtMs ?? 0).includes(usual);
+  const window = isStale && short.timed > 0 ? short : usual;
   const value = valueIn(unit, window, ready);
   const ratio = (value ?? 0) / target;
-  const fastValue = rules.fast.disabled ? undefined : valueIn(unit, windows.fast, ready);
+  const fastValue = rules.fast.disabled ? undefined : valueIn(unit, fast, ready);
   const values = { value, fastValue, ratio: value === undefined ? undefined : ratio };
-  const finding = state && findingOf(state, sizing.replicas, s);
+  const finding = state && findingOf(state, proposal, s);
   const isOpen = state?.trial !== undefined || finding !== undefined;
-  const { rate, concurrent } = windows.stable;
   return {
     ...common,
-    reading: { ...reading, ...values, counted: ready, proposal: sizing.replicas },
+    reading: { ...reading, ...values, counted: ready, proposal },
     state: 'ok',
-    stable: { ratio, replicas: sizing.replicas },
-    fast,
-    active: replicas === 0 ? windows.fast.concurrent >= HELD_REQUEST : rate + concurrent > 0,
+    stable: { ratio, replicas: proposal },
+    fast: burst === undefined || rules.fast.disabled ? undefined : propose(Math.max(0, burst), s),
+    active: replicas === 0 ? fast.concurrent >= HELD_REQUEST : stable.rate + stable.concurrent > 0,
     demand,
     capacity: state && withRecords(state, s),
     finding,
     isMissed: (isOpen && !isMet(usual, s)) || (!isLatency && ratio > 1 + rules.toleranceUp),
     isFailing: window.lost + window.failed > s.missBudget,
     isCalculated: state?.trial?.capacity !== undefined,
-    summary: summaryOf({ title, unit, window, state }, s),
+    summary: summaryOf({ title, unit, state }, window, s),
   };
-}
-
-type Outcome = Sizing & { state?: CapacityState };
-
-function byRate({ target, rules, windows, replicas }: Situation): Outcome {
-  const propose = ({ rate }: RouteWindow) =>
-    proposeByTotal(rate, target, replicas, toleranceOf(rules));
-  const fast = !rules.fast.disabled && { fast: propose(windows.fast) };
-  const demand = windows.stable.rate / target;
-  return { replicas: propose(windows.stable).replicas, demand, ...fast };
-}
-
-function byCapacity(known: CapacityState, s: Situation): Outcome {
-  if (s.ready > 0) return control(known, s);
-  const state = { ...known, ready: 0, trial: undefined, bottleneck: undefined };
-  // Held requests count as in progress, but have no latency yet.
-  return s.isLatency ? { replicas: s.replicas, state } : { ...steadyCount(state, s), state };
 }

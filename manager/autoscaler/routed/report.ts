@@ -1,19 +1,17 @@
 // The texts and figures that explain a routed metric. They do not affect the count.
-import { nsToMs } from '../../../shared/docker/units.ts';
 import type { CapacityState, OperatingPoint } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { percent, quantity, tasks, type Unit } from '../format.ts';
 import { ceil } from '../ratio.ts';
 import { bottleneckFinding, trialFinding } from '../trial/outcome.ts';
 import type { Finding } from '../types.ts';
-import { demandOf, pointOf } from './comparison.ts';
-import { isMet, isUnreachable, type Situation, UTILIZATION } from './misses.ts';
+import { demandOf } from './comparison.ts';
+import { isMet, isUnreachable } from './misses.ts';
 import { DRAIN_S, needOf } from './step.ts';
-import { countIn, currentWindow, ENOUGH, FEW, type RouteWindow, windowsSince } from './windows.ts';
+import type { RouteWindow, Situation } from './windows.ts';
+import { countIn, ENOUGH, FEW, MEMORY_MS, pointOf, UTILIZATION, windowsSince } from './windows.ts';
 
 /** Descriptions omit smaller shares of the requests. */
 const NOTABLE_SHARE = 0.01;
-/** The peak of the arrivals is that of this period. */
-const PEAK_MS = 86_400_000;
 
 const perSecond = (rate: number) => quantity(rate, '/s');
 
@@ -23,24 +21,22 @@ export function valueIn(unit: Unit, window: RouteWindow, ready: number): number 
   return (unit === '/s' ? window.rate : window.concurrent) / Math.max(1, ready);
 }
 
-type Subject = Readonly<{ title: string; unit: Unit; window: RouteWindow }>;
+type Subject = Readonly<{ title: string; unit: Unit; state: CapacityState | undefined }>;
 
-export function summaryOf(subject: Subject & { state: CapacityState | undefined }, s: Situation) {
-  const { title, unit, state } = subject;
+export function summaryOf({ title, unit, state }: Subject, shown: RouteWindow, s: Situation) {
   const target = quantity(s.target, unit);
   const describe = (window: RouteWindow) => {
     const value = valueIn(unit, window, s.ready);
-    const basis = s.isLatency
-      ? `with requests at ${perSecond(window.arrivals)}`
-      : `per task over ${tasks(s.ready)}`;
+    const [rate, busy] = [perSecond(window.arrivals), Math.round(window.concurrent)];
+    const basis = s.isLatency ? `with requests at ${rate}` : `per task over ${tasks(s.ready)}`;
     const load =
       value === undefined
-        ? `without responses to measure (${Math.round(window.concurrent)} in progress)`
+        ? `without responses to measure (${busy} in progress)`
         : `at ${quantity(value, unit)} of a target of ${target} ${basis}`;
     return `${title} ${load}${lossesText(window)}${state ? calculationText(state, window, s) : ''}`;
   };
   const fast = `${describe(s.windows.fast)} in the fast window`;
-  return { target: `${title} of ${target}`, stable: describe(subject.window), fast };
+  return { target: `${title} of ${target}`, stable: describe(shown), fast };
 }
 
 /** Returns the calculation of the count, or nothing if the capacity of a task is unknown. */
@@ -50,10 +46,9 @@ function calculationText(state: CapacityState, window: RouteWindow, s: Situation
   if (!capacity) return '';
   const point = trial?.before ?? pointOf(window, s.ready);
   const arrivals = perSecond(demandOf(point));
-  const load =
-    needOf(point, 1) > demandOf(point) / UTILIZATION
-      ? `(${arrivals} + ${point.waiting} waiting / ${DRAIN_S} s)`
-      : `${arrivals} / ${percent(UTILIZATION)}`;
+  const isBacklog = needOf(point, 1) > demandOf(point) / UTILIZATION;
+  const backlog = `(${arrivals} + ${point.waiting} waiting / ${DRAIN_S} s)`;
+  const load = isBacklog ? backlog : `${arrivals} / ${percent(UTILIZATION)}`;
   return `; ${load} / ${perSecond(capacity)} per task = ${tasks(ceil(needOf(point, capacity)))}`;
 }
 
@@ -68,15 +63,12 @@ function lossesText({ abandoned, rejected, lost, failed }: RouteWindow): string 
 /** Explains why a metric that misses its target proposes no more than `replicas` tasks. */
 export function findingOf(state: CapacityState, replicas: number, s: Situation) {
   const { trial, bottleneck, wokenAtMs } = state;
-  const window = currentWindow(s.windows);
-  if (trial)
-    return isMet(window, s) && !s.windows.queue
-      ? undefined
-      : trialFinding(trial, s.replicas, pointText);
+  const isCalm = isMet(s.current, s) && !s.windows.queue;
+  if (trial) return isCalm ? undefined : trialFinding(trial, s.replicas, pointText);
   if (bottleneck) return bottleneckFinding(bottleneck, replicas, pointText);
   // Slow responses of the first task after a start from zero do not show a bottleneck.
-  const warm = windowsSince(s.windows, wokenAtMs + nsToMs(s.rules.warmupNs), s.nowMs);
-  const isEvident = warm.includes(window) && window.missed * window.timed >= FEW;
+  const warm = windowsSince(s, wokenAtMs + s.warmupMs);
+  const isEvident = warm.includes(s.current) && s.current.missed * s.current.timed >= FEW;
   if (!isEvident || !isUnreachable(s)) return undefined;
   const observed = 'responses are slow although requests do not queue';
   const message = `more replicas do not help: ${observed}`;
@@ -99,10 +91,9 @@ function pointText(point: OperatingPoint): string {
 export function withRecords(state: CapacityState, s: Situation): CapacityState {
   const { peakRate = 0, peakAtMs = 0, bottleneck } = state;
   const { arrivals } = s.windows.short;
-  const full = windowsSince(s.windows, state.changedAtMs, s.nowMs).findLast(
-    (each) => each !== s.windows.long && each.isSaturated && countIn(each.answered, each) >= ENOUGH,
-  );
-  const isPeak = arrivals > peakRate || s.nowMs - peakAtMs > PEAK_MS;
+  const fresh = windowsSince(s, state.changedAtMs).filter((each) => each !== s.windows.long);
+  const full = fresh.findLast((each) => each.isSaturated && countIn(each.answered, each) >= ENOUGH);
+  const isPeak = arrivals > peakRate || s.nowMs - peakAtMs > MEMORY_MS.measured;
   // Behind a bottleneck, the rate of one task says nothing about that of more.
   const measuredRate = bottleneck ? undefined : full ? full.answered / s.ready : state.measuredRate;
   return { ...state, measuredRate, ...(isPeak && { peakRate: arrivals, peakAtMs: s.nowMs }) };

@@ -1,8 +1,8 @@
 // The count while the target is met, and what is learned from that traffic.
 import type { CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { ceil, type Proposal, proposeByTotal, toleranceOf } from '../ratio.ts';
-import { busyOf, isUnreachable, type Situation, UTILIZATION } from './misses.ts';
-import { countIn, currentWindow, ENOUGH, noiseOf, windowsSince } from './windows.ts';
+import { ceil, proposeByTotal, toleranceOf } from '../ratio.ts';
+import { busyOf, isUnreachable } from './misses.ts';
+import { countIn, ENOUGH, noiseOf, type Situation, UTILIZATION, windowsSince } from './windows.ts';
 
 /** The fraction of the tasks that one step keeps while their capacity is unknown. */
 const EXPLORATION_STEP = 0.8;
@@ -11,38 +11,36 @@ const [NEGLIGIBLE, UNQUEUED] = [0.1, 0.5];
 /** The factor by which the usual latency can rise in one decision. It can double in about 20 minutes. */
 const DRIFT = 1.0006;
 
-/** A metric's proposal. `demand` is the fractional count that the load needs, if it is known. */
-export type Sizing = Readonly<{ replicas: number; fast?: Proposal; demand?: number }>;
+/** A metric's proposal. `demand` and `burst` are the fractional counts that the load and its last seconds need, if they are known. */
+export type Sizing = Readonly<{ replicas: number; demand?: number; burst?: number; state?: State }>;
+
+export const propose = (tasks: number, { replicas, rules }: Situation) =>
+  proposeByTotal(tasks, 1, replicas, toleranceOf(rules));
 
 export function steadyCount(state: State, s: Situation): Sizing {
-  const { rules, windows, replicas, target } = s;
-  const { fast, short, stable } = windows;
+  const { fast, short, stable } = s.windows;
   if (s.isLatency && (state.limitRate === 0 || isUnreachable(s)))
-    return { replicas: Math.min(replicas, reduced(state, s)) };
+    return { replicas: Math.min(s.replicas, reduced(state, s)), state };
   // The backlog and the retries of a burst stay in the longer windows for a while.
-  const isSettled = windowsSince(windows, state.endedAtMs, s.nowMs).includes(stable);
+  const isSettled = windowsSince(s, state.endedAtMs).includes(stable);
   const byRate = (rate: number) => rate / (UTILIZATION * state.limitRate || Infinity);
-  const byCount = (count: number) => (s.isLatency ? 0 : count / target);
+  const byCount = (count: number) => (s.isLatency ? 0 : count / s.target);
   const concurrent = Math.min(stable.concurrent, isSettled ? Infinity : short.concurrent);
-  const demand = Math.max(byRate(currentWindow(windows).arrivals), byCount(concurrent));
+  const demand = Math.max(byRate(s.current.arrivals), byCount(concurrent));
   // Requests pile up behind a stalled dependency, so a sudden rise counts only as far as more responses explain it.
-  const explained =
-    state.usualMs > 0 && stable.timed >= ENOUGH ? fast.rate / stable.rate : Infinity;
+  const explained = state.usualMs && stable.timed >= ENOUGH ? fast.rate / stable.rate : Infinity;
   const burst = s.isLatency
     ? byRate(fast.arrivals * (1 - noiseOf(countIn(fast.arrivals, fast))))
     : byCount(Math.min(fast.concurrent, concurrent * explained || 0));
-  const propose = (tasks: number) => proposeByTotal(tasks, 1, replicas, toleranceOf(rules));
-  return {
-    replicas: propose(isSettled ? demand : Math.min(demand, replicas)).replicas,
-    ...(isSettled && !rules.fast.disabled && { fast: propose(Math.max(0, burst)) }),
-    ...(stable.medianMs <= s.slowMs && { demand }),
-  };
+  const { replicas } = propose(isSettled ? demand : Math.min(demand, s.replicas), s);
+  const known = { ...(isSettled && { burst }), ...(stable.medianMs <= s.slowMs && { demand }) };
+  return { ...known, replicas, state };
 }
 
 /** Returns the lowest count that is justified while the capacity of a task is unknown. */
 function reduced(state: State, s: Situation): number {
-  const window = currentWindow(s.windows);
-  if (window.lost > s.missBudget / 2) return s.ready;
+  const window = s.current;
+  if (window.lost > s.missBudget || window.rejected > s.missBudget / 2) return s.ready;
   // A queue with one server has a latency that is proportional to 1 / (1 - utilization).
   const busy = busyOf(window);
   const affordable = 1 - ((1 - busy / s.ready) * window.latencyMs) / s.target;
@@ -56,9 +54,9 @@ function reduced(state: State, s: Situation): number {
 }
 
 export function learn(state: State, s: Situation): State {
-  const window = currentWindow(s.windows);
+  const window = s.current;
   const isUsual = !s.isLatency && window.timed >= ENOUGH && window.lost <= s.missBudget;
-  const usualMs = isUsual ? Math.min(window.medianMs, state.usualMs * DRIFT || Infinity) : 0;
+  const usualMs = Math.min(window.medianMs, state.usualMs * DRIFT || Infinity);
   const known = isUsual ? { ...state, usualMs } : state;
   if (!hasMargin(state, s)) return known;
   const rate = window.answered / s.ready;
@@ -70,9 +68,8 @@ export function learn(state: State, s: Situation): State {
 }
 
 /** Reports whether the same tasks have met the target with a margin for a while. */
-function hasMargin({ changedAtMs }: State, { windows, missBudget, nowMs }: Situation): boolean {
-  const window = currentWindow(windows);
-  const isSettled = windowsSince(windows, changedAtMs, nowMs).includes(window);
-  const missed = Math.max(window.missed, windows.long.missed);
-  return isSettled && window.timed >= ENOUGH && missed <= UTILIZATION * missBudget;
+function hasMargin({ changedAtMs }: State, s: Situation): boolean {
+  const isSettled = windowsSince(s, changedAtMs).includes(s.current);
+  const missed = Math.max(s.current.missed, s.windows.long.missed);
+  return isSettled && s.current.timed >= ENOUGH && missed <= UTILIZATION * s.missBudget;
 }

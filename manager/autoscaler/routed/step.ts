@@ -1,9 +1,11 @@
 // Computes the count from the arrivals, the backlog and the capacity of a task.
-import type { OperatingPoint } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type { CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { REPORT_DELAY_MS } from '../../integrations/traffic/table.ts';
 import { ceil } from '../ratio.ts';
-import { demandOf, pointOf } from './comparison.ts';
-import { type Situation, UTILIZATION } from './misses.ts';
-import { FEW, noiseOf, type RouteWindow } from './windows.ts';
+import type { Trial } from '../trial/objective.ts';
+import { demandOf, hasMoreDemand } from './comparison.ts';
+import type { RouteWindow, Situation } from './windows.ts';
+import { FEW, noiseOf, pointOf, RARE, UTILIZATION } from './windows.ts';
 
 /** The time in which the tasks should work off the requests that wait. */
 export const DRAIN_S = 8;
@@ -13,52 +15,64 @@ export const GROWTH = { min: 1.5, max: 2 } as const;
 export const UNDERUSED = 0.6;
 
 /** `showsCapacity` is false if the tasks may have been idle, or have worked for clients that had left. */
-export type Measurement = Readonly<{ point: OperatingPoint; showsCapacity: boolean }>;
+export type Measurement = { point: Trial['before']; showsCapacity: boolean; window?: RouteWindow };
 
-export function measure(window: RouteWindow, { ready, windows, slowMs }: Situation): Measurement {
-  const { lost, rejected, medianMs, answered, arrivals } = window;
-  const point = pointOf(window, ready, windows.queue?.waiting);
+/** Measures by a window. Without one, it uses the newest samples of a queue, if they began after `sinceMs`. */
+export function measure(window: RouteWindow | undefined, sinceMs: number, s: Situation) {
+  if (!window) return s.nowMs - sinceMs < REPORT_DELAY_MS ? undefined : measureQueue(s);
+  const { lost, rejected, medianMs, answered, arrivals, isSaturated } = window;
+  const point = pointOf(window, s.ready, s.windows.queue?.waiting);
   // Quick responses to only a part of the arrivals are those before a hang.
-  const isLoaded = medianMs > slowMs || rejected > 0 || answered > UTILIZATION * arrivals;
-  const isWorking = !windows.queue && isLoaded && lost - rejected < 1 - UTILIZATION;
-  return { point, showsCapacity: (window.isSaturated || isWorking) && point.responses >= FEW };
+  const isLoaded = medianMs > s.slowMs || rejected > 0 || answered > UTILIZATION * arrivals;
+  const isWorking = !s.windows.queue && isLoaded && lost - rejected < 1 - UTILIZATION;
+  return { point, window, showsCapacity: (isSaturated || isWorking) && point.responses >= FEW };
 }
 
 /** Measures by the proxies' newest samples, which show a burst three seconds before the windows do. */
-export function measureQueue({ ready, rules, windows }: Situation): Measurement | undefined {
-  if (rules.fast.disabled || !windows.queue || windows.queue.waiting < ready + FEW / 2)
-    return undefined;
-  const { arrivedPerSecond, answeredPerSecond, waiting, windowMs } = windows.queue;
-  const size = { responses: Math.round((answeredPerSecond * windowMs) / 1000), timed: 0, windowMs };
+function measureQueue({ ready, rules, windows }: Situation): Measurement | undefined {
+  const { queue, fast, stable } = windows;
+  if (rules.fast.disabled || !queue || queue.waiting < ready + FEW / 2) return undefined;
+  const { arrivedPerSecond, answeredPerSecond, waiting, windowMs } = queue;
+  const responses = Math.round((answeredPerSecond * windowMs) / 1000);
   // The samples omit the proxies that have no queue.
-  const demand = Math.max(arrivedPerSecond, windows.fast.arrivals);
-  const rate = Math.max(answeredPerSecond, demand > arrivedPerSecond ? windows.fast.answered : 0);
-  const point = {
-    replicas: ready,
-    demand,
-    rate,
-    waiting,
-    latencyMs: 0,
-    ...size,
-    failed: windows.stable.failed,
-  };
-  return { point, showsCapacity: windows.queue.isSaturated && size.responses >= FEW / 2 };
+  const demand = Math.max(arrivedPerSecond, fast.arrivals);
+  const rate = Math.max(answeredPerSecond, demand > arrivedPerSecond ? fast.answered : 0);
+  const sample = { replicas: ready, demand, rate, waiting, responses, windowMs };
+  const point = { ...sample, timed: 0, latencyMs: 0, failed: stable.failed };
+  return { point, showsCapacity: queue.isSaturated && responses >= FEW / 2 };
+}
+
+/** Reports whether the load has just risen beyond that of `point`, and overloads the tasks. */
+export function isBurst(point: Trial['before'], s: Situation): boolean {
+  const { short, queue } = s.windows;
+  const isFull = short.medianMs > s.slowMs || short.abandoned + short.rejected > RARE;
+  return (isFull || !!queue) && hasMoreDemand(point, measureQueue(s)?.point ?? pointOf(short));
 }
 
 /** Returns the number of tasks that the arrivals and the backlog need, if each can serve `capacity` requests per second. */
-export function needOf(point: OperatingPoint, capacity: number): number {
+export function needOf(point: Trial['before'], capacity: number): number {
   const arrivals = demandOf(point);
   return Math.max(arrivals / UTILIZATION, arrivals + (point.waiting ?? 0) / DRAIN_S) / capacity;
 }
 
-/** Returns the count for a missed target. A task has served `atLeast` requests per second, and `known` is its capacity or 0. */
-export function stepFor({ point, showsCapacity }: Measurement, atLeast: number, known: number) {
-  const { replicas: ready, rate, responses } = point;
+/** Takes the next step of a trial. */
+export function withStep(state: State, trial: Partial<Trial>, now: Measurement, s: Situation) {
+  const { point: before, showsCapacity } = now;
+  const { peakRate: peak = 0, isConfirmed = false, startedAtMs: since = 0 } = trial;
+  const ready = before.replicas;
+  // Earlier rates are outdated once tasks have helped, because requests can have become more expensive.
+  const { limitRate = 0, provenRate = 0 } = isConfirmed && trial.before ? {} : state;
+  const atLeast = Math.max(peak, limitRate, provenRate);
   // The estimate errs towards fewer tasks, because a further step is quicker than a scale-down.
-  const measured = (rate / ready) * (1 + noiseOf(responses) / 2);
-  const capacity = showsCapacity && measured >= UNDERUSED * atLeast ? measured : known;
-  const need = capacity > 0 ? needOf(point, capacity) : 0;
-  if (need > ready) return { before: point, replicas: ceil(need), capacity };
-  const growth = Math.min(GROWTH.max, Math.max(GROWTH.min, needOf(point, atLeast || 1) / ready));
-  return { before: point, replicas: ceil(growth * ready), capacity: undefined };
+  const measured = (before.rate / ready) * (1 + noiseOf(before.responses) / 2);
+  const known = showsCapacity && measured >= UNDERUSED * atLeast ? measured : limitRate;
+  const capacity = known > 0 && needOf(before, known) > ready ? known : undefined;
+  const growth = Math.min(GROWTH.max, Math.max(GROWTH.min, needOf(before, atLeast || 1) / ready));
+  const replicas = ceil(capacity ? needOf(before, capacity) : growth * ready);
+  // In a queue's first second, static files overtake the pages, which makes the tasks look quicker than they are.
+  const isReliable = showsCapacity && (!before.waiting || trial.before !== undefined);
+  const peakRate = Math.max(peak, isReliable ? before.rate / ready : 0);
+  const startedAtMs = trial.before?.replicas === ready ? since : s.nowMs;
+  const step = { before, replicas, capacity, peakRate, isConfirmed, startedAtMs, readyAtMs: 0 };
+  return { ...state, trial: { ...trial, ...step } };
 }

@@ -1,4 +1,8 @@
+import type { OperatingPoint } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type { FilledAutoscaleSpec } from '../../../shared/model/autoscale/autoscale.ts';
+import { MAX_LAG_MS } from '../../integrations/traffic/table.ts';
 import type { QueueState } from '../../integrations/traffic/types.ts';
+import type { Fleet } from '../trial/objective.ts';
 
 /** A summary of a service's traffic through the proxies in one window. Rates are per second. */
 export type RouteWindow = Readonly<{
@@ -29,26 +33,46 @@ export type RouteWindow = Readonly<{
 export type RouteWindows = Readonly<Record<Length, RouteWindow> & { queue?: QueueState }>;
 type Length = 'fast' | 'short' | 'stable' | 'long';
 
-export const SHORT_WINDOW_MS = 5_000;
-export const LONG_WINDOW_MS = 60_000;
+/** The inputs of one evaluation. `target` is in milliseconds, or in requests in progress per task. */
+export type Situation = Fleet &
+  Readonly<{
+    isLatency: boolean;
+    target: number;
+    /** A response that takes longer than this has waited for a task. */
+    slowMs: number;
+    /** The fraction of the requests that are allowed to miss the target. */
+    missBudget: number;
+    rules: FilledAutoscaleSpec;
+    windows: RouteWindows;
+    /** The stable window, or the long one if the service has few requests. */
+    current: RouteWindow;
+    warmupMs: number;
+    updating: boolean;
+    isOneClient: boolean;
+  }>;
+
+/** A task is given this fraction of its capacity. */
+export const UTILIZATION = 0.75;
+export const WINDOW_MS = { short: 5_000, long: 60_000 } as const;
+/** How long a capacity or a peak applies. A brief outage of a dependency can look like a capacity that is not confirmed. */
+export const MEMORY_MS = { measured: 86_400_000, unconfirmed: 600_000 } as const;
 /** Nothing is inferred from fewer than `FEW` requests, and a percentile needs `ENOUGH`. */
 export const FEW = 8;
 export const ENOUGH = 30;
 /** If a smaller share of the requests misses the target, the others were served as they arrived. */
 export const RARE = 1 / 3;
-/** The windows end up to this long before the decision, because all proxies must have reported. */
-const LAG_MS = 3_000;
 
 /** Returns the windows that began after `sinceMs`, shortest first. */
-export function windowsSince(windows: RouteWindows, sinceMs: number, nowMs: number): RouteWindow[] {
+export function windowsSince({ windows, nowMs }: Situation, sinceMs: number): RouteWindow[] {
   return [windows.fast, windows.short, windows.stable, windows.long]
-    .filter(({ lengthMs }) => nowMs - LAG_MS - lengthMs >= sinceMs)
+    .filter(({ lengthMs }) => nowMs - MAX_LAG_MS - lengthMs >= sinceMs)
     .sort((a, b) => a.lengthMs - b.lengthMs);
 }
 
-/** Returns the stable window, or the long one if the service has few requests. */
-export function currentWindow({ stable, long }: RouteWindows): RouteWindow {
-  return Math.max(stable.timed, countIn(stable.arrivals, stable)) >= ENOUGH ? stable : long;
+export function pointOf(window: RouteWindow, replicas = 1, waiting = 0): OperatingPoint {
+  const { arrivals: demand, answered: rate, timed, missed, failed, medianMs: latencyMs } = window;
+  const size = { timed, responses: Math.round(countIn(rate, window)), windowMs: window.lengthMs };
+  return { replicas, demand, rate, waiting, latencyMs, missed, failed, ...size };
 }
 
 export const countIn = (rate: number, { lengthMs }: RouteWindow) => (rate * lengthMs) / 1000;

@@ -5,7 +5,7 @@ import { MAX_WINDOW_MS, Series, SLOT_MS } from './series.ts';
 import type { QueueState, TrafficFilter, TrafficWindow } from './types.ts';
 
 /** Time until all proxies have reported a moment: a second between samples, and half a second between batches. */
-const REPORT_DELAY_MS = 1_600;
+export const REPORT_DELAY_MS = 1_600;
 /** The longest time between the end of a window and the present, while the proxies report. */
 export const MAX_LAG_MS = REPORT_DELAY_MS + SLOT_MS;
 /** A proxy without a sample for this long is not reporting. */

@@ -29,6 +29,17 @@ for (const seed of [4589, 4620]) {
   });
 }
 
+for (const [seed, title] of [
+  [9384, 'a few quick responses in a collapse do not lift the limit'],
+  [11279, 'visitors get the tasks that they need beside a client that abandons its requests'],
+  [10231, 'a client whose requests the queue rejects does not keep tasks'],
+] as const) {
+  test(`${title}, seed ${seed}`, (t) => {
+    const drawn = draw(seed);
+    t.deepEqual(violationsOf(drawn, runScenario(drawn.scenario, seed)), []);
+  });
+}
+
 const isBurst = ({ metric, saturated }: Drawn) => metric === 'latency' && saturated > 2;
 const FAULTS: readonly [Blindness, Violation['rule'], (drawn: Drawn) => boolean][] = [
   [

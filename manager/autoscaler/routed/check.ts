@@ -1,0 +1,111 @@
+// Checks a step, and either keeps it, takes another one or undoes it.
+import type { CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { ceil } from '../ratio.ts';
+import { bottleneckAfter, isStarting, PROBE_INTERVAL_MS } from '../trial/machine.ts';
+import type { Trial, Useless } from '../trial/objective.ts';
+import { demandOf, failsMore, gains, hasMoreDemand, isFaster, servesLess } from './comparison.ts';
+import { isConclusive, isFlood, isMet, isMissed, isTelling, isUnreachable } from './misses.ts';
+import { GROWTH, type Measurement, measure, needOf, UNDERUSED, withStep } from './step.ts';
+import { ENOUGH, MEMORY_MS, pointOf, RARE, type Situation, windowsSince } from './windows.ts';
+
+/** Ends a step that has met the target or has caused errors. While its tasks start, a longer measurement replaces the first. */
+export function check(known: State, step: Trial, s: Situation): State {
+  const { ready, windows } = s;
+  const { before } = step;
+  // If clients give up, a new task serves them only until its own backlog has grown. That moment shows its capacity.
+  const { abandoned, rejected, medianMs, answered } = windows.fast;
+  const isFull = rejected > RARE || (abandoned > RARE && medianMs > s.slowMs);
+  const peakRate = Math.max(step.peakRate, isFull ? answered / ready : 0);
+  const trial = { ...step, peakRate, hasRejected: step.hasRejected || rejected > 0 };
+  const state = { ...known, trial };
+  // Rare misses and few responses need the long window, but a hang does not.
+  const usual = windows.stable.timed > 0 ? s.current : windows.stable;
+  const longest = isTelling(windows.stable, s) ? usual : windows.long;
+  const fresh = windowsSince(s, Math.max(trial.startedAtMs, state.changedAtMs));
+  const window = fresh.findLast(({ lengthMs }) => lengthMs <= longest.lengthMs);
+  const now = measure(window, state.changedAtMs, s);
+  const hasAdded = ready > before.replicas;
+  if (now === undefined || (hasAdded && isStarting(state, trial, s))) return state;
+  if (hasAdded && !s.updating && failsMore(before, now.point))
+    return undone(state, { after: now.point, replicas: before.replicas, isHarmful: true }, s);
+  const sample = fresh.find((each) => isConclusive(each, before, s));
+  const needed = gains(before, now.point) ? ready : before.replicas;
+  const isComplete = window?.lengthMs === longest.lengthMs;
+  const isOver = (hasAdded || isComplete || before.missed === undefined) && !windows.queue;
+  if (sample && isOver && isMet(sample, s, needed))
+    return succeeded(state, pointOf(sample, ready), s);
+  const isReliable = window ? isTelling(window, s) : now.showsCapacity;
+  if (!hasAdded) return isReliable ? withStep(state, trial, now, s) : state;
+  // Tasks are declared useless only after their warm-up.
+  const isWarm = windowsSince(s, state.changedAtMs + s.warmupMs).includes(longest);
+  return evaluate(state, now, isComplete && isWarm, s);
+}
+
+type Trying = State & Readonly<{ trial: Trial }>;
+
+/** Decides between another step and undoing this one, which has added its tasks and has not met the target yet. */
+function evaluate(state: Trying, now: Measurement, isFinal: boolean, s: Situation): State {
+  const { trial } = state;
+  const { before, peakRate } = trial;
+  const { point: after, window } = now;
+  const { ready } = s;
+  const hasGained = gains(before, after);
+  const next = withStep(state, { ...trial, isConfirmed: trial.isConfirmed || hasGained }, now, s);
+  const isLosing = window !== undefined && window.lost > 2 * s.missBudget;
+  // Tasks that work off a backlog may already be enough.
+  const isDraining = !isLosing && after.rate > demandOf(after) && after.waiting;
+  if (isDraining && next.trial.replicas < GROWTH.min * ready) return state;
+  const isAtMax = ready >= s.maxReplicas;
+  const canGrow = !isAtMax && ready >= trial.replicas;
+  const isBehind = canGrow && (window === undefined || isMissed(window, s));
+  const isExplained = hasGained || hasMoreDemand(before, after) || (before.waiting && !peakRate);
+  if (isBehind && next.trial.capacity && isExplained) return { ...next, bottleneck: undefined };
+  // No rate that a task has served rules out that the load is the cause. The baseline stays, in case it is not.
+  const enough = UNDERUSED * ready * Math.max(peakRate, state.limitRate, state.provenRate);
+  const isSlow = after.latencyMs > s.slowMs;
+  const isSwamped = isLosing && window.rejected < 1 && (isSlow || !isFlood(s));
+  const areTooFew = enough > 0 && demandOf(after) > enough;
+  if (isBehind && isSwamped && areTooFew)
+    return { ...state, trial: { ...next.trial, before, capacity: undefined } };
+  if (!isFinal || window === undefined) return state;
+
+  // A wrong verdict costs minutes of overload, and one more step costs little, so a likely gain is enough.
+  const doubt = isFlood(s) && !trial.isConfirmed ? 2 : 1 / 2;
+  const hasHelped = gains(before, after, doubt) || isFaster(before, after);
+  const isBetter = hasHelped || trial.isConfirmed || isFaster(before, after, 0);
+  const isBest = isBetter && isUnreachable(s, window);
+  const isLate = s.nowMs - state.changedAtMs > PROBE_INTERVAL_MS.first;
+  const isDone = isBest || isLate || isConclusive(window, before, s);
+  if (!after.waiting && (isBest || isMet(window, s)))
+    return isDone ? succeeded(state, after, s) : state;
+  // Tasks that serve far less than before show a bottleneck, unless the step lacks room for the tasks that the load needs.
+  const isUnderused = after.rate < enough && (!areTooFew || (window.isSaturated && isAtMax));
+  if (canGrow ? hasHelped : !isUnderused && (hasHelped || (areTooFew && (isSwamped || isSlow))))
+    return withStep({ ...state, bottleneck: undefined }, { ...trial, isConfirmed: true }, now, s);
+  // The effect of a small step can be lost in the noise.
+  const replicas = ceil(GROWTH.min * before.replicas);
+  if (canGrow && ready < replicas)
+    return { ...state, trial: { ...trial, replicas, capacity: undefined, startedAtMs: s.nowMs } };
+  const isComparable = after.timed >= ENOUGH && !before.waiting && !after.waiting;
+  const isHarmful = isComparable && servesLess(before, after);
+  // Of a step that has helped, only the tasks stay that the served rate needs.
+  const useful = Math.max(before.replicas, hasHelped ? ceil((ready * after.rate) / enough) : 0);
+  return undone(state, { after, replicas: useful, isHarmful }, s);
+}
+
+function undone({ trial, ...state }: Trying, result: Useless, { nowMs }: Situation): State {
+  return { ...state, trial: undefined, bottleneck: bottleneckAfter(state, trial, result, nowMs) };
+}
+
+/** The capacity is the rate per task at which the target was last missed, unless the tasks have served far more since. */
+function succeeded({ trial, ...state }: Trying, after: Trial['before'], s: Situation): State {
+  const ended = { ...state, trial: undefined, bottleneck: undefined, endedAtMs: s.nowMs };
+  const isConfirmed = trial.isConfirmed || gains(trial.before, after);
+  if (s.updating || trial.isPeakUncertain || !trial.capacity) return ended;
+  if (!isConfirmed && !isFaster(trial.before, after)) return ended;
+  const measured = trial.before.rate / trial.before.replicas;
+  // Clients that wait for each response saturate any number of tasks, so the count must not follow their rate.
+  const limitRate = Math.max(measured, UNDERUSED * trial.peakRate, needOf(after, after.replicas));
+  const limitUntilMs = s.nowMs + MEMORY_MS[isConfirmed ? 'measured' : 'unconfirmed'];
+  return { ...ended, limitRate, limitUntilMs, rejectsAtLimit: trial.hasRejected };
+}
