@@ -1,9 +1,9 @@
 import type { Node, Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isLoopbackAddress } from '../../../shared/model/network/port-address.ts';
 import { publicAddressesOf } from '../../../shared/model/node/public-addresses.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
 import type { Address } from '../../../shared/net/address.ts';
 import type { ReadView } from '../../store/types.ts';
-import { isActive } from '../volumes/locations/volume-set.ts';
 
 /** The part of the cluster that serves an address. With `caller`, it is a program on the host that connects. */
 export type OwnEndpoint = Readonly<
@@ -24,7 +24,9 @@ export function ownEndpoints(
     );
   const byName = new Map(nodes.flatMap(namesOf));
   const nodesOf = (services: readonly Service[]): OwnEndpoint => {
-    const tasks = services.flatMap(({ id }) => [...view.tasksOfService(id)]).filter(isActive);
+    const tasks = services
+      .flatMap(({ id }) => [...view.tasksOfService(id)])
+      .filter(({ desiredState }) => isWanted(desiredState));
     return { kind: 'nodes', nodeIds: [...new Set(tasks.flatMap(({ nodeId }) => nodeId || []))] };
   };
   return ({ host, port }) => {
