@@ -44,7 +44,14 @@ export const use = command({
     const change = { Action: node ? 'use' : 'empty', Node: node?.ID, From: flags.from } as const;
     const changed = await changeLocation(engine, volume, change);
     if (changed.length === 0) printLine(`services can use ${volume} again`);
-    for (const { ID, Volume, NodeID, NodeName } of changed) {
+    for (const { ID, Volume, NodeID, NodeName, PerNode } of changed) {
+      if (node && PerNode) {
+        const others = before.filter((one) => one.Volume === Volume && one.NodeID !== NodeID);
+        const names = others.map((one) => one.NodeName).join(', ');
+        const now = `the replicas on ${NodeName} use its volume ${Volume}, and one restarts there if the node has none`;
+        printLine(names ? `${now}. The copies on ${names} remain` : now);
+        continue;
+      }
       const old = before.find((one) => one.ID === ID && one.NodeID !== NodeID)?.NodeName;
       const now = node
         ? `services use volume ${Volume} on ${NodeName}`

@@ -16,6 +16,8 @@ export function stayingLine(location: VolumeLocationJson, keepsVolumes: boolean)
   const { Volume, NodeName, Services, Policy } = location;
   const start = `volume ${Volume} stays on ${NodeName}`;
   if (Services.length === 0) return `${start}, because no service uses it`;
+  if (location.PerNode && Policy !== 'require')
+    return `${start}, and the tasks of ${Services.join(', ')} continue on other nodes without its data`;
   const cause = !keepsVolumes && Policy === 'require' ? ' (shoal.place-volume: require)' : '';
   return `${start}${cause}, and these services wait until the node is active: ${Services.join(', ')}`;
 }

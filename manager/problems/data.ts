@@ -1,7 +1,7 @@
 // The rules about volumes and their data.
 
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
-import type { Service, Volume } from '../../shared/gen/shoal/v1/objects.ts';
+import { NodeAvailability, type Service, type Volume } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { isDataMount } from '../../shared/model/volume/classify.ts';
 import { clusterMounts, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
@@ -61,7 +61,9 @@ export function dataLeftBehind(view: LocationView, service: Service): Finding {
     const use = (node: string) => `"shoal volume use ${volume} ${node}"`;
     const keep = `run ${use(nodeName)} to keep the new data`;
     const holder = view.get('node', oldest.nodeId);
-    const back = `run ${use(oldest.nodeName)} to return to that data`;
+    const isActive = holder?.spec?.availability === NodeAvailability.ACTIVE;
+    const activate = isActive ? '' : `"shoal node activate ${oldest.nodeName}" and `;
+    const back = `run ${activate}${use(oldest.nodeName)} to return to that data`;
     const first = isDown(holder)
       ? `start ${oldest.nodeName} and ${back}. If it is gone for good, restore a backup`
       : back;

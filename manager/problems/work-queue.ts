@@ -113,6 +113,7 @@ export class WorkQueue {
       case 'location':
         this.add('volume', object.id);
         this.add('node', object.nodeId);
+        this.#addServices(object.replicaServices);
         // The remedy for a lost node depends on the data that it still has.
         if (previous && isDown(view.get('node', previous.nodeId))) {
           this.add('node', previous.nodeId);
@@ -165,7 +166,8 @@ export class WorkQueue {
   #addDependentsOfNode(id: string): void {
     const view = this.#view;
     for (const { serviceId } of view.tasksOfNode(id)) this.add('service', serviceId);
-    for (const { services } of view.byKey('location', 'node', id)) this.#addServices(services);
+    for (const { services, replicaServices } of view.byKey('location', 'node', id))
+      this.#addServices([...services, ...replicaServices]);
     for (const { volumeId } of view.byKey('claim', 'node', id)) this.add('volume', volumeId);
     this.#addEach('volume', view.byKey('volume', 'copy', id));
   }

@@ -9,6 +9,7 @@ import { isReadyTask } from '../../shared/model/replica/replica.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
+import { sharesOneCopy } from '../../shared/model/volume/copies.ts';
 import type { Reason } from '../../shared/reasons/codes.ts';
 import { blockingNode } from '../../shared/version-gates/support.ts';
 import type { Presence } from '../model/loop/presence.ts';
@@ -103,11 +104,7 @@ export class StopBudget {
   /** Returns how many slots can begin an update or a move while `busy` slots are in one. `task` is the one that would move. */
   openings(cause: StopCause, busy: number, task?: Task): number {
     // A replica that keeps restarting counts as busy, so it would defeat the override.
-    if (
-      task &&
-      this.#covers(cause, task) &&
-      CAUSES[cause].isExempt(this.#view, this.#service, task)
-    )
+    if (task && this.#covers(cause, task) && this.#isExempt(cause, task))
       return Number.POSITIVE_INFINITY;
     const { parallelism } = currentPolicyOf(this.#service);
     const { spec, moves } = this.#service;
@@ -118,8 +115,7 @@ export class StopBudget {
 
   /** Reports whether the rule can delay the stop of a task, whatever the state of the other replicas is. */
   guards(cause: StopCause, task: Task): boolean {
-    const service = this.#serviceOf(task);
-    return this.#covers(cause, task) && !CAUSES[cause].isExempt(this.#view, service, task);
+    return this.#covers(cause, task) && !this.#isExempt(cause, task);
   }
 
   /** Returns the number of the service's own slots that have a ready task after `tasks` have stopped. */
@@ -197,6 +193,13 @@ export class StopBudget {
       ...others.map((service) => expectAction('service', service)),
       ...services.filter(({ id }) => this.#users.has(id)).map(write),
     ];
+  }
+
+  #isExempt(cause: StopCause, task: Task): boolean {
+    const service = this.#serviceOf(task);
+    const { stopsCopy, isExempt } = CAUSES[cause];
+    if (stopsCopy && this.#group === undefined && sharesOneCopy(service.spec?.labels)) return true;
+    return isExempt(this.#view, service, task);
   }
 
   #covers(cause: StopCause, task: Task): boolean {

@@ -17,6 +17,7 @@ import { otherMembersOf } from '../model/services/availability-group.ts';
 import { runnableVersion } from '../model/services/pre-start.ts';
 import { runningReleases } from '../model/services/releases.ts';
 import { hostnameOf, losesVolume, type StorageView } from '../model/volumes/claims.ts';
+import { movingCopies } from '../model/volumes/locations/replica-copies.ts';
 import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
 import { tieOf } from './home.ts';
@@ -40,6 +41,8 @@ type OfTask<T> = (view: ReadView, service: Service, task: Task) => T;
 type Cause = Readonly<{
   /** If true, the rule applies only to tasks with data or in an availability group. The others stop as they do in Swarm. */
   needsData: boolean;
+  /** True if the cause concerns a node or its volumes. Replicas that share one copy then stop together, like a single one. */
+  stopsCopy?: true;
   /** Reports whether the operator has overridden the rule, or it cannot be met. */
   isExempt: OfTask<boolean>;
   /** Returns how to override the rule. The result completes "to override, ...". */
@@ -67,22 +70,25 @@ export const CAUSES: Readonly<Record<StopCause, Cause>> = {
     remedy: (_, service) =>
       `${service.spec?.labels[STACK_LABEL] === undefined ? '' : 'deploy with --allow-downtime, or '}run "shoal rollout resume ${nameOf(service)} --allow-downtime"`,
   },
-  drain: { needsData: true, ...BY_DRAIN },
-  constraint: { needsData: true, ...BY_DRAIN },
-  'scale-in': { needsData: false, ...BY_DRAIN },
+  drain: { needsData: true, stopsCopy: true, ...BY_DRAIN },
+  constraint: { needsData: true, stopsCopy: true, ...BY_DRAIN },
+  'scale-in': { needsData: false, stopsCopy: true, ...BY_DRAIN },
   rebalance: { needsData: false, ...BY_DRAIN },
   unreachable: { needsData: false, ...BY_DRAIN },
   preemption: { needsData: false, ...BY_DRAIN },
   backup: {
     needsData: false,
+    stopsCopy: true,
     isExempt: () => false,
     remedy: () => 'back up the volume in the mode "live", which is not safe for a database',
   },
   'volume-move': {
     needsData: false,
+    stopsCopy: true,
     isExempt: (view, service, task) =>
       BY_DRAIN.isExempt(view, service, task) ||
-      locationsOf(view, task).some(({ move }) => move?.allowDowntime),
+      locationsOf(view, task).some(({ move }) => move?.allowDowntime) ||
+      followsOnlyCopy(view, service, task),
     remedy: (view, service, task) => {
       const node = view.get('node', task.nodeId);
       return node && isDrained(node)
@@ -92,12 +98,14 @@ export const CAUSES: Readonly<Record<StopCause, Cause>> = {
   },
   replacement: {
     needsData: false,
+    stopsCopy: true,
     isExempt: () => false,
     remedy: (_, service) =>
       `run "shoal service scale ${nameOf(service)}=0", and scale it up afterwards`,
   },
   reboot: {
     needsData: false,
+    stopsCopy: true,
     isExempt: (view, service, task) => {
       const plan = view.cluster()?.maintenance?.plan;
       const isAllowed = isOpen(plan) && plan?.spec?.allowDowntime === true;
@@ -226,10 +234,23 @@ function othersInSlot({ tasks }: StopFacts, task: Task, stopping: readonly Task[
   );
 }
 
-function locationsOf(view: ReadView, { localVolumes, nodeId }: Task) {
+function locationsOf(view: ReadView, { localVolumes, nodeId, serviceName }: Task) {
   return (localVolumes?.uses ?? [])
     .flatMap(({ name }) => view.byKey('location', 'volume', name))
+    .concat(
+      view
+        .byKey('location', 'service', serviceName)
+        .filter((one) => one.replicaServices.includes(serviceName)),
+    )
     .filter((location) => location.nodeId === nodeId);
+}
+
+/** Reports whether a drain moves the only copy of a service's replicas. None of them can keep running with that data. */
+function followsOnlyCopy(view: ReadView, service: Service, { slot }: Task): boolean {
+  const copies = movingCopies(view, service, slot);
+  return (
+    copies.some(({ move }) => !move?.isRequested) && otherMembersOf(view, service).length === 0
+  );
 }
 
 /** Reports whether no other node can run a service. A node that is down can, and so can one that has a replica or its data. */

@@ -8,20 +8,23 @@ import {
 import { PLACE_GROUP_LABEL } from '../../shared/labels/names.ts';
 import { isCordoned } from '../../shared/maintenance/plan.ts';
 import { hasComposeLifecycle } from '../../shared/model/service/lifecycle.ts';
+import { sharesOneCopy } from '../../shared/model/volume/copies.ts';
 import { usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
 import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
 import type { Reason } from '../../shared/reasons/codes.ts';
 import { reasonText } from '../../shared/reasons/text.ts';
-import { isDown } from '../model/nodes/node-state.ts';
+import { isDown, isLeaving } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import {
-  isLeaving,
   leavesForReboot,
   moveProgress,
   placedLocations,
 } from '../model/volumes/locations/placed.ts';
+import { copiesOf, recalledTo } from '../model/volumes/locations/replica-copies.ts';
+import { slotVolumes } from '../model/volumes/locations/slot-volumes.ts';
 import {
   activeTasks,
+  boundUses,
   isPinned,
   type LocationView,
   policyOf,
@@ -69,13 +72,22 @@ export function homeOf(view: LocationView, set: VolumeSet): Home {
 
 /** Returns how a task's volumes tie it to its node. Returns undefined if the ordinary rules apply. */
 export function tieOf(view: LocationView, service: Service, task: Task): Tie | undefined {
-  const set = task.nodeId === '' ? undefined : setOfTask(view, service, task);
+  if (task.nodeId === '') return undefined;
+  const chosen = recalledTo(copiesOf(view, service), task);
+  if (chosen !== undefined && chosen.nodeId !== task.nodeId)
+    return { kind: 'leave', reason: { code: 'volume-replaced', volume: chosen.volume } };
+  const set = setOfTask(view, service, task);
   const node = view.get('node', task.nodeId);
   if (set === undefined || node === undefined) return undefined;
   const placed = placedLocations(set);
-  const uses = task.localVolumes?.uses ?? [];
+  const bound = boundUses(task).map(({ name }) => name);
+  // A replica that is older than the choice of one copy has another copy, or no record of it.
+  const shared = sharesOneCopy(service.spec?.labels)
+    ? slotVolumes(service, task.spec, task.slot)
+    : [];
   const replaced = set.locations.find(
-    ({ volume, nodeId }) => nodeId !== task.nodeId && uses.some(({ name }) => name === volume),
+    ({ volume, nodeId, meta }) =>
+      nodeId !== task.nodeId && (bound.includes(volume) || (meta && shared.includes(volume))),
   );
   if (replaced !== undefined) {
     return { kind: 'leave', reason: { code: 'volume-replaced', volume: replaced.volume } };

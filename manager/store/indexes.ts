@@ -77,7 +77,7 @@ export const INDEXES: {
   claim: { volume: ({ volumeId }) => [volumeId], node: ({ nodeId }) => [nodeId] },
   location: {
     volume: ({ volume }) => [volume],
-    service: ({ services }) => services,
+    service: ({ services, replicaServices }) => [...new Set([...services, ...replicaServices])],
     node: ({ nodeId, move, left }) =>
       [nodeId, move?.toNodeId ?? '', ...left.map((one) => one.nodeId)].filter(Boolean),
     state: ({ move, cleanups, deletion, identity }) => [

@@ -72,6 +72,7 @@ export const PLACE_APART_LABEL = 'shoal.place-apart';
 export const PLACE_ORDER_LABEL = 'shoal.place-order';
 export const PLACE_PRIORITY_LABEL = 'shoal.place-priority';
 export const PLACE_DISPLACES_LABEL = 'shoal.place-displaces';
+export const PLACE_COPIES_LABEL = 'shoal.place-copies';
 export const PLACE_VOLUME_LABEL = 'shoal.place-volume';
 export const PLACE_GROUP_LABEL = 'shoal.place-group';
 export const PLACE_GROUP_RESERVE_LABEL = 'shoal.place-group-reserve';

@@ -414,11 +414,18 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     description:
       "Controls what happens to a task when the node with its local volumes is drained or down. Shoal's own clients set `follow` on new services.",
   },
+  [names.PLACE_COPIES_LABEL]: {
+    ...setting('placement', 'service'),
+    format: '`one` or `per-node`',
+    default: '`per-node`',
+    description:
+      'With `one`, all replicas run on one node and [share its local volumes](../guides/local-volumes.md#several-replicas). The key `x-copies` of a volume sets it.',
+  },
   [names.PLACE_GROUP_LABEL]: {
     ...setting('placement', 'service'),
     format: 'A name',
     description:
-      'Runs the services of a stack that have the same value on one node. It applies to services with one replica.',
+      'Runs the services of a stack that have the same value on one node. It applies to services with one replica, or with `shoal.place-copies: one`.',
   },
   [names.PLACE_GROUP_RESERVE_LABEL]: {
     ...setting('placement', 'service'),

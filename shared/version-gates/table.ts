@@ -28,6 +28,7 @@ import {
   LIFECYCLE_LABEL,
   MAY_FINISH_LABEL,
   PARTITION_LABEL,
+  PLACE_COPIES_LABEL,
   PLACE_GROUP_LABEL,
   PLACE_GROUP_RESERVE_LABEL,
   PLACE_VOLUME_LABEL,
@@ -720,6 +721,13 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
     requiresAllNodes: true,
+  },
+  'replica-copies': {
+    title: 'replicas that share one copy of a volume',
+    usage: `A service with \`${PLACE_COPIES_LABEL}\`, which \`x-copies\` sets. Once all managers support it, they also record each copy of a volume that several replicas mount.`,
+    since: '0.7.0',
+    detect: { service: ({ labels }) => PLACE_COPIES_LABEL in labels },
+    requiredInLog: true,
   },
   'release-conversions': {
     title: 'conversions as steps of a release',

@@ -41,6 +41,10 @@ export const STATE_CHANGES: Readonly<Record<string, StateChange>> = {
       'deploy an environment',
       'deploy with or without x-replicate',
       'deploy with or without a group',
+      'deploy another replica count',
+      'deploy with or without x-copies',
+      'deploy with or without another mount',
+      'deploy with or without an external network',
     ],
   },
   'roll a stack back, or cancel its release': {
@@ -66,13 +70,13 @@ export const STATE_CHANGES: Readonly<Record<string, StateChange>> = {
   'scale a service': {
     commands: list('scale, service scale'),
     gates: ['start', 'stop', 'home'],
-    searched: ['scale to 0', 'scale to 1', 'scale to 2 and back'],
+    searched: ['scale to 0', 'scale to 1', 'scale to 2 and back', 'scale the web server'],
   },
   'autoscale a service': {
     commands: list('service autoscale'),
     routes: list('POST /services/{id}/autoscale'),
     gates: ['start', 'stop', 'home'],
-    searched: ['autoscale a database', 'sleep and wake'],
+    searched: ['autoscale a database', 'sleep and wake', 'burst'],
   },
   'steer an update, or rebalance': {
     commands: list('rollout pause, rollout resume, rollout promote, service rebalance'),
@@ -112,7 +116,7 @@ export const STATE_CHANGES: Readonly<Record<string, StateChange>> = {
     commands: list('node rm, node replace, node autoscale'),
     routes: list('DELETE /nodes/{id}, POST /cluster/hosts'),
     gates: ['blockers', 'stop', 'home'],
-    searched: ['node rm'],
+    searched: ['node rm', 'node autoscale'],
   },
   'leave a cluster, or end a local one': {
     commands: list('node leave, local'),
@@ -125,7 +129,7 @@ export const STATE_CHANGES: Readonly<Record<string, StateChange>> = {
     commands: list('volume move, volume use'),
     routes: list('POST /cluster/volume-locations/{name}, POST /services/{id}/volume-move'),
     gates: ['move', 'stop'],
-    searched: ['volume move', 'volume use'],
+    searched: ['volume move', 'volume use', 'volume move of uploads', 'volume use of uploads'],
   },
   "replace a volume's content": {
     commands: list('volume empty, volume revert, backup restore'),

@@ -42,3 +42,8 @@ export function disruptionOf(node: Node | undefined): 'rebooted' | 'upgraded' | 
   if (isCordoned(node)) return 'rebooted';
   return phaseOf(node?.maintenance) === 'installing' ? 'upgraded' : undefined;
 }
+
+/** Reports whether a node is drained, and its volumes are to move to other nodes. */
+export function isLeaving(node: Node | undefined): boolean {
+  return node?.spec?.availability === NodeAvailability.DRAIN && !node.spec.keepVolumes;
+}

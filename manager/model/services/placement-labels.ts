@@ -1,6 +1,11 @@
 import { NANO_CPUS_PER_CPU } from '../../../shared/docker/units.ts';
-import { PLACE_PREFIX } from '../../../shared/labels/names.ts';
+import {
+  PLACE_COPIES_LABEL,
+  PLACE_PREFIX,
+  PLACE_VOLUME_LABEL,
+} from '../../../shared/labels/names.ts';
 import { parseSpreadSubject, type Subject } from '../../../shared/model/service/constraint.ts';
+import { COPY_MODES, sharesOneCopy } from '../../../shared/model/volume/copies.ts';
 import { nearest } from '../../../shared/text/nearest.ts';
 
 const MAX_PRIORITY = 1000;
@@ -27,6 +32,8 @@ export type PlacementRules = Readonly<{
   displaces: number;
   /** How strongly a task is tied to the node that has its slot's local volumes. */
   volume: (typeof VOLUME_POLICIES)[number];
+  /** Whether the replicas share the local volumes of one node. */
+  copies: (typeof COPY_MODES)[number];
   /** The services of a stack with the same group run on one node. Empty if the service is in no group. */
   group: string;
   /** The total reservations of the group, including its services that do not exist yet. */
@@ -66,6 +73,7 @@ const PARSERS: LabelParser = {
     expected: 'follow, prefer, require or ignore',
     otherwise: 'prefer',
   },
+  copies: { read: oneOf(...COPY_MODES), expected: 'one or per-node', otherwise: 'per-node' },
   group: {
     read: (text) => (/^[\w.-]{1,128}$/.test(text) ? text : undefined),
     expected: 'a name of at most 128 letters, digits, dots, hyphens and underscores',
@@ -80,6 +88,11 @@ const PARSERS: LabelParser = {
 
 /** Returns an error message for each invalid placement label. */
 export function placementErrors(labels: Labels): string[] {
+  if (sharesOneCopy(labels) && labels[PLACE_VOLUME_LABEL]?.trim() === 'ignore') {
+    return [
+      `${PLACE_COPIES_LABEL}=one keeps the replicas with their volumes, which ${PLACE_VOLUME_LABEL}=ignore turns off: remove one of them`,
+    ];
+  }
   return Object.entries(labels).flatMap(([label, text]) => {
     if (!label.startsWith(PLACE_PREFIX)) return [];
     const key = label.slice(PLACE_PREFIX.length);
@@ -114,7 +127,9 @@ export function placementOf(labels: Labels): PlacementRules | undefined {
     order: read('order'),
     priority: read('priority'),
     displaces: read('displaces'),
-    volume: read('volume'),
+    // Replicas that share a copy wait for it, unless the service sets another policy.
+    volume: sharesOneCopy(labels) && !(PLACE_VOLUME_LABEL in labels) ? 'follow' : read('volume'),
+    copies: read('copies'),
     group: read('group'),
     'group-reserve': read('group-reserve'),
   };

@@ -6,16 +6,18 @@ import type {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { supports } from '../../../shared/version-gates/support.ts';
-import { isDown } from '../../model/nodes/node-state.ts';
+import { isDown, isDrained } from '../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
 import { identityRecord } from '../../model/volumes/locations/identity.ts';
 import { locationActions, withLeft } from '../../model/volumes/locations/records.ts';
+import { replicaUsers } from '../../model/volumes/locations/replica-copies.ts';
 import { activeTasks, isActive, mounters } from '../../model/volumes/locations/volume-set.ts';
 import { mountsSource, reinstated, retiredMounts, waitsAt } from '../../safety/retired-data.ts';
-import { updateAction } from '../../store/tables.ts';
+import { removeAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { deletedCopies } from '../releases/deleted-copies.ts';
 import { forgetActions, isInUse } from '../releases/removed-volumes.ts';
@@ -57,14 +59,16 @@ export async function cleanUp(deps: MoverDeps, id: string, signal: AbortSignal):
  * anonymous volume or an image's volume itself if that is empty.
  */
 export async function forgetIfRemoved(
-  { store, writer, copier, clock }: MoverDeps,
+  deps: MoverDeps,
   location: VolumeLocation,
   signal: AbortSignal,
 ): Promise<void> {
-  const { volume, nodeId, cleanups, left, move } = location;
+  const { store, writer, copier, clock } = deps;
+  const { id, volume, nodeId, cleanups, left, move } = location;
   if (location.deletion !== undefined && isRelevant(store, location.deletion, clock.now())) return;
   if (location.identity !== undefined && isReferenced(store, location.identity)) return;
   if (move || cleanups.length + left.length > 0 || mounters(store, location).length > 0) return;
+  if (replicaUsers(store, location).length > 0) return await forgetIfEmpty(deps, id, signal);
   if (nodeId !== '') {
     const node = store.get('node', nodeId);
     if (isDown(node) || !supports(node?.description?.features, 'volume-copies')) return;
@@ -88,6 +92,39 @@ function isRelevant(view: ReadView, deletion: VolumeDeletion, nowMs: number): bo
     isInUse(view, volume) ||
     view.countByKey('location', 'volume', volume) > 0
   );
+}
+
+/**
+ * Removes the record of a copy that replicas have left empty, so that the service's other copy counts as its only one.
+ * An assignment rewrites the record, so the removal fails if a task has received the copy since the node's response.
+ */
+export async function forgetIfEmpty(
+  { store, writer, copier }: MoverDeps,
+  id: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const location = store.get('location', id);
+  if (location === undefined || !isIdleCopy(store, location)) return;
+  const { nodeId, volume, meta } = location;
+  const node = store.get('node', nodeId);
+  if (isDown(node) || !supports(node?.description?.features, 'volume-copies')) return;
+  const { isEmpty, runningContainers } = await copier.inspect(nodeId, volume, signal);
+  if (isEmpty && runningContainers.length === 0)
+    await writer.write([removeAction('location', id, meta?.version)], signal);
+}
+
+/** Reports whether a record is that of a replica's copy which no task uses or waits for. */
+function isIdleCopy(view: ReadView, location: VolumeLocation): boolean {
+  const { nodeId, move, isArriving, cleanups, left, recalled, abandoned, services } = location;
+  const users = replicaUsers(view, location);
+  const notes = [cleanups, left, recalled, abandoned].flat();
+  if (users.length === 0 || move || isArriving || notes.length > 0) return false;
+  if (services.some((name) => users.every(({ spec }) => spec?.name !== name))) return false;
+  return !users
+    .flatMap(({ id }) => [...view.tasksOfService(id)])
+    .some(
+      (task) => (isActive(task) || isOnNode(task)) && (task.nodeId || task.volumeNodeId) === nodeId,
+    );
 }
 
 /**
@@ -148,12 +185,16 @@ async function check(
   signal: AbortSignal,
 ): Promise<Verdict | undefined> {
   const facts = await copier.inspect(nodeId, volume, signal);
-  if (!facts.isPresent || facts.copyId !== copyId) return undefined;
-  if (!facts.isUnwritten) return 'written';
+  const isOfReplica = store
+    .byKey('location', 'volume', volume)
+    .some((one) => one.nodeId === nodeId);
+  if (!isOfReplica && (!facts.isPresent || facts.copyId !== copyId)) return undefined;
+  if (!facts.isUnwritten && !(isOfReplica && facts.isEmpty)) return 'written';
+  const node = store.get('node', nodeId);
   // The replaced task can still write, also while it stops.
   const isStopping = ({ taskId }: VolumeFacts['runningContainers'][number]) => {
     const task = store.get('task', taskId);
-    return taskId !== '' && (task === undefined || !isActive(task));
+    return taskId !== '' && (task === undefined || !isActive(task) || (node && isDrained(node)));
   };
   if (facts.runningContainers.some(isStopping))
     throw new Error(`a task still uses volume ${volume} on ${hostnameOf(store, nodeId)}`);

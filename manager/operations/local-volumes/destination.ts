@@ -52,7 +52,7 @@ export function evaluateNodes(view: ReadView, set: VolumeSet, nowMs: number): Ve
     ...separateGroupOf(view, mirror, [task]),
     seen: () => infos,
   }));
-  const avoided = avoidedNodes(view, set);
+  const avoided = avoidedNodes(view, set, 'move');
   const refusalOf = (info: NodeInfo) => {
     const failed = filters.find((filter) => !filter.passes(info));
     if (failed !== undefined) return reasonText(failed.detail(info));

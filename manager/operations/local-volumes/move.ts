@@ -16,6 +16,7 @@ import { hostnameOf } from '../../model/volumes/claims.ts';
 import { needOf } from '../../model/volumes/locations/need.ts';
 import { placedLocations } from '../../model/volumes/locations/placed.ts';
 import { locationActions, movedTo } from '../../model/volumes/locations/records.ts';
+import { isSpare } from '../../model/volumes/locations/replica-copies.ts';
 import {
   isActive,
   setOfLocation,
@@ -24,6 +25,7 @@ import {
 import type { Grant } from '../../safety/grant.ts';
 import { moveTransfer, type Transfer } from '../../safety/transfers.ts';
 import { grantMove, servingImages } from '../../safety/volume-move.ts';
+import { removeAction } from '../../store/tables.ts';
 import type { VolumeCopier } from './copier.ts';
 import { chooseDestination, evaluateNodes, type Sized } from './destination.ts';
 import { begun, dropped, hasData, nextStep, withProblem } from './step.ts';
@@ -122,8 +124,13 @@ export class MoveDriver implements Driver {
       }
       starts.set(location.id, CopyStart.KEEP);
     }
-    await attempt.write(() =>
-      locationActions(
+    await attempt.write(() => [
+      // The destination has set aside the copy that a former replica had there.
+      ...leaving(this.#current)
+        .flatMap(({ volume }) => store.byKey('location', 'volume', volume))
+        .filter((one) => one.nodeId === nodeId && isSpare(store, one))
+        .map(({ id, meta }) => removeAction('location', id, meta?.version)),
+      ...locationActions(
         placedLocations(this.#current.set).map((location) => {
           const start = starts.get(location.id);
           const { move: _, ...staying } = location;
@@ -132,7 +139,7 @@ export class MoveDriver implements Driver {
             : movedTo(store, location, { nodeId, copyId, start });
         }),
       ),
-    );
+    ]);
     log.info('moved volumes', { volumes: [...starts.keys()].join(), node: nodeId });
   }
 

@@ -5,6 +5,7 @@ import {
   type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { sharesOneCopy } from '../../../shared/model/volume/copies.ts';
 import {
   type LeaderDeps,
   type LoopBody,
@@ -12,22 +13,27 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../../model/loop/loop.ts';
+import { isLeaving } from '../../model/nodes/node-state.ts';
 import { identitiesAfterStart, recordsIdentities } from '../../model/volumes/locations/identity.ts';
-import { isLeaving, placedLocations } from '../../model/volumes/locations/placed.ts';
+import { placedLocations } from '../../model/volumes/locations/placed.ts';
 import { locationActions, recordRunning } from '../../model/volumes/locations/records.ts';
+import { reconciledCopies } from '../../model/volumes/locations/replica-records.ts';
 import {
   hasOneSlot,
   hasPlainVolumes,
   slotVolumes,
 } from '../../model/volumes/locations/slot-volumes.ts';
 import {
+  boundUses,
   hasStarted,
   isActive,
+  managersSupport,
   mounters,
   nameOf,
   recordsLocations,
   setOfTask,
 } from '../../model/volumes/locations/volume-set.ts';
+import { tieOf } from '../../safety/home.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ChangeBatch, ReadView } from '../../store/types.ts';
 
@@ -47,9 +53,13 @@ class Recorder implements LoopBody {
   readonly #view: ReadView;
   /** Ids of the tasks to check. */
   readonly #dirty = new Set<string>();
+  /** Ids of the services whose replicas can have copies on several nodes. */
+  readonly #dirtyServices = new Set<string>();
   #inProgress: string[] = [];
+  #servicesInProgress: string[] = [];
   #isEnabled = false;
   #hasIdentities = false;
+  #hasReplicaCopies = false;
 
   constructor(view: ReadView) {
     this.#view = view;
@@ -62,7 +72,7 @@ class Recorder implements LoopBody {
   onCommit({ changes }: ChangeBatch): boolean {
     const scaledDown = new Set<string>();
     for (const { table, object, action } of changes) {
-      if (table === 'node' && !this.#hasIdentities) this.#checkGate();
+      if (table === 'node' && !this.#hasReplicaCopies) this.#checkGate();
       if (!this.#isEnabled || action === 'remove') continue;
       if (table === 'task') this.#track(object);
       else if (table === 'service' && hasPlainVolumes(object.spec?.task)) this.#trackAll(object.id);
@@ -72,13 +82,24 @@ class Recorder implements LoopBody {
     // The remaining task gets its records once the other slots are gone.
     for (const id of scaledDown)
       if (hasOneSlot(this.#view.get('service', id)?.spec)) this.#trackAll(id);
-    return this.#dirty.size > 0;
+    return this.#dirty.size + this.#dirtyServices.size > 0;
   }
 
   decide(): Round {
     const units: Unit[] = [];
     const written = new Set<string>();
     this.#inProgress = [];
+    this.#servicesInProgress = [];
+    for (const id of this.#dirtyServices) {
+      if (this.#servicesInProgress.length === ROUND_TASKS) break;
+      const service = this.#view.get('service', id);
+      const copies = service ? reconciledCopies(this.#view, service) : [];
+      if (copies.some(({ volume }) => written.has(volume))) continue;
+      for (const { volume } of copies) written.add(volume);
+      this.#dirtyServices.delete(id);
+      this.#servicesInProgress.push(id);
+      if (copies.length > 0) units.push(locationActions(copies));
+    }
     for (const id of this.#dirty) {
       if (this.#inProgress.length === ROUND_TASKS) break;
       const task = this.#view.get('task', id);
@@ -92,22 +113,23 @@ class Recorder implements LoopBody {
       this.#inProgress.push(id);
       if (locations.length > 0) units.push([...locationActions(locations), ...update]);
     }
-    return { units, wakeInMs: this.#dirty.size > 0 ? 0 : undefined };
+    return { units, wakeInMs: this.#dirty.size + this.#dirtyServices.size > 0 ? 0 : undefined };
   }
 
   failed(): void {
     for (const id of this.#inProgress) this.#dirty.add(id);
+    for (const id of this.#servicesInProgress) this.#dirtyServices.add(id);
   }
 
   #changesFor(task: Task): Readonly<{ locations?: readonly VolumeLocation[]; update?: Unit }> {
     const view = this.#view;
     const service = view.get('service', task.serviceId);
     if (task.nodeId === '') return { locations: service ? inheritedBy(view, service, task) : [] };
-    const recorded = task.localVolumes?.uses.length ?? 0;
+    const recorded = boundUses(task).length;
     const isMissing =
       service && isActive(task) && slotVolumes(service, task.spec, task.slot).length > recorded;
     const set =
-      isMissing && !isScalingDown(view, service, task) ? setOfTask(view, service, task) : undefined;
+      isMissing && keepsCopy(view, service, task) ? setOfTask(view, service, task) : undefined;
     if (set === undefined) return { locations: hasStarted(task) ? usedBy(view, task) : [] };
     const running = recordRunning(view, set, task);
     return { locations: running.locations, update: [updateAction('task', running.task)] };
@@ -123,23 +145,35 @@ class Recorder implements LoopBody {
   }
 
   #checkGate(): void {
-    const wasEnabled = this.#isEnabled;
+    const opened = () => [this.#isEnabled, this.#hasIdentities, this.#hasReplicaCopies].join();
+    const before = opened();
     this.#isEnabled ||= recordsLocations(this.#view);
     this.#hasIdentities = this.#isEnabled && recordsIdentities(this.#view);
-    if (!this.#isEnabled || (wasEnabled && !this.#hasIdentities)) return;
+    this.#hasReplicaCopies = this.#hasIdentities && managersSupport(this.#view, 'replica-copies');
+    if (opened() === before) return;
     for (const { id, spec } of this.#view.all('service')) {
       if (hasPlainVolumes(spec?.task)) this.#trackAll(id);
     }
   }
 
   #trackAll(serviceId: string): void {
+    this.#dirtyServices.add(serviceId);
     for (const task of this.#view.tasksOfService(serviceId)) this.#track(task);
   }
 
   #track(task: Task): void {
     const isDecided = task.nodeId !== '' || Boolean(task.status?.err);
-    if (task.slot > 0 && isDecided && hasPlainVolumes(task.spec)) this.#dirty.add(task.id);
+    if (task.slot === 0 || !isDecided || !hasPlainVolumes(task.spec)) return;
+    this.#dirty.add(task.id);
+    this.#dirtyServices.add(task.serviceId);
   }
+}
+
+/** Reports whether a running task's copy is to be the current one. Replicas that come to share one copy get the recorded one. */
+function keepsCopy(view: ReadView, service: Service, task: Task): boolean {
+  return sharesOneCopy(service.spec?.labels)
+    ? tieOf(view, service, task)?.kind !== 'leave'
+    : !isScalingDown(view, service, task);
 }
 
 /**

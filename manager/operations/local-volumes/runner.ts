@@ -5,17 +5,17 @@ import { messageOf } from '../../../shared/errors.ts';
 import { type Node, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isCordoned } from '../../../shared/maintenance/plan.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { taskReason } from '../../../shared/reasons/read.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
-import { disruptionOf, isJoining } from '../../model/nodes/node-state.ts';
+import { disruptionOf, isJoining, isLeaving } from '../../model/nodes/node-state.ts';
 import { runningReleases } from '../../model/services/releases.ts';
-import { isLeaving } from '../../model/volumes/locations/placed.ts';
 import { nameOf, peersOf, setOfLocation } from '../../model/volumes/locations/volume-set.ts';
 import { openReplacements } from '../../model/volumes/replacements.ts';
 import { retiredMounts } from '../../safety/retired-data.ts';
 import type { Change } from '../../store/types.ts';
 import { type CarryDeps, CarryDriver } from './carry.ts';
-import { cleanUp, forgetIfRemoved, reinstateIfDeleted } from './cleanup.ts';
+import { cleanUp, forgetIfEmpty, forgetIfRemoved, reinstateIfDeleted } from './cleanup.ts';
 import { type DeletionDeps, deleteCopies, nodesWithDeletions } from './deletion.ts';
 import type { MoverDeps } from './move.ts';
 import { Mover } from './mover.ts';
@@ -58,6 +58,7 @@ export async function runLocalVolumes(deps: LocalVolumeDeps, signal: AbortSignal
   );
   const cleanups = workersOf(deps, signal, async (id) => {
     await cleanUp(deps, id, signal);
+    await forgetIfEmpty(deps, id, signal);
     return 'done';
   });
   const waiting = workersOf(deps, signal, (id) => reinstateIfDeleted(deps, id, signal));
@@ -70,6 +71,9 @@ export async function runLocalVolumes(deps: LocalVolumeDeps, signal: AbortSignal
       for (const { nodeId } of object.deletion?.pending ?? []) deletions.request(nodeId);
       if ((object.identity ?? object.deletion) !== undefined) return;
       if (object.cleanups.length > 0) cleanups.request(object.id);
+      // The remaining copy of a service can now be its only one.
+      if (change.action === 'remove')
+        for (const service of object.replicaServices) requestFor(service, 'soon');
       const isRequest = object.move?.isRequested === true && object.move.id !== previous?.move?.id;
       moves.request(object.id, isRequest ? 'now' : 'soon');
     } else if (change.table === 'node' && isRelevant(change)) {
@@ -92,6 +96,12 @@ export async function runLocalVolumes(deps: LocalVolumeDeps, signal: AbortSignal
       for (const peer of peersOf(store, change.object)) requestFor(nameOf(peer), 'now');
     } else if (change.table === 'task') {
       const { object, previous } = change;
+      const hasLeft =
+        previous && isOnNode(previous) && (change.action === 'remove' || !isOnNode(object));
+      if (hasLeft && object.localVolumes?.uses.some(({ isPerNode }) => isPerNode)) {
+        for (const { id, nodeId } of store.byKey('location', 'service', object.serviceName))
+          if (nodeId === object.nodeId) cleanups.request(id);
+      }
       const isStuck = object.status?.state === TaskState.PENDING && object.status.err !== '';
       if (isStuck && taskReason(object.status)?.code === 'data-retired')
         waiting.request(object.serviceId, 'now');

@@ -29,6 +29,7 @@ import { closedPortsOf } from '../../model/routes/route-readiness.ts';
 import { budgetKeyOf } from '../../model/services/availability-group.ts';
 import { type SlotId, slotIdOf } from '../../model/services/replica-tasks.ts';
 import { isUpdating } from '../../model/services/service-policy.ts';
+import { replicaUsers } from '../../model/volumes/locations/replica-copies.ts';
 import { peersOf, setOfLocation } from '../../model/volumes/locations/volume-set.ts';
 import type { Change, ChangeBatch } from '../../store/types.ts';
 import type { ClusterContext, TaskLifetime } from './context.ts';
@@ -320,8 +321,15 @@ export class Orchestrator implements LoopBody {
     }
   }
 
-  #onLocation({ object, previous }: Extract<Change, { table: 'location' }>): void {
-    if (object.nodeId === previous?.nodeId && object.move?.phase === previous.move?.phase) return;
+  #onLocation({ object, previous, action }: Extract<Change, { table: 'location' }>): void {
+    for (const { serviceId, slot } of object.recalled) this.#dirtySlot(serviceId, slot);
+    const isSame =
+      object.nodeId === previous?.nodeId && object.move?.phase === previous.move?.phase;
+    if (isSame && action !== 'remove' && object.services.length === previous.services.length)
+      return;
+    // Replicas leave the set of a copy when its move ends.
+    if (action !== 'create')
+      for (const { id } of replicaUsers(this.#deps.store, object)) this.#dirtyService(id);
     for (const { service, slot } of setOfLocation(this.#deps.store, object).members) {
       this.#dirtySlot(service.id, slot);
     }

@@ -11,6 +11,7 @@ import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { StoredTask } from '../../model/services/replicas.ts';
 import { isSingleNode } from '../../model/volumes/claims.ts';
 import { hasLocalVolume } from '../../model/volumes/local-volume.ts';
+import { boundUses } from '../../model/volumes/locations/volume-set.ts';
 import { hasDataBind, hasWrittenData } from '../../model/volumes/task-data.ts';
 import { volumesOfSource } from '../../model/volumes/volumes.ts';
 import { taskInventory } from '../../safety/inventory.ts';
@@ -52,8 +53,7 @@ function hasOnlyShippedFiles(store: ReadView, service: Service): boolean {
     ({ desiredState, nodeId }) => isWanted(desiredState) && nodeId !== '',
   );
   const isFree = (task: Task) =>
-    task.localVolumes === undefined &&
-    !hasWrittenData(service, task, store.get('node', task.nodeId));
+    boundUses(task).length === 0 && !hasWrittenData(service, task, store.get('node', task.nodeId));
   return placed.length > 0 && placed.every(isFree);
 }
 

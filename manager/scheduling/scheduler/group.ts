@@ -14,10 +14,16 @@ import { isActive as isScalingActive, scalingOf } from '../../model/services/sca
 import { isUpdating } from '../../model/services/service-policy.ts';
 import { hostnameOf, needsPlugin } from '../../model/volumes/claims.ts';
 import { drillObstacle, drillTask, isDrill } from '../../model/volumes/drill.ts';
-import { idleCopiesFor } from '../../model/volumes/locations/identity.ts';
+import { avoidedNodes } from '../../model/volumes/locations/records.ts';
 import {
-  hasOneSlot,
+  idleCopiesFor,
+  recordsCopiesOf,
+  unsettledNodes,
+} from '../../model/volumes/locations/replica-records.ts';
+import {
+  perNodeVolumes,
   placementGroupOf,
+  runsOnOneNode,
   slotVolumes,
 } from '../../model/volumes/locations/slot-volumes.ts';
 import {
@@ -53,14 +59,21 @@ export function groupOf(
   tasks: readonly [Task, ...Task[]],
   service: Service | undefined = store.get('service', tasks[0].serviceId),
 ): Group {
-  const group = separateGroupOf(store, cluster, tasks, service);
-  const set = service && setOfTask(store, service, tasks[0]);
-  if (service === undefined || set === undefined) return group;
+  const separate = separateGroupOf(store, cluster, tasks, service);
+  if (service === undefined) return separate;
+  const perNode = recordsCopiesOf(store, service, tasks[0])
+    ? perNodeVolumes(service, tasks[0].spec)
+    : undefined;
+  const unsettled = () => (perNode ? avoidanceFilters(unsettledNodes(store, perNode)) : []);
+  const group = perNode ? { ...separate, perNode, setFilters: unsettled } : separate;
+  const set = setOfTask(store, service, tasks[0]);
+  if (set === undefined) return group;
   const home = homeOfTask(store, set, tasks[0]);
   // The first task of a placement group chooses the node for all of its services.
   const isFirst = home.kind === 'anywhere' && placementGroupOf(service) !== undefined;
   const setFilters = (options: FilterOptions) => [
-    ...avoidanceFilters(store, set),
+    ...avoidanceFilters(avoidedNodes(store, set, 'start')),
+    ...unsettled(),
     ...(isFirst
       ? wholeSetFilters(set, (task) => ({
           ...separateGroupOf(store, cluster, [task]),
@@ -78,7 +91,7 @@ export function groupOf(
 /** Applies to a single-replica service of a Compose file that has no placement preference. */
 function stackDataOf(store: ReadView, service: Service, set: VolumeSet): Group['stackData'] {
   const isSingle = (one: Service) =>
-    hasOneSlot(one.spec) &&
+    runsOnOneNode(one.spec) &&
     hasComposeLifecycle(one.spec?.labels) &&
     availabilityGroupOf(one) === undefined;
   const stack = service.spec?.labels[STACK_LABEL];

@@ -52,7 +52,9 @@ export type Group = Readonly<{
   transfers?: readonly Pick<Transfer, 'covers' | 'holdReason'>[] | undefined;
   /** Set if all tasks would use outdated data, or that of a server in a one-off task. */
   dataHold?: Reason | undefined;
-  /** For the tasks of new slots, the nodes with a copy of their volumes that no replica uses, by task id. */
+  /** The volumes of which the tasks use their node's copy. Set only if the managers record these copies. */
+  perNode?: readonly string[] | undefined;
+  /** For the tasks that do not return to the last node of their slot, the node with their copy, by task id. */
   idleCopies?: ReadonlyMap<string, string> | undefined;
   /** Returns the nodes under disk pressure on which tasks can restart if no other node accepts them, by task id. */
   restartNodes?: (waiting: readonly Task[]) => ReadonlyMap<string, string>;
@@ -92,6 +94,11 @@ export type Decision =
 export function plan(cluster: ClusterView, groups: readonly Group[]): Decision[] {
   const planner = new Planner(cluster);
   return groups.flatMap((group) => planner.place(group));
+}
+
+/** Returns the node that has the local volumes of a task, if no record binds the task to a node. */
+export function copyNodeOf({ idleCopies }: Group, task: Task): string | undefined {
+  return idleCopies?.get(task.id) ?? task.volumeNodeId;
 }
 
 export function groupKey(task: Task): string {
@@ -361,7 +368,7 @@ export class Planner {
   }
 
   /**
-   * Schedules tasks whose local volumes have no record on the node where their slot last ran. Returns the remaining
+   * Schedules tasks that no record binds to a node on the node that has their copy. Returns the remaining
    * tasks, which can go anywhere.
    */
   #placeAtVolumes(
@@ -373,7 +380,7 @@ export class Planner {
     const rule = group.rules?.volume ?? 'prefer';
     if (rule === 'ignore') return group.tasks;
     return group.tasks.filter((task) => {
-      const nodeId = task.volumeNodeId ?? group.idleCopies?.get(task.id);
+      const nodeId = copyNodeOf(group, task);
       if (nodeId === undefined) return true;
       const node = cluster.node(nodeId);
       const seen = node && { node, usage: cluster.usage(node.id) };

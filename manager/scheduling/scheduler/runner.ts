@@ -10,7 +10,7 @@ import {
 } from '../../model/loop/loop.ts';
 import { TaskScan } from '../../model/loop/task-scan.ts';
 import { locationActions, recordAssignment } from '../../model/volumes/locations/records.ts';
-import type { VolumeSet } from '../../model/volumes/locations/volume-set.ts';
+import { recordReplicas } from '../../model/volumes/locations/replica-records.ts';
 import { taskStatusAction, updateAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import type { Account, AccountSource } from './account.ts';
@@ -19,7 +19,7 @@ import { groupOf } from './group.ts';
 import { isPending, Mirror } from './mirror.ts';
 import { StoreOccupancy } from './occupancy.ts';
 import { inPlacementOrder } from './order.ts';
-import { type Decision, type Group, Planner } from './plan.ts';
+import { copyNodeOf, type Decision, type Group, Planner } from './plan.ts';
 import { type Expected, preempt, type Victim, victimsOfOverbooking } from './preempt.ts';
 import { Queue, type WaitingGroup } from './queue.ts';
 import type { Refusal } from './refusal.ts';
@@ -45,6 +45,12 @@ const RETRY_MS = 50;
 const STATUS_REFRESH_MS = 1000;
 const RECHECK_PRESENCE_MS = 1_000;
 const FORGET_FAILURES_MS = 60_000;
+/** Maximum number of a group's tasks that one transaction assigns together with the records of their copies. */
+const ROUND_COPIES = 50;
+
+type Assignment = Extract<Decision, { kind: 'assign' }>;
+/** Assignments that one transaction writes. `group` is set if they have records of local volumes. */
+type Batch = Readonly<{ group: Group | undefined; placed: [Assignment, ...Assignment[]] }>;
 
 export type SchedulerDeps = LeaderDeps & Readonly<{ account?: Account }>;
 
@@ -148,27 +154,27 @@ class Scheduler implements LoopBody, AccountSource {
     this.#forget(nowMs);
     const retryInMs = this.#retryRefused(clock.monotonicMs());
     const { taken, decisions, more } = this.#placeBatch();
-    const sets = setsOf(taken.keys());
+    const batches = batchesOf(taken.keys(), decisions);
     const units: Unit[] = [];
     const assigned = new Set<string>();
     const refused = new Map<WaitingGroup, Refusal>();
     const waiting = new Map<Group, Task[]>();
     const withVolumes: VolumeAssignment[] = [];
+    for (const { group, placed } of batches) {
+      for (const { task } of placed) assigned.add(task.id);
+      const actions = this.#assignments(group, placed, nowMs);
+      const [{ task, nodeId }] = placed;
+      const volumeIds = task.volumes?.attachments.map(({ volumeId }) => volumeId) ?? [];
+      if (volumeIds.length === 0) units.push(actions);
+      else withVolumes.push({ actions, nodeId, volumeIds });
+    }
     for (const decision of decisions) {
-      const { task } = decision;
-      if (decision.kind === 'assign') {
-        assigned.add(task.id);
-        const actions = this.#assignment(decision, sets.get(task.id), nowMs);
-        const volumeIds = task.volumes?.attachments.map(({ volumeId }) => volumeId) ?? [];
-        if (volumeIds.length === 0) units.push(actions);
-        else withVolumes.push({ actions, nodeId: decision.nodeId, volumeIds });
-      } else {
-        const group = taken.get(decision.group);
-        if (group !== undefined) refused.set(group, decision);
-        const others = waiting.get(decision.group);
-        if (others === undefined) waiting.set(decision.group, [task]);
-        else others.push(task);
-      }
+      if (decision.kind === 'assign') continue;
+      const group = taken.get(decision.group);
+      if (group !== undefined) refused.set(group, decision);
+      const others = waiting.get(decision.group);
+      if (others === undefined) waiting.set(decision.group, [decision.task]);
+      else others.push(decision.task);
     }
     // Tasks that do not fit into this transaction stay queued. Its commit changes claims, which retries them.
     if (withVolumes.length > 0) units.push(withClaims(this.#deps.store, withVolumes));
@@ -188,14 +194,27 @@ class Scheduler implements LoopBody, AccountSource {
     return { units, wakeInMs: wakeInMs === Infinity ? undefined : wakeInMs };
   }
 
-  #assignment(
-    { task, nodeId }: Extract<Decision, { kind: 'assign' }>,
-    set: VolumeSet | undefined,
-    nowMs: number,
-  ): Unit {
-    if (set === undefined) return [assignment(task, nodeId, nowMs)];
-    const recorded = recordAssignment(this.#deps.store, set, task, nodeId);
-    return [...locationActions(recorded.locations), assignment(recorded.task, nodeId, nowMs)];
+  #assignments(group: Group | undefined, placed: Batch['placed'], nowMs: number): Unit {
+    const { store } = this.#deps;
+    const [first] = placed;
+    const set = group?.local?.set;
+    const bound = set && recordAssignment(store, set, first.task, first.nodeId);
+    const tasks = bound ? [{ ...first, task: bound.task }] : placed;
+    const service = group?.perNode && store.get('service', group.serviceId);
+    const recorded =
+      service &&
+      recordReplicas(
+        store,
+        service,
+        tasks.map((one) => ({ ...one, wantedNodeId: copyNodeOf(group, one.task) })),
+        bound?.locations ?? [],
+      );
+    return [
+      ...locationActions((recorded ?? bound)?.locations ?? []),
+      ...tasks.map(({ task, nodeId }, at) =>
+        assignment(recorded?.tasks[at] ?? task, nodeId, nowMs),
+      ),
+    ];
   }
 
   /** Stops tasks on overcommitted nodes, and preempts tasks for those of higher priority. */
@@ -298,7 +317,9 @@ class Scheduler implements LoopBody, AccountSource {
         const whole = this.#groupOf([first, ...others]);
         // An assignment changes the records of its volume set, so a round assigns only one task of each set.
         const keys = setKeys(whole);
-        const group = keys.length === 0 ? whole : { ...whole, tasks: [first] };
+        const limit = roundLimitOf(whole);
+        const group =
+          whole.tasks.length > limit ? { ...whole, tasks: whole.tasks.slice(0, limit) } : whole;
         if (keys.some((key) => assignedSets.has(key))) {
           more = true;
           continue;
@@ -309,7 +330,7 @@ class Scheduler implements LoopBody, AccountSource {
           if (decision.kind !== 'assign') continue;
           placements += 1;
           for (const key of keys) assignedSets.add(key);
-          more ||= group !== whole && others.length > 0;
+          more ||= group !== whole;
         }
         if (whole.tasks.length < waiting.tasks.size) return { taken, decisions, more: true };
       }
@@ -363,19 +384,35 @@ class Scheduler implements LoopBody, AccountSource {
   }
 }
 
-/** Returns the volume sets of the groups' tasks, by task id. */
-function setsOf(groups: Iterable<Group>): Map<string, VolumeSet> {
-  const sets = new Map<string, VolumeSet>();
-  for (const { local, tasks } of groups) {
-    if (local !== undefined) for (const { id } of tasks) sets.set(id, local.set);
+/** Returns one batch for each assigned task. Tasks that write the same records of copies are in one batch. */
+function batchesOf(groups: Iterable<Group>, decisions: readonly Decision[]): Batch[] {
+  const groupOfTask = new Map<string, Group>();
+  for (const group of groups)
+    if (group.local || group.perNode) for (const { id } of group.tasks) groupOfTask.set(id, group);
+  const batches = new Map<Group | string, Batch>();
+  for (const decision of decisions) {
+    if (decision.kind !== 'assign') continue;
+    const group = groupOfTask.get(decision.task.id);
+    const key = group?.perNode ? group : decision.task.id;
+    const batch = batches.get(key);
+    if (batch === undefined) batches.set(key, { group, placed: [decision] });
+    else batch.placed.push(decision);
   }
-  return sets;
+  return [...batches.values()];
+}
+
+/** Returns how many tasks of a group one round can assign. A transaction can write a record or a claim only once. */
+function roundLimitOf({ local, perNode, storage }: Group): number {
+  if (local !== undefined || (perNode && storage)) return 1;
+  return perNode ? ROUND_COPIES : Number.POSITIVE_INFINITY;
 }
 
 /** Returns the slots and volume names that an assignment of the group affects. */
-function setKeys({ local }: Group): string[] {
+function setKeys({ local, perNode = [] }: Group): string[] {
   const members = local?.set.members ?? [];
-  return members.flatMap(({ service, slot, volumes }) => [`${service.id}/${slot}`, ...volumes]);
+  return members
+    .flatMap(({ service, slot, volumes }) => [`${service.id}/${slot}`, ...volumes])
+    .concat(perNode);
 }
 
 function assignment(task: Task, nodeId: string, nowMs: number): StoreAction {

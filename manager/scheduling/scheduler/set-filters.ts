@@ -2,9 +2,12 @@ import { Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { other } from '../../../shared/reasons/codes.ts';
 import { placementOf } from '../../model/services/placement-labels.ts';
 import { placedLocations } from '../../model/volumes/locations/placed.ts';
-import { avoidedNodes } from '../../model/volumes/locations/records.ts';
-import { type Member, nameOf, type VolumeSet } from '../../model/volumes/locations/volume-set.ts';
-import type { ReadView } from '../../store/types.ts';
+import {
+  activeTasks,
+  type Member,
+  nameOf,
+  type VolumeSet,
+} from '../../model/volumes/locations/volume-set.ts';
 import { type Filter, unmet } from './filter.ts';
 import { type FilterOptions, filtersOf, resourceFilter } from './filters.ts';
 import { claimOf } from './usage.ts';
@@ -27,7 +30,7 @@ export function wholeSetFilters(
   set: VolumeSet,
   optionsOf: (task: Task) => FilterOptions,
 ): Filter[] {
-  const tasks = set.members.map(taskOfMember);
+  const tasks = set.members.filter((one) => needsRoom(set, one)).map(taskOfMember);
   const ids = new Set(tasks.map(({ serviceId }) => serviceId));
   const homeNodeId = placedLocations(set)[0]?.nodeId;
   const own = tasks.flatMap((task) => {
@@ -50,9 +53,15 @@ export function wholeSetFilters(
   return [...own, about('the group', resourceFilter(needed))];
 }
 
-/** Returns a filter for the nodes that cannot have the set's volumes, if there are any. */
-export function avoidanceFilters(view: ReadView, set: VolumeSet): Filter[] {
-  const avoided = avoidedNodes(view, set);
+/** A replica that has found no room beside the others of its service does not keep them from moving. */
+function needsRoom({ members }: VolumeSet, member: Member): boolean {
+  const isAssigned = (one: Member) => activeTasks({ members: [one] }).some(({ nodeId }) => nodeId);
+  const own = members.filter(({ service }) => service.id === member.service.id);
+  return own.some(isAssigned) ? isAssigned(member) : own[0] === member;
+}
+
+/** Returns a filter for the nodes that cannot have a task's volumes, if there are any. `avoided` has the reasons by node id. */
+export function avoidanceFilters(avoided: ReadonlyMap<string, string>): Filter[] {
   if (avoided.size === 0) return [];
   return [
     {

@@ -11,6 +11,8 @@ export type VolumeLocationJson = Readonly<{
   CopyID: string;
   /** The services that use the volume or move with it. */
   Services: readonly string[];
+  /** Set if the replicas have a separate copy on each node, so that they do not wait for this one. */
+  PerNode?: true;
   /** `prefer`, `follow` or `require`. */
   Policy: string;
   /** Why the tasks wait for a lost node. Empty if they do not. */

@@ -16,6 +16,7 @@ import {
 import { meetsConstraints, parseConstraints } from '../service/constraint.ts';
 import { replicasOf } from '../service/replicas.ts';
 import { isClusterMount } from './cluster-mounts.ts';
+import { sharesOneCopy } from './copies.ts';
 import { bindVolumeName, isAnonymousVolumeName, isBindVolumeName } from './derived-volumes.ts';
 import { expandedName } from './expanded-name.ts';
 
@@ -57,7 +58,9 @@ export function usesOfVolume(
       mountsVolume(service, one, volume, node),
     );
     if (spec === undefined || mount === undefined) continue;
-    const own = ofVolume.filter((one) => one.services.includes(spec.name));
+    const own = ofVolume.filter((one) =>
+      [...one.services, ...one.replicaServices].includes(spec.name),
+    );
     // A renamed service takes over the only record of a removed one when its first task is scheduled.
     const inherits =
       own.length === 0 &&
@@ -109,8 +112,10 @@ export function sourceOnNode(source: string, node: Node | undefined, isGlobal: b
 function usesCopyOn(node: Node, spec: ServiceSpec, records: readonly VolumeLocation[]): boolean {
   if (records.some(({ nodeId, move }) => nodeId === node.id || move?.toNodeId === node.id))
     return true;
-  // A record can date from before the service was scaled up. Its replicas then use the copy of each node.
+  // Until all managers record each copy, the replicas of a service that was scaled up use the copy of any node.
   const isShared =
+    !sharesOneCopy(spec.labels) &&
+    !records.some(({ replicaServices }) => replicaServices.includes(spec.name)) &&
     (replicasOf(spec) ?? 1) > 1 &&
     records.every(({ volume }) => spec.task?.container?.mounts.some((m) => m.source === volume));
   if (records.length > 0 && !isShared) return false;

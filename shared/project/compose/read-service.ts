@@ -30,6 +30,7 @@ import { preStopLabels, readCommand, readEnvironment } from './read-process.ts';
 import { isOneShot, lifecycleLabels, readRestart } from './read-restart.ts';
 import { Entry, filled, invalidValue, isFilled, PlaceError } from './reader.ts';
 import type { StackContext } from './stack-context.ts';
+import { readCopies } from './x-copies.ts';
 import { httpLabels } from './x-http.ts';
 import { labelsOfService } from './x-labels.ts';
 import { readSharedMounts } from './x-shared.ts';
@@ -74,6 +75,7 @@ export function readService(name: string, service: Entry, around: StackContext):
       ...(deploy.at('labels').isGiven && deploy.at('labels').words),
       ...own,
       ...readSharedMounts(service, around.volumes),
+      ...readCopies(service, around.volumes),
       ...httpLabels(service, {
         secret: (key) => around.nameOf('secrets', key),
         service: serviceName,

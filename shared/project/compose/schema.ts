@@ -1,3 +1,4 @@
+import { COPY_MODES } from '../../model/volume/copies.ts';
 import { isSupportedNetworkMode } from './network-mode.ts';
 import { shortPorts } from './ports.ts';
 import { securityRemark } from './privileges.ts';
@@ -25,6 +26,7 @@ import {
 } from './shape.ts';
 import { SINGLE_NODE_KEY } from './single-node.ts';
 import { CLUSTER_SPEC, CLUSTER_SPEC_KEY } from './x-cluster-spec.ts';
+import { COPIES_KEY } from './x-copies.ts';
 import { REPLICATE_KEY, VOLUME_REPLICATE } from './x-replicate.ts';
 import { SHARED_KEY } from './x-shared.ts';
 
@@ -405,6 +407,7 @@ export const COMPOSE: Shape = keys({
       labels: pairs,
       name: text,
       [CLUSTER_SPEC_KEY]: CLUSTER_SPEC,
+      [COPIES_KEY]: choice(...COPY_MODES),
       [REPLICATE_KEY]: VOLUME_REPLICATE,
       [SHARED_KEY]: flag,
     }),

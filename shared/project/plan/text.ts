@@ -61,7 +61,7 @@ const UNREPLICATED: Readonly<
     `${service} is a member of an availability group, which replicates its own data`,
   'read-only': () => 'no service writes to it',
   'several-tasks': (service) =>
-    `${service} can have several tasks, and each node then has its own copy`,
+    `${service} can have several tasks, and each node then has its own copy: add "x-copies: one" to the volume`,
   cache: (service) => `${service} has the label shoal.place-volume=ignore`,
   template: () => 'its name is a template',
   pinned: (service) => `the constraints or the host paths of ${service} allow only one node`,
@@ -116,6 +116,10 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     other === undefined
       ? `several tasks of ${service} write to ${storageText(data)}, which can corrupt a database${isPerNode ? '. Tasks on other nodes get separate copies without the current data' : ''}`
       : `${service} starts to write to ${storageText(data)}, which ${other} also writes to`,
+  'separate-copies': ({ service, data }) =>
+    `the replicas of ${service} get a separate copy of ${storages(data)} on each node, so a file that one of them writes is missing for the others. To share one copy on one node, as in Compose, add "x-copies: one" to the volume. To keep separate copies, add "x-copies: per-node"`,
+  'copies-given-up': ({ service, data }) =>
+    `all replicas of ${service} continue with the first replica's copy of ${storages(data)}. The copies on other nodes stay there, and are not merged`,
   'image-with-data': ({ service, from, to, data }) =>
     `${service} changes its image from ${imageText(from)} to ${imageText(to)}. A rollback does not undo what that image does to the data in ${storages(data)}`,
   'database-emptied': ({ service, image }) =>

@@ -6,7 +6,7 @@ import {
   repositoryOf,
   withoutDigest,
 } from '../../docker/reference.ts';
-import { PLACE_VOLUME_LABEL } from '../../labels/names.ts';
+import { PLACE_VOLUME_LABEL, PLACE_COPIES_LABEL } from '../../labels/names.ts';
 import { isSharedMount } from '../../model/volume/shared-mounts.ts';
 import { databaseOfView, versionOf } from './database-kinds.ts';
 import { type Facts, type Transition, type Update, updatesOf } from './facts.ts';
@@ -22,6 +22,8 @@ import {
   placesOf,
 } from './places.ts';
 import { hasSeveralTasks, isJob, type ServiceView } from './service-view.ts';
+import { sharesOneCopy } from '../../model/volume/copies.ts';
+import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 
 /** Matches the image of a build, whose tag is the start of its ID. */
 const BUILT_IMAGE = /:[0-9a-f]{12}@/;
@@ -48,6 +50,13 @@ export function writerFindings(transition: Transition, facts: Facts): Finding[] 
       ];
     }),
     ...otherWriters(transition, facts),
+    ...transition.after.flatMap((after) =>
+      changedCopies(
+        transition.before.find(({ name }) => name === after.name),
+        after,
+        facts,
+      ),
+    ),
   ];
 }
 
@@ -63,7 +72,8 @@ function fewerReplicas({ before, after }: Update, data: readonly Place[]): Findi
   // The autoscaler keeps its count, so the count in the spec has no effect.
   if (before.isAutoscaled && after.isAutoscaled && to > 0) return [];
   const kept = data.filter((place) => to === 0 || (place.slot > to && isOfSlot(before, place)));
-  const perNode = data.filter((place) => to > 0 && isPerNode(place) && !isOfSlot(before, place));
+  const isSpread = to > 0 && !sharesOneCopy(before.labels);
+  const perNode = data.filter((place) => isSpread && isPerNode(place) && !isOfSlot(before, place));
   return [
     {
       code: 'fewer-replicas',
@@ -78,6 +88,8 @@ function fewerReplicas({ before, after }: Update, data: readonly Place[]): Findi
 
 function moreReplicas({ before, after }: Update, data: readonly Place[]): Finding[] {
   if (hasSeveralTasks(before) || !hasSeveralTasks(after)) return [];
+  // The choice of the copies shows that the user expects several writers, which is still wrong for a database.
+  if (PLACE_COPIES_LABEL in after.labels && databaseOfView(after) === undefined) return [];
   return placesOf(after)
     .filter((next) => isPersistent(next) && data.some((now) => isSame(now, next)))
     .filter((next) => !isOfSlot(after, next) && !isMarkedShared(after, next))
@@ -85,8 +97,41 @@ function moreReplicas({ before, after }: Update, data: readonly Place[]): Findin
       code: 'second-writer',
       service: after.name,
       data: next.storage,
-      isPerNode: isPerNode(next),
+      isPerNode: isPerNode(next) && !sharesOneCopy(after.labels),
     }));
+}
+
+/** Finds the named volumes of which the replicas start or cease to write a copy on each node. */
+function changedCopies(
+  before: ServiceView | undefined,
+  after: ServiceView,
+  facts: Facts,
+): Finding[] {
+  const { name: service, labels } = after;
+  const earlier = before ? spreadPlaces(before) : [];
+  if (sharesOneCopy(labels)) {
+    const kept = placesOf(after);
+    const data = earlier.filter(
+      (one) => holdsData(one, facts) && kept.some((it) => isSame(one, it)),
+    );
+    return data.length > 0 ? [{ code: 'copies-given-up', service, data: storageOf(data) }] : [];
+  }
+  const added = spreadPlaces(after).filter((one) => !earlier.some((it) => it.path === one.path));
+  if (added.length === 0 || PLACE_COPIES_LABEL in labels) return [];
+  return [{ code: 'separate-copies', service, data: storageOf(added) }];
+}
+
+/** Returns the named volumes that several replicas write on their own nodes. A global service is meant to do that. */
+function spreadPlaces(service: ServiceView): Place[] {
+  const { mode, labels } = service;
+  if (mode !== 'replicated' || !hasSeveralTasks(service) || sharesOneCopy(labels)) return [];
+  if (labels[PLACE_VOLUME_LABEL]?.trim() === 'ignore') return [];
+  return placesOf(service).filter((place) => {
+    const { kind, name } = place.storage;
+    const isNamed = kind === 'volume' && !isAnonymousVolumeName(name) && !isBindVolumeName(name);
+    const isOwn = name.includes('{{') || isOfSlot(service, place);
+    return isNamed && isPersistent(place) && isPerNode(place) && !isOwn;
+  });
 }
 
 /** Finds the services that start to write data which another service continues to write. */
@@ -126,7 +171,7 @@ function otherNodes({ before, after }: Update, data: readonly Place[]): Finding[
     place.storage.kind === 'volume' &&
     after.replicas !== undefined &&
     after.labels[PLACE_VOLUME_LABEL]?.trim() !== 'ignore' &&
-    (!hasSeveralTasks(after) || isOfSlot(before, place));
+    (!hasSeveralTasks(after) || sharesOneCopy(after.labels) || isOfSlot(before, place));
   const kept = storageOf(data.filter((place) => isPerNode(place) && !isTracked(place)));
   return kept.length === 0 ? [] : [{ code: 'data-stays-behind', service: after.name, kept }];
 }
@@ -145,13 +190,13 @@ function otherImage({ before, after }: Update, data: readonly Place[]): Finding[
   if (data.length === 0 || isSameImage) return [];
   if (BUILT_IMAGE.test(from) && BUILT_IMAGE.test(to)) return [];
   const kind = databaseOfView(after);
-  const isDatabase = kind !== undefined;
   const [[major, minor], [nextMajor, nextMinor]] = [versionOf(from), versionOf(to)];
   const isSameMajor =
     repositoryOf(from) === repositoryOf(to) && major !== undefined && major === nextMajor;
   // MySQL, MariaDB, MongoDB and Redis also convert their files for a new minor version.
-  if (isSameMajor && (!isDatabase || kind?.hasStableMinors || minor === nextMinor)) return [];
-  const upgrade = isDatabase && !isSameMajor && { isDatabaseUpgrade: true as const };
+  if (isSameMajor && (kind === undefined || kind?.hasStableMinors || minor === nextMinor))
+    return [];
+  const upgrade = isDatabase(after) && !isSameMajor && { isDatabaseUpgrade: true as const };
   return [
     { code: 'image-with-data', service: after.name, from, to, data: storageOf(data), ...upgrade },
   ];

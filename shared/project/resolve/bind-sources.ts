@@ -1,7 +1,7 @@
 import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { isWithin, relativeSource } from '../../model/volume/bind-paths.ts';
 import { isOnEveryNode } from '../../model/volume/classify.ts';
-import { hasOneTask } from '../compose/one-task.ts';
+import { hasOneNode } from '../compose/one-task.ts';
 import { absolutePath } from '../compose/paths.ts';
 import { Entry, type Tree } from '../compose/reader.ts';
 import type { BindSource } from './bind-decisions.ts';
@@ -55,7 +55,7 @@ export function bindSourcesOf(inputs: SourceInputs): BindSource[] {
       source: isInProject ? relativeSource(directory, path) : path,
       path,
       isWritable: writers.length > 0,
-      holdsData: writers.some(({ spec }) => hasOneTask(spec)),
+      holdsData: writers.some(({ spec }) => hasOneNode(spec)),
       canCreate: all.some(({ mount, isShort }) => isShort || mount.BindOptions?.CreateMountpoint),
       asksForHostPath: all.some(({ mount }) => mount.BindOptions?.CreateMountpoint),
       isDeployed: deployed.has(path),

@@ -5,7 +5,7 @@ import type { VolumeJson } from '../../docker/api/engine.ts';
 import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { ShoalError } from '../../errors.ts';
 import { PLACE_GROUP_LABEL, PLACE_VOLUME_LABEL, STACK_LABEL } from '../../labels/names.ts';
-import { hasOneTask } from '../compose/one-task.ts';
+import { hasOneNode } from '../compose/one-task.ts';
 import { mountsOf } from './bind-records.ts';
 import type { ClusterReader } from './client.ts';
 import type { SummaryLine } from './summary-line.ts';
@@ -31,7 +31,7 @@ const mountSourcesOf = (services: readonly ServiceSpecJson[]) =>
   new Set(services.flatMap(mountsOf).map(({ Source }) => Source));
 
 const staysWithVolume = (spec: ServiceSpecJson) =>
-  hasOneTask(spec) && spec.Labels?.[PLACE_VOLUME_LABEL] !== 'ignore';
+  hasOneNode(spec) && spec.Labels?.[PLACE_VOLUME_LABEL] !== 'ignore';
 
 /**
  * Looks up the volumes that no deployed service of the stack mounts. Throws ShoalError `invalid-argument` if an external

@@ -8,7 +8,7 @@ import { meetsConstraints, NODE_ROLES, parseConstraints } from '../../model/serv
 import { isWithin } from '../../model/volume/bind-paths.ts';
 import { isSystemPath } from '../../model/volume/classify.ts';
 import { printable } from '../../text/text.ts';
-import { hasOneTask } from '../compose/one-task.ts';
+import { hasOneNode } from '../compose/one-task.ts';
 import { PlaceError } from '../compose/reader.ts';
 import { ANY_NODE, SINGLE_NODE_KEY, singleNodeOf } from '../compose/single-node.ts';
 import { mountsOf } from './bind-records.ts';
@@ -57,7 +57,7 @@ export function sharingOf({ services, joins, describe }: GroupInputs): Sharing[]
         if (things.length > 0) members.add(other);
         for (const thing of things) shared.set(thing.text, thing);
       }
-      if (hasOneTask(member)) continue;
+      if (hasOneNode(member)) continue;
       for (const mount of mountsOf(member).filter(({ ReadOnly }) => !ReadOnly))
         for (const thing of storage(mount, mount, describe)) shared.set(thing.text, thing);
     }
@@ -182,7 +182,7 @@ function obstacleTo(
   { isHeld }: GroupInputs,
   nodes: readonly NodeJson[] | undefined,
 ): string | undefined {
-  const spread = members.find((spec) => !hasOneTask(spec));
+  const spread = members.find((spec) => !hasOneNode(spec));
   if (spread !== undefined) return `${spread.Name} can have tasks on several nodes`;
   const held = members.find(({ Name }) => isHeld(Name));
   if (held !== undefined && !isSingleGroup(members))

@@ -5,7 +5,7 @@ import { AVAILABILITY_GROUP_LABEL, PLACE_VOLUME_LABEL, STACK_LABEL } from '../..
 import { replicatedNameOf } from '../../model/volume/auto-replication.ts';
 import { isDataPath } from '../../model/volume/classify.ts';
 import { REPLICATED_DRIVER } from '../../model/volume/cluster-mounts.ts';
-import { hasOneTask } from '../compose/one-task.ts';
+import { hasOneNode } from '../compose/one-task.ts';
 import { mountKey, type ReplicateSettings, type VolumeReplicate } from '../compose/x-replicate.ts';
 import type { Finding, Unreplicated } from '../plan/findings.ts';
 import { mountsOf } from './bind-records.ts';
@@ -99,7 +99,7 @@ function exceptionOf(
   const constraints = uses.flatMap(({ spec }) => constraintsOf(spec));
   const isPinned = constraints.length > 0 && eligible(constraints, facts.nodes).length < 2;
   return (
-    because('several-tasks', (spec) => !hasOneTask(spec)) ??
+    because('several-tasks', (spec) => !hasOneNode(spec)) ??
     because('cache', ({ Labels }) => Labels?.[PLACE_VOLUME_LABEL] === 'ignore') ??
     because('template', () => name.includes('{{')) ??
     because('pinned', (spec) => isPinned && constraintsOf(spec).length > 0)

@@ -20,6 +20,7 @@ export function volumeLocationJson(status: LocationStatus): VolumeLocationJson {
     NodeName: location.nodeName,
     CopyID: location.copyId,
     Services: status.services,
+    ...(status.isPerNode && { PerNode: true }),
     Policy: status.policy,
     Waiting: status.waiting,
     LeftOn: location.left.map(({ nodeName }) => nodeName),

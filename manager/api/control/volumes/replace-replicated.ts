@@ -16,7 +16,7 @@ import { invalid, precondition } from '../../../model/errors.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
 import { checkFeature } from '../../../model/version-gates.ts';
 import { isReplicated } from '../../../model/volumes/claims.ts';
-import { hasOneSlot } from '../../../model/volumes/locations/slot-volumes.ts';
+import { runsOnOneNode } from '../../../model/volumes/locations/slot-volumes.ts';
 import { volumesOf } from '../../../safety/written-data.ts';
 import {
   canPlace,
@@ -136,10 +136,10 @@ function currentNode(view: ReadView, { replication: record }: Volume): Node | un
 /** Several replicas have a local copy on each of their nodes, and a conversion keeps only one. */
 function checkOneCopy(view: ReadView, name: string): void {
   const user = [...view.all('service')].find(
-    ({ spec }) => volumesOf(spec).includes(name) && !hasOneSlot(spec),
+    ({ spec }) => volumesOf(spec).includes(name) && !runsOnOneNode(spec),
   );
   if (user !== undefined)
     throw precondition(
-      `cannot convert volume ${name}, because ${user.spec?.name} can have several tasks: deploy it with one replica first`,
+      `cannot convert volume ${name}, because ${user.spec?.name} can have tasks on several nodes: first deploy it with one replica, or with "x-copies: one" on the volume`,
     );
 }

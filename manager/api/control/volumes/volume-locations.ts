@@ -7,6 +7,7 @@ import {
   CopyStart,
   LocationMove,
   type Node,
+  type Service,
   type Task,
   TaskState,
   type VolumeLocation,
@@ -32,10 +33,12 @@ import {
   withAbandoned,
   withoutMove,
 } from '../../../model/volumes/locations/records.ts';
+import { replicaUsers } from '../../../model/volumes/locations/replica-copies.ts';
 import {
   activeTasks,
   nameOf,
   newLocation,
+  policyOf,
   setOfLocation,
   type VolumeSet,
 } from '../../../model/volumes/locations/volume-set.ts';
@@ -46,6 +49,13 @@ import { reinstated } from '../../../safety/retired-data.ts';
 import { removeAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
+import {
+  adoptedCopy,
+  chosenCopy,
+  setForMove,
+  spreadUsers,
+  withoutLostCopies,
+} from './replica-choice.ts';
 
 type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;
 
@@ -108,17 +118,15 @@ function changesOf(
   const { action, volume } = request;
   if (volume === '') throw invalid('a volume name is required');
   if (isHostPath(volume)) throw precondition(`the host path ${volume} is not a retired copy`);
+  const spread = ['use', 'restored', 'empty'].includes(action) ? spreadUsers(view, volume) : [];
+  if (spread.length > 0 && !(isRetired && action === 'empty'))
+    return replicaChanges(view, request, spread, id);
   const location = chosen(view, request);
   const affected = location ? setOfLocation(view, location).locations : [request];
   const obstacle = action === 'cancel' ? undefined : replacementObstacle(view, affected);
   if (obstacle !== undefined) throw precondition(`${obstacle}: wait until that has ended`);
   if (action === 'use' || action === 'restored') {
-    const node = find(view, 'node', request.node);
-    if (isDown(node)) throw precondition(`node ${hostnameOf(view, node.id)} is down`);
-    if (deletingNodes(view, volume).includes(node.id))
-      throw precondition(
-        `${deletingText(volume)} from ${hostnameOf(view, node.id)}: try again when it is gone`,
-      );
+    const node = usableNode(view, request);
     const stored = location ?? newLocation(view, { volume, service: '', nodeId: '' });
     const set = setOfLocation(view, stored);
     const isInUse =
@@ -141,7 +149,8 @@ function changesOf(
     }
     case 'move': {
       const to = find(view, 'node', request.node);
-      return { locations: requested(view, set, to, id, request.allowDowntime === true) };
+      const moved = setForMove(view, location);
+      return { locations: requested(view, moved, to, id, request.allowDowntime === true) };
     }
     case 'cancel': {
       // The leader removes the remaining move once the source has responded, because the source may be lost.
@@ -156,6 +165,37 @@ function changesOf(
     default:
       throw invalid(`unknown action ${JSON.stringify(action)}`);
   }
+}
+
+/** Returns the changes for a volume of which the replicas of `users` have a copy on each node. */
+function replicaChanges(
+  view: ReadView,
+  request: ChangeVolumeLocationRequest,
+  users: readonly Service[],
+  copyId: string,
+): Changes {
+  const { action, volume } = request;
+  const obstacle = replacementObstacle(view, [request]);
+  if (obstacle !== undefined) throw precondition(`${obstacle}: wait until that has ended`);
+  const choice = () => ({ volume, node: usableNode(view, request), copyId });
+  if (action === 'restored') return { locations: [adoptedCopy(view, users, choice())] };
+  const locations =
+    action === 'use' ? chosenCopy(view, users, choice()) : withoutLostCopies(view, volume);
+  const reported = locations.filter(({ nodeId }) =>
+    action === 'use' ? nodeId === locations[0]?.nodeId : isDown(view.get('node', nodeId)),
+  );
+  const others = locations.filter((one) => !reported.includes(one));
+  return { locations: reported, others: others.map((one) => updateAction('location', one)) };
+}
+
+/** Returns the node whose copy a request chooses. Throws if that copy cannot be used now. */
+function usableNode(view: ReadView, request: ChangeVolumeLocationRequest): Node {
+  const node = find(view, 'node', request.node);
+  const name = hostnameOf(view, node.id);
+  if (isDown(node)) throw precondition(`node ${name} is down`);
+  if (deletingNodes(view, request.volume).includes(node.id))
+    throw precondition(`${deletingText(request.volume)} from ${name}: try again when it is gone`);
+  return node;
 }
 
 /** Returns the record that a request is about. Records that no service uses count only if there is no other. */
@@ -215,6 +255,12 @@ function used(
     // The operator has chosen, so no later check reports another copy as left.
     return { ...next, left: [], cleanups: next.cleanups.filter(({ kind }) => kind !== 'check') };
   });
+  // The choice also ends the reports of the replicas that other services have with this volume.
+  for (const copy of view.byKey('location', 'volume', location.volume)) {
+    const isOther = copy.nodeId !== nodeId && !affected.some(({ id }) => id === copy.id);
+    if (isOther && copy.left.length > 0 && replicaUsers(view, copy).length > 0)
+      others.push(updateAction('location', { ...copy, left: [] }));
+  }
   for (const task of active) {
     const uses = task.localVolumes?.uses ?? [];
     if (!uses.some(({ leftOn }) => leftOn !== '')) continue;
@@ -280,10 +326,13 @@ function statusOf(view: ReadView, location: VolumeLocation): LocationStatus {
   const isLeaving = location.move !== undefined || need === 'drain' || need === 'split';
   // No move begins while its source is down, so there is no stored move that has the reason.
   const problem = isLeaving && !location.move && sourceObstacle(view, placedLocations(set));
+  const spread = replicaUsers(view, location);
+  const services = [...set.members.map(({ service }) => service), ...spread];
   return {
+    ...(spread.length > 0 && set.members.length === 0 && { isPerNode: true }),
     location: problem ? { ...location, move: LocationMove.fromPartial({ problem }) } : location,
-    services: [...new Set(set.members.map(({ service }) => nameOf(service)))].sort(),
-    policy: set.policy,
+    services: [...new Set(services.map(nameOf))].sort(),
+    policy: set.members.length === 0 && spread[0] ? policyOf(spread[0]) : set.policy,
     waiting: set.members.length === 0 ? '' : (lossReason(view, set) ?? ''),
     isLeaving,
     formerVolumes: formerVolumes(identityOf(view, location.volume)).map(({ source }) => source),

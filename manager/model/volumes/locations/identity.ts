@@ -11,9 +11,8 @@ import { sameValue } from '../../../../shared/model/equal.ts';
 import { isPreStart } from '../../../../shared/model/service/pre-start.ts';
 import { expandedName } from '../../../../shared/model/volume/expanded-name.ts';
 import { volumeKindOf } from '../../../../shared/model/volume/service-volumes.ts';
-import { blockingNode } from '../../../../shared/version-gates/support.ts';
-import { hasVolumeTemplates, plainSources } from './slot-volumes.ts';
-import { isActive, type LocationView, type Member, nameOf } from './volume-set.ts';
+import { plainSources } from './slot-volumes.ts';
+import { type LocationView, type Member, managersSupport, nameOf } from './volume-set.ts';
 
 const MAX_HOLDERS = 200;
 
@@ -21,11 +20,7 @@ const idOf = (name: string) => `data:${name}`;
 
 /** Reports whether the managers record identities, which they do once all of them support it. */
 export function recordsIdentities(view: LocationView): boolean {
-  const managers = [
-    ...view.byKey('node', 'role', 'manager'),
-    ...view.byKey('node', 'raft', 'member'),
-  ];
-  return blockingNode(managers, 'data-identity') === undefined;
+  return managersSupport(view, 'data-identity');
 }
 
 /** Returns the identity of the data whose current copy is a volume or a host path. */
@@ -54,13 +49,16 @@ export function identitiesAfterStart(
   if (isPreStart(task)) return [];
   return writtenVolumes(service, task).flatMap((name) => {
     const known = identityOf(view, name);
-    const holders = (known?.holders ?? []).filter(
-      (one) => view.get('service', one.serviceId) && view.get('node', one.nodeId),
-    );
+    const use = task.localVolumes?.uses.find((one) => one.name === name);
+    // A replica's copy that has no record has moved, or was empty.
+    const recorded = new Set(view.byKey('location', 'volume', name).map((one) => one.nodeId));
+    const holders = (known?.holders ?? [])
+      .filter((one) => view.get('service', one.serviceId) && view.get('node', one.nodeId))
+      .filter((one) => !use?.isPerNode || one.serviceId !== serviceId || recorded.has(one.nodeId));
     const own = holders.filter((one) => one.serviceId === serviceId);
     const isKnown = own.some((one) => one.nodeId === nodeId);
     // A volume with one current copy has left its previous node.
-    const isSingle = task.localVolumes?.uses.some((use) => use.name === name) ?? false;
+    const isSingle = use !== undefined && !use.isPerNode;
     if (isKnown && (slot !== 1 || own[0]?.nodeId === nodeId)) return [];
     const others = holders.filter(
       (one) =>
@@ -69,7 +67,12 @@ export function identitiesAfterStart(
     );
     const added = { serviceId, nodeId };
     const ordered = slot === 1 || isSingle ? [added, ...others] : [...others, added];
-    const stack = known && holders.length > 0 ? known.stack : service.spec?.labels[STACK_LABEL];
+    const stack =
+      known &&
+      (holders.length > 0 || use?.isPerNode) &&
+      known.holders.some((one) => view.get('service', one.serviceId))
+        ? known.stack
+        : service.spec?.labels[STACK_LABEL];
     const identity = {
       name,
       stack: stack ?? '',
@@ -99,35 +102,8 @@ export function expectsData(
   return hasUsed === true && wasMounted;
 }
 
-/**
- * Chooses nodes for the tasks of new slots, by task id. A scale-down deletes the history of a slot, so only the identity
- * leads a later task to a copy that no replica uses. `tasks` are sorted by slot.
- */
-export function idleCopiesFor(
-  view: LocationView,
-  service: Service,
-  tasks: readonly [Task, ...Task[]],
-): Map<string, string> | undefined {
-  const fresh = tasks.filter((task) => task.volumeNodeId === undefined && !isPreStart(task));
-  if (service.spec?.mode?.$case !== 'replicated' || fresh.length === 0) return undefined;
-  const shared = hasVolumeTemplates(tasks[0].spec) ? plainSources(tasks[0].spec) : undefined;
-  const nodeIds = writtenVolumes(service, tasks[0])
-    .filter((name) => shared?.includes(name) ?? true)
-    .flatMap((name) => holdingNodes(view, service, name));
-  if (nodeIds.length === 0) return undefined;
-  const idle = new Set(nodeIds.filter((id) => view.get('node', id)));
-  for (const task of view.tasksOfService(service.id))
-    if (isActive(task) && !isPreStart(task)) idle.delete(task.nodeId || (task.volumeNodeId ?? ''));
-  return new Map(
-    [...idle].flatMap((nodeId, at) => {
-      const task = fresh[at];
-      return task ? [[task.id, nodeId] as const] : [];
-    }),
-  );
-}
-
 /** Returns the nodes with a service's copies of a volume, starting with that of its first slot. */
-function holdingNodes(view: LocationView, service: Service, volume: string): string[] {
+export function holdingNodes(view: LocationView, service: Service, volume: string): string[] {
   const held = (identityOf(view, volume)?.holders ?? [])
     .filter(({ serviceId }) => serviceId === service.id)
     .map(({ nodeId }) => nodeId);
@@ -141,7 +117,7 @@ function holdingNodes(view: LocationView, service: Service, volume: string): str
 }
 
 /** Returns the plain local volumes that a task writes. The volume of an image is omitted, because no user asked for it. */
-function writtenVolumes(service: Service, { spec, slot }: Task): string[] {
+export function writtenVolumes(service: Service, { spec, slot }: Task): string[] {
   const plain = plainSources(spec);
   const names = (spec?.container?.mounts ?? [])
     .filter((mount) => mount.type === 'volume' && plain.includes(mount.source))

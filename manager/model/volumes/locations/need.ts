@@ -1,7 +1,7 @@
 import { TaskState, type VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { supports, unsupportedMessage } from '../../../../shared/version-gates/support.ts';
-import { isDown } from '../../nodes/node-state.ts';
-import { isLeaving, leavesForReboot, placedLocations } from './placed.ts';
+import { isDown, isLeaving } from '../../nodes/node-state.ts';
+import { leavesForReboot, placedLocations } from './placed.ts';
 import { activeTasks, isPinned, type LocationView, type VolumeSet } from './volume-set.ts';
 
 /** Why a set has to leave its node. `capacity` means only that one of its tasks cannot be scheduled. */
@@ -20,8 +20,12 @@ export function needOf(view: LocationView, set: VolumeSet): Need | undefined {
   if (nodes.some((node) => leavesForReboot(set, node))) return 'drain';
   if (nodes.length > 1) return 'split';
   const active = activeTasks(set);
+  // Replicas that share the volume do not stop so that another one fits.
+  const hasReplica = (serviceId: string, slot: number) =>
+    active.some((one) => one.serviceId === serviceId && one.slot !== slot && one.nodeId !== '');
   const isStuck = active.some(
-    ({ status, fallbackFor }) =>
+    ({ status, fallbackFor, serviceId, slot }) =>
+      !hasReplica(serviceId, slot) &&
       status?.state === TaskState.PENDING &&
       status.err !== '' &&
       !active.some(({ id }) => id === fallbackFor),

@@ -3,7 +3,6 @@ import {
   CopyStart,
   MovePhase,
   type Node,
-  NodeAvailability,
   type Task,
   TaskState,
   type VolumeLocation,
@@ -16,11 +15,6 @@ import { reasonText } from '../../../../shared/reasons/text.ts';
 import { hostnameOf } from '../claims.ts';
 import { restartsInPlace } from '../reboot.ts';
 import { activeTasks, type LocationView, type VolumeSet } from './volume-set.ts';
-
-/** Reports whether a node is drained, and its volumes are to move to other nodes. */
-export function isLeaving(node: Node | undefined): boolean {
-  return node?.spec?.availability === NodeAvailability.DRAIN && !node.spec.keepVolumes;
-}
 
 /**
  * Reports whether a set moves off a node that is being emptied for a reboot, as a task without data does. Its unwritten

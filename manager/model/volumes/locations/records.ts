@@ -5,6 +5,7 @@ import {
   type VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
+import { sharesOneCopy } from '../../../../shared/model/volume/copies.ts';
 import { unwrittenOn } from '../../../../shared/model/volume/unwritten.ts';
 import { blockingNode } from '../../../../shared/version-gates/support.ts';
 import { createAction, requireAction, updateAction } from '../../../store/tables.ts';
@@ -12,8 +13,9 @@ import { isDown } from '../../nodes/node-state.ts';
 import { hostnameOf } from '../claims.ts';
 import { expectsData } from './identity.ts';
 import { placedLocations } from './placed.ts';
+import { isSpare, replicaUsers } from './replica-copies.ts';
 import { slotVolumes } from './slot-volumes.ts';
-import { type LocationView, nameOf, newLocation, type VolumeSet } from './volume-set.ts';
+import { type LocationView, mounters, nameOf, newLocation, type VolumeSet } from './volume-set.ts';
 
 const MAX_LEFT = 8;
 const MAX_ABANDONED = 32;
@@ -40,12 +42,27 @@ export function recordAssignment(
   nodeId: string,
 ): Recorded {
   const placed = placedLocations(set);
-  const locations = set.locations.map((location): VolumeLocation => {
-    if (location.nodeId === nodeId) return location;
+  const locations = set.locations.flatMap((location): VolumeLocation[] => {
+    if (location.nodeId === nodeId) return [location];
     const isLeft = placed.includes(location) && isDown(view.get('node', location.nodeId));
     const start = isLeft ? CopyStart.REUSE : location.start;
     const moved = relocated(view, location, { nodeId, copyId: task.id, start });
-    return isLeft ? failedOver(view, moved, location) : moved;
+    const next = isLeft ? failedOver(view, moved, location) : moved;
+    const present = view
+      .byKey('location', 'volume', location.volume)
+      .find((one) => one.nodeId === nodeId);
+    if (present === undefined) return [next];
+    // A replica has used this node, and a node has only one record for a name.
+    const { services, left, cleanups, copyId } = next;
+    const joined = {
+      ...present,
+      ...(start === CopyStart.EMPTY && { copyId, start }),
+      services: [...new Set([...present.services, ...services])],
+      left,
+      cleanups: [...present.cleanups, ...cleanups],
+    };
+    const { move: _, ...given } = location;
+    return [{ ...given, services: [], left: [], cleanups: [] }, joined];
   });
   return withUses(view, set, { ...task, nodeId }, locations, CopyStart.REUSE);
 }
@@ -117,18 +134,30 @@ export function movedTo(
 
 /**
  * Returns why a set cannot use a node, by node id. A node has only one volume with a name, so it cannot take the set's
- * copy while it has another record's copy, or an outdated copy that is not marked yet.
+ * copy while it has another record's copy, or an outdated copy that is not marked yet. A task that starts without the set's
+ * data can use the copy of other replicas, but a move would replace it.
  */
-export function avoidedNodes(view: LocationView, set: VolumeSet): Map<string, string> {
+export function avoidedNodes(
+  view: LocationView,
+  set: VolumeSet,
+  purpose: 'start' | 'move',
+): Map<string, string> {
   const avoided = new Map<string, string>();
   for (const volume of new Set(set.members.flatMap(({ volumes }) => volumes))) {
     const own = set.locations.find((location) => location.volume === volume);
-    for (const { id, nodeId, move, cleanups } of view.byKey('location', 'volume', volume)) {
+    for (const record of view.byKey('location', 'volume', volume)) {
+      const { id, nodeId, move, cleanups } = record;
       for (const cleanup of cleanups) {
         if (cleanup.nodeId === own?.nodeId) continue;
         avoided.set(cleanup.nodeId, `a move of volume ${volume} is being cleaned up`);
       }
       if (id === own?.id || (own === undefined && move === undefined)) continue;
+      const canJoin =
+        purpose === 'start' &&
+        own?.start !== CopyStart.EMPTY &&
+        replicaUsers(view, record).length > 0 &&
+        mounters(view, record).length === 0;
+      if (canJoin || isSpare(view, record)) continue;
       for (const taken of [nodeId, move?.toNodeId ?? '']) {
         if (taken !== own?.nodeId) avoided.set(taken, `has another volume named ${volume}`);
       }
@@ -150,9 +179,16 @@ function failedOver(
   const { volume, nodeId, copyId } = lost;
   const unwritten = unwrittenOn(view.get('node', nodeId), volume, copyId);
   if (unwritten === undefined) return withLeft(moved, lost);
-  const check = { kind: 'check', nodeId, copyId, movedTo: '' };
-  const checked = { ...moved, cleanups: [...moved.cleanups, check] };
-  return unwritten.isDirectory ? withLeft(checked, lost) : checked;
+  return withCheck(unwritten.isDirectory ? withLeft(moved, lost) : moved, lost);
+}
+
+/** Adds the call that asks a node whether the copy that tasks have left there has data. */
+export function withCheck(
+  location: VolumeLocation,
+  { nodeId, copyId }: Pick<VolumeLocation, 'nodeId' | 'copyId'>,
+): VolumeLocation {
+  const others = location.cleanups.filter((one) => one.kind !== 'check' || one.nodeId !== nodeId);
+  return { ...location, cleanups: [...others, { kind: 'check', nodeId, copyId, movedTo: '' }] };
 }
 
 export function withLeft(
@@ -187,10 +223,18 @@ function withUses(
       start,
     };
     for (const other of records) {
-      if (other.id === own.id || !other.services.includes(name)) continue;
-      // The service had a separate copy until it joined a group.
-      locations.set(other.id, { ...other, services: other.services.filter((one) => one !== name) });
-      if (other.nodeId !== '') own = withLeft(own, other);
+      const wasOfReplica =
+        sharesOneCopy(service.spec?.labels) && other.replicaServices.includes(name);
+      if (other.id === own.id || !(other.services.includes(name) || wasOfReplica)) continue;
+      // The service had a separate copy until it joined a group, or until its replicas came to share one.
+      const latest = locations.get(other.id) ?? other;
+      const without = (names: readonly string[]) => names.filter((one) => one !== name);
+      locations.set(other.id, {
+        ...latest,
+        services: without(latest.services),
+        replicaServices: without(latest.replicaServices),
+      });
+      if (other.nodeId !== '') own = withLeft(wasOfReplica ? withCheck(own, other) : own, other);
     }
     const others = own.services.filter((one) => one !== name && view.byName('service', one));
     locations.set(
@@ -209,8 +253,11 @@ function withUses(
       leftOn: own.left.at(-1)?.nodeName ?? '',
     };
   });
+  const perNode = (task.localVolumes?.uses ?? []).filter(
+    (use) => use.isPerNode && !uses.some((one) => one.name === use.name),
+  );
   return {
-    task: uses.length === 0 ? task : { ...task, localVolumes: { uses } },
+    task: uses.length === 0 ? task : { ...task, localVolumes: { uses: [...uses, ...perNode] } },
     locations: [...locations.values()],
   };
 }

@@ -2,6 +2,7 @@ import type { Service, ServiceSpec, TaskSpec } from '../../../../shared/gen/shoa
 import { PLACE_GROUP_LABEL, PLACE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { effectiveAutoscale } from '../../../../shared/model/autoscale/labels.ts';
 import { replicasOf } from '../../../../shared/model/service/replicas.ts';
+import { sharesOneCopy } from '../../../../shared/model/volume/copies.ts';
 import { expandedName } from '../../../../shared/model/volume/expanded-name.ts';
 
 /** Returns the number of slots of a replicated service or job, or undefined for a global one. */
@@ -18,28 +19,50 @@ export function hasOneSlot(spec: ServiceSpec | undefined): boolean {
   return autoscale === undefined || autoscale.max <= 1;
 }
 
+/** Reports whether all tasks of a service use the volumes of one node, because it has one replica or has asked for that. */
+export function runsOnOneNode(spec: ServiceSpec | undefined): boolean {
+  return hasOneSlot(spec) || (slotCount(spec) !== undefined && sharesOneCopy(spec?.labels));
+}
+
 /** Returns the name of a service's placement group, or undefined if it is in none. */
 export function placementGroupOf({ spec }: Service): string | undefined {
   const name = spec?.labels[PLACE_GROUP_LABEL];
-  return name !== undefined && hasOneSlot(spec) ? name : undefined;
+  return name !== undefined && runsOnOneNode(spec) ? name : undefined;
 }
 
 /**
  * Returns the local volumes that belong to one slot, with their templates expanded. These are the named volumes without
- * driver options of a service with one replica, and those whose name contains the slot.
+ * driver options of a service that runs on one node, and those whose name contains the slot.
  */
 export function slotVolumes(service: Service, task: TaskSpec | undefined, slot: number): string[] {
   const sources = plainSources(task);
   const { spec } = service;
-  if (sources.length === 0 || slotCount(spec) === undefined) return [];
-  if (spec?.labels[PLACE_VOLUME_LABEL]?.trim() === 'ignore') return [];
-  const isAlone = hasOneSlot(spec);
+  if (sources.length === 0 || !isTracked(spec)) return [];
+  const isAlone = runsOnOneNode(spec);
   const names = sources.flatMap((source) => {
     const name = expandedName(service, source, slot);
     const isOwn = isAlone || name !== expandedName(service, source, slot + 1);
     return name !== undefined && isOwn ? [name] : [];
   });
   return [...new Set(names)];
+}
+
+/** Returns the local volumes that several replicas write under one name, so that each of their nodes has its own copy. */
+export function perNodeVolumes(service: Service, task: TaskSpec | undefined): string[] {
+  const sources = plainSources(task);
+  if (sources.length === 0 || !isTracked(service.spec) || runsOnOneNode(service.spec)) return [];
+  const names = (task?.container?.mounts ?? [])
+    .filter(({ source, readOnly }) => !readOnly && sources.includes(source))
+    .flatMap(({ source }) => {
+      const name = expandedName(service, source, 1);
+      return name !== undefined && name === expandedName(service, source, 2) ? name : [];
+    });
+  return [...new Set(names)];
+}
+
+/** The task of a global service cannot change its node, and the volume of a cache holds no data. */
+function isTracked(spec: ServiceSpec | undefined): boolean {
+  return slotCount(spec) !== undefined && spec?.labels[PLACE_VOLUME_LABEL]?.trim() !== 'ignore';
 }
 
 /** Reports whether the slots of a service can have different local volumes. */

@@ -1,5 +1,6 @@
 import {
   CopyStart,
+  type LocalVolumeUse,
   type Service,
   type Task,
   TaskState,
@@ -10,15 +11,19 @@ import { meetsConstraints, parseConstraints } from '../../../../shared/model/ser
 import { newestFirst } from '../../../../shared/model/service/task-order.ts';
 import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
 import { blockingNode } from '../../../../shared/version-gates/support.ts';
+import type { Feature } from '../../../../shared/version-gates/table.ts';
 import { labelFilterKey } from '../../../store/indexes.ts';
 import type { ReadView } from '../../../store/types.ts';
+import { isDown, isDrained } from '../../nodes/node-state.ts';
 import { placementOf } from '../../services/placement-labels.ts';
 import { hostnameOf } from '../claims.ts';
+import { movingCopies, replicaUsers } from './replica-copies.ts';
 import {
-  hasOneSlot,
   hasPlainVolumes,
+  perNodeVolumes,
   placementGroupOf,
   plainSources,
+  runsOnOneNode,
   slotCount,
   slotVolumes,
 } from './slot-volumes.ts';
@@ -48,12 +53,15 @@ export type VolumeSet = Readonly<{
 /** Reports whether the managers record the nodes of local volumes, which they do once all of them support it. */
 export function recordsLocations(view: LocationView): boolean {
   // A manager that has just joined has not announced its features yet, but only a current one can join now.
-  if (view.count('location') > 0) return true;
+  return view.count('location') > 0 || managersSupport(view, 'volume-copies');
+}
+
+export function managersSupport(view: LocationView, feature: Feature): boolean {
   const managers = [
     ...view.byKey('node', 'role', 'manager'),
     ...view.byKey('node', 'raft', 'member'),
   ];
-  return blockingNode(managers, 'volume-copies') === undefined;
+  return blockingNode(managers, feature) === undefined;
 }
 
 /** Returns the set of a task, or undefined if the task has no volume of its own and is in no placement group. */
@@ -61,7 +69,7 @@ export function setOfTask(view: LocationView, service: Service, task: Task): Vol
   const isGrouped = placementGroupOf(service) !== undefined;
   if (!isGrouped && !hasPlainVolumes(task.spec)) return undefined;
   const slot = task.slot || 1;
-  const volumes = slotVolumes(service, task.spec, slot);
+  const volumes = [...slotVolumes(service, task.spec, slot), ...movingVolumes(view, service, slot)];
   if ((!isGrouped && volumes.length === 0) || !recordsLocations(view)) return undefined;
   return closure(view, [memberOf(view, service, slot, volumes)], []);
 }
@@ -86,6 +94,11 @@ export function activeTasks({ members }: Pick<VolumeSet, 'members'>): Task[] {
 
 export function isActive(task: Task): boolean {
   return isWanted(task.desiredState) && !isTerminal(task.status?.state ?? TaskState.NEW);
+}
+
+/** Returns the copies of a task that bind it to their node. */
+export function boundUses({ localVolumes }: Task): LocalVolumeUse[] {
+  return localVolumes?.uses.filter(({ isPerNode }) => !isPerNode) ?? [];
 }
 
 /** Reports whether a task has had a container, so that it may have written to its volumes. */
@@ -158,18 +171,28 @@ export function locate(
   member: Member,
   volume: string,
 ): VolumeLocation | undefined {
-  const { service } = member;
+  const { service, slot } = member;
+  if (perNodeVolumes(service, service.spec?.task).includes(volume))
+    return movingCopies(view, service, slot).find((one) => one.volume === volume);
   const records = [...view.byKey('location', 'volume', volume)].sort(byId);
   const names = new Set(peersOf(view, service).map(nameOf));
   const own =
     records.find(({ services }) => services.some((name) => names.has(name))) ??
     fromHistory(view, member, volume, records);
   if (own !== undefined || hasCopyAtHome(view, member, records)) return own;
+  // The copy of another service's replicas is one of several, so it is no reason to wait for its node.
+  const isOfOthers = (one: VolumeLocation) => replicaUsers(view, one).length > 0;
+  const canJoin = (one: VolumeLocation) => {
+    const node = view.get('node', one.nodeId);
+    const isUsable = node !== undefined && !isDown(node) && !isDrained(node);
+    return canRunOn(view, service, one.nodeId) && (isUsable || !isOfOthers(one));
+  };
   return (
-    unusedRecord(view, member, records) ??
-    (policyOf(service) === 'follow'
-      ? records.find(({ nodeId }) => canRunOn(view, service, nodeId))
-      : undefined)
+    unusedRecord(
+      view,
+      member,
+      records.filter((one) => !isOfOthers(one)),
+    ) ?? (policyOf(service) === 'follow' ? records.find(canJoin) : undefined)
   );
 }
 
@@ -216,7 +239,7 @@ function fromHistory(
   records: readonly VolumeLocation[],
 ): VolumeLocation | undefined {
   const [last] = tasks
-    .filter((task) => task.localVolumes === undefined && task.nodeId !== '' && hasStarted(task))
+    .filter((task) => boundUses(task).length === 0 && task.nodeId !== '' && hasStarted(task))
     .filter((task) => slotVolumes(service, task.spec, slot).includes(volume))
     .sort(newestFirst);
   if (last === undefined) return undefined;
@@ -234,13 +257,19 @@ function usersOf(view: LocationView, location: VolumeLocation): Member[] {
 }
 
 /** Returns the slots of the record's services that mount a volume with its name. */
-export function mounters(view: LocationView, { services, volume }: VolumeLocation): Member[] {
+export function mounters(view: LocationView, location: VolumeLocation): Member[] {
+  const { id, services, volume } = location;
+  const node = view.get('node', location.nodeId);
+  const canMove = location.move !== undefined || (node !== undefined && isDrained(node));
+  const following = (canMove ? replicaUsers(view, location) : [])
+    .flatMap((service) => membersOf(view, service))
+    .filter((member) => locate(view, member, volume)?.id === id);
   // Trying only the numbers in the name avoids expanding the template for every slot of a large service.
   const numbers = (volume.match(/\d{1,9}/g) ?? []).flatMap((text) => [+text, +text + 1]);
   return services
     .flatMap((name) => view.byName('service', name) ?? [])
     .flatMap((service) =>
-      hasOneSlot(service.spec)
+      runsOnOneNode(service.spec)
         ? membersOf(view, service)
         : [...new Set(numbers)]
             .filter((slot) => slotVolumes(service, service.spec?.task, slot).includes(volume))
@@ -249,10 +278,11 @@ export function mounters(view: LocationView, { services, volume }: VolumeLocatio
               ({ slot, tasks }) => tasks.length > 0 || slot <= (slotCount(service.spec) ?? 0),
             ),
     )
-    .filter(({ volumes }) => volumes.includes(volume));
+    .filter(({ volumes }) => volumes.includes(volume))
+    .concat(following);
 }
 
-/** Returns the slots of a service with one replica. It has several only while it scales down. */
+/** Returns the slots that have tasks, or else the first one. */
 function membersOf(view: LocationView, service: Service): Member[] {
   const slots = new Set([...view.tasksOfService(service.id)].map(({ slot }) => slot));
   return (slots.size === 0 ? [1] : [...slots]).map((slot) => memberOf(view, service, slot));
@@ -268,7 +298,12 @@ function memberOf(
   // A task that an update has not replaced yet can mount other volumes.
   const specs = new Set([service.spec?.task, ...tasks.filter(isActive).map(({ spec }) => spec)]);
   const volumes = [...specs].flatMap((spec) => slotVolumes(service, spec, slot));
-  return { service, slot, tasks, volumes: [...new Set([...known, ...volumes])] };
+  const moving = movingVolumes(view, service, slot);
+  return { service, slot, tasks, volumes: [...new Set([...known, ...volumes, ...moving])] };
+}
+
+function movingVolumes(view: LocationView, service: Service, slot: number): string[] {
+  return movingCopies(view, service, slot).map(({ volume }) => volume);
 }
 
 /** Returns the services of a service's placement group, including the service itself. */

@@ -7,6 +7,7 @@ import {
   type VolumeReplacement,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
+import { sharesOneCopy } from '../../../../shared/model/volume/copies.ts';
 import { involvesReplication } from '../../../../shared/model/volume/replacement.ts';
 import {
   locationActions,
@@ -85,7 +86,10 @@ function recordActions(
 /** Returns a record that leads a later service to the data, unless replicas use a separate copy on each node. */
 function firstRecord(view: ReadView, { volume }: ReplacedVolume): VolumeLocation | undefined {
   const isPerNode = [...view.all('service')].some(
-    ({ spec }) => (slotCount(spec) ?? 2) > 1 && volumesOf(spec).includes(volume),
+    ({ spec }) =>
+      (slotCount(spec) ?? 2) > 1 &&
+      !sharesOneCopy(spec?.labels) &&
+      volumesOf(spec).includes(volume),
   );
   return isPerNode ? undefined : newLocation(view, { volume, service: '', nodeId: '' });
 }

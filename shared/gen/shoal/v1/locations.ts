@@ -33,6 +33,8 @@ export interface LocationStatus {
   toNodeName: string;
   /** The earlier names of the volume, whose series of backups it continues. */
   formerVolumes: string[];
+  /** True if the services' replicas have a separate copy on each node, so that they do not wait for this one. */
+  isPerNode?: boolean | undefined;
 }
 
 export interface ChangeVolumeLocationRequest {
@@ -243,6 +245,7 @@ function createBaseLocationStatus(): LocationStatus {
     isLeaving: false,
     toNodeName: "",
     formerVolumes: [],
+    isPerNode: undefined,
   };
 }
 
@@ -268,6 +271,9 @@ export const LocationStatus: MessageFns<LocationStatus> = {
     }
     for (const v of message.formerVolumes) {
       writer.uint32(58).string(v!);
+    }
+    if (message.isPerNode !== undefined) {
+      writer.uint32(64).bool(message.isPerNode);
     }
     return writer;
   },
@@ -341,6 +347,14 @@ export const LocationStatus: MessageFns<LocationStatus> = {
             message.formerVolumes.push(reader.string());
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.isPerNode = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -367,6 +381,7 @@ export const LocationStatus: MessageFns<LocationStatus> = {
     message.isLeaving = object.isLeaving ?? false;
     message.toNodeName = object.toNodeName ?? "";
     message.formerVolumes = object.formerVolumes?.map((e) => e) || [];
+    message.isPerNode = object.isPerNode ?? undefined;
     return message;
   },
 };

@@ -380,7 +380,11 @@ export interface LocalVolumeUse {
   /** If the volume's earlier data was left on a node that is down, the name of that node. Agents ignore it. */
   leftOn: string;
   /** If true, the service has data in the volume, and a missing volume fails the task. */
-  mustExist?: boolean | undefined;
+  mustExist?:
+    | boolean
+    | undefined;
+  /** If true, the service's replicas on other nodes use other copies. Agents ignore it. */
+  isPerNode?: boolean | undefined;
 }
 
 export interface TaskVolumes {
@@ -1565,6 +1569,17 @@ export interface VolumeLocation {
   identity?:
     | DataIdentity
     | undefined;
+  /**
+   * Names of the services with several replicas that use this copy on its node, and other copies elsewhere. Such a service
+   * is in `services` only for the copy of its lowest slot.
+   */
+  replicaServices: string[];
+  /** The replicas that an operator has told to return to this copy. Their tasks on other nodes stop. */
+  recalled: RecalledSlot[];
+  /** True if the node was already drained when the copy got its record, as during an upgrade. That drain does not move it. */
+  predatesDrain?:
+    | boolean
+    | undefined;
   /** Set in the one record of a deleted volume, whose other fields are empty. */
   deletion?: VolumeDeletion | undefined;
 }
@@ -1660,6 +1675,11 @@ export interface ReplacedVolume {
    * record, and before version 0.7.0.
    */
   isStandalone?: boolean | undefined;
+}
+
+export interface RecalledSlot {
+  serviceId: string;
+  slot: number;
 }
 
 export interface LeftCopy {
@@ -3972,7 +3992,7 @@ export const LocalVolumeUses: MessageFns<LocalVolumeUses> = {
 };
 
 function createBaseLocalVolumeUse(): LocalVolumeUse {
-  return { name: "", copyId: "", start: 0, leftOn: "", mustExist: undefined };
+  return { name: "", copyId: "", start: 0, leftOn: "", mustExist: undefined, isPerNode: undefined };
 }
 
 export const LocalVolumeUse: MessageFns<LocalVolumeUse> = {
@@ -3991,6 +4011,9 @@ export const LocalVolumeUse: MessageFns<LocalVolumeUse> = {
     }
     if (message.mustExist !== undefined) {
       writer.uint32(40).bool(message.mustExist);
+    }
+    if (message.isPerNode !== undefined) {
+      writer.uint32(48).bool(message.isPerNode);
     }
     return writer;
   },
@@ -4048,6 +4071,14 @@ export const LocalVolumeUse: MessageFns<LocalVolumeUse> = {
             message.mustExist = reader.bool();
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.isPerNode = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4070,6 +4101,7 @@ export const LocalVolumeUse: MessageFns<LocalVolumeUse> = {
     message.start = object.start ?? 0;
     message.leftOn = object.leftOn ?? "";
     message.mustExist = object.mustExist ?? undefined;
+    message.isPerNode = object.isPerNode ?? undefined;
     return message;
   },
 };
@@ -14748,6 +14780,9 @@ function createBaseVolumeLocation(): VolumeLocation {
     abandoned: [],
     wasReplicated: undefined,
     identity: undefined,
+    replicaServices: [],
+    recalled: [],
+    predatesDrain: undefined,
     deletion: undefined,
   };
 }
@@ -14801,6 +14836,15 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
     }
     if (message.identity !== undefined) {
       DataIdentity.encode(message.identity, writer.uint32(130).fork()).join();
+    }
+    for (const v of message.replicaServices) {
+      writer.uint32(162).string(v!);
+    }
+    for (const v of message.recalled) {
+      RecalledSlot.encode(v!, writer.uint32(170).fork()).join();
+    }
+    if (message.predatesDrain !== undefined) {
+      writer.uint32(176).bool(message.predatesDrain);
     }
     if (message.deletion !== undefined) {
       VolumeDeletion.encode(message.deletion, writer.uint32(242).fork()).join();
@@ -14949,6 +14993,30 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
             message.identity = DataIdentity.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.replicaServices.push(reader.string());
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.recalled.push(RecalledSlot.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 22: {
+            if (tag !== 176) {
+              break;
+            }
+
+            message.predatesDrain = reader.bool();
+            continue;
+          }
           case 30: {
             if (tag !== 242) {
               break;
@@ -14994,6 +15062,9 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
     message.identity = (object.identity !== undefined && object.identity !== null)
       ? DataIdentity.fromPartial(object.identity)
       : undefined;
+    message.replicaServices = object.replicaServices?.map((e) => e) || [];
+    message.recalled = object.recalled?.map((e) => RecalledSlot.fromPartial(e)) || [];
+    message.predatesDrain = object.predatesDrain ?? undefined;
     message.deletion = (object.deletion !== undefined && object.deletion !== null)
       ? VolumeDeletion.fromPartial(object.deletion)
       : undefined;
@@ -15746,6 +15817,73 @@ export const ReplacedVolume: MessageFns<ReplacedVolume> = {
     message.stagedId = object.stagedId ?? "";
     message.isConversion = object.isConversion ?? false;
     message.isStandalone = object.isStandalone ?? undefined;
+    return message;
+  },
+};
+
+function createBaseRecalledSlot(): RecalledSlot {
+  return { serviceId: "", slot: 0 };
+}
+
+export const RecalledSlot: MessageFns<RecalledSlot> = {
+  encode(message: RecalledSlot, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceId !== "") {
+      writer.uint32(10).string(message.serviceId);
+    }
+    if (message.slot !== 0) {
+      writer.uint32(16).uint32(message.slot);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RecalledSlot {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRecalledSlot();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.slot = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RecalledSlot>): RecalledSlot {
+    return RecalledSlot.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RecalledSlot>): RecalledSlot {
+    const message = createBaseRecalledSlot();
+    message.serviceId = object.serviceId ?? "";
+    message.slot = object.slot ?? 0;
     return message;
   },
 };

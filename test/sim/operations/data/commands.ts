@@ -1,23 +1,26 @@
 // The commands of the search for lost data. `test/inventory/state-changes.ts` says which of them each command of Shoal is.
 import { isOpen } from '../../../../shared/maintenance/plan.ts';
-import { withReplicas } from '../../../../shared/model/service/replicas.ts';
+import { replicasOf, withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { STACK } from '../client.ts';
 import { isDrained } from '../oracle/facts.ts';
 import { restarted } from '../specs.ts';
 import { PATH_NODE, type Project, specsOf } from './project.ts';
 import type { Session } from './session.ts';
-import { sourceOf } from './writes.ts';
 
 type Command = (session: Session) => Promise<unknown> | undefined;
 
-const WEB = `${STACK}_web`;
+export const WEB = `${STACK}_web`;
+export const WEB_REPLICAS = ['autoscaled', 'autoscaled', 1, 2, 3] as const;
+const UPLOADS = `${STACK}_uploads`;
 const unchanged = <T>(spec: T) => spec;
 
 const anyService = (it: Session) => (it.world.random.chance(0.8) ? it.database() : WEB);
 const anyNode = ({ world }: Session) => world.random.pick(world.members).id;
-/** Prefers a node with a database, because operations on the others meet no data. */
+/** Prefers a node with a task, because operations on the others meet no data. */
 const dataNode = (it: Session) =>
-  (it.world.random.chance(0.7) && it.nodesOf(it.database())[0]) || anyNode(it);
+  (it.world.random.chance(0.7) &&
+    it.nodesOf(it.world.random.chance(0.5) ? WEB : it.database())[0]) ||
+  anyNode(it);
 
 function renamed(it: Session): Partial<Project> {
   const { random } = it.world;
@@ -39,6 +42,17 @@ function replace(it: Session, content: (volume: string) => object) {
   });
 }
 
+async function burst({ world }: Session): Promise<void> {
+  world.outside.queueLength = 3;
+  await world.run(world.random.pick([3_000, 20_000]));
+  world.outside.queueLength = 1;
+}
+
+function scaleWeb(it: Session): Promise<void> {
+  const replicas = it.world.random.between(0, 4);
+  return it.change(WEB, (spec) => withReplicas(spec, replicas));
+}
+
 export const COMMANDS = {
   deploy: (it) =>
     it.deployFile({ version: it.project.version + 1, isBroken: it.world.random.chance(0.3) }),
@@ -52,6 +66,16 @@ export const COMMANDS = {
       isBroken: it.world.random.chance(0.25),
     }),
   'deploy with or without a group': (it) => it.deployFile({ isGrouped: !it.project.isGrouped }),
+  'deploy another replica count': (it) =>
+    it.deployWeb({ replicas: it.world.random.pick(WEB_REPLICAS) }),
+  'deploy with or without x-copies': (it) =>
+    it.deployWeb({ sharesOneCopy: !it.project.web.sharesOneCopy }),
+  'deploy with or without another mount': (it) =>
+    it.deployWeb({
+      volumes: it.project.web.volumes.length > 1 ? ['uploads'] : ['uploads', 'media'],
+    }),
+  'deploy with or without an external network': (it) =>
+    it.deployWeb({ hasExternalNetwork: !it.project.web.hasExternalNetwork }),
   rollback: (it) => it.rollBackStack({}),
   'rollback --keep-data': (it) => it.rollBackStack({ keepData: true }),
   'rollback --allow-destructive': (it) => it.rollBackStack({ allowDestructive: true }),
@@ -70,6 +94,7 @@ export const COMMANDS = {
     await it.world.run(it.world.random.pick([500, 8_000]));
     await it.change(name, (spec) => withReplicas(spec, 1));
   },
+  'scale the web server': scaleWeb,
   'autoscale a database': (it) =>
     it.change(it.database(), (spec) => ({ ...spec, autoscale: it.service(WEB)?.spec?.autoscale })),
   async 'sleep and wake'({ world }) {
@@ -77,6 +102,7 @@ export const COMMANDS = {
     await world.run(world.random.pick([5_000, 20_000]));
     world.outside.queueLength = 1;
   },
+  burst,
   'rollout pause or resume': (it) =>
     it.change(it.database(), unchanged, {
       serviceAction: it.world.random.pick(['pause', 'resume']),
@@ -112,6 +138,35 @@ export const COMMANDS = {
       throw error;
     });
   },
+  /** The pool gets hosts, which receive new replicas, and removes them once they are idle. */
+  async 'node autoscale'(it) {
+    const { world } = it;
+    await it.setPool(world.random.between(1, 2));
+    await world.run(5_000);
+    await (world.random.chance(0.5) ? burst(it) : scaleWeb(it));
+    await world.run(3_000);
+    await it.setPool(0);
+    await world.run(world.random.pick([0, 30_000]));
+  },
+  async 'volume move of uploads'(it) {
+    const holders = it.uploads.holdersOf(UPLOADS);
+    if (holders.length === 0) return;
+    const fromNode = it.world.random.pick(holders);
+    const request = { action: 'move', volume: UPLOADS, node: anyNode(it), fromNode };
+    await it.call((control) => control.changeVolumeLocation(request));
+  },
+  async 'volume use of uploads'(it) {
+    const { world } = it;
+    const holders = it.uploads.holdersOf(UPLOADS);
+    if (holders.length === 0) return;
+    const nodeId = world.random.pick(holders);
+    await it.activate(nodeId);
+    await it.changeLocation('use', UPLOADS, nodeId);
+    it.uploads.choose(WEB, nodeId);
+    if (world.hasFaults || isOpen(it.plan)) return;
+    const isDone = () => it.nodesOf(WEB).includes(nodeId) || !replicasOf(it.service(WEB)?.spec);
+    await world.until(`${WEB} to return to ${nodeId}`, isDone, 60_000);
+  },
   'volume move': (it) =>
     it.changeLocation('move', it.sourceOf(it.database()) || 'none', anyNode(it)),
   async 'volume use'(it) {
@@ -131,7 +186,9 @@ export const COMMANDS = {
   'backup now': (it) => it.backUp(),
   async 'docker volume prune --all'(it) {
     const { store, code, members } = it.world;
-    const mounted = [...store.all('service')].map(({ spec }) => sourceOf(spec?.task));
+    const mounted = [...store.all('service')]
+      .flatMap(({ spec }) => spec?.task?.container?.mounts ?? [])
+      .map(({ source }) => source);
     for (const { id, disk, tasks } of members.filter(({ isConnected }) => isConnected)) {
       for (const [name, copy] of disk.volumes) {
         if (
@@ -143,7 +200,9 @@ export const COMMANDS = {
         disk.volumes.delete(name);
         it.world.journal.note(id, `prunes ${name}`);
         // The command is documented to delete the volumes that no service uses.
-        if (!mounted.includes(name)) it.writes.forget(copy.lastWrite, mounted);
+        if (mounted.includes(name)) continue;
+        it.writes.forget(copy.lastWrite, mounted);
+        it.uploads.forget(copy.lastWrite);
       }
     }
   },

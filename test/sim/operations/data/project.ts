@@ -1,17 +1,28 @@
-// The Compose file of a run. It has one database or three, and a web server with uploads that scales to zero.
+// The Compose file of a run. It has one database or three, and a web server with uploads.
 import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
   AVAILABILITY_GROUP_LABEL,
   LIFECYCLE_LABEL,
+  PLACE_COPIES_LABEL,
   STACK_LABEL,
   STACK_MEANING_LABEL,
 } from '../../../../shared/labels/names.ts';
 import { FOLLOW, on } from '../scripts/story.ts';
-import { serviceSpec } from '../specs.ts';
+import { type SpecOptions, serviceSpec } from '../specs.ts';
 
 /** The node that has the host paths. */
 export const PATH_NODE = 'n3';
 export const WEB_IMAGE = 'web:1';
+/** A network that no stack owns. */
+export const EXTERNAL_NETWORK = 'proxy';
+
+export type Web = Readonly<{
+  /** An autoscaled server scales to zero. */
+  replicas: number | 'autoscaled';
+  sharesOneCopy: boolean;
+  volumes: readonly string[];
+  hasExternalNetwork: boolean;
+}>;
 
 export type Project = Readonly<{
   /** The top-level volume or the host path of each database, by the database's name. */
@@ -22,11 +33,12 @@ export type Project = Readonly<{
   isPinned: boolean;
   isReplicated: boolean;
   isGrouped: boolean;
+  web: Web;
 }>;
 
 const AUTOSCALED = {
   'autoscale.min': '0',
-  'autoscale.max': '2',
+  'autoscale.max': '3',
   'autoscale.http.url': 'http://queue.example.com',
   'autoscale.http.per-replica': '1',
   'autoscale.down.stabilize': '2s',
@@ -39,25 +51,36 @@ export const sourceIn = (stack: string, source: string) =>
 
 /** Returns the services as Shoal's client sends them, or with `byDocker` as Docker's client does. */
 export function specsOf(project: Project, stack: string, byDocker = false): ServiceSpec[] {
-  const { sources, version, isBroken, isPinned, isGrouped } = project;
+  const { sources, version, isBroken, isPinned, isGrouped, web } = project;
   const owner = { [STACK_LABEL]: stack };
   const marks = byDocker ? {} : { [LIFECYCLE_LABEL]: 'compose', [STACK_MEANING_LABEL]: 'compose' };
-  const spec = (name: string, image: string, source: string, labels: object, task = {}) => {
-    const mount = source.startsWith('/')
-      ? { type: 'bind' }
-      : { type: 'volume', volume: { labels: owner } };
-    const mounts = [{ ...mount, source: sourceIn(stack, source), target: '/data' }];
+  const spec = (name: string, image: string, data: readonly string[], options: SpecOptions) => {
+    const mounts = data.map((source, at) => ({
+      ...(source.startsWith('/')
+        ? { type: 'bind' }
+        : { type: 'volume', volume: { labels: owner } }),
+      source: sourceIn(stack, source),
+      target: `/data${at || ''}`,
+    }));
     return serviceSpec(`${stack}_${name}`, image, {
-      labels: { ...owner, ...marks, ...FOLLOW, ...labels },
-      task: { ...task, container: { mounts } },
+      ...options,
+      labels: { ...owner, ...marks, ...FOLLOW, ...options.labels },
+      task: { ...options.task, container: { mounts } },
     });
   };
   const image = `postgres:${isBroken ? 'bad' : ''}${version}`;
   const group = isGrouped ? { [AVAILABILITY_GROUP_LABEL]: 'db' } : {};
   return [
     ...Object.entries(sources).map(([name, source]) =>
-      spec(name, image, source, group, isPinned ? on(PATH_NODE) : {}),
+      spec(name, image, [source], { labels: group, task: isPinned ? on(PATH_NODE) : {} }),
     ),
-    spec('web', WEB_IMAGE, 'uploads', AUTOSCALED),
+    spec('web', WEB_IMAGE, web.volumes, {
+      replicas: web.replicas === 'autoscaled' ? 1 : web.replicas,
+      labels: {
+        ...(web.replicas === 'autoscaled' && AUTOSCALED),
+        ...(web.sharesOneCopy && { [PLACE_COPIES_LABEL]: 'one' }),
+      },
+      task: { networks: web.hasExternalNetwork ? [{ target: EXTERNAL_NETWORK }] : [] },
+    }),
   ];
 }

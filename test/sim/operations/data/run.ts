@@ -8,8 +8,8 @@ import { STATE_CHANGES } from '../../../inventory/state-changes.ts';
 import { type Outcome, outcomeOf } from '../outcome.ts';
 import type { Code } from '../world/environment.ts';
 import { World } from '../world/world.ts';
-import { COMMANDS, type CommandName } from './commands.ts';
-import { WEB_IMAGE } from './project.ts';
+import { COMMANDS, type CommandName, WEB, WEB_REPLICAS } from './commands.ts';
+import { EXTERNAL_NETWORK, WEB_IMAGE } from './project.ts';
 import { Session } from './session.ts';
 
 const STEPS = 14;
@@ -23,9 +23,16 @@ export async function runDataSeed(seed: number, code?: Code): Promise<Outcome> {
   const names = seed % 4 === 1 ? ['db1', 'db2', 'db3'] : ['db'];
   const sources = Object.fromEntries(names.map((name) => [name, isPinned ? `/srv/${name}` : name]));
   const flags = { isBroken: false, isPinned, isReplicated: false, isGrouped: false };
-  const session = new Session(world, { sources, version: 1, ...flags });
+  const web = {
+    replicas: random.pick(WEB_REPLICAS),
+    sharesOneCopy: random.chance(0.35),
+    volumes: ['uploads'],
+    hasExternalNetwork: false,
+  };
+  const session = new Session(world, { sources, version: 1, web, ...flags });
   return await outcomeOf(world, async () => {
     world.outside.queueLength = 1;
+    await session.create('network', { name: EXTERNAL_NETWORK, driver: 'overlay' });
     await session.deployFile({});
     await world.until('the first release', () => !session.isReleasing);
     // A run repeats a few commands, so that the same two often meet.
@@ -35,7 +42,7 @@ export async function runDataSeed(seed: number, code?: Code): Promise<Outcome> {
       await perform(session, random.pick(random.chance(0.6) ? favored : DRAWN));
       await world.run(random.pick(PAUSES_MS));
       if (world.fault(0.25)) await disturb(session);
-      session.writes.checkStored();
+      session.checkStored();
     }
     world.hasFaults = false;
     await settle(session);
@@ -58,13 +65,19 @@ async function perform(session: Session, name: CommandName): Promise<void> {
 async function disturb(session: Session): Promise<void> {
   const { world } = session;
   const { random } = world;
-  if (random.chance(0.4)) return world.changeLeader();
-  const host = world.host(session.nodesOf(session.database())[0] ?? random.pick(world.members).id);
-  if (random.chance(0.5)) host.die();
-  else host.partition();
-  session.checkNodes();
+  if (random.chance(0.25)) return world.changeLeader();
+  const service = random.chance(0.5) ? WEB : session.database();
+  // Without two of its three managers, the cluster has no leader.
+  const hosts = random.chance(0.2)
+    ? random.shuffled(world.managers).slice(0, 2)
+    : [world.host(session.nodesOf(service)[0] ?? random.pick(world.members).id)];
+  for (const host of hosts) {
+    if (random.chance(0.5)) host.die();
+    else host.partition();
+  }
+  world.journal.count(hosts.length > 1 ? 'outages of the managers' : 'outages of a host');
   await world.run(random.pick([1_000, 15_000]));
-  host.repair();
+  for (const host of hosts) host.repair();
 }
 
 /** Lets every service start, so that the oracle sees its data. A service that does not start must have a problem. */
@@ -96,5 +109,7 @@ async function settle(session: Session): Promise<void> {
     );
   }
   await world.run(2_000);
-  session.writes.checkStored();
+  session.checkStored();
+  await world.reaches(() => !session.uploads.hasUnreported, 60_000, 1_000);
+  session.uploads.checkReported();
 }

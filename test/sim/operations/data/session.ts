@@ -1,11 +1,11 @@
 // A user with a project, who tells the oracle what the commands print.
 import type { ChangeBatch } from '../../../../manager/store/types.ts';
-import { NodeAvailability, type Release } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { Release } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { Client, type DeployOptions, STACK } from '../client.ts';
-import { isUp } from '../oracle/facts.ts';
 import type { World } from '../world/world.ts';
-import { type Project, sourceIn, specsOf } from './project.ts';
+import { type Project, sourceIn, specsOf, WEB_IMAGE, type Web } from './project.ts';
+import { Uploads } from './uploads.ts';
 import { sourceOf, Writes } from './writes.ts';
 
 export const STACKS = [STACK, 'staging'] as const;
@@ -16,6 +16,7 @@ type Request = Readonly<{ isDestructive: boolean; project?: Project }>;
 export class Session extends Client {
   readonly world: World;
   readonly writes: Writes;
+  readonly uploads: Uploads;
   project: Project;
   /** The files whose deployment has succeeded. */
   readonly deployed: Project[] = [];
@@ -31,7 +32,9 @@ export class Session extends Client {
     this.world = world;
     this.project = project;
     this.writes = new Writes(world);
-    world.ledger.write = (host, task) => this.writes.write(host, task);
+    this.uploads = new Uploads(world);
+    world.ledger.write = (host, task) =>
+      (task.spec?.container?.image === WEB_IMAGE ? this.uploads : this.writes).write(host, task);
     world.observers.push({ committed: (batch) => this.#read(batch) });
   }
 
@@ -74,6 +77,15 @@ export class Session extends Client {
     if (stack === STACK) this.project = project;
   }
 
+  deployWeb(edit: Partial<Web>): Promise<void> {
+    return this.deployFile({ web: { ...this.project.web, ...edit } });
+  }
+
+  checkStored(): void {
+    this.writes.checkStored();
+    this.uploads.checkStored();
+  }
+
   /** Runs `shoal rollback` to any release of the history. */
   async rollBackStack(
     flags: Readonly<{ keepData?: true; allowDestructive?: true }>,
@@ -102,23 +114,6 @@ export class Session extends Client {
     for (const stack of STACKS) this.writes.giveUp(stack, source);
   }
 
-  /** The plan says that each node has its own uploads, so they stay behind if the server cannot use their node. */
-  leaveUploads(nodeId: string): void {
-    for (const stack of STACKS)
-      if (this.writes.nodeOf(stack, `${stack}_uploads`) === nodeId)
-        this.writes.giveUp(stack, `${stack}_uploads`);
-  }
-
-  /** Calls `leaveUploads` for each node that accepts no tasks now. */
-  checkNodes(): void {
-    for (const { id, isConnected } of this.world.hosts) {
-      const node = this.world.store.get('node', id);
-      const isActive = node?.spec?.availability === NodeAvailability.ACTIVE;
-      const isRestarting = !['done', undefined].includes(node?.maintenance?.phase);
-      if (!isConnected || !isUp(node) || !isActive || isRestarting) this.leaveUploads(id);
-    }
-  }
-
   async #during(request: Request, send: () => Promise<unknown>): Promise<void> {
     this.#request = request;
     await send().finally(() => {
@@ -128,7 +123,6 @@ export class Session extends Client {
 
   /** Follows the lines that `shoal stack history`, `volume empty` and `backup restore` print. */
   #read({ changes }: ChangeBatch): void {
-    this.checkNodes();
     const release = changes.findLast((one) => one.table === 'release')?.object as
       | Release
       | undefined;
