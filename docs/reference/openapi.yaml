@@ -9627,6 +9627,10 @@ components:
           type: array
           items:
             type: string
+        PerNode:
+          description: Set if the replicas have a separate copy on each node, so that they do not wait for this one.
+          type: boolean
+          const: true
         Policy:
           description: '`prefer`, `follow` or `require`.'
           type: string

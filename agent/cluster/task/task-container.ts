@@ -76,6 +76,7 @@ export type TaskContainerDeps = Readonly<{
   /** Provides the volumes whose location the managers track. If omitted, they are treated like other volumes. */
   volumeCopies?: Readonly<{
     use(use: LocalVolumeUse, request: VolumeRequest): Promise<VolumeMount>;
+    setAsideIfOutdated?(name: string): Promise<void>;
   }>;
   /** If omitted, tasks cannot mount cluster volumes. */
   clusterVolumes?: Readonly<{
@@ -183,6 +184,8 @@ export class TaskContainer {
           requests.map(async (request) => {
             deps.volumeClaims.add(id, [request.name]);
             const use = this.#task().localVolumes?.uses.find(({ name }) => name === request.name);
+            if (use === undefined && request.name !== '')
+              await deps.volumeCopies?.setAsideIfOutdated?.(request.name);
             const volume = await ((use && deps.volumeCopies?.use(use, request)) ??
               deps.volumes.ensure(request.name, request));
             deps.volumeClaims.add(id, [volume.name]);

@@ -6,7 +6,9 @@ import {
   repositoryOf,
   withoutDigest,
 } from '../../docker/reference.ts';
-import { PLACE_VOLUME_LABEL, PLACE_COPIES_LABEL } from '../../labels/names.ts';
+import { PLACE_COPIES_LABEL, PLACE_VOLUME_LABEL } from '../../labels/names.ts';
+import { sharesOneCopy } from '../../model/volume/copies.ts';
+import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { isSharedMount } from '../../model/volume/shared-mounts.ts';
 import { databaseOfView, versionOf } from './database-kinds.ts';
 import { type Facts, type Transition, type Update, updatesOf } from './facts.ts';
@@ -22,8 +24,6 @@ import {
   placesOf,
 } from './places.ts';
 import { hasSeveralTasks, isJob, type ServiceView } from './service-view.ts';
-import { sharesOneCopy } from '../../model/volume/copies.ts';
-import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 
 /** Matches the image of a build, whose tag is the start of its ID. */
 const BUILT_IMAGE = /:[0-9a-f]{12}@/;

@@ -23,7 +23,7 @@ import {
   writesOfContainer,
 } from '../container-writes.ts';
 import type { Volume } from '../types.ts';
-import type { LocalVolumes } from './local-volumes.ts';
+import { hasOnlyMovedData, type LocalVolumes } from './local-volumes.ts';
 import type { UnwrittenVolumes } from './unwritten-volumes.ts';
 import { UsedStorage } from './used-storage.ts';
 
@@ -204,9 +204,10 @@ export class HostContents {
   }
 
   async #volumeContent(volume: Volume, users: readonly User[]): Promise<Content> {
-    const { name, driver, options, mountpoint, damage, isGlobal, movedTo } = volume;
+    const { name, driver, options, mountpoint, damage, isGlobal } = volume;
     if (damage) return 'unknown';
-    if (movedTo !== undefined) return 'outdated';
+    // A copy that cannot be searched is examined like any other volume.
+    if (await hasOnlyMovedData(volume).catch(() => false)) return 'outdated';
     const storage = storageOf({
       type: 'volume',
       source: name,

@@ -1,4 +1,4 @@
-import { readdir, rename, rmdir } from 'node:fs/promises';
+import { readdir, rename, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
@@ -7,7 +7,11 @@ import { createDirectory, removeDurably, syncDirectory } from '../../../../share
 import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { ifDamaged, readStateFile } from '../../../../shared/io/state-file.ts';
-import { PROBE_TIMEOUT_MS, requireTreeResponding } from '../../../../shared/io/user-paths.ts';
+import {
+  hasChangedSince,
+  PROBE_TIMEOUT_MS,
+  requireTreeResponding,
+} from '../../../../shared/io/user-paths.ts';
 import {
   isBoolean,
   isNumber,
@@ -420,6 +424,16 @@ export function writeMetadata(home: string, stored: Stored): Promise<void> {
     join(home, METADATA_FILE),
     JSON.stringify({ ...stored, mountpoint: undefined }),
   );
+}
+
+/**
+ * Reports whether a volume is the source of a move, and has only files that the move has copied. A standalone container, or
+ * a task of an earlier version, can have written to it since. The mark of the move is the last change of its metadata.
+ */
+export async function hasOnlyMovedData({ movedTo, mountpoint }: Volume): Promise<boolean> {
+  if (movedTo === undefined) return false;
+  const { mtimeMs } = await stat(join(dirname(mountpoint), METADATA_FILE));
+  return !(await hasChangedSince(mountpoint, mtimeMs));
 }
 
 /** Reports whether a volume is a plain directory, which needs no mount. */

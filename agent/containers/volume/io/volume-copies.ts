@@ -15,7 +15,12 @@ import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { Container } from '../../runtime/types.ts';
 import { CONVERTED, chooseCopy, type FoundCopies, isOutdated } from '../copy-choice.ts';
 import type { Volume, Volumes } from '../types.ts';
-import { isPlainDirectory, type LocalVolumes, writeMetadata } from './local-volumes.ts';
+import {
+  hasOnlyMovedData,
+  isPlainDirectory,
+  type LocalVolumes,
+  writeMetadata,
+} from './local-volumes.ts';
 import { type CopyKey, StagedCopies } from './staged-copies.ts';
 import { isEmptyDirectory } from './unwritten-volumes.ts';
 
@@ -82,6 +87,14 @@ export class VolumeCopies {
       const isMarked = volume.copyId === copyId && !isOutdated(volume);
       if (isMarked || !isPlainDirectory(volume)) return volume;
       return volumes.mark(volume, { copyId, movedTo: undefined, setAsideFrom: undefined });
+    });
+  }
+
+  /** Sets the source of a move aside for a task that has no record of it, unless it has been written since. */
+  setAsideIfOutdated(name: string): Promise<void> {
+    return this.#withLock(name, async () => {
+      const present = await this.#deps.volumes.recorded(name);
+      if (present !== undefined && (await hasOnlyMovedData(present))) await this.#setAside(name);
     });
   }
 
@@ -340,7 +353,10 @@ export class VolumeCopies {
     while (existsSync(join(directory, setAsideName(name, nowMs, attempt)))) attempt++;
     const isFree = wanted !== undefined && !existsSync(join(directory, wanted));
     const newName = isFree ? wanted : setAsideName(name, nowMs, attempt);
-    await volumes.setAside(volume, newName);
+    // The renaming changes the metadata, whose time shows whether the source of a move was written afterwards.
+    const isWritten = volume.movedTo !== undefined && !(await hasOnlyMovedData(volume));
+    const marks = isWritten ? { movedTo: undefined, copyId: undefined } : {};
+    await volumes.setAside({ ...volume, ...marks }, newName);
     log.info('renamed an outdated volume', { volume: name, newName });
   }
 

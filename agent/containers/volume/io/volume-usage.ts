@@ -11,7 +11,7 @@ import { mountedClusterVolumes, type VolumeSpace } from '../cluster-mounts.ts';
 import { isOutdated } from '../copy-choice.ts';
 import { Measurements } from '../measurements.ts';
 import type { Volumes } from '../types.ts';
-import { isPlainDirectory } from './local-volumes.ts';
+import { hasOnlyMovedData, isPlainDirectory } from './local-volumes.ts';
 import { requireMount } from './published-mount.ts';
 import type { UnwrittenVolumes } from './unwritten-volumes.ts';
 import { mountsLocalVolume } from './volume-copies.ts';
@@ -89,13 +89,17 @@ export class VolumeUsage {
       if (await this.#deps.unwritten?.isUnwritten(volume)) unwritten.add(volume.name);
     const standalone = containers.filter(({ config }) => config.standalone !== undefined);
     const nowMs = this.#deps.clock.now();
+    // The source of a move that has been written since is data again, so backups cover it.
+    const rewritten = new Set<string>();
+    for (const volume of volumes.filter((one) => one.movedTo && !one.setAsideFrom))
+      if (!(await hasOnlyMovedData(volume).catch(() => false))) rewritten.add(volume.name);
     return volumes.map(({ name, driver, labels, mountpoint, damage, driverProblem, ...marks }) => ({
       name,
       driver,
       labels,
       usedBytes: sizes?.get(mountpoint),
       problem: damage ?? driverProblem ?? '',
-      ...(isOutdated(marks) && { isOutdated: true }),
+      ...(isOutdated(marks) && !rewritten.has(name) && { isOutdated: true }),
       ...(!isPlainDirectory({ driver, options: marks.options }) && { isExternal: true }),
       ...(unwritten.has(name) && { isUnwritten: true }),
       instance: {

@@ -128,7 +128,7 @@ export class Tasks {
     const { task } = runner;
     if (this.#awaitsWriter(task) || !this.#hasVolumes(runner)) return;
     for (const name of sourcesOf(task, 'volume'))
-      if (!host.disk.volumes.has(name)) host.disk.put(name, 0);
+      if (host.disk.volumes.get(name)?.movedTo !== '') host.disk.put(name, 0);
     for (const observer of world.observers) observer.starting?.(host, task);
     const { readyMs, end } = world.behaviorOf(task);
     // A task with a health check is starting until the check passes.

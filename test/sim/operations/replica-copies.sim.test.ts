@@ -1,0 +1,248 @@
+// The rules for a volume that several replicas mount by one name, one scenario each. The oracle checks every write.
+import test, { type ExecutionContext } from 'ava';
+import { listVolumeLocations } from '../../../manager/api/control/volumes/volume-locations.ts';
+import { dataLeftBehind } from '../../../manager/problems/data.ts';
+import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import { withReplicas } from '../../../shared/model/service/replicas.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
+import { Client } from './client.ts';
+import { Uploads } from './data/uploads.ts';
+import { type SpecOptions, serviceSpec } from './specs.ts';
+import { World } from './world/world.ts';
+
+const ONE_COPY = { 'shoal.place-copies': 'one' };
+const AUTOSCALED = {
+  'shoal.place-volume': 'follow',
+  'autoscale.min': '0',
+  'autoscale.max': '4',
+  'autoscale.http.url': 'http://queue.example.com',
+  'autoscale.http.per-replica': '1',
+  'autoscale.down.stabilize': '2s',
+  'autoscale.cooldown-to-zero': '3s',
+};
+
+class Site extends Client {
+  readonly world: World;
+  readonly uploads: Uploads;
+
+  static async open(t: ExecutionContext, workers = 3): Promise<Site> {
+    const site = new Site(await World.start({ managers: 0, workers }));
+    t.teardown(() => site.uploads.checkStored());
+    return site;
+  }
+
+  private constructor(world: World) {
+    super(world);
+    this.world = world;
+    this.uploads = new Uploads(world);
+    world.ledger.write = (host, task) => this.uploads.write(host, task);
+    world.outside.queueLength = 1;
+  }
+
+  get nodes(): string[] {
+    return this.nodesOf('web');
+  }
+
+  /** The nodes of the volume's records. */
+  get copies(): string[] {
+    return this.world.store
+      .byKey('location', 'volume', 'uploads')
+      .map(({ nodeId }) => nodeId)
+      .sort();
+  }
+
+  get problem() {
+    return dataLeftBehind(this.world.store, this.service('web') as Service);
+  }
+
+  async startWeb(options: SpecOptions): Promise<string> {
+    const [first = ''] = await this.start(
+      serviceSpec('web', 'web:1', { data: ['uploads'], ...options }),
+    );
+    await this.world.run(2_000);
+    return first;
+  }
+
+  async load(replicas: number): Promise<void> {
+    this.world.outside.queueLength = replicas;
+    await this.world.until(`${replicas} replicas`, () => this.nodes.length === replicas);
+    await this.world.run(3_000);
+  }
+
+  async drainNode(id: string): Promise<void> {
+    await this.drain(id);
+    await this.world.run(15_000);
+  }
+
+  async use(id: string): Promise<void> {
+    await this.changeLocation('use', 'uploads', id);
+    this.uploads.choose('web', id);
+    await this.world.run(5_000);
+  }
+
+  async announce(features: readonly string[]): Promise<void> {
+    for (const host of this.world.hosts) host.describe({ features: [...features] });
+    await this.world.run(3_000);
+  }
+}
+
+test('a drain moves the only copy of an autoscaled service, also while it sleeps', async (t) => {
+  const site = await Site.open(t);
+  const first = await site.startWeb({ labels: AUTOSCALED });
+  await site.drainNode(first);
+  const [second = ''] = site.nodes;
+  t.not(second, first);
+  t.deepEqual(site.copies, [second]);
+  await site.load(0);
+  await site.drainNode(second);
+  await site.load(1);
+  t.deepEqual(site.uploads.holdersOf('uploads'), site.nodes);
+  t.deepEqual(site.problem, {});
+});
+
+test('a drain moves the only copy with all the replicas that use it', async (t) => {
+  const site = await Site.open(t, 2);
+  await site.drain('n1');
+  await site.startWeb({ replicas: 3 });
+  await site.activate('n1');
+  await site.drainNode('n0');
+  t.deepEqual(site.nodes, ['n1', 'n1', 'n1']);
+  t.deepEqual(site.uploads.holdersOf('uploads'), ['n1']);
+});
+
+test('a replica that returns to the source of a move does not mount the outdated copy', async (t) => {
+  const site = await Site.open(t, 2);
+  const first = await site.startWeb({ labels: AUTOSCALED });
+  await site.drainNode(first);
+  await site.activate(first);
+  await site.load(2);
+  t.deepEqual(site.copies, ['n0', 'n1']);
+  t.is(site.world.host(first).disk.setAside.length, 1);
+});
+
+test('a failover reports the copy that it leaves, and "volume use" returns to it', async (t) => {
+  const site = await Site.open(t);
+  const first = await site.startWeb({ labels: AUTOSCALED });
+  site.world.host(first).die();
+  await site.world.run(22_000);
+  const [second = ''] = site.nodes;
+  t.regex(site.problem.cause ?? '', new RegExp(`volume uploads, which is on ${first}`));
+  site.world.host(first).repair();
+  await site.world.run(5_000);
+  await site.use(first);
+  t.deepEqual(site.nodes, [first]);
+  t.deepEqual(site.problem, {});
+  t.deepEqual(site.copies, [first, second].sort());
+  await site.load(0);
+  await site.load(1);
+  t.deepEqual(site.nodes, [first]);
+});
+
+test('a drain leaves one of several copies, and the remedy activates its node', async (t) => {
+  const site = await Site.open(t);
+  const first = await site.startWeb({ replicas: 2 });
+  await site.drainNode(first);
+  t.is(site.nodes.length, 2);
+  t.like(listVolumeLocations(site.world.store, { volume: '', nodeId: first }), [
+    { isLeaving: false, isPerNode: true, services: ['web'] },
+  ]);
+  t.regex(site.problem.remedy ?? '', /"shoal node activate n\d" and "shoal volume use uploads/);
+  await t.throwsAsync(site.use(first), { message: /accepts no tasks: run "shoal node activate/ });
+  await site.activate(first);
+  await site.use(first);
+  t.true(site.nodes.includes(first));
+  t.deepEqual(site.problem, {});
+});
+
+test('a copy that a burst has left empty does not count', async (t) => {
+  const site = await Site.open(t);
+  const first = await site.startWeb({ labels: AUTOSCALED });
+  site.world.ledger.write = (host, task) => {
+    if (task.slot === 1) site.uploads.write(host, task);
+  };
+  await site.load(3);
+  t.is(site.copies.length, 3);
+  await site.load(1);
+  t.deepEqual(site.copies, [first]);
+  await site.drainNode(first);
+  t.deepEqual(site.uploads.holdersOf('uploads'), site.nodes);
+});
+
+test('a requested move takes one of several copies, and only its replica', async (t) => {
+  const site = await Site.open(t);
+  await site.startWeb({ replicas: 2 });
+  const [fromNode = '', other = ''] = site.nodes;
+  const node = ['n0', 'n1', 'n2'].find((id) => !site.nodes.includes(id)) ?? '';
+  const kept = site.ready('web')[1]?.id;
+  await site.call((control) =>
+    control.changeVolumeLocation({ action: 'move', volume: 'uploads', node, fromNode }),
+  );
+  await site.world.run(15_000);
+  t.deepEqual(site.nodes, [node, other]);
+  t.is(site.ready('web')[1]?.id, kept);
+  t.deepEqual(site.uploads.holdersOf('uploads'), [node, other].sort());
+  t.deepEqual(site.problem, {});
+});
+
+test('replicas that share one copy run beside it, move with it and wait for it', async (t) => {
+  const site = await Site.open(t);
+  const first = await site.startWeb({ labels: ONE_COPY, replicas: 3 });
+  t.deepEqual(site.nodes, [first, first, first]);
+  await site.drainNode(first);
+  const [second = ''] = site.copies;
+  t.deepEqual(site.nodes, [second, second, second]);
+  site.world.host(second).die();
+  await site.world.run(30_000);
+  t.deepEqual(site.nodes, []);
+  site.world.host(second).repair();
+  await site.world.run(15_000);
+  t.deepEqual(site.nodes, [second, second, second]);
+  t.deepEqual(site.problem, {});
+});
+
+test('replicas that come to share one copy keep that of the first, and report the others', async (t) => {
+  const site = await Site.open(t);
+  const first = await site.startWeb({ replicas: 3 });
+  await site.update('web', (spec) => ({ ...spec, labels: ONE_COPY }));
+  await site.world.run(10_000);
+  t.deepEqual(site.nodes, [first, first, first]);
+  t.truthy(site.problem.cause);
+  await site.use(first);
+  t.deepEqual(site.problem, {});
+});
+
+test('the copy of a former replica does not block the drain of a single one', async (t) => {
+  const site = await Site.open(t, 2);
+  const first = await site.startWeb({ replicas: 2 });
+  await site.update('web', (spec) => withReplicas(spec, 1));
+  await site.world.run(5_000);
+  await site.drainNode(first);
+  t.deepEqual(site.copies, site.nodes);
+  t.notDeepEqual(site.nodes, [first]);
+});
+
+test('an upgrade records the copies where they are, and moves nothing', async (t) => {
+  const site = await Site.open(t);
+  await site.announce(FEATURES.filter((one) => one !== 'replica-copies'));
+  const first = await site.startWeb({ labels: AUTOSCALED });
+  await site.start(serviceSpec('api', 'web:1', { replicas: 2, data: ['files'] }));
+  await site.load(0);
+  await site.drainNode(first);
+  const running = site.ready('api').map(({ id }) => id);
+  t.deepEqual(site.copies, []);
+  await site.announce(FEATURES);
+  await site.world.run(20_000);
+  t.deepEqual(site.copies, [first]);
+  t.deepEqual(
+    site.world.store
+      .byKey('location', 'volume', 'files')
+      .map(({ nodeId }) => nodeId)
+      .sort(),
+    site.uploads.holdersOf('files'),
+  );
+  t.deepEqual(
+    site.ready('api').map(({ id }) => id),
+    running,
+  );
+  t.deepEqual(site.world.firstPasses, []);
+});
