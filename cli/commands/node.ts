@@ -107,7 +107,12 @@ const drain = command({
     const { drainLines } = await import('../provision/staying-data.ts');
     const { Inventory = { Items: [] } } = preview?.Loss ?? {};
     for (const line of drainLines(Inventory, { hostname: name, locations })) printLine(line);
+    const isEmpty = (volume: string) =>
+      preview?.Loss?.Inventory !== undefined &&
+      !Inventory.Unknown &&
+      Inventory.Items.every(({ Name }) => Name !== volume);
     for (const location of locations) {
+      if (location.PerNode && isEmpty(location.Volume)) continue;
       if (location.Move === undefined) printLine(stayingLine(location, keepsVolumes));
       else if (!flags.wait)
         printLine(

@@ -45,11 +45,15 @@ export const use = command({
     const changed = await changeLocation(engine, volume, change);
     if (changed.length === 0) printLine(`services can use ${volume} again`);
     for (const { ID, Volume, NodeID, NodeName, PerNode } of changed) {
+      const others = before.filter((one) => one.Volume === Volume && one.NodeID !== NodeID);
       if (node && PerNode) {
-        const others = before.filter((one) => one.Volume === Volume && one.NodeID !== NodeID);
         const names = others.map((one) => one.NodeName).join(', ');
-        const now = `the replicas on ${NodeName} use its volume ${Volume}, and one restarts there if the node has none`;
-        printLine(names ? `${now}. The copies on ${names} remain` : now);
+        const now = `services use volume ${Volume} on ${NodeName}, and a replica moves there unless one already runs there`;
+        printLine(names ? `${now}. The other copies remain on ${names}` : now);
+        continue;
+      }
+      if (!node && before.some((one) => one.ID === ID && one.PerNode)) {
+        printLine(`the replicas continue without the copy of volume ${Volume} on ${NodeName}`);
         continue;
       }
       const old = before.find((one) => one.ID === ID && one.NodeID !== NodeID)?.NodeName;

@@ -77,6 +77,11 @@ export function planLoss(facts: LossFacts): LossPlan {
     ...unrecordedVolumes(own, facts),
     ...locations
       .filter(({ LeftOn }) => LeftOn.includes(hostnameOf(node)))
+      // The copy that a replica has left has its own record.
+      .filter(
+        ({ Volume }) =>
+          !locations.some((one) => one.Volume === Volume && one.NodeID === node.ID && one.PerNode),
+      )
       .map(({ Volume, Services }) => {
         const line = `volume ${Volume} loses the data that ${Services.join(', ')} left behind there`;
         const unrestored = newestOnNode([Volume], facts);
@@ -125,10 +130,14 @@ function recordedVolume(location: VolumeLocationJson, facts: LossFacts): Planned
   const verdict = isShadowed
     ? lostCopy(name, backup)
     : verdictOf({ subject, users, backup, lastAtMs: row?.Backup?.LastAtMs }, facts);
-  return [{ name, users, kind: 'recorded', ...verdict }];
+  if (!location.PerNode) return [{ name, users, kind: 'recorded', ...verdict }];
+  const note = verdict.backup
+    ? '. A replica that now runs elsewhere returns to it only after "shoal volume use"'
+    : '';
+  return [{ name, users: [], kind: 'recorded', ...verdict, line: verdict.line + note }];
 }
 
-/** Plans the volumes that have no record on the node, such as those of a global service or of several replicas. */
+/** Plans the volumes that have no record on the node, such as those of a global service. */
 function unrecordedVolumes(own: readonly TaskJson[], facts: LossFacts): PlannedData[] {
   const { node, loss, locations, services, stored = [] } = facts;
   const namesIn = (some: readonly VolumeLocationJson[]) =>

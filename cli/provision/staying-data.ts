@@ -11,7 +11,7 @@ export type RemovalLoss = Readonly<{ refusals: string[]; warnings: string[] }>;
 
 export type RemovalFacts = Readonly<{
   hostname: string;
-  /** The node's records before its drain, and none after it. */
+  /** The records of all nodes before the drain, and none after it. */
   locations: readonly VolumeLocationJson[];
   /** Reports whether the copy of a replicated volume gets another node. */
   isReplaceable(volume: string): boolean;
@@ -59,6 +59,9 @@ function refusalOf(item: InventoryItem, { hostname, locations, isReplaceable }: 
   if (kind === 'anonymous' && container === '') return `${subject} is deleted with its task`;
   const record = locations.find(({ Volume, NodeID }) => Volume === name && NodeID === nodeId);
   if (record === undefined || role !== 'current') return `${subject} does not move with a task`;
+  const other = locations.find((one) => one.Volume === name && one.PerNode && one !== record);
+  if (record.PerNode && other !== undefined)
+    return `${subject} does not move, because the replicas have a separate copy on ${other.NodeName}. To keep its files, run "shoal volume move ${name} --from ${hostname} --to NODE" with a node that has no copy. To delete them, run "shoal node drain ${hostname} --wait", "shoal volume use ${name} ${other.NodeName}" and "shoal volume rm --node ${hostname} ${name}"`;
   return ['follow', 'prefer'].includes(record.Policy)
     ? undefined
     : `${subject} has the policy "${record.Policy}"`;

@@ -42,7 +42,7 @@ export function evaluateVolume(facts: Facts, id: string): Evaluation | undefined
   if (volume !== undefined) return evaluateClusterVolume(facts, volume);
   const location = view.get('location', id);
   if (location === undefined) return undefined;
-  const user = view.byName('service', location.services[0] ?? '');
+  const user = view.byName('service', location.services[0] ?? location.replicaServices[0] ?? '');
   const { move } = location;
   return {
     name: location.volume,

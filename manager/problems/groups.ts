@@ -36,10 +36,12 @@ export function groupNotSpread({ view, nowMs }: Facts, service: Service): Findin
   const location = view
     .byKey('location', 'service', nameOf(service))
     .find(({ nodeId }) => nodeId === neighbor.nodeId);
+  const hasSeveral = location && view.countByKey('location', 'volume', location.volume) > 1;
+  const from = hasSeveral ? ` --from ${location.nodeName}` : '';
   return {
     cause: `it shares ${hostnameOf(view, neighbor.nodeId)} with ${neighbor.name}, so the loss of that node stops several members of availability group ${group}`,
     ...(location && {
-      remedy: `run "shoal volume move ${location.volume} --to ${hostnameOf(view, free.id)}"`,
+      remedy: `run "shoal volume move ${location.volume}${from} --to ${hostnameOf(view, free.id)}"`,
     }),
     recheckAtMs,
   };

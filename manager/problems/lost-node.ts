@@ -4,6 +4,7 @@ import { type Node, NodeRole } from '../../shared/gen/shoal/v1/objects.ts';
 import { nodeReference } from '../model/find.ts';
 import { isDown, takesNewTasks } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
+import { replicaUsers } from '../model/volumes/locations/replica-copies.ts';
 import { setOfLocation } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
 
@@ -12,7 +13,7 @@ export const ROBUST_MANAGERS = 3;
 
 /**
  * Returns what to do about a node that is down. `node replace` restores both its data and its vote. A plain removal restores
- * nothing, so it is offered only when no service waits for the node's data, and the other nodes can keep a safe quorum.
+ * nothing, so it is offered only when no service has data on the node, and the other nodes can keep a safe quorum.
  */
 export function lostNodeRemedy(view: ReadView, node: Node): string {
   const isManager = node.managerStatus !== undefined;
@@ -22,7 +23,8 @@ export function lostNodeRemedy(view: ReadView, node: Node): string {
   if (node.status?.downRule === 'left') return removal;
   const hasData = view
     .byKey('location', 'node', node.id)
-    .some((one) => one.nodeId === node.id && setOfLocation(view, one).members.length > 0);
+    .filter(({ nodeId }) => nodeId === node.id)
+    .some((one) => setOfLocation(view, one).members.length + replicaUsers(view, one).length > 0);
   if (successor !== undefined && !hasData)
     return `a newer node has the name ${hostnameOf(view, node.id)}. If the host was reinstalled, ${removal}. Otherwise, start the older host again`;
   const lacksVote =

@@ -203,7 +203,8 @@ function useOf(
   const node = view.get('node', nodeId);
   const record = locations.find((one) => one.nodeId === nodeId);
   // A pass over all services is needed only for a volume that neither a record nor a task explains.
-  const named = [...new Set([...writers, ...locations.flatMap(({ services }) => services)])];
+  const recorded = locations.flatMap((one) => [...one.services, ...one.replicaServices]);
+  const named = [...new Set([...writers, ...recorded])];
   const known = named.flatMap((one) => view.byName('service', one) ?? []);
   const specs = known.length > 0 ? known : [...view.all('service')];
   const users = (on: typeof node) =>

@@ -16,6 +16,7 @@ import {
   REPLICATED_DRIVER,
   sourceOfGroup,
 } from '../../../shared/model/volume/cluster-mounts.ts';
+import { sharesOneCopy } from '../../../shared/model/volume/copies.ts';
 import { expandedName } from '../../../shared/model/volume/expanded-name.ts';
 import { UsageError } from '../../command-line/arguments.ts';
 import { type LostCluster, nodeName, serviceName } from './state.ts';
@@ -217,7 +218,8 @@ function localCopies({ services, tasks, locations }: LostCluster): Copy[] {
       for (const { slot, nodeId } of slots) {
         const name = expandedName(service, source, slot) ?? source;
         const record = locations.find((one) => one.volume === name && one.services.includes(user));
-        const isRecorded = record !== undefined && (slots.length === 1 || name !== source);
+        const isOneCopy = slots.length === 1 || sharesOneCopy(service.spec?.labels);
+        const isRecorded = record !== undefined && (isOneCopy || name !== source);
         add(name, isRecorded ? record.nodeId : nodeId, [user]);
       }
     }

@@ -135,7 +135,7 @@ async function checkBeforeDrain(
   const inventory = preview?.loss?.Inventory;
   if (inventory !== undefined) {
     const facts = { hostname: hostnameOf(node), isReplaceable };
-    const locations = await readLocations(engine, { node: node.ID });
+    const locations = await readLocations(engine, {});
     const { refusals, warnings } = removalLoss(inventory, { ...facts, locations });
     checkData(facts.hostname, refusals, force);
     warnings.forEach(warn);

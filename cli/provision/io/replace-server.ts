@@ -290,7 +290,7 @@ async function recover(run: Run, old: NodeJson, nodeId: string, loss: Loss) {
   const { engine } = run;
   const single = loss.data.flatMap(({ kind, name }) => (kind === 'copy' ? name : []));
   const waiting = (await readLocations(engine, { node: old.ID })).flatMap(
-    ({ Services }) => Services,
+    ({ Services, PerNode }) => (PerNode ? [] : Services),
   );
   const canStart: ServiceFilter = ({ ID, Spec }) =>
     loss.serviceIds.includes(ID) &&

@@ -22,7 +22,8 @@ import { invalid, precondition } from '../../model/errors.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
 import { locationActions } from '../../model/volumes/locations/records.ts';
-import { updateAction } from '../../store/tables.ts';
+import { mounters } from '../../model/volumes/locations/volume-set.ts';
+import { removeAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Replacement, withNewNodes } from './constraints.ts';
 
@@ -39,9 +40,10 @@ export function checkReplacements(view: ReadView, pairs: readonly NodeReplacemen
       throw precondition(`node ${hostnameOf(view, newId)} is not ready`);
   }
   const taken = new Map<string, string>();
-  for (const { volume, nodeId, nodeName } of view.sorted('location')) {
+  for (const location of view.sorted('location')) {
+    const { volume, nodeId, nodeName } = location;
     const newId = newIds.get(nodeId);
-    if (newId === undefined) continue;
+    if (newId === undefined || !isBound(view, location)) continue;
     const other = taken.get(`${volume}/${newId}`);
     if (other !== undefined) {
       throw precondition(
@@ -128,9 +130,23 @@ export function recordActions(
   }
   const nodeId = newIdOf(location?.nodeId);
   if (location === undefined || nodeId === undefined) return [];
+  // A node that replaces several others receives only one of the copies that replicas had there.
+  const isDisplaced =
+    !isBound(view, location) &&
+    view
+      .byKey('location', 'volume', location.volume)
+      .some(
+        (one) => one.nodeId === nodeId || (newIdOf(one.nodeId) === nodeId && isBound(view, one)),
+      );
+  if (isDisplaced) return [removeAction('location', location.id, location.meta?.version)];
   const ended = { left: [], cleanups: [], move: undefined, moveError: '', isArriving: false };
   const nodeName = hostnameOf(view, nodeId);
   return locationActions([{ ...location, ...ended, nodeId, nodeName, start: CopyStart.ADOPT }]);
+}
+
+/** Reports whether a slot can start only with the copy of a record. */
+function isBound(view: ReadView, location: VolumeLocation): boolean {
+  return mounters(view, location).length > 0;
 }
 
 function serviceSpecOf(

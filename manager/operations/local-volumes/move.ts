@@ -15,7 +15,11 @@ import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
 import { needOf } from '../../model/volumes/locations/need.ts';
 import { placedLocations } from '../../model/volumes/locations/placed.ts';
-import { locationActions, movedTo } from '../../model/volumes/locations/records.ts';
+import {
+  locationActions,
+  movedTo,
+  withLeftCopiesMoved,
+} from '../../model/volumes/locations/records.ts';
 import { isSpare } from '../../model/volumes/locations/replica-copies.ts';
 import {
   isActive,
@@ -124,21 +128,18 @@ export class MoveDriver implements Driver {
       }
       starts.set(location.id, CopyStart.KEEP);
     }
+    const ended = (location: VolumeLocation) => {
+      const start = starts.get(location.id);
+      const { move: _, ...staying } = location;
+      return start === undefined ? staying : movedTo(store, location, { nodeId, copyId, start });
+    };
     await attempt.write(() => [
       // The destination has set aside the copy that a former replica had there.
       ...leaving(this.#current)
         .flatMap(({ volume }) => store.byKey('location', 'volume', volume))
         .filter((one) => one.nodeId === nodeId && isSpare(store, one))
         .map(({ id, meta }) => removeAction('location', id, meta?.version)),
-      ...locationActions(
-        placedLocations(this.#current.set).map((location) => {
-          const start = starts.get(location.id);
-          const { move: _, ...staying } = location;
-          return start === undefined
-            ? staying
-            : movedTo(store, location, { nodeId, copyId, start });
-        }),
-      ),
+      ...locationActions(withLeftCopiesMoved(store, placedLocations(this.#current.set).map(ended))),
     ]);
     log.info('moved volumes', { volumes: [...starts.keys()].join(), node: nodeId });
   }

@@ -73,6 +73,9 @@ class Recorder implements LoopBody {
     const scaledDown = new Set<string>();
     for (const { table, object, action } of changes) {
       if (table === 'node' && !this.#hasReplicaCopies) this.#checkGate();
+      if (table === 'node' && action === 'remove') this.#trackCopiesOn(object.id);
+      if (table === 'location' && action !== 'remove' && !this.#view.get('node', object.nodeId))
+        this.#trackReplicas(object);
       if (!this.#isEnabled || action === 'remove') continue;
       if (table === 'task') this.#track(object);
       else if (table === 'service' && hasPlainVolumes(object.spec?.task)) this.#trackAll(object.id);
@@ -154,6 +157,17 @@ class Recorder implements LoopBody {
     for (const { id, spec } of this.#view.all('service')) {
       if (hasPlainVolumes(spec?.task)) this.#trackAll(id);
     }
+  }
+
+  #trackCopiesOn(nodeId: string): void {
+    for (const copy of this.#view.byKey('location', 'node', nodeId)) this.#trackReplicas(copy);
+  }
+
+  #trackReplicas({ replicaServices }: VolumeLocation): void {
+    for (const service of replicaServices.flatMap(
+      (name) => this.#view.byName('service', name) ?? [],
+    ))
+      this.#dirtyServices.add(service.id);
   }
 
   #trackAll(serviceId: string): void {

@@ -190,13 +190,13 @@ function otherImage({ before, after }: Update, data: readonly Place[]): Finding[
   if (data.length === 0 || isSameImage) return [];
   if (BUILT_IMAGE.test(from) && BUILT_IMAGE.test(to)) return [];
   const kind = databaseOfView(after);
+  const isDatabase = kind !== undefined;
   const [[major, minor], [nextMajor, nextMinor]] = [versionOf(from), versionOf(to)];
   const isSameMajor =
     repositoryOf(from) === repositoryOf(to) && major !== undefined && major === nextMajor;
   // MySQL, MariaDB, MongoDB and Redis also convert their files for a new minor version.
-  if (isSameMajor && (kind === undefined || kind?.hasStableMinors || minor === nextMinor))
-    return [];
-  const upgrade = isDatabase(after) && !isSameMajor && { isDatabaseUpgrade: true as const };
+  if (isSameMajor && (!isDatabase || kind?.hasStableMinors || minor === nextMinor)) return [];
+  const upgrade = isDatabase && !isSameMajor && { isDatabaseUpgrade: true as const };
   return [
     { code: 'image-with-data', service: after.name, from, to, data: storageOf(data), ...upgrade },
   ];

@@ -58,6 +58,18 @@ for (const [title, fields, policy, removal, drain] of ROWS)
     t.regex(drainLines(inventory, factsOf(policy)).join(), drain);
   });
 
+test("a removal is refused for one of the replicas' copies, but not for their only one", (t) => {
+  const facts = factsOf('follow');
+  const own = { ...facts.locations[0], PerNode: true } as VolumeLocationJson;
+  const refusalsWith = (...locations: VolumeLocationJson[]) =>
+    removalLoss({ Items: [ITEM] }, { ...facts, locations }).refusals.join();
+  t.is(refusalsWith(own), '');
+  t.regex(
+    refusalsWith(own, { ...own, NodeID: 'm', NodeName: 'h3' }),
+    /"shoal volume move rows --from h2 --to NODE".*"shoal volume use rows h3"/,
+  );
+});
+
 test('the removal of a node that cannot be asked is refused', (t) => {
   const { refusals } = removalLoss({ Items: [], Unknown: 'no response' }, factsOf(''));
   t.deepEqual(refusals, ['no response']);

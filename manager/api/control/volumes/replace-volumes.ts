@@ -235,10 +235,11 @@ function recordOf(
   const all = view.byKey('location', 'volume', volume);
   const inUse = all.filter((one) => setOfLocation(view, one).members.length > 0);
   const candidates = inUse.length > 0 ? inUse : all;
-  const { dataKey } = parseBackupName(backup) ?? {};
+  const { dataKey, nodeKey } = parseBackupName(backup) ?? {};
   const found =
     candidates.find(({ nodeId }) => nodeId === node?.id) ??
-    candidates.find((one) => dataKeyOf(one) === dataKey);
+    candidates.find((one) => dataKeyOf(one) === dataKey) ??
+    candidates.find(({ nodeId }) => dataKey === '' && nodeKeyOf(nodeId) === nodeKey);
   if (found !== undefined || candidates.length < 2) return found ?? candidates[0];
   const names = candidates.map(({ nodeName }) => nodeName).join(', ');
   throw precondition(

@@ -8,7 +8,7 @@ import {
   type VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { precondition } from '../../../model/errors.ts';
-import { isDown, meets } from '../../../model/nodes/node-state.ts';
+import { isDown, isLeaving, meets } from '../../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import { withoutMove } from '../../../model/volumes/locations/records.ts';
 import { copiesOf, replicaUsers } from '../../../model/volumes/locations/replica-copies.ts';
@@ -40,7 +40,8 @@ export function spreadUsers(view: ReadView, volume: string): Service[] {
 
 /**
  * Makes a node's volume the first copy of the services, and ends their reports of data that was left. A service that has
- * no replica on the node gets one there. The first record of the result is that of the node.
+ * no replica on the node gets one there. The services give up the copies on drained and removed nodes, so that
+ * those can be deleted. The first record of the result is that of the node.
  */
 export function chosenCopy(
   view: ReadView,
@@ -66,8 +67,19 @@ export function chosenCopy(
       return first ? withFirstCopy(ofVolume, first, nameOf(service)) : ofVolume;
     });
   }
+  const names = users.map(nameOf);
+  const occupied = users.flatMap((one) => activeReplicas(view, one)).map(({ nodeId }) => nodeId);
+  const isGivenUp = ({ nodeId }: VolumeLocation) => {
+    const holder = view.get('node', nodeId);
+    return nodeId !== node.id && !occupied.includes(nodeId) && (!holder || isLeaving(holder));
+  };
+  const others = (all: readonly string[]) => all.filter((name) => !names.includes(name));
   return copies.map((one) => ({
     ...withoutMove(one),
+    ...(isGivenUp(one) && {
+      services: others(one.services),
+      replicaServices: others(one.replicaServices),
+    }),
     left: [],
     cleanups: withoutMove(one).cleanups.filter(
       ({ kind, nodeId }) => kind !== 'check' && !(kind === 'retire' && nodeId === node.id),

@@ -132,6 +132,26 @@ export function movedTo(
   return { ...moved, isArriving: true, moveError: '', cleanups: [...moved.cleanups, retire] };
 }
 
+/** Returns records whose copies have changed their nodes, and the others that list such a copy as left, now with its new node. */
+export function withLeftCopiesMoved(
+  view: LocationView,
+  changed: readonly VolumeLocation[],
+): VolumeLocation[] {
+  const records = new Map(changed.map((one) => [one.id, one]));
+  for (const moved of changed) {
+    const from = view.get('location', moved.id)?.nodeId;
+    if (from === moved.nodeId) continue;
+    for (const stored of view.byKey('location', 'volume', moved.volume)) {
+      const other = records.get(stored.id) ?? stored;
+      if (other.id === moved.id || !other.left.some(({ nodeId }) => nodeId === from)) continue;
+      const left = other.left.filter(({ nodeId }) => nodeId !== from);
+      const cleanups = other.cleanups.filter((one) => one.kind !== 'check' || one.nodeId !== from);
+      records.set(other.id, withLeft({ ...other, left, cleanups }, moved));
+    }
+  }
+  return [...records.values()];
+}
+
 /**
  * Returns why a set cannot use a node, by node id. A node has only one volume with a name, so it cannot take the set's
  * copy while it has another record's copy, or an outdated copy that is not marked yet. A task that starts without the set's

@@ -43,7 +43,9 @@ export function movingCopies(view: View, service: Service, slot: number): Volume
   if (service.spec?.mode?.$case !== 'replicated') return [];
   const copies = copiesOf(view, service);
   const isOnly = (one: VolumeLocation) =>
-    !copies.some((other) => other !== one && other.volume === one.volume);
+    !copies.some(
+      (other) => other !== one && other.volume === one.volume && view.get('node', other.nodeId),
+    );
   const moving = copies.filter((one) => one.move || (leaves(view, service, one) && isOnly(one)));
   if (moving.length === 0) return [];
   const last = newestOfSlot(view, service, slot);

@@ -168,6 +168,13 @@ export function reconciledCopies(view: LocationView, service: Service): VolumeLo
       const recalled = copy.recalled.filter((one) => isPending(copy, one.serviceId, one.slot));
       if (recalled.length < copy.recalled.length) draft.put({ ...copy, recalled });
     }
+    // The copy of a removed node no longer counts, unless a task has yet to report its loss.
+    for (const copy of draft.all(volume)) {
+      const { nodeId, services, replicaServices } = copy;
+      const isAwaited = replicas.some((one) => (one.nodeId || one.volumeNodeId) === nodeId);
+      if (view.get('node', nodeId) || isAwaited || services.includes(name)) continue;
+      draft.put({ ...copy, replicaServices: replicaServices.filter((one) => one !== name) });
+    }
     const copies = draft.all(volume);
     if (copies.some(({ recalled }) => recalled.length > 0)) continue;
     const hasFirst = copies.some(({ services }) => services.includes(name));

@@ -2,6 +2,7 @@ import type { Service, ServiceSpec, TaskSpec } from '../../../../shared/gen/shoa
 import { PLACE_GROUP_LABEL, PLACE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { effectiveAutoscale } from '../../../../shared/model/autoscale/labels.ts';
 import { replicasOf } from '../../../../shared/model/service/replicas.ts';
+import { isDataMount } from '../../../../shared/model/volume/classify.ts';
 import { sharesOneCopy } from '../../../../shared/model/volume/copies.ts';
 import { expandedName } from '../../../../shared/model/volume/expanded-name.ts';
 
@@ -47,12 +48,12 @@ export function slotVolumes(service: Service, task: TaskSpec | undefined, slot: 
   return [...new Set(names)];
 }
 
-/** Returns the local volumes that several replicas write under one name, so that each of their nodes has its own copy. */
+/** Returns the local volumes in which several replicas store data under one name, so that each of their nodes has its own copy. */
 export function perNodeVolumes(service: Service, task: TaskSpec | undefined): string[] {
   const sources = plainSources(task);
   if (sources.length === 0 || !isTracked(service.spec) || runsOnOneNode(service.spec)) return [];
   const names = (task?.container?.mounts ?? [])
-    .filter(({ source, readOnly }) => !readOnly && sources.includes(source))
+    .filter((mount) => sources.includes(mount.source) && isDataMount(mount))
     .flatMap(({ source }) => {
       const name = expandedName(service, source, 1);
       return name !== undefined && name === expandedName(service, source, 2) ? name : [];

@@ -13,6 +13,7 @@ import {
   locationActions,
   relocated,
   withAbandoned,
+  withLeftCopiesMoved,
 } from '../../../model/volumes/locations/records.ts';
 import { slotCount } from '../../../model/volumes/locations/slot-volumes.ts';
 import { newLocation } from '../../../model/volumes/locations/volume-set.ts';
@@ -32,11 +33,18 @@ export function resultOf(
 ): Readonly<{ replacement: VolumeReplacement; actions: StoreAction[] }> {
   const replaced = swapped.flatMap(({ target, lost }) => (lost === undefined ? target : []));
   const exchanged = replaced.filter((target) => involvesReplication({ volumes: [target] }));
+  const local = replaced
+    .filter((target) => !exchanged.includes(target))
+    .flatMap((target) => recordChange(view, target, replacement, nowMs) ?? []);
+  const removed = local.flatMap(({ displaced }) => displaced);
+  const records = withLeftCopiesMoved(
+    view,
+    local.map(({ record }) => record),
+  ).filter(({ id }) => !removed.some((one) => one.id === id));
   const actions = [
     ...exchangeActions(view, exchanged, replacement.id),
-    ...replaced
-      .filter((target) => !exchanged.includes(target))
-      .flatMap((target) => recordActions(view, target, replacement, nowMs)),
+    ...locationActions(records),
+    ...removed.map(({ id, meta }) => removeAction('location', id, meta?.version)),
   ];
   const losses = swapped.flatMap(({ target, lost }) =>
     lost === undefined ? [] : `volume ${target.volume} was not replaced, because ${lost}`,
@@ -51,12 +59,13 @@ export function resultOf(
   return { replacement: { ...replacement, phase, problem: problem.join('; '), volumes }, actions };
 }
 
-function recordActions(
+/** Returns the record of a replaced volume, and the other records of its node that it displaces. */
+function recordChange(
   view: ReadView,
   target: ReplacedVolume,
   { id: copyId, volumes }: VolumeReplacement,
   nowMs: number,
-): StoreAction[] {
+): Readonly<{ record: VolumeLocation; displaced: VolumeLocation[] }> | undefined {
   const { volume, nodeId, locationId } = target;
   const onNode = view.byKey('location', 'volume', volume).filter((one) => one.nodeId === nodeId);
   const isOnlyCopy = volumes.filter((one) => one.volume === volume).length === 1;
@@ -64,7 +73,7 @@ function recordActions(
     view.get('location', locationId) ??
     onNode[0] ??
     (isOnlyCopy ? firstRecord(view, target) : undefined);
-  if (own === undefined) return [];
+  if (own === undefined) return undefined;
   // A restore is no choice between the copies, so data that a failover has left stays listed while its node exists.
   const left = own.left.filter((one) => one.nodeId !== nodeId && view.get('node', one.nodeId));
   const given = [own, ...own.left.filter((one) => !left.includes(one))].map((one) => one.nodeId);
@@ -75,12 +84,7 @@ function recordActions(
   });
   // A drain keeps waiting for the move that the replacement has delayed.
   const move = own.nodeId === nodeId && !own.move?.toNodeId ? own.move : undefined;
-  return [
-    ...locationActions([{ ...moved, left, move }]),
-    ...onNode.flatMap(({ id, meta }) =>
-      id === own.id ? [] : removeAction('location', id, meta?.version),
-    ),
-  ];
+  return { record: { ...moved, left, move }, displaced: onNode.filter(({ id }) => id !== own.id) };
 }
 
 /** Returns a record that leads a later service to the data, unless replicas use a separate copy on each node. */

@@ -1,4 +1,4 @@
-// The faults of version 0.5.0 that lost data, planted again. The search has to find them without a script.
+// The faults of versions 0.5.0 and 0.6.0 that lost data, planted again. The search has to find them without a script.
 import type { Edit } from '../../mutant-list.ts';
 import { loadCode } from '../load-code.ts';
 import { runDataSeed } from './run.ts';
@@ -12,6 +12,13 @@ const edit = (file: string, find: string, replace: string): Edit => ({
   find,
   replace,
 });
+
+/** In 0.6.0, the volume of a service that can have two replicas had no record. */
+const NO_REPLICA_RECORDS = edit(
+  'model/volumes/locations/slot-volumes.ts',
+  '!isTracked(service.spec) || runsOnOneNode(service.spec)',
+  'true',
+);
 
 export const FAULTS: readonly Fault[] = [
   {
@@ -59,6 +66,27 @@ export const FAULTS: readonly Fault[] = [
     ],
     violation: /lacks acknowledged writes in \w+_uploads/,
     seed: 26,
+  },
+  {
+    name: 'a drain restarts an autoscaled service without its uploads',
+    edits: [NO_REPLICA_RECORDS],
+    violation: /a drain has left the only copy/,
+    seed: 1,
+  },
+  {
+    name: 'an outage restarts a service without its uploads, and nothing is reported',
+    edits: [NO_REPLICA_RECORDS],
+    violation: /no problem says so/,
+    seed: 1,
+  },
+  {
+    name: 'node autoscaling deletes the host with the only copy',
+    edits: [
+      NO_REPLICA_RECORDS,
+      edit('operations/host-pool/runner.ts', 'items.find(isLastCopy)', 'undefined'),
+    ],
+    violation: /writes in \w+ on shoal-\w+ are deleted/,
+    seed: 1,
   },
 ];
 
