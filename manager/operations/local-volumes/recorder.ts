@@ -1,5 +1,6 @@
 import {
   CopyStart,
+  type Node,
   type Service,
   type Task,
   type VolumeLocation,
@@ -71,8 +72,12 @@ class Recorder implements LoopBody {
 
   onCommit({ changes }: ChangeBatch): boolean {
     const scaledDown = new Set<string>();
-    for (const { table, object, action } of changes) {
-      if (table === 'node' && !this.#hasReplicaCopies) this.#checkGate();
+    for (const { table, object, previous, action } of changes) {
+      if (
+        table === 'node' &&
+        (!this.#hasReplicaCopies || featureCount(object) !== featureCount(previous))
+      )
+        this.#checkGate();
       if (table === 'node' && action === 'remove') this.#trackCopiesOn(object.id);
       if (table === 'location' && action !== 'remove' && !this.#view.get('node', object.nodeId))
         this.#trackReplicas(object);
@@ -181,6 +186,10 @@ class Recorder implements LoopBody {
     this.#dirty.add(task.id);
     this.#dirtyServices.add(task.serviceId);
   }
+}
+
+function featureCount(node: Node | undefined): number {
+  return node?.description?.features.length ?? 0;
 }
 
 /** Reports whether a running task's copy is to be the current one. Replicas that come to share one copy get the recorded one. */

@@ -94,7 +94,7 @@ type Fields = {
   /** `other` is the service that already writes. It is absent if the service's own replicas are the writers. */
   'second-writer': OfService & { data: Storage; isPerNode: boolean; other?: string };
   /** The replicas start to write named volumes, and the file does not say whether they share one copy. */
-  'separate-copies': OfService & { data: readonly Storage[] };
+  'separate-copies': OfService & { data: readonly Storage[]; isDatabase: boolean };
   /** Replicas that have had a copy on each node start to share one. */
   'copies-given-up': OfService & { data: readonly Storage[] };
   /** `isDatabaseUpgrade` is set if a database can get another major version. */

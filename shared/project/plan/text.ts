@@ -116,8 +116,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     other === undefined
       ? `several tasks of ${service} write to ${storageText(data)}, which can corrupt a database${isPerNode ? '. Tasks on other nodes get separate copies without the current data' : ''}`
       : `${service} starts to write to ${storageText(data)}, which ${other} also writes to`,
-  'separate-copies': ({ service, data }) =>
-    `the replicas of ${service} get a separate copy of ${storages(data)} on each node, so a file that one of them writes is missing for the others. To share one copy on one node, as in Compose, add "x-copies: one" to the volume. To keep separate copies, add "x-copies: per-node"`,
+  'separate-copies': ({ service, data, isDatabase }) =>
+    `the replicas of ${service} get a separate copy of ${storages(data)} on each node, so a file that one of them writes is missing for the others. ${isDatabase ? 'Database servers cannot share one copy, so run one replica' : 'To share one copy on one node, as in Compose, add "x-copies: one" to the volume'}. To keep separate copies, add "x-copies: per-node"`,
   'copies-given-up': ({ service, data }) =>
     `all replicas of ${service} continue with the first replica's copy of ${storages(data)}. The copies on other nodes stay there, and are not merged`,
   'image-with-data': ({ service, from, to, data }) =>

@@ -109,22 +109,45 @@ function changedCopies(
 ): Finding[] {
   const { name: service, labels } = after;
   const earlier = before ? spreadPlaces(before) : [];
+  const isDatabase = databaseOfView(after) !== undefined;
   if (sharesOneCopy(labels)) {
     const kept = placesOf(after);
     const data = earlier.filter(
       (one) => holdsData(one, facts) && kept.some((it) => isSame(one, it)),
     );
-    return data.length > 0 ? [{ code: 'copies-given-up', service, data: storageOf(data) }] : [];
+    // `moreReplicas` reports a database that had one replica.
+    const corrupted =
+      isDatabase && (before === undefined || earlier.length > 0) ? replicaPlaces(after) : [];
+    return [
+      ...(data.length > 0
+        ? [{ code: 'copies-given-up', service, data: storageOf(data) } as const]
+        : []),
+      ...corrupted
+        .filter((place) => !isMarkedShared(after, place))
+        .map(
+          ({ storage }): Finding => ({
+            code: 'second-writer',
+            service,
+            data: storage,
+            isPerNode: false,
+          }),
+        ),
+    ];
   }
   const added = spreadPlaces(after).filter((one) => !earlier.some((it) => it.path === one.path));
   if (added.length === 0 || PLACE_COPIES_LABEL in labels) return [];
-  return [{ code: 'separate-copies', service, data: storageOf(added) }];
+  return [{ code: 'separate-copies', service, data: storageOf(added), isDatabase }];
 }
 
-/** Returns the named volumes that several replicas write on their own nodes. A global service is meant to do that. */
+/** Returns the named volumes of which several replicas write a copy on each of their nodes. */
 function spreadPlaces(service: ServiceView): Place[] {
+  return sharesOneCopy(service.labels) ? [] : replicaPlaces(service);
+}
+
+/** Returns the named volumes that several replicas write under one name. A global service is meant to do that. */
+function replicaPlaces(service: ServiceView): Place[] {
   const { mode, labels } = service;
-  if (mode !== 'replicated' || !hasSeveralTasks(service) || sharesOneCopy(labels)) return [];
+  if (mode !== 'replicated' || !hasSeveralTasks(service)) return [];
   if (labels[PLACE_VOLUME_LABEL]?.trim() === 'ignore') return [];
   return placesOf(service).filter((place) => {
     const { kind, name } = place.storage;

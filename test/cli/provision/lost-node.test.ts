@@ -72,6 +72,22 @@ test('a replicated volume is lost only if the leader knows no other current copy
   t.deepEqual([plan(facts).copied, outcomes(facts)], [['failing-over'], ['last given-up']]);
 });
 
+test("a replica's copy is restored once, and no service waits for it", (t) => {
+  const copy = { Waiting: '', PerNode: true };
+  const locations = [
+    location('data', copy),
+    location('data', { ...copy, NodeID: 'n1', LeftOn: ['h2'] }),
+  ];
+  const facts = {
+    locations,
+    loss: answer('volume', 'data'),
+    rows: [row(2000)],
+    stored: [backup('data', 2000)],
+  };
+  t.deepEqual(outcomes(facts), ['data restored b2000']);
+  t.deepEqual(plan(facts).data[0]?.users, []);
+});
+
 const DATA = { locations: [location('data')], rows: [row(2000)] };
 const UNUSED = { Services: [], Waiting: '' };
 const GLOBAL = {

@@ -2,12 +2,15 @@
 import test, { type ExecutionContext } from 'ava';
 import { listVolumeLocations } from '../../../manager/api/control/volumes/volume-locations.ts';
 import { dataLeftBehind } from '../../../manager/problems/data.ts';
+import { isNeededCopy, usesOfCopy } from '../../../manager/safety/needed-copies.ts';
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
-import { Client } from './client.ts';
+import { Client, STACK } from './client.ts';
 import { Uploads } from './data/uploads.ts';
-import { type SpecOptions, serviceSpec } from './specs.ts';
+import { startCluster } from './oracle/rules.ts';
+import { type SpecOptions, serviceSpec, stackSpec } from './specs.ts';
 import { World } from './world/world.ts';
 
 const ONE_COPY = { 'shoal.place-copies': 'one' };
@@ -152,6 +155,98 @@ test('a drain leaves one of several copies, and the remedy activates its node', 
   await site.use(first);
   t.true(site.nodes.includes(first));
   t.deepEqual(site.problem, {});
+});
+
+test('the report of a left copy follows its move', async (t) => {
+  const site = await Site.open(t, 4);
+  const first = await site.startWeb({ replicas: 2 });
+  await site.drainNode(first);
+  const node = ['n0', 'n1', 'n2', 'n3'].find((id) => !site.copies.includes(id)) ?? '';
+  await site.call((control) =>
+    control.changeVolumeLocation({ action: 'move', volume: 'uploads', node, fromNode: first }),
+  );
+  await site.world.run(15_000);
+  t.regex(site.problem.remedy ?? '', new RegExp(`^run "shoal volume use uploads ${node}"`));
+  await site.use(node);
+  t.true(site.nodes.includes(node));
+});
+
+test('the choice of another copy gives up the one on a drained node', async (t) => {
+  const site = await Site.open(t);
+  const first = await site.startWeb({ replicas: 2 });
+  await site.drainNode(first);
+  t.true(isNeededCopy(site.world.store, 'uploads', first));
+  await site.use(site.nodes[0] ?? '');
+  t.like(listVolumeLocations(site.world.store, { volume: '', nodeId: first }), [{ services: [] }]);
+  t.deepEqual(usesOfCopy(site.world.store, 'uploads', first), []);
+  t.deepEqual(site.problem, {});
+});
+
+test('the copy of a removed node does not keep a drain from moving the remaining one', async (t) => {
+  const site = await Site.open(t);
+  const first = await site.startWeb({ labels: AUTOSCALED });
+  site.world.depart(site.world.host(first));
+  await site.world.run(22_000);
+  await site.remove('node', first, true);
+  await site.world.run(3_000);
+  const [second = ''] = site.nodes;
+  t.regex(site.problem.remedy ?? '', /was removed/);
+  t.like(
+    listVolumeLocations(site.world.store, { volume: '', nodeId: first }).filter(
+      ({ location }) => location?.nodeId === first,
+    ),
+    [{ services: [] }],
+  );
+  await site.drainNode(second);
+  t.false(site.copies.includes(second));
+});
+
+test('a stack is deleted with the copies of all its replicas, and can be deployed again', async (t) => {
+  const site = await Site.open(t);
+  const volume = { labels: { [STACK_LABEL]: STACK } };
+  const mounts = [{ type: 'volume', source: 'shop_files', target: '/data', volume }];
+  const deploy = () =>
+    site.deploy([stackSpec('web', 'web:1', { replicas: 3, task: { container: { mounts } } })]);
+  const writes = () =>
+    site.world.hosts.flatMap(({ disk }) => disk.volumes.get('shop_files')?.lastWrite ?? []);
+  await deploy();
+  await site.world.run(10_000);
+  const lost = site.world.host(site.nodesOf('shop_web')[0] ?? '');
+  lost.die();
+  await site.world.run(30_000);
+  site.world.ledger.write = () => {};
+  const { fingerprint } = await site.callReleases((api) =>
+    api.listData({ stack: STACK, detail: 'names' }),
+  );
+  await site.callReleases((api) => api.deleteData({ stack: STACK, fingerprint }));
+  for (const write of writes()) site.uploads.forget(write);
+  await site.world.run(30_000);
+  t.is(writes().length, 1);
+  await deploy();
+  lost.repair();
+  await site.world.run(60_000);
+  t.is(site.ready('shop_web').length, 3);
+  t.deepEqual(new Set(writes()), new Set([0]));
+  t.deepEqual(dataLeftBehind(site.world.store, site.service('shop_web') as Service), {});
+});
+
+test('replicas that share one copy fail over together once it is replicated', async (t) => {
+  const world = await startCluster({ managers: 3, workers: 2 });
+  const client = new Client(world);
+  await client.deploy([
+    stackSpec('web', 'web:1', { replicas: 3, labels: ONE_COPY, data: ['files'] }),
+  ]);
+  await world.run(10_000);
+  const volumes = [{ volume: 'files', convertTo: 'replicated', labels: { [STACK_LABEL]: STACK } }];
+  await client.replaceVolumes({ id: 'conversion', volumes });
+  await world.run(60_000);
+  const primary = () => world.store.byName('volume', 'files')?.replication?.primary ?? '';
+  const first = primary();
+  t.deepEqual(client.nodesOf('shop_web'), [first, first, first]);
+  world.host(first).die();
+  await world.run(60_000);
+  t.not(primary(), first);
+  t.deepEqual(client.nodesOf('shop_web'), [primary(), primary(), primary()]);
 });
 
 test('a copy that a burst has left empty does not count', async (t) => {

@@ -191,6 +191,28 @@ test('delete() removes only the volume with the given creation time, and never o
   t.deepEqual(await contents(node), []);
 });
 
+test('a task without a record gets the source of a move only if it was written since', async (t) => {
+  const moved = async () => {
+    const node = await volumeNode(t);
+    await create(node, { copyId: 'c1' });
+    const { mountpoint } = await node.volumes.mark(await node.volumes.get('data'), RETIRED);
+    return { node, mountpoint };
+  };
+  const untouched = await moved();
+  await untouched.node.copies.setAsideIfOutdated('data');
+  t.deepEqual(await contents(untouched.node), [`${ASIDE} c1 old`]);
+
+  const { node, mountpoint } = await moved();
+  // File times advance in ticks of a few milliseconds.
+  const markedAtMs = fs.statSync(join(mountpoint, '../volume.json')).mtimeMs;
+  while (fs.statSync(mountpoint).ctimeMs <= markedAtMs + 1) {
+    fs.rmSync(join(mountpoint, 'upload'), { force: true });
+    fs.writeFileSync(join(mountpoint, 'upload'), '');
+  }
+  await node.copies.setAsideIfOutdated('data');
+  t.deepEqual(await contents(node), ['data c1 old upload']);
+});
+
 test('a standalone container gets a warning for an outdated copy', async (t) => {
   const node = await volumeNode(t);
   const warnings = (currentCopy?: string) =>

@@ -182,6 +182,15 @@ test('a replacement is rejected if it would merge two volumes, or if its node is
   t.deepEqual(store.cluster()?.recovery?.replacements, []);
 });
 
+test('one new node can replace several that had the copies of replicas', async (t) => {
+  const mode = { $case: 'replicated', value: { replicas: 2 } } as const;
+  const { store, replace } = await restored(t, [{ mode, task: { container: DATA } }]);
+  const copies = () => store.byKey('location', 'volume', 'data').map(({ nodeId }) => nodeId);
+  t.deepEqual(copies().sort(), [...LOST]);
+  await replace(PAIRS.map((pair) => ({ ...pair, newId: 'a' })));
+  t.deepEqual(copies(), ['a']);
+});
+
 test('a replicated volume is created again on the new nodes, and only once', async (t) => {
   const { store, writer, change, replace } = await restored(t, []);
   const spec = { name: 'data', driver: 'replicated', requiredBytes: 2 ** 30 };

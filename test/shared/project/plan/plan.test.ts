@@ -27,6 +27,8 @@ const VOLUMES = {
   first: { name: 'data-1' },
   scratch: { name: 'scratch-{{.Task.ID}}' },
   shared: { 'x-shared': true },
+  one: { name: 'shop_a', 'x-copies': 'one' },
+  spread: { name: 'shop_a', 'x-copies': 'per-node' },
   nfs: NFS,
   nfs2: NFS,
   remote: { ...NFS, name: 'shop_a' },
@@ -63,6 +65,7 @@ const replicas = (count: number) => ({ deploy: { replicas: count } });
 const placed = (constraint: string, count = 1) => ({
   deploy: { replicas: count, placement: { constraints: [constraint] } },
 });
+const AUTOSCALED_TO_FOUR = { 'x-autoscale': { min: 0, max: 4, cpu: '70%' } };
 const GLOBAL = { deploy: { mode: 'global' } };
 const subpath = (path: string) => ({
   type: 'volume',
@@ -331,7 +334,49 @@ const SURPRISING: readonly Case[] = [
     ['fewer-replicas'],
     /shop_a/,
   ],
-  ['a second replica with data', DATA, db(['a:/data'], replicas(3)), ['second-writer'], /shop_a/],
+  [
+    'a second replica with data',
+    DATA,
+    db(['a:/data'], replicas(3)),
+    ['second-writer', 'separate-copies'],
+    /shop_a/,
+  ],
+  [
+    'a new service with replicas and a volume',
+    {},
+    db(['a:/data'], replicas(2)),
+    ['separate-copies'],
+    /"x-copies: one" to the volume.*"x-copies: per-node"/,
+  ],
+  [
+    'a volume that is added to an autoscaled service',
+    db([], AUTOSCALED_TO_FOUR),
+    db(['a:/data'], AUTOSCALED_TO_FOUR),
+    ['separate-copies'],
+    /shop_a/,
+    storage('shop_a', 'missing'),
+  ],
+  [
+    'a new database with replicas',
+    {},
+    db(['a:/data'], { ...replicas(2), image: 'postgres:17' }),
+    ['separate-copies'],
+    /run one replica/,
+  ],
+  [
+    'a new database whose replicas share one copy',
+    {},
+    db(['one:/data'], { ...replicas(2), image: 'postgres:17' }),
+    ['second-writer'],
+    /corrupt/,
+  ],
+  [
+    'one copy instead of several',
+    db(['a:/data'], replicas(2)),
+    db(['one:/data'], replicas(2)),
+    ['copies-given-up'],
+    /not merged/,
+  ],
   ['a global mode with data', DATA, db(['a:/data'], GLOBAL), ['second-writer']],
   [
     'a second service with the data',
@@ -413,6 +458,14 @@ const SURPRISING: readonly Case[] = [
 ];
 
 const ORDINARY: readonly Case[] = [
+  ['a second replica beside one copy', DATA, db(['one:/data'], replicas(2)), []],
+  ['a second replica with its own copy on purpose', DATA, db(['spread:/data'], replicas(2)), []],
+  [
+    'a third replica with its own copy',
+    db(['a:/data'], replicas(2)),
+    db(['a:/data'], replicas(3)),
+    [],
+  ],
   [
     'a volume for the VOLUME of a service that has never started',
     db([]),
