@@ -50,13 +50,7 @@ export function writerFindings(transition: Transition, facts: Facts): Finding[] 
       ];
     }),
     ...otherWriters(transition, facts),
-    ...transition.after.flatMap((after) =>
-      changedCopies(
-        transition.before.find(({ name }) => name === after.name),
-        after,
-        facts,
-      ),
-    ),
+    ...transition.after.flatMap((after) => changedCopies(transition, after, facts)),
   ];
 }
 
@@ -102,12 +96,9 @@ function moreReplicas({ before, after }: Update, data: readonly Place[]): Findin
 }
 
 /** Finds the named volumes of which the replicas start or cease to write a copy on each node. */
-function changedCopies(
-  before: ServiceView | undefined,
-  after: ServiceView,
-  facts: Facts,
-): Finding[] {
+function changedCopies(transition: Transition, after: ServiceView, facts: Facts): Finding[] {
   const { name: service, labels } = after;
+  const before = transition.before.find(({ name }) => name === service);
   const earlier = before ? spreadPlaces(before) : [];
   const isDatabase = databaseOfView(after) !== undefined;
   if (sharesOneCopy(labels)) {
@@ -134,7 +125,9 @@ function changedCopies(
         ),
     ];
   }
-  const added = spreadPlaces(after).filter((one) => !earlier.some((it) => it.path === one.path));
+  const added = spreadPlaces(after)
+    .filter((one) => !earlier.some((it) => it.path === one.path))
+    .filter((one) => !transition.before.flatMap(spreadPlaces).some((it) => isSame(it, one)));
   if (added.length === 0 || PLACE_COPIES_LABEL in labels) return [];
   return [{ code: 'separate-copies', service, data: storageOf(added), isDatabase }];
 }

@@ -17,6 +17,7 @@ test('every name that was ever announced is still announced', (t) => {
   const unreleased: readonly string[] = [
     'data-deletion',
     'internal-routes',
+    'replica-copies',
     'job-queues',
     'release-verdicts',
     'route-queues',

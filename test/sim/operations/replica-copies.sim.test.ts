@@ -9,7 +9,6 @@ import { withReplicas } from '../../../shared/model/service/replicas.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { Client, STACK } from './client.ts';
 import { Uploads } from './data/uploads.ts';
-import { startCluster } from './oracle/rules.ts';
 import { type SpecOptions, serviceSpec, stackSpec } from './specs.ts';
 import { World } from './world/world.ts';
 
@@ -214,7 +213,7 @@ test('a stack is deleted with the copies of all its replicas, and can be deploye
   const lost = site.world.host(site.nodesOf('shop_web')[0] ?? '');
   lost.die();
   await site.world.run(30_000);
-  site.world.ledger.write = () => {};
+  site.world.ledger.write = () => undefined;
   const { fingerprint } = await site.callReleases((api) =>
     api.listData({ stack: STACK, detail: 'names' }),
   );
@@ -231,7 +230,7 @@ test('a stack is deleted with the copies of all its replicas, and can be deploye
 });
 
 test('replicas that share one copy fail over together once it is replicated', async (t) => {
-  const world = await startCluster({ managers: 3, workers: 2 });
+  const world = await World.start({ managers: 3, workers: 2 });
   const client = new Client(world);
   await client.deploy([
     stackSpec('web', 'web:1', { replicas: 3, labels: ONE_COPY, data: ['files'] }),

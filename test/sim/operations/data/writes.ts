@@ -1,4 +1,4 @@
-// The oracle for the databases in the search for lost data. It knows the tasks' writes and what the commands have printed, and reads no
+// The oracle for the databases. It knows the tasks' writes and what the commands have printed, and reads no
 // record of volumes. Each acknowledged write is visible to the next task, unless an output has said what is given up.
 import { type ServiceSpec, type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../../shared/labels/names.ts';
