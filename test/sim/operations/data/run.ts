@@ -9,7 +9,7 @@ import { type Outcome, outcomeOf } from '../outcome.ts';
 import type { Code } from '../world/environment.ts';
 import { World } from '../world/world.ts';
 import { COMMANDS, type CommandName, WEB, WEB_REPLICAS } from './commands.ts';
-import { EXTERNAL_NETWORK, WEB_IMAGE } from './project.ts';
+import { EXTERNAL_NETWORK } from './project.ts';
 import { Session } from './session.ts';
 
 const STEPS = 14;
@@ -97,8 +97,7 @@ async function settle(session: Session): Promise<void> {
   for (const { spec } of [...store.sorted('service')]) {
     const name = spec?.name ?? '';
     const isBroken = spec?.task?.container?.image.includes('bad');
-    if (spec?.task?.container?.image !== WEB_IMAGE && replicasOf(spec) === 0)
-      await session.change(name, (live) => withReplicas(live, 1));
+    if (replicasOf(spec) === 0) await session.change(name, (live) => withReplicas(live, 1));
     const hasProblem = () =>
       [...store.all('alert')].some(({ subjectName }) => subjectName === name);
     await world.until(
