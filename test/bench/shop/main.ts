@@ -14,6 +14,7 @@ import { FAULTS } from './faults.ts';
 import { loss, VICTIMS } from './loss.ts';
 import { lineOf, tableOf } from './report.ts';
 import type { Options, Result, Scenario } from './scenario.ts';
+import { uploads } from './uploads.ts';
 
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
   loss,
@@ -22,6 +23,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   clients,
   burst,
   calls,
+  uploads,
 };
 /** The argument that selects this checkout. */
 const OWN = 'this';

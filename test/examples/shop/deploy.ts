@@ -17,7 +17,7 @@ export const DB_PASSWORD = 'only-for-tests';
 /** The services without data. The others stay on the stack's manager. */
 export const MOVABLE = ['web', 'api', 'worker', 'cache'];
 
-/** Keys that an override file adds to each service, other than `deploy`. */
+/** Keys that an override file adds to each service. `deploy` replaces the service's placement. */
 export type Overrides = Readonly<Record<string, object>>;
 /** Runs the shoal command. */
 export type Client = (...args: string[]) => Promise<unknown>;
@@ -61,7 +61,7 @@ export function placementOf(stack: Stack, service: string) {
 export async function deployShop(stack: Stack, shoal: Client, overrides: Overrides = {}) {
   const services = [...MOVABLE, 'db', 'uploads'].map((name) => [
     name,
-    { ...overrides[name], deploy: { placement: placementOf(stack, name) } },
+    { deploy: { placement: placementOf(stack, name) }, ...overrides[name] },
   ]);
   const files = {
     'override.yaml': JSON.stringify({ services: Object.fromEntries(services) }),
