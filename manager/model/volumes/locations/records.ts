@@ -243,10 +243,12 @@ function withUses(
       start,
     };
     for (const other of records) {
+      const isLastOfSlot = start === CopyStart.REUSE && other.nodeId === task.volumeNodeId;
       const wasOfReplica =
-        sharesOneCopy(service.spec?.labels) && other.replicaServices.includes(name);
+        (isLastOfSlot || sharesOneCopy(service.spec?.labels)) &&
+        other.replicaServices.includes(name);
       if (other.id === own.id || !(other.services.includes(name) || wasOfReplica)) continue;
-      // The service had a separate copy until it joined a group, or until its replicas came to share one.
+      // The service had a separate copy until it joined a group, or until its replicas were left with one copy.
       const latest = locations.get(other.id) ?? other;
       const without = (names: readonly string[]) => names.filter((one) => one !== name);
       locations.set(other.id, {
