@@ -55,7 +55,12 @@ export class Shop {
   readonly #options: Options;
 
   /** Loads the base images on every host, and deploys the shop. */
-  static async open(session: Session, options: Options, layout: Layout, overrides: Overrides = {}): Promise<Shop> {
+  static async open(
+    session: Session,
+    options: Options,
+    layout: Layout,
+    overrides: Overrides = {},
+  ): Promise<Shop> {
     const shop = new Shop(session, options);
     await loadImages(session.cluster, session.cluster.hosts, SHOP_IMAGES);
     await shop.stack.allow(layout);

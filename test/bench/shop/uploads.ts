@@ -98,7 +98,7 @@ export const uploads: Scenario = {
           'x-autoscale': {
             min: 0,
             max: MAX_TASKS,
-            requests: 8,
+            requests: '4/s',
             down: { stabilize: '5s' },
             'cooldown-to-zero': '10s',
           },

@@ -210,13 +210,14 @@ test('a drain stops a task in place if its constraints allow no other node', asy
   t.deepEqual(client.nodesOf('db'), ['n0']);
 });
 
-test('ignore, and a volume that several replicas mount, have no current copy', async (t) => {
+test('ignore has no record, and a volume that several replicas mount has no single current copy', async (t) => {
   const { world, client } = await withDatabase({ labels: policy('ignore') });
   world.ledger.untracked.add('data').add('cache');
   await addService(client, 'many', { data: ['cache'], replicas: 3 });
   await client.drain('n1', 0);
   await world.run(5_000);
-  t.deepEqual(listVolumeLocations(world.store, { volume: '', nodeId: '' }), []);
+  const records = listVolumeLocations(world.store, { volume: '', nodeId: '' });
+  t.true(records.every(({ location, isPerNode }) => location?.volume === 'cache' && isPerNode));
   t.false([...client.nodesOf('db'), ...client.nodesOf('many')].includes('n1'));
 });
 

@@ -9,7 +9,7 @@ import { withReplicas } from '../../../shared/model/service/replicas.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { Client, STACK } from './client.ts';
 import { Uploads } from './data/uploads.ts';
-import { type SpecOptions, serviceSpec, stackSpec } from './specs.ts';
+import { restarted, type SpecOptions, serviceSpec, stackSpec } from './specs.ts';
 import { World } from './world/world.ts';
 
 const ONE_COPY = { 'shoal.place-copies': 'one' };
@@ -313,6 +313,17 @@ test('the copy of a former replica does not block the drain of a single one', as
   await site.drainNode(first);
   t.deepEqual(site.copies, site.nodes);
   t.notDeepEqual(site.nodes, [first]);
+});
+
+test('the last replica reports its own copy if it continues with that of the first', async (t) => {
+  const site = await Site.open(t);
+  await site.startWeb({ replicas: 3 });
+  await site.update('web', restarted);
+  await site.world.run(300);
+  await site.update('web', (spec) => withReplicas(spec, 1));
+  await site.world.run(10_000);
+  t.like(site.ready('web'), [{ slot: 2 }]);
+  t.regex(site.problem.cause ?? '', /volume uploads/);
 });
 
 test('an upgrade records the copies where they are, and moves nothing', async (t) => {
