@@ -7,13 +7,10 @@ import { build, type Plugin } from 'esbuild';
 import { writeOutput } from '../output.ts';
 import { COMMON, type Compiled, moduleUrls, scriptOptions, toAscii } from './compile.ts';
 import { type BundleIndex, type Extent, OWN_TARGET, packOrigin, WORD_BYTES } from './format.ts';
-import { compileModules } from './modules.ts';
+import { compileModules, GENERATED } from './modules.ts';
 
 /** A cache with all functions lets the first task compile nothing. The manager would hold more memory without a measurable gain. */
 const COMPILED_AHEAD = 'agent/main.ts';
-
-/** A command runs few functions of the generated code, so loading all of them would take longer than compiling those. */
-const GENERATED = 'shared/gen/';
 
 /** Matches the indentation, and the text with which esbuild starts the call of an imported function. */
 const UNMAPPED_START = /^\s*(\(0, )?/;
@@ -74,6 +71,7 @@ async function partPerModule(root: string, program: string, urls: Plugin): Promi
   return [...(await compileModules(root, program, urls))].map(([name, compiled]) => ({
     ...compiled,
     name,
+    // A command runs few functions of the generated code, so loading all of them would take longer than compiling those.
     codeCache: codeCacheOf(compiled.source, !name.startsWith(GENERATED)),
   }));
 }

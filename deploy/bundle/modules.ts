@@ -6,6 +6,9 @@ import { build, type Plugin } from 'esbuild';
 import { type Compiled, isExternal, scriptOptions, toAscii } from './compile.ts';
 import { PART_PREFIX } from './format.ts';
 
+/** The directory of the generated code. */
+export const GENERATED = 'shared/gen/';
+
 /** Stands for all exports, which a namespace import and a dynamic import can read. */
 const ALL = '*';
 /** The namespace of the entry points that export only the used names of a module. */
@@ -44,8 +47,12 @@ export async function compileModules(
   // A module is compiled again if more of its exports turn out to be used.
   const pending = new Set([program]);
   while (pending.size > 0) {
-    const names = [...pending];
-    pending.clear();
+    // Many modules import the large scripts. Those are compiled last, so that most of their used exports are known.
+    const small = [...pending].filter(
+      (name) => name.endsWith('.ts') && !name.startsWith(GENERATED),
+    );
+    const names = small.length > 0 ? small : [...pending];
+    for (const name of names) pending.delete(name);
     for (const [name, { source, sourceMap }] of await compileEach(root, names, used, urls)) {
       scripts.set(name, { source: toAscii(withLazyImports(source)), sourceMap });
       for (const [specifier, exported] of importsOf(source)) {
