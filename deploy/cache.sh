@@ -103,11 +103,12 @@ use_machine_sources() {
   sources_advice='check that they name a network mirror, and that "apt-get update" works. On Ubuntu, also enable the component "universe"'
 }
 
-# required_packages PACKAGE...: prints the packages and all packages that they depend on.
+# required_packages PACKAGE...: prints the packages and all packages that they depend on. It omits LLVM and the GPU drivers,
+# which take long to extract. Only PostgreSQL's JIT compiler and a browser with a display would load them.
 required_packages() {
   local plan
   plan=$(private_apt --simulate --no-install-recommends install "$@" 2>&1) || cannot_download "$plan" "$@"
-  awk '$1 == "Inst" {print $2}' <<<"$plan"
+  awk '$1 == "Inst" && $2 !~ /^(libllvm|libz3-|libgl1-mesa-dri$)/ {print $2}' <<<"$plan"
 }
 
 cannot_download() { # cannot_download OUTPUT PACKAGE...
@@ -141,9 +142,11 @@ unpack_runnable() {
   local directory=$1 required libraries file needed search; shift
   required=$(required_packages "$@") || exit 1
   libraries=$(grep -E '^z?lib' <<<"$required" | grep -vE '^libc(6$|-[a-z])' || true)
+  # Each call of apt-get takes a second, so patchelf is downloaded with the others.
   # shellcheck disable=SC2046,SC2086
-  unpack_packages "$directory" $(printf '%s\n' "$@" $libraries | sort -u)
-  unpack_packages "$directory/.patchelf" patchelf
+  unpack_packages "$directory" $(printf '%s\n' "$@" $libraries patchelf | sort -u)
+  mkdir -p "$directory/.patchelf/usr/bin"
+  mv "$directory/usr/bin/patchelf" "$directory/.patchelf/usr/bin"
   patchelf() { "$directory/.patchelf/usr/bin/patchelf" "$@"; }
   if ! patchelf --version >/dev/null 2>&1; then
     rm -r "$directory/.patchelf"
