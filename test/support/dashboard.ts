@@ -1,5 +1,6 @@
 import { certificateOfCluster } from '../../agent/api/dashboard/io/certificate.ts';
 import { openDashboard } from '../../agent/api/dashboard/io/listener.ts';
+import { pageFile } from '../../shared/dashboard/io/page-files.ts';
 import { systemClock } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
 import type { EngineHost } from './engine-host.ts';
@@ -8,7 +9,7 @@ import { issueIdentity } from './identity.ts';
 import { SERVER_ROOT, signedByServerRoot } from './server-root.ts';
 
 /** Serves the dashboard for a test host in the same way as shoald. */
-export async function openHostDashboard(host: EngineHost) {
+export async function openHostDashboard(host: EngineHost, file = pageFile) {
   const people = new FakeAuthenticator();
   const certificate = certificateOfCluster(
     async (csrPem, names) => signedByServerRoot(csrPem, names),
@@ -20,6 +21,7 @@ export async function openHostDashboard(host: EngineHost) {
   const options = {
     api: host.dispatch,
     authenticator: people,
+    file,
     hostname: 'h1',
     others: () => [],
     certificate,

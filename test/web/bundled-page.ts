@@ -27,8 +27,8 @@ export async function bundlePage(): Promise<BundledPage> {
   });
   return {
     modules: Object.keys(metafile.inputs).map((path) => path.replace(/ts$/, 'js')),
-    async readFile(name) {
-      const file = await pageFile(name);
+    async readFile(name, others) {
+      const file = await pageFile(name, others);
       if (file === undefined) return undefined;
       if (name === MAIN) return { ...file, text: outputFiles[0]?.text ?? '' };
       return { ...file, text: file.text.replaceAll(/<link rel="modulepreload"[^>]*>/g, '') };

@@ -7,6 +7,7 @@ import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
 import { openHostDashboard } from '../support/dashboard.ts';
 import { EngineHost } from '../support/engine-host.ts';
 import { administerUsers } from '../support/user-administration.ts';
+import { bundlePage } from './bundled-page.ts';
 import { opened, row } from './jobs/job.ts';
 
 type Context = {
@@ -18,7 +19,7 @@ const test = anyTest as TestFn<Context>;
 
 test.before(async (t) => {
   t.context.host = await EngineHost.start();
-  t.context.dashboard = await openHostDashboard(t.context.host);
+  t.context.dashboard = await openHostDashboard(t.context.host, (await bundlePage()).readFile);
   t.context.browser = await openBrowser();
 });
 test.after.always(async (t) => {

@@ -17,6 +17,7 @@ import {
 import type { CertificateSource, ServerCredentials } from './certificate.ts';
 
 export type DashboardServerOptions = Omit<DashboardDeps, 'file'> &
+  Partial<Pick<DashboardDeps, 'file'>> &
   TokenApiDeps &
   Readonly<{
     certificate: CertificateSource;
@@ -44,7 +45,7 @@ export class DashboardServer {
     const { authenticator, http2, log, clock } = options;
     const dashboard = options.isTokenOnly
       ? noDashboard
-      : dashboardDispatch({ ...options, file: pageFile });
+      : dashboardDispatch({ file: pageFile, ...options });
     this.#http = new EngineServer(withTokenApi(dashboard, options), {
       socketPath: '', // Unused, because connections are passed to accept().
       identify: identifyByToken(authenticator),
