@@ -32,12 +32,13 @@ mkdir "$out/tmp" "$out/selected" "$out/clusters"
 # The tests list the clusters that they create here (test/support/run-clusters.ts).
 export SHOAL_TEST_CLUSTERS=$out/clusters
 [ -e /var/lib/docker ] && had_docker=yes || had_docker=''
-running='' background='' in_process=''
+running='' building='' background='' in_process=''
 stop() { [ -z "$1" ] || { kill "$1"; wait "$1"; } 2>/dev/null; }
 # Removes what tests left behind because they hung or were killed before their own cleanup.
 clean_up() {
   local name path
   stop "$running"
+  [ -e "$out/built" ] || stop "$building"
   [ -e "$out/background-done" ] || stop "$background"
   [ -e "$out/in-process-done" ] || stop "$in_process"
   for name in $(ls "$out/clusters"); do deploy/local-cluster down --name "$name" >/dev/null; done
@@ -69,25 +70,14 @@ set_up() { bash deploy/setup.sh "$@" || give_up 'The set-up failed for the reaso
 set_up --unit
 export PATH="$PWD/node_modules/.bin:$PATH:/usr/sbin:/sbin"
 node test/runner/select.ts "$out/selected" "${limits[@]}" "$@" || give_up 'No test has run.'
-if [ -e "$out/selected/programs" ]; then
-  set_up "${limits[0]:---test}"
-  sed 's/^/skipped: /' "$cache/docker-clients/current/skipped" 2>/dev/null
-elif [ -s "$out/selected/alone" ]; then
-  set_up
-fi
 if [ -e "$out/selected/sample" ]; then export SHOAL_TEST_SAMPLE=1; else unset SHOAL_TEST_SAMPLE; fi
-set_up_seconds=$SECONDS
 # A test process would spend much of its time loading modules without this cache.
 export NODE_COMPILE_CACHE=$out/compiled
 # With their default settings, Go programs such as docker, containerd and tsc spend a quarter of their time collecting garbage.
 export GOGC=400
-node test/runner/precompile.ts "$out"/selected/* &
-background=$!
 # The tests of the CLI run its bundle.
-SHOAL_TEST_CLI=$(program=test && . deploy/common.sh && need_node && find_build && update_build >&2 && echo "$build/cli/main.js") ||
-  give_up 'The build failed, so no test has run.'
+SHOAL_TEST_CLI=$(. deploy/common.sh && find_build && echo "$build/cli/main.js")
 export SHOAL_TEST_CLI
-wait "$background"
 
 niceness=''
 # Sets the nice value of a session leader and its process group. With autogroup scheduling, a process's nice value applies
@@ -158,6 +148,13 @@ suite() { # suite SUITE TITLE AVA_ARGUMENTS...
   cat "$out/$name.report"
 }
 
+# Fills the compile cache, and bundles the programs.
+run_build() {
+  trap 'stop "$running"; exit 130' TERM
+  supervise node test/runner/precompile.ts "$out"/selected/*
+  supervise bash -c 'program=test && . deploy/common.sh && need_node && find_build && update_build' && touch "$out/built"
+}
+
 # The checks and simulations need only CPU time and do not depend on the real clock. They run at the lowest priority, in the
 # time that the other tests spend waiting.
 run_background() {
@@ -171,6 +168,7 @@ run_background() {
     check 'types' env GOMEMLIMIT=3GiB tsc --checkers 1
     check 'types of the dashboard' tsc -p web
   fi
+  until [ -e "$out/ready" ]; do kill -0 $$ && sleep 0.5 || exit; done
   if [ -e "$out/selected/long-checks" ]; then
     check 'layers' node test/runner/layers.ts
     check 'generated code' sh proto/gen.sh --check
@@ -197,8 +195,23 @@ finish() { # finish NAME PID
   [ -e "$out/$1-done" ] || { count 0 1; echo "FAIL  the $1 suites did not finish"; }
 }
 
+# The rest of the set-up often waits for the network or the disk. The build and the first checks need only the npm packages.
+run_build &
+building=$!
 run_background &
 background=$!
+if [ -e "$out/selected/programs" ]; then
+  set_up "${limits[0]:---test}"
+  sed 's/^/skipped: /' "$cache/docker-clients/current/skipped" 2>/dev/null
+elif [ -s "$out/selected/alone" ]; then
+  set_up
+fi
+set_up_seconds=$SECONDS
+[ -e "$out/built" ] || wait "$building"
+building=''
+[ -e "$out/built" ] || give_up 'The build failed, so no test has run.'
+touch "$out/ready"
+
 run_in_process &
 in_process=$!
 suite alone 'clusters, one at a time' --config test/e2e/ava.config.js
@@ -222,7 +235,7 @@ sort -rn "$out/durations" >.cache/test-durations
 echo
 echo "The set-up took $set_up_seconds s, and the tests $((SECONDS - set_up_seconds)) s. The slowest files follow, and .cache/test-durations lists all of them."
 # The duration of a simulation depends mostly on the tests that run at the same time.
-grep -v ' (simulations)$' .cache/test-durations | head -n 10 | sed 's/^/      /'
+grep -v ' (simulations)$' .cache/test-durations | head -n 20 | sed 's/^/      /'
 echo
 if [ -s "$out/selected/omitted" ]; then
   cp "$out/selected/omitted" .cache/omitted-tests
