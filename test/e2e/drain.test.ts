@@ -5,7 +5,7 @@ import { askHosts, type Report } from './support/ask-hosts.ts';
 import { type Host, IMAGE, PAGE, type TaskView, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-drn');
-test.before(() => cluster.up());
+test.before(() => cluster.up(3, 1));
 test.after.always(() => cluster.down());
 
 // The health check passes only once the task responds.

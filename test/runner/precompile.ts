@@ -6,8 +6,11 @@ import { pathToFileURL } from 'node:url';
 import './resolve-sources.ts';
 import { PROGRAMS } from './split.ts';
 
+/** A smaller run starts few of the programs, so compiling all of them would cost more than it saves. */
+const MIN_FILES_FOR_PROGRAMS = 50;
+
 const files = process.argv.slice(2).flatMap((list) => readFileSync(list, 'utf8').split('\n'));
-if (process.env.SHOAL_TEST_SAMPLE === undefined) files.push(...PROGRAMS);
+if (files.length >= MIN_FILES_FOR_PROGRAMS) files.push(...PROGRAMS);
 const imports = files.filter(Boolean).map((file) => `import '${pathToFileURL(file)}';`);
 // Node compiles all modules before it finds that this export is missing, and then runs none of them.
 const source = [...imports, "import { missing } from 'node:os';"].join('\n');

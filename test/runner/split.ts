@@ -74,14 +74,19 @@ export const SLOWEST = [
   'test/cli/follow/waiting-commands.real.test.ts',
 ];
 
-/** The programs that the long tests start. They are killed or run in a container, so they cannot fill the compile cache themselves. */
+/** The programs and worker threads that tests start. They are killed or run in a container, so they cannot fill the compile cache themselves. */
 export const PROGRAMS = [
+  'agent/api/buildkit/io/tree-worker.ts',
+  'agent/api/task-logs/io/grep-worker.ts',
+  'agent/image/trust/io/scan-worker.ts',
+  'manager/raft/io/worker.ts',
   'test/agent/network/support/host-process.ts',
   'test/agent/network/support/launcher-host.ts',
   'test/e2e/support/csi-driver.ts',
   'test/e2e/support/http-app.ts',
   'test/e2e/support/queue.ts',
   'test/e2e/support/secret-plugin.ts',
+  'test/manager/operations/backups/restic-writer.ts',
   'test/manager/raft/io/member-process.ts',
   'test/support/fake-cloud.ts',
 ];

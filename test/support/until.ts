@@ -20,7 +20,7 @@ export async function until<T>(
     const waitedMs = performance.now() - firstMs;
     if (waitedMs > withinMs) throw new Error(`waited in vain for ${what}${last}`);
     // A question that starts a program is expensive, and would otherwise take the CPU from the work that it waits for.
-    const pauseMs = Math.min(Math.max(performance.now() - started, 100), 700);
+    const pauseMs = Math.min(Math.max(2 * (performance.now() - started), 100), 1_500);
     // The longer a wait has lasted, the less a further delay matters.
     await sleep(pauseMs + Math.min(waitedMs / 8, 1_000));
   }
